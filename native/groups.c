@@ -21,12 +21,20 @@ static bool is_absence(int number) {
            number == ENODEV || number == EOPNOTSUPP;
 }
 
+/* Past the umask: programs of any user read their own limits, to size their heaps and pools. */
+static int make_readable(int base, const char *name) {
+    const mode_t before = umask(0);
+    const int result = mkdirat(base, name, 0755);
+    (void)umask(before);
+    return result;
+}
+
 void lk_groups_prepare(struct lk_ground *ground) {
     if (ground->unified)
         return;
     (void)snprintf(ground->spare_group, sizeof ground->spare_group, "~%d", getpid());
     for (size_t i = 0; i < ground->base_count; i++)
-        (void)mkdirat(ground->bases[i], ground->spare_group, 0755);
+        (void)make_readable(ground->bases[i], ground->spare_group);
 }
 
 void lk_groups_discard(const struct lk_ground *ground) {
@@ -37,7 +45,7 @@ void lk_groups_discard(const struct lk_ground *ground) {
 static int make_folder(const struct lk_ground *ground, int base, const char *name) {
     if (ground->spare_group[0] != 0 && renameat(base, ground->spare_group, base, name) == 0)
         return 0;
-    return mkdirat(base, name, 0755) < 0 && errno != EEXIST ? -1 : 0;
+    return make_readable(base, name) < 0 && errno != EEXIST ? -1 : 0;
 }
 
 static int open_folder(const struct lk_spec *spec, const struct lk_ground *ground,

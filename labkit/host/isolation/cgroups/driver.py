@@ -284,6 +284,7 @@ class CgroupDriver:
             self.prepare()
             for folder in group.folders:
                 folder.mkdir(exist_ok=True)
+                folder.chmod(0o755)  # whatever our umask: any user inside reads its own limits
             refused = []
             for index, (_, setting) in enumerate(order.writes):
                 if group.apply(setting):
