@@ -54,6 +54,14 @@ static size_t append(char *text, size_t used, const char *format, ...) {
     return used + (count > 0 ? (size_t)count : 0);
 }
 
+/* An option whose path may hold what ends an option. */
+static size_t append_escaped(char *text, size_t used, const char *option, const char *path) {
+    used = append(text, used, ",%s=", option);
+    for (size_t plain; path[plain = strcspn(path, ",\\")] != 0; path += plain + 1)
+        used = append(text, used, "%.*s\\%c", (int)plain, path, path[plain]);
+    return append(text, used, "%s", path);
+}
+
 /* The kernel does not say which of a hundred folders it could not find. */
 static int fail_overlay(const struct lk_spec *spec, struct lk_error *error) {
     const int number = errno;
@@ -89,9 +97,8 @@ static int overlay_old(const struct lk_spec *spec, const char *mountpoint, struc
             used = append(data, used, "%s%s", i == 0 ? "lowerdir=" : ":", name);
         }
         if (spec->upper[0] != 0) {
-            plain = plain && strpbrk(spec->upper, ",\\") == NULL;
-            used = append(data, used, ",upperdir=%s", spec->upper);
-            used = append(data, used, ",workdir=%s", spec->work);
+            used = append_escaped(data, used, "upperdir", spec->upper);
+            used = append_escaped(data, used, "workdir", spec->work);
         }
         if (used > LK_MOUNT_DATA_MAX || (!plain && !by_descriptor))
             continue;
