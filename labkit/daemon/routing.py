@@ -9,6 +9,7 @@ itself (`otherwise`). Errors become answers here and nowhere else, in the API's 
 from __future__ import annotations
 
 import asyncio
+import errno
 import itertools
 import logging
 import re
@@ -37,6 +38,14 @@ _LOGGED_CHARS = 200
 _CLIENT_CLOSED = 499  # nobody reads it; nginx’s number for the same
 _NUMBERS = itertools.count(1)
 # Credentials travel in header fields, filters in the request line: both outgrow aiohttp's 8 kB.
+_DISK_FAILURES = {
+    errno.ENOSPC: "no space left on device; free some, for example with docker system prune",
+    errno.EDQUOT: "disk quota exceeded; free some space, for example with docker system prune",
+    errno.EROFS: "read-only file system: has the disk under LABKIT_HOME failed, or is it full?",
+}
+"""Told to the client, because the log may lie on the same disk."""
+_READ_BYTES = 1 << 20
+"""Of a body that may wait; with less, a socket is paused and resumed after every read."""
 _LINE_BYTES_MAX = 1 << 16
 
 if TYPE_CHECKING:
@@ -228,6 +237,8 @@ def build_app(
                 return web.Response(status=_CLIENT_CLOSED)
             _LOG.exception("request %d %s %s failed", number, request.method, _path(request))
             message = f"internal error in request {number}; the daemon's log has the details"
+            if isinstance(error, OSError) and error.errno in _DISK_FAILURES:
+                message = _DISK_FAILURES[error.errno]
             return form.answer(500, message)
 
     async def add_headers(_: web.Request, response: web.StreamResponse) -> None:
@@ -262,6 +273,7 @@ def make_runner(
         handler_cancellation=True,
         shutdown_timeout=farewell_s,
         tcp_keepalive=tcp_keepalive,
+        read_bufsize=_READ_BYTES,
         max_line_size=_LINE_BYTES_MAX,
         max_field_size=_LINE_BYTES_MAX,
     )

@@ -23,7 +23,7 @@ from labkit.host.image.beneath import open_directory, remove_tree
 from labkit.host.image.digests import canonical_json, digest_of
 from labkit.host.image.entry import Entry
 from labkit.host.image.indexrows import LayerBlob
-from labkit.host.image.ingest import FileSource, ingest
+from labkit.host.image.ingest import ingest_file
 from labkit.host.image.model import Image, check_config
 from labkit.host.image.plaintar import plain
 from labkit.host.image.registry.client import INDEX_TYPES
@@ -312,11 +312,11 @@ class _Archive:
         fd = os.open(member.path, os.O_RDONLY | os.O_CLOEXEC)
         try:
             if self._store.index.layer(diff_id) is not None:
-                return ingest(self._store, FileSource(fd), diff_id=diff_id, keep=keep)
+                return ingest_file(self._store, member.path, fd, diff_id=diff_id, keep=keep)
             short = diff_id.partition(":")[2][:12]
             with ThreadPoolExecutor(1, "load") as worker:
                 work = worker.submit(
-                    ingest, self._store, FileSource(fd), diff_id=diff_id, keep=keep
+                    ingest_file, self._store, member.path, fd, diff_id=diff_id, keep=keep
                 )
                 is_over = False
                 while not is_over:

@@ -17,6 +17,7 @@ from pathlib import Path
 
 from labkit.base.errors import NotFound, SystemFailure
 from labkit.base.ids import new_id
+from labkit.host.image.beneath import open_directory, remove_tree
 from labkit.host.image.digests import digest_of, hex_of
 
 __all__ = ["BlobStore", "BlobWriter"]
@@ -161,6 +162,19 @@ class BlobStore:
         os.rename(path, target)
         _sync_folder(self._blobs)
 
+    def take(self, path: Path) -> str:
+        """Make a file that nobody changes any more a blob, without a copy; returns its digest."""
+        with open(path, "rb", buffering=0) as file:
+            hashed = hashlib.sha256()
+            while data := file.read(_CHUNK):
+                hashed.update(data)
+            digest = "sha256:" + hashed.hexdigest()
+            if self.find(digest) is None:
+                os.fsync(file.fileno())
+                self.link(path, digest)
+                _sync_folder(self._blobs)
+        return digest
+
     def link(self, path: Path, digest: str) -> None:
         """Take a finished blob of another store in, without copying it where the disk allows."""
         if self.find(digest) is not None:
@@ -198,11 +212,15 @@ class BlobStore:
     def sweep(self) -> None:
         """Drop what earlier processes left half written; recent downloads may be resumed."""
         oldest = time.time() - _RESUMABLE_SECONDS
-        for entry in os.scandir(self._ingest):
-            resumable = entry.name.startswith("sha256-")
-            with contextlib.suppress(FileNotFoundError):
-                if not resumable or entry.stat().st_mtime < oldest:
-                    os.unlink(entry.path)
+        folder = open_directory(self._ingest)
+        try:
+            for entry in os.scandir(self._ingest):
+                resumable = entry.name.startswith("sha256-")
+                with contextlib.suppress(FileNotFoundError):
+                    if not resumable or entry.stat().st_mtime < oldest:
+                        remove_tree(entry.name, dir_fd=folder)  # `docker load` leaves a folder
+        finally:
+            os.close(folder)
 
 
 def _sync_folder(folder: Path) -> None:

@@ -1,5 +1,5 @@
 """Compress on every processor, with ISA-L, which takes a fifth of zlib's time: whoever waits for a
-stand-in waits for this.
+stand-in or a new layer waits for this.
 
 Each block becomes a gzip member of its own. A file may have many (RFC 1952, 2.2), readers take them
 as one stream, and the same bytes give the same file however many threads there are.
@@ -8,6 +8,7 @@ as one stream, and the same bytes give the same file however many threads there 
 from __future__ import annotations
 
 import os
+import zlib
 from collections import deque
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -20,6 +21,7 @@ __all__ = ["BLOCK", "GzipWriter"]
 
 BLOCK = 4 << 20
 """Bytes that one thread takes at a time."""
+_WORTH = 0.98
 
 
 class GzipWriter:
@@ -62,4 +64,9 @@ class GzipWriter:
 
 def _member(block: bytes) -> bytes:
     deflate = isal_zlib.compressobj(1, wbits=31)
-    return deflate.compress(block) + deflate.flush()
+    packed = deflate.compress(block) + deflate.flush()
+    if len(packed) < len(block) * _WORTH:
+        return packed
+    # What was compressed before (wheels, jars, pictures) is stored: ISA-L would code each byte all
+    # the same, and every reader decode it, ten times slower than he copies.
+    return zlib.compress(block, 0, wbits=31)

@@ -4,16 +4,17 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 from typing import Protocol
 
-from isal import isal_zlib
-
+from labkit.host.image.gzipwrite import GzipWriter
 from labkit.host.image.indexrows import LayerBlob
 from labkit.host.image.layers import decompressor
 from labkit.host.image.plaintar import Headed
 from labkit.host.image.store import ImageStore
 
-__all__ = ["GZIP_TYPE", "FileSource", "ingest", "ingest_tar", "layer_type"]
+__all__ = ["GZIP_TYPE", "FileSource", "ingest", "ingest_file", "ingest_tar", "layer_type"]
 
 GZIP_TYPE = "application/vnd.oci.image.layer.v1.tar+gzip"
 _ZSTD_TYPE = "application/vnd.oci.image.layer.v1.tar+zstd"
@@ -50,10 +51,9 @@ def ingest_tar(
     Level 1: a lab makes layers while a student waits, and the disk has room.
     """
     writer = store.blobs.writer()
-    deflate = isal_zlib.compressobj(1, wbits=31)
     try:
-        produce(lambda data: writer.write(deflate.compress(data)))
-        writer.write(deflate.flush())
+        with GzipWriter(writer.write) as packing:
+            produce(packing.write)
         digest = writer.commit()
     except BaseException:
         writer.abandon()
@@ -93,6 +93,21 @@ def ingest(
         writer.abandon()
         raise
     return _unpacked(store, digest, media_type, writer.size, diff_id)
+
+
+def ingest_file(store: ImageStore, path: Path, fd: int, *, diff_id: str, keep: bool) -> LayerBlob:
+    """As `ingest`, for a file of ours on the store's disk, which becomes the blob as it lies.
+
+    `fd` is the open file; its position tells how far the work has come.
+    """
+    head = os.pread(fd, 4, 0)
+    media_type = layer_type(head)
+    if media_type == _PLAIN_TYPE and not keep:
+        return ingest(store, FileSource(fd), diff_id=diff_id)
+    with ThreadPoolExecutor(1, "blob") as beside:  # which mostly waits for the disk
+        digest = beside.submit(store.blobs.take, path)
+        store.layers.unpack(decompressor(FileSource(fd), head), diff_id)
+    return _unpacked(store, digest.result(), media_type, os.lseek(fd, 0, os.SEEK_END), diff_id)
 
 
 def _unpacked(

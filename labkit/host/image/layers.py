@@ -32,6 +32,7 @@ __all__ = ["LayerStore", "decompressor", "media_compression"]
 
 REMOVING = "-removing"
 _TEMPORARY = ".tmp-"
+_CHUNK = 1 << 20
 
 
 class _Source(Protocol):
@@ -53,7 +54,7 @@ class _Inflate:
     def read(self, size: int, /) -> bytes:
         while not self._ended:
             if not self._input:
-                self._input = self._source.read(1 << 18)
+                self._input = self._source.read(_CHUNK)
                 if not self._input:
                     if not self._inflater.eof:
                         raise InvalidParameter("cannot read the layer: the gzip stream is cut off")
@@ -124,7 +125,7 @@ class _Hashing:
 
     def read(self, size: int, /) -> bytes:
         if self._at >= len(self._buffer):
-            self._buffer = self._source.read(1 << 18)
+            self._buffer = self._source.read(_CHUNK)
             self._at = 0
             self._hash.update(self._buffer)
         piece = self._buffer[self._at : self._at + size]

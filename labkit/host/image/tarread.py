@@ -78,7 +78,7 @@ class TarReader:
                 return
             yield entry
 
-    def content(self, chunk: int = 1 << 18) -> Iterator[tuple[int, bytes]]:
+    def content(self, chunk: int = 1 << 20) -> Iterator[tuple[int, bytes]]:
         """Yield (offset, bytes) of the present member's data; holes are skipped."""
         for offset, length in self._extents:
             while length:
