@@ -11,9 +11,9 @@ import os
 from pathlib import Path
 
 from labkit.base.machineport import DOOR
-from labkit.base.syscalls import MS_NODEV, MS_NOSUID, mount
+from labkit.base.syscalls import MS_NODEV, MS_NOSUID, mount, sync_file_system
 
-__all__ = ["let_write", "mount_machine"]
+__all__ = ["hand_to_machine", "let_write", "mount_machine"]
 
 
 def mount_machine(folder: str, place: str) -> None:
@@ -31,3 +31,12 @@ def let_write(path: str) -> None:
     is_machines = folder.stat().st_dev == os.stat("/").st_dev
     if is_machines and os.statvfs(folder).f_flag & os.ST_RDONLY and folder != Path("/"):
         mount_machine(str(folder), str(folder))
+
+
+def hand_to_machine(folder: Path) -> None:
+    """Let what was written to the disk of `folder` outlive a `kill -9`. Raises OSError.
+
+    On the machine's kernel it does anyway; the lab's own is a process, and dies with its caches.
+    """
+    if DOOR in os.environ:
+        sync_file_system(str(folder))

@@ -40,12 +40,23 @@ class MachineSocket(socket.socket):
                 raise
             super().bind((loopback, 0))  # the same port of another of the machine's addresses
         inner = super().getsockname()[1]
+        try:
+            self._listen_outside(door, host, port or inner, inner)
+        except OSError as error:
+            if port or error.errno != errno.EADDRINUSE:
+                raise
+            self._listen_outside(
+                door, host, 0, inner
+            )  # any will do, and that one was free here only
+
+    def _listen_outside(self, door: str, host: str, port: int, inner: int) -> None:
         self._lease = socket.socket(socket.AF_UNIX)
         self._lease.connect(door)
         kind = "udp" if self.type == socket.SOCK_DGRAM else "tcp"
-        self._lease.sendall(f"listen {kind} {host} {port or inner} {inner}".encode())
+        self._lease.sendall(f"listen {kind} {host} {port} {inner}".encode())
         code, outer = self._lease.recv(_ANSWER_BYTES).decode().split()
         if int(code):
+            self._lease.close()
             raise OSError(int(code), os.strerror(int(code)))
         self._address = (host, int(outer))
 

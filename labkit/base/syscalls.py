@@ -36,12 +36,15 @@ __all__ = [
     "drop_all_capabilities",
     "drop_bounding",
     "forbid_new_privileges",
+    "forbid_random_addresses",
     "in_chroot",
+    "is_in_memory",
     "loopback_up",
     "mount",
     "pivot_root",
     "set_dumpable",
     "setns",
+    "sync_file_system",
     "umount",
     "unshare",
 ]
@@ -71,6 +74,8 @@ _PR_CAPBSET_DROP: Final = 24
 _PR_SET_NO_NEW_PRIVS: Final = 38
 _PR_CAP_AMBIENT: Final = 47
 _PR_CAP_AMBIENT_CLEAR_ALL: Final = 4
+_ADDR_NO_RANDOMIZE: Final = 0x0040000
+_TMPFS_MAGIC: Final = 0x01021994
 _CAPABILITY_VERSION_3: Final = 0x20080522
 _SYS_PIVOT_ROOT: Final = {"x86_64": 155, "aarch64": 41}
 
@@ -162,6 +167,27 @@ def set_dumpable(dumpable: bool) -> None:
 def forbid_new_privileges() -> None:
     """No execve may grant privileges from here on (PR_SET_NO_NEW_PRIVS, prctl(2))."""
     _prctl(_PR_SET_NO_NEW_PRIVS, 1, "set no_new_privs")
+
+
+def forbid_random_addresses() -> None:
+    """Programs started from here on have the same layout in memory each time (personality(2))."""
+    _checked(_libc.personality(ctypes.c_ulong(_ADDR_NO_RANDOMIZE)), "personality")
+
+
+def sync_file_system(path: str) -> None:
+    """Write all that waits for the disk on which the folder `path` lies (syncfs(2))."""
+    folder = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+    try:
+        _checked(_libc.syncfs(ctypes.c_int(folder)), f"syncfs {path}")
+    finally:
+        os.close(folder)
+
+
+def is_in_memory(path: str) -> bool:
+    """Whether `path` lies on a tmpfs (statfs(2))."""
+    found = (ctypes.c_long * 16)()
+    _checked(_libc.statfs(os.fsencode(path), found), f"statfs {path}")
+    return bool(found[0] == _TMPFS_MAGIC)
 
 
 def drop_bounding(number: int) -> None:

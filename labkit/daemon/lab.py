@@ -246,6 +246,7 @@ class Lab:
 
     async def status(self) -> Json:
         """The body of GET /v1/status."""
+        from labkit.daemon.guest import report
         from labkit.daemon.guest.choice import inside
         from labkit.daemon.lab_report import image_source, leftovers, limits, warnings
 
@@ -264,6 +265,7 @@ class Lab:
             "uptime_s": round(time.time() - self.started_at, 3),
             "nodes": self.nodes,
             "warnings": warnings(self.machine)
+            + report.warnings(self.paths.home)
             + self._network_warnings()
             + self.controls.warnings()
             + self.commons.mesh_ports.warnings(),

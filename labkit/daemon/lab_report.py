@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from labkit.daemon.guest.choice import inside
+from labkit.daemon.guest import report
 from labkit.daemon.sockets import is_answered
 from labkit.host.isolation.findings import Finding
 from labkit.host.isolation.spec import ResourceLimits
@@ -131,11 +131,7 @@ async def doctor(paths: LabPaths, machine: Machine, boxes: BoxRegistry) -> list[
         from labkit.host.isolation.doctor import examine
 
         found = await asyncio.to_thread(examine, paths, machine.probe)
-    lines = [_line(finding) for finding in found]
-    guest = inside()
-    if guest is not None:
-        own = Finding("kernel of its own", True, "User-Mode Linux", f"because {guest.reason}")
-        lines.insert(0, _line(own))
+    lines = [_line(finding) for finding in (*report.findings(), *found)]
     lines += [_limit_line(limit, machine) for limit in limits(boxes.groups)]
     source = await image_source()
     lines.append(

@@ -1,6 +1,6 @@
 """What a kernel of the lab's own costs: the same lab in it and, as root, in the machine's, in turn.
 
-    python -m tests.bench.bench_own_kernel [--rounds 3] [--only start,memory,cell,copy,chapter]
+    python -m tests.bench.bench_own_kernel [--rounds 3] [--only start,cell,copy,memory,chapter]
 
 Prints medians of both and their ratio; asserts nothing about time. `make kernel` builds the kernel,
 or LABKIT_LINUX names one.
@@ -113,18 +113,27 @@ class Lab:
         back.unlink()
 
     def memory(self) -> None:
-        """All processes of a lab without containers, shared pages counted once."""
+        """What the machine holds for a lab without containers, after the rows before this one.
+
+        That is its processes' share of what they map, and the whole file that is a kernel's memory.
+        """
         time.sleep(_REST_S)
         mark = os.fsencode(self.folder)
-        total = 0
-        for process in Path("/proc").iterdir():
-            with contextlib.suppress(OSError, ValueError):
+        kib, files = 0, {}
+        for process in Path("/proc").glob("[0-9]*"):
+            with contextlib.suppress(OSError):
                 text = (process / "environ").read_bytes() + (process / "cmdline").read_bytes()
-                if mark not in text or int(process.name) == os.getpid():
+                if mark not in text:
                     continue
+                if b"umid=" in text:  # the kernel, its helpers, or one of its processes
+                    if os.getsid(int(process.name)) != int(process.name):
+                        continue
+                    unseen = (f for f in (process / "fd").iterdir() if "deleted" in os.readlink(f))
+                    files |= {one.st_ino: one.st_blocks // 2 for one in map(os.stat, unseen)}
                 for line in (process / "smaps_rollup").read_text().splitlines():
-                    total += int(line.split()[1]) if line.startswith("Pss:") else 0
-        self.found.setdefault("memory of a lab at rest (MB)", []).append(total / 1024)
+                    kib += int(line.split()[1]) if line.startswith(("Pss_Anon", "Pss_File")) else 0
+        total = (kib + sum(files.values())) / 1024
+        self.found.setdefault("memory of a lab at rest (MB)", []).append(total)
 
     def chapter(self) -> None:
         chapter = next((ROOT / "notebooks").glob("01-*.ipynb"))
@@ -132,7 +141,7 @@ class Lab:
             self.run(sys.executable, "-c", CHAPTER, str(chapter), str(self.folder / "out.ipynb"))
 
 
-ROWS = {"start": Lab.start, "memory": Lab.memory, "cell": Lab.cell, "copy": Lab.copy}
+ROWS = {"start": Lab.start, "cell": Lab.cell, "copy": Lab.copy, "memory": Lab.memory}
 ROWS["chapter"] = Lab.chapter
 
 

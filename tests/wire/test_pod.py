@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import subprocess
 import sys
 import sysconfig
@@ -12,7 +13,9 @@ import pytest
 from .conftest import ROOT
 from .pod_kit import HOME, lab_for_pods, pod
 
-CHAPTERS = sorted((ROOT / "notebooks").glob("*.ipynb"))[:11]
+CHAPTERS = sorted((ROOT / "notebooks").glob("*.ipynb"))
+OF_PACKAGES = {"09": ["redis", "nginx"], "17": ["nginx"], "20": ["redis", "postgres"]}
+"""Images that a pod without a network cannot make: it is handed them."""
 LABKIT = ("python", "-P", "-m", "labkit.cli")
 RUN = """
 import sys, warnings
@@ -66,6 +69,12 @@ def test_a_container_runs_there_under_its_limits(visitor):
     assert visitor.ok(*LABKIT, "docker", *words).strip() == str(64 << 20)
 
 
+def test_the_kernel_takes_less_memory_than_the_pod_may_have(lab, visitor):
+    if not json.loads(lab.ok("info", "--format={{json .MemoryLimit}}")):
+        pytest.skip("no limits of memory here")
+    assert int(re.search(r" mem=(\d+)M", visitor.processes())[1]) <= 1536
+
+
 def test_it_goes_without_a_trace(visitor):
     assert "down" in visitor.ok(*LABKIT, "down")
     assert "linux" not in visitor.processes()
@@ -114,7 +123,7 @@ def built(lab, tmp_path_factory):
         "PIP_FIND_LINKS": "/srv/wheels",
         "LABKIT_RUN": "/tmp/labkit-visitor",
     }
-    with pod(lab, "built", f"--volume={wheels}:/srv/wheels:ro", **settings) as made:
+    with pod(lab, "built", "--cpus=1", f"--volume={wheels}:/srv/wheels:ro", **settings) as made:
         here = sysconfig.get_path("purelib")
         steps = (
             f"{sys.base_prefix}/bin/python3 -m venv env",
@@ -136,8 +145,10 @@ def built(lab, tmp_path_factory):
 @pytest.mark.slow
 @pytest.mark.timeout(1800)
 @pytest.mark.parametrize("path", CHAPTERS, ids=lambda path: path.stem)
-def test_a_chapter_runs_where_binder_built_the_lab(built, path):
-    for image in {"06": ["registry:2"], "09": ["redis", "nginx"]}.get(path.name[:2], ()):
-        if built.run("labkit", "docker", "pull", "-q", image).returncode:
+def test_a_chapter_runs_where_binder_built_the_lab(lab, built, path):
+    for image in OF_PACKAGES.get(path.name[:2], ()):
+        if lab.docker("pull", "-q", image, timeout_s=600).returncode:
             pytest.skip(f"no {image} here")
+        handed = f"docker save {image} | docker exec -i built labkit docker load"
+        subprocess.run(handed, shell=True, env=lab.env, check=True, timeout=600)
     built.ok("python", "-P", "-c", RUN, str(path), HOME, timeout_s=1200)

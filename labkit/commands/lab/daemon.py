@@ -149,6 +149,12 @@ def up(call: Call) -> None:
         raise Unavailable(
             f"the lab did not start: {reason}", hint="labkit doctor says what this machine offers"
         ) from None
+    if flags["kernel"] and flags["kernel"] != found.get("kernel", "machine"):
+        raise CommandError(
+            f"cannot start the lab with --kernel {flags['kernel']}: "
+            f"it is up already ({_mode(found)})",
+            hint=f"labkit down && labkit up --kernel {flags['kernel']}",
+        )
     lines = [f"labkit is up ({_mode(found)}, pid {found['pid']})."]
     lines += [f"  note: {warning}" for warning in found.get("warnings", ())]
     lines.append('To use it from this shell:  eval "$(labkit env)"')

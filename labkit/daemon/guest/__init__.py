@@ -2,5 +2,5 @@
 
 `machine` stays outside and holds the lab's sockets; `init` is the first process inside and starts
 labkitd there. One `Carrier` on each side takes every connection across, over the frames of
-`multiplexer` and the shared memory of `wire`.
+`multiplexer` and the shared memory of `rings`.
 """

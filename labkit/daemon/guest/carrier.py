@@ -33,13 +33,13 @@ _FRAME_ROOM = FRAME_BYTES_MAX + (1 << 16)
 """A full frame, and small ones that have to go before it."""
 _AGAIN_S = 0.01
 _SIGNALS_MAX = 4096
-_UNREAD_AGAIN_S = 0.0005
+_UNREAD_AGAIN_S, _UNREAD_AGAIN_S_MAX = 0.0005, 0.1
 
 
 class _End:
     """A connection on this side, and the stream that it is the end of."""
 
-    __slots__ = ("connection", "ending", "held", "mask", "pending", "reading", "stream")
+    __slots__ = ("connection", "ending", "held", "least", "mask", "pending", "reading", "stream")
 
     def __init__(self, connection: socket.socket, stream: int) -> None:
         self.connection = connection
@@ -51,6 +51,8 @@ class _End:
         """The other side has said all; so shall we, once it is written."""
         self.held = False
         """Nothing more is written until the client has read what it was sent."""
+        self.least = 1 if connection.type == socket.SOCK_STREAM else 1 << 16
+        """The room that reading needs: what does not fit of a datagram would be cut off."""
         self.mask = 0
 
 
@@ -172,7 +174,7 @@ class Carrier:
     def _take(self, event: Event) -> None:
         if event.kind == "opened":
             self._early[event.stream] = []
-            self._open(event.stream, bytes(event.data).decode())
+            self._open(event.stream, bytes(event.data).decode(errors="replace"))
             return
         if event.stream in self._early:
             self._early[event.stream].append(replace(event, data=bytes(event.data)))
@@ -223,7 +225,8 @@ class Carrier:
         if end.connection.fileno() < 0:
             return
         mask = _OUT if end.pending and not end.held else 0
-        if end.reading and end not in self._crowded and self._streams.room(end.stream):
+        has_room = self._streams.room(end.stream) >= end.least
+        if end.reading and end not in self._crowded and has_room:
             mask |= _IN
         if mask != end.mask:
             end.mask = mask
@@ -300,11 +303,12 @@ class Carrier:
             end.held = True
             self.after(_UNREAD_AGAIN_S, lambda: self._release(end))
 
-    def _release(self, end: _End) -> None:
+    def _release(self, end: _End, waited_s: float = _UNREAD_AGAIN_S) -> None:
         if end.connection.fileno() < 0:
             return
         if is_unread(end.connection):
-            self.after(_UNREAD_AGAIN_S, lambda: self._release(end))
+            pause_s = min(2 * waited_s, _UNREAD_AGAIN_S_MAX)  # the client may have been stopped
+            self.after(pause_s, lambda: self._release(end, pause_s))
             return
         end.held = False
         self._write(end)

@@ -2,17 +2,34 @@
 
 from __future__ import annotations
 
+import json
 import os
 from dataclasses import dataclass
 
 from labkit.base.errors import InvalidParameter
 
-__all__ = ["INSIDE", "MACHINE_PID", "Inside", "inside", "is_chosen", "wanted"]
+__all__ = [
+    "DISK",
+    "INSIDE",
+    "MACHINE",
+    "MACHINE_PID",
+    "MISSING",
+    "Inside",
+    "inside",
+    "is_chosen",
+    "wanted",
+]
 
 INSIDE = "LABKIT_OWN_KERNEL"
 """Set for labkitd inside: why there is a kernel of its own."""
 MACHINE_PID = "LABKIT_MACHINE_PID"
 """Set beside it: the process that stands for the daemon outside."""
+MISSING = "LABKIT_MACHINE_LACKS"
+"""And `Inside.missing`, as JSON."""
+DISK = "disk"
+"""The file in the home that holds what the lab makes in a kernel of its own."""
+MACHINE = "machine"
+"""Inside, the folder in the home and in the run folder where the machine's own is seen."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -21,6 +38,8 @@ class Inside:
 
     reason: str
     machine_pid: int
+    missing: tuple[tuple[str, str, str, str], ...] = ()
+    """What the machine could not give it: a name, what was found, what that means, the fix."""
 
 
 def wanted() -> str:
@@ -47,4 +66,7 @@ def is_chosen(kernel: str, mode: str, found: str) -> bool:
 def inside() -> Inside | None:
     """None on the machine's own kernel."""
     reason = os.environ.get(INSIDE)
-    return None if reason is None else Inside(reason, int(os.environ.get(MACHINE_PID, "0")))
+    if reason is None:
+        return None
+    missing = tuple(map(tuple, json.loads(os.environ.get(MISSING, "[]"))))
+    return Inside(reason, int(os.environ.get(MACHINE_PID, "0")), missing)

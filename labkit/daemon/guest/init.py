@@ -12,6 +12,7 @@ import ctypes
 import json
 import mmap
 import os
+import resource
 import signal
 import socket
 import sys
@@ -35,6 +36,8 @@ __all__ = ["main"]
 _POWER_OFF = 0x4321FEDC
 _FAREWELL_S = 8.0
 _REQUEST_BYTES = 200
+_OPEN_FILES = (1 << 16, 1 << 20)
+"""A bare kernel allows 1,024, and at most 4,096: too few for a daemon, or a database."""
 _SETTINGS = {
     # What a frame holds goes on to labkitd, and comes from there, in one piece.
     "net/core/wmem_default": 4 * FRAME_BYTES_MAX,
@@ -50,7 +53,8 @@ def main() -> None:
         _live()
     except BaseException as error:  # noqa: BLE001 - there is nobody above
         # The kernel's console ends in a file of the machine.
-        print(f"labkit: the kernel inside cannot go on: {error!r}", file=sys.stderr, flush=True)
+        with contextlib.suppress(OSError):
+            print(f"labkit: the kernel inside cannot go on: {error!r}", file=sys.stderr, flush=True)
     _power_off()
 
 
@@ -76,6 +80,7 @@ def _live() -> None:
     asking.listen()
     for setting, value in _SETTINGS.items():
         Path("/proc/sys", setting).write_text(str(value))
+    resource.setrlimit(resource.RLIMIT_NOFILE, _OPEN_FILES)
     line = os.open("/dev/ttyS0", os.O_RDWR | os.O_NOCTTY | os.O_NONBLOCK | os.O_CLOEXEC)
     tty.setraw(line, termios.TCSANOW)
     wire = Wire(memory, line, inner=True)
@@ -93,13 +98,14 @@ def _live() -> None:
 def _carry(wire: Wire, work: Work, home: Path, outer_run: Path, asking: socket.socket) -> None:
     """Both directions until the work is done, or the machine's side has gone."""
     run = outer_run.parent
+    errors = surroundings.disk_errors()
 
     def connect(target: str) -> socket.socket | None:
         kind, *where = target.split(" ")
         if kind == "unix":
             return _connect_unix(run / where[0])
         if kind == surroundings.TOLD:
-            surroundings.take_in(where, home)
+            surroundings.take_in(where, home, errors)
             return _nobody()
         family = socket.AF_INET6 if ":" in where[0] else socket.AF_INET
         form = socket.SOCK_DGRAM if kind == "udp" else socket.SOCK_STREAM

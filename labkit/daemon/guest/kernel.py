@@ -15,6 +15,7 @@ from pathlib import Path
 from labkit.base.errors import SystemFailure, Unsupported
 
 __all__ = [
+    "MEMFD",
     "MODULES",
     "NAME",
     "command",
@@ -23,8 +24,11 @@ __all__ = [
     "make_disk",
     "memory_folder",
     "memory_mib",
+    "place_memory",
 ]
 
+MEMFD = "memfd"
+"""The word that native/kernel/memory.patch adds to the kernel's command line."""
 MODULES = Path("/usr/lib/uml/modules")
 """Where Debian's package keeps its kernel's modules; ours needs none."""
 NAME = "kernel"
@@ -54,6 +58,23 @@ def find_kernel() -> Path:
         f"there is no kernel to start at {named or _PLACES[0]}",
         hint="build one with: make kernel (or install Debian's: apt-get install user-mode-linux)",
     )
+
+
+def place_memory(kernel: Path, choices: Iterable[str], available_bytes: int) -> tuple[str, int]:
+    """As `find_memory`, but no folder for a kernel that keeps its memory in a memfd, as ours does.
+
+    Raises Unsupported also for a program that this machine cannot run.
+    """
+    try:
+        told = subprocess.run([kernel, "--help"], capture_output=True, check=False).stdout
+    except OSError as error:
+        raise Unsupported(
+            f"cannot run the kernel {kernel}: {error.strerror}", hint="build one with: make kernel"
+        ) from error
+    mib = _wanted_mib(available_bytes)
+    if MEMFD.encode() in told.splitlines() and mib >= _LEAST_MIB and _may_execute(""):
+        return "", mib
+    return find_memory(choices, available_bytes)
 
 
 def find_memory(choices: Iterable[str], available_bytes: int) -> tuple[str, int]:
@@ -119,8 +140,12 @@ def _executable(choices: Iterable[str]) -> Iterator[str]:
 
 
 def _may_execute(folder: str) -> bool:
-    """Whether a program may run from a file there. Raises OSError where none can be made."""
-    handle = os.open(folder, os.O_TMPFILE | os.O_RDWR | os.O_EXCL, 0o700)
+    """Whether a program may run from a file there, or without a folder from a memfd.
+
+    Raises OSError where none can be made.
+    """
+    flags = os.O_TMPFILE | os.O_RDWR | os.O_EXCL
+    handle = os.open(folder, flags, 0o700) if folder else os.memfd_create("labkit-probe")
     try:
         os.ftruncate(handle, mmap.PAGESIZE)
         wanted = mmap.PROT_READ | mmap.PROT_WRITE | mmap.PROT_EXEC
@@ -154,6 +179,8 @@ def make_disk(path: Path) -> None:
     os.close(handle)
     # No space kept back for root, who is alone there; inode tables are written when needed.
     words = [program, "-q", "-F", "-m", "0", "-E", "lazy_itable_init=1,lazy_journal_init=1"]
+    # The machine's own disk answers for its bits; this kernel would compute checksums by tables.
+    words += ["-O", "^metadata_csum,^metadata_csum_seed,uninit_bg"]
     done = subprocess.run([*words, fresh], capture_output=True, text=True, check=False)
     if done.returncode:
         fresh.unlink()
@@ -182,6 +209,10 @@ def command(
     """The kernel's command line. `memory` and `bell` are the descriptors of the wire."""
     values = {
         "mem": f"{mib}M",
+        # Tables that would be sized, and filled, for all the memory that it might take one day.
+        "dhash_entries": "32768",
+        "ihash_entries": "16384",
+        "thash_entries": "4096",
         "rootfstype": "hostfs",
         "rootflags": "/",
         "ubd0": str(disk),

@@ -8,20 +8,28 @@ import fcntl
 import json
 import mmap
 import os
+import resource
 import select
+import shutil
 import signal
 import socket
 import subprocess
 import time
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import LabkitError, SystemFailure
 from labkit.base.paths import LabPaths
-from labkit.base.syscalls import drop_all_capabilities, forbid_new_privileges
+from labkit.base.syscalls import (
+    drop_all_capabilities,
+    forbid_new_privileges,
+    forbid_random_addresses,
+    is_in_memory,
+)
 from labkit.daemon.guest import choice, kernel, outlet, places
+from labkit.daemon.guest.available import available_bytes
 from labkit.daemon.guest.carrier import Carrier
 from labkit.daemon.guest.memory import Console, Memory
 from labkit.daemon.guest.rings import MEMORY_BYTES, Wire, leave_letter
@@ -39,32 +47,8 @@ _BOOT_S = 240.0
 _LAST_WORDS_S = 5.0
 _TAIL_BYTES = 2000
 _PIECE = 1 << 16
-_CACHED = ("inactive_file", "active_file")
-
-
-def _available_bytes() -> int:
-    """What this machine, or the group that we are in, has to spare."""
-    found = 1 << 40
-    with contextlib.suppress(OSError, ValueError):
-        for line in Path("/proc/meminfo").read_text().splitlines():
-            if line.startswith("MemAvailable:"):
-                found = int(line.split()[1]) << 10
-    groups = Path("/sys/fs/cgroup")
-    for limit, used, details in (
-        ("memory.max", "memory.current", "memory.stat"),
-        (
-            "memory/memory.limit_in_bytes",
-            "memory/memory.usage_in_bytes",
-            "memory/memory.stat",
-        ),
-    ):
-        with contextlib.suppress(OSError, ValueError):
-            rest = int((groups / limit).read_text()) - int((groups / used).read_text())
-            # Files that were read count as used, and make room for who needs it.
-            lines = map(str.split, (groups / details).read_text().splitlines())
-            rest += sum(int(size) for name, size in lines if name in _CACHED)
-            found = min(found, rest)
-    return found
+_ROOM_BYTES = 16 << 20
+_CABLE = Path("cable.sock")
 
 
 class Guest:
@@ -115,13 +99,13 @@ class Guest:
     def _connect(self, target: str) -> socket.socket:
         """labkitd asks for a place on the machine, and has it while the connection is open.
 
-        The answer is an errno, or 0 and the port.
+        The answer is an errno, or 0 and the port. Whoever is root inside may be asking.
         """
         words = target.split(" ")
-        if words[0] == "output":
+        if target in ("output 1", "output 2"):
             return self._print(int(words[1]))
-        if words[0] == "exit":
-            self._code = int(words[1])
+        if words[0] == "exit" and words[-1].isdecimal():
+            self._code = int(words[-1][:3])
             self._carrier.after(_LAST_WORDS_S if self._printing else 0, self._carrier.stop)
         if words[0] != "listen":
             raise OSError(errno.ECONNREFUSED, f"nothing is at {target}")
@@ -177,11 +161,31 @@ def _private(path: str, flags: int) -> int:
     return os.open(path, flags | os.O_CLOEXEC, 0o600)
 
 
-def _letter(paths: LabPaths, work: Mapping[str, object], reason: str) -> Mapping[str, object]:
+def _missing(memory_folder: str, *, has_way_out: bool) -> Iterator[tuple[str, str, str, str]]:
+    """As `choice.Inside.missing`."""
+    if not has_way_out:
+        yield (
+            "the kernel's way out",
+            "slirp4netns is missing, or does not start",
+            "no registry and nothing else outside can be reached",
+            "as root: apt-get install slirp4netns",
+        )
+    if memory_folder and not is_in_memory(memory_folder):
+        yield (
+            "the kernel's memory",
+            f"a file on the disk of {memory_folder}",
+            "whatever containers keep in memory, secrets too, may be written there",
+            "set TMPDIR to a tmpfs, or build a kernel that needs none: make kernel",
+        )
+
+
+def _letter(
+    paths: LabPaths, work: Mapping[str, object], told: Mapping[str, str]
+) -> Mapping[str, object]:
     own = {
         "LABKIT_HOME": str(paths.home),
         "LABKIT_RUN": str(paths.run),
-        choice.INSIDE: reason,
+        **told,
         choice.MACHINE_PID: str(os.getpid()),
     }
     # Inside, the machine's kernel is the one that we bring.
@@ -207,42 +211,71 @@ def start(
     """
     program = kernel.find_kernel()
     wanted = [os.environ.get("TMPDIR", ""), "/dev/shm", str(paths.run), "/tmp", str(paths.home)]  # noqa: S108 - the file has no name
-    folder, mib = kernel.find_memory(filter(None, wanted), _available_bytes())
-    disk = paths.home / "disk"
-    kernel.make_disk(disk)
-    _wait_until_free(disk)
-    memory = os.memfd_create("labkit-wire", os.MFD_CLOEXEC)
-    os.ftruncate(memory, MEMORY_BYTES)
-    shared = mmap.mmap(memory, MEMORY_BYTES)
-    leave_letter(shared, json.dumps(_letter(paths, work, reason)).encode())
-    ours, theirs = socket.socketpair()
-    ours.setblocking(False)
-    cable = paths.run / "cable.sock"
-    way_out = outlet.start(cable)
-    words = kernel.command(
-        program,
-        disk=disk,
-        memory=memory,
-        bell=theirs.fileno(),
-        mib=mib,
-        run=paths.run,
-        devices=(outlet.device(cable),) if way_out else (),
-        read_only=read_only or os.geteuid() == 0,
-    )
-    with theirs, open(_log(paths), "wb", opener=_private) as output:
-        process = subprocess.Popen(
-            words,
-            stdin=subprocess.DEVNULL,
-            stdout=output,
-            stderr=subprocess.STDOUT,
-            env=dict(kernel.environment(folder)),
-            pass_fds=(memory, theirs.fileno()),
-            start_new_session=True,
-            preexec_fn=_become_powerless,
+    folder, mib = kernel.place_memory(program, filter(None, wanted), available_bytes())
+    # Each connection takes a descriptor of ours, each of the machine's files one of the kernel's.
+    most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+    with contextlib.ExitStack() as handed:
+        disk = handed.enter_context(_open_disk(paths.home / choice.DISK))
+        memory = os.memfd_create("labkit-wire", os.MFD_CLOEXEC)
+        handed.callback(os.close, memory)
+        os.ftruncate(memory, MEMORY_BYTES)
+        shared = mmap.mmap(memory, MEMORY_BYTES)
+        has_way_out = outlet.start(paths.run / _CABLE)
+        missing = json.dumps(list(_missing(folder, has_way_out=has_way_out)))
+        letter = _letter(paths, work, {choice.INSIDE: reason, choice.MISSING: missing})
+        leave_letter(shared, json.dumps(letter).encode())
+        ours, theirs = socket.socketpair()
+        ours.setblocking(False)
+        further = [outlet.device(_CABLE)] if has_way_out else []
+        # No path of the user's is spelt: the kernel would end it at a comma, a colon or a space.
+        words = kernel.command(
+            program.absolute(),
+            disk=Path(f"/proc/self/fd/{disk}"),
+            memory=memory,
+            bell=theirs.fileno(),
+            mib=mib,
+            run=Path(),
+            devices=further if folder else [*further, kernel.MEMFD],
+            read_only=read_only or os.geteuid() == 0,
         )
-    os.close(memory)
-    _await_life(paths, process, ours)
+        shutil.rmtree(paths.run / kernel.NAME, ignore_errors=True)  # a killed kernel's
+        with theirs, open(_log(paths), "wb", opener=_private) as output:
+            process = subprocess.Popen(
+                words,
+                cwd=paths.run,
+                stdin=subprocess.DEVNULL,
+                stdout=output,
+                stderr=subprocess.STDOUT,
+                env=dict(kernel.environment(os.path.abspath(folder or paths.run))),
+                pass_fds=(disk, memory, theirs.fileno()),
+                start_new_session=True,
+                preexec_fn=_prepare_process,
+            )
+        _await_life(paths, process, ours)
     return Guest(paths, process, Wire(shared, ours.detach(), inner=False))
+
+
+@contextlib.contextmanager
+def _open_disk(path: Path) -> Iterator[int]:
+    """The disk for a kernel that starts meanwhile; a new one goes again if none does."""
+    if shutil.disk_usage(path.parent).free < _ROOM_BYTES:
+        raise SystemFailure(
+            f"cannot start the lab's own kernel: no space left for {path}",
+            hint="free some on that disk; the lab leaves its last 256 MB alone",
+        )
+    is_new = not path.exists()
+    kernel.make_disk(path)
+    _wait_until_free(path)
+    descriptor = os.open(path, os.O_PATH | os.O_CLOEXEC)
+    try:
+        yield descriptor
+    except LabkitError:
+        if is_new:
+            path.unlink()
+        raise
+    finally:
+        os.close(descriptor)
 
 
 def _await_life(paths: LabPaths, process: subprocess.Popen[bytes], bell: socket.socket) -> None:
@@ -252,7 +285,7 @@ def _await_life(paths: LabPaths, process: subprocess.Popen[bytes], bell: socket.
     os.close(ended)
     if bell.fileno() in ready and bell.recv(1, socket.MSG_PEEK):  # nothing: it has hung up
         return
-    process.kill()
+    os.killpg(process.pid, signal.SIGKILL)
     process.wait()
     bell.close()
     raise SystemFailure(
@@ -261,8 +294,12 @@ def _await_life(paths: LabPaths, process: subprocess.Popen[bytes], bell: socket.
     )
 
 
-def _become_powerless() -> None:
+def _prepare_process() -> None:
     """A kernel is a program that needs no rights, also when root starts it."""
+    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))  # a panic would write out all its memory
+    # It keeps records for every page up to its heap: 16 MB of them where that lies far away.
+    with contextlib.suppress(OSError):  # Docker's default profile refuses
+        forbid_random_addresses()
     forbid_new_privileges()
     if os.geteuid() == 0:
         with contextlib.suppress(OSError):  # where some were withheld, so was this

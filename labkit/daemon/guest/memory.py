@@ -1,8 +1,9 @@
 """Giving memory back: what the kernel inside has freed, the machine still holds for it.
 
 The kernel's memory is a file, which grows with each page that is used and never shrinks by itself.
-User-Mode Linux can give up pages on request (its management console's `config mem=-SIZE`) and take
-them back: in between they are cut out of the file. So the free ones go round now and then.
+Our kernel cuts all free pages out of it when its management console is told `config mem=trim`. Any
+other can give up pages (`config mem=-SIZE`) and take them back, and cuts them out in between: there
+the free ones go round now and then.
 """
 
 from __future__ import annotations
@@ -81,9 +82,23 @@ class Memory:
         unseen = (path for path in folder.iterdir() if "deleted" in os.readlink(path))
         return max((path.stat().st_blocks * 512 for path in unseen), default=0)
 
+    def _trim(self) -> bool:
+        """Whether the kernel knows how."""
+        try:
+            self._console.ask("config mem=trim")
+        except TimeoutError:
+            raise
+        except OSError:
+            return False
+        return True
+
     def _look(self) -> None:
         try:
-            spare = spare_mib(self._console.ask("proc meminfo"), self._held_bytes())
+            spare = (
+                0
+                if self._trim()
+                else spare_mib(self._console.ask("proc meminfo"), self._held_bytes())
+            )
         except (OSError, ValueError, KeyError):
             spare = 0  # it does not answer now, or a file was closed meanwhile
         self._give_up(spare // _STEP_MIB)

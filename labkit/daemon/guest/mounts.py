@@ -10,6 +10,7 @@ from pathlib import Path
 
 from labkit.base.machinefiles import mount_machine
 from labkit.base.syscalls import MS_BIND, MS_NODEV, MS_NOSUID, MS_REC, MS_SHARED, mount
+from labkit.daemon.guest.choice import MACHINE
 from labkit.daemon.guest.kernel import MODULES
 
 __all__ = [
@@ -21,8 +22,9 @@ __all__ = [
     "use_resolver",
 ]
 
-MACHINE = "machine"
-"""The folder in the home and in the run folder where the machine's own is seen."""
+_DISK_OPTIONS = "discard,commit=1,nodelalloc,dioread_lock,noinit_itable,errors=remount-ro"
+"""To kill this kernel is to pull its plug. Without delayed allocation a file's content reaches the
+disk before its name does, so that no layer or record comes back empty (ext4(5))."""
 _KEPT_OUTSIDE = ("etc",)
 """What users write themselves, and expect to find where they wrote it."""
 
@@ -52,7 +54,7 @@ def mount_lab(home: Path, run: Path) -> Path:
     Returns the folder in which the machine's own run folder is seen.
     """
     mount("run", str(run), "tmpfs", MS_NOSUID | MS_NODEV, "mode=700")
-    mount("/dev/ubda", str(home), "ext4", 0, "discard,commit=1")
+    mount("/dev/ubda", str(home), "ext4", 0, _DISK_OPTIONS)
     home.chmod(0o700)
     for folder in (home, run):
         (folder / MACHINE).mkdir(exist_ok=True)

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import contextlib
+import errno
+import re
 import socket
 import time
 from collections.abc import Sequence
@@ -16,6 +18,9 @@ __all__ = ["Place", "accept", "take"]
 _DATAGRAM_BYTES_MAX = 65535
 _IDLE_S = 60.0
 _CLIENTS_MAX = 256
+_REQUEST = re.compile(
+    r"unix nodes/\w[\w.-]*/docker\.sock|(tcp|udp) [\w.:%-]* \d{1,5} \d{1,5}", re.ASCII
+)
 
 
 class Place:
@@ -61,10 +66,12 @@ def accept(carrier: Carrier, listener: socket.socket, target: str) -> None:
 
 
 def take(carrier: Carrier, run: Path, words: Sequence[str]) -> Place:
-    """`unix NAME`, beneath the run folder, or `tcp|udp ADDRESS PORT INNER_PORT`.
+    """`unix nodes/NODE/docker.sock`, beneath the run folder, or `tcp|udp ADDRESS PORT INNER_PORT`.
 
-    Raises OSError where somebody else has it.
+    Raises OSError where somebody else has it, and for any other words: they come from inside.
     """
+    if not _REQUEST.fullmatch(" ".join(words)) or any(int(port) >> 16 for port in words[2:]):
+        raise OSError(errno.EINVAL, "no such place on the machine")
     kind, name, *ports = words
     if kind == "unix":
         return _UnixPlace(carrier, run, name)
@@ -78,27 +85,30 @@ def take(carrier: Carrier, run: Path, words: Sequence[str]) -> Place:
         if kind == "tcp":
             listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         listener.bind((name, outer))
-        if kind == "tcp":
-            listener.listen(128)
-            accept(carrier, listener, target)
-        else:
-            _Datagrams(carrier, listener, target)
+        if kind == "udp":
+            return _Datagrams(carrier, listener, target)
+        listener.listen(socket.SOMAXCONN)
+        accept(carrier, listener, target)
     except BaseException:
         listener.close()
         raise
     return Place(carrier, listener)
 
 
-class _Datagrams:
+class _Datagrams(Place):
     """One UDP port: each client has a connection of its own inside, kept while he talks."""
 
     def __init__(self, carrier: Carrier, listener: socket.socket, target: str) -> None:
-        self._carrier = carrier
-        self._listener = listener
+        super().__init__(carrier, listener)
         self._target = target
         self._clients: dict[object, tuple[socket.socket, float]] = {}
         listener.setblocking(False)
         carrier.watch(listener.fileno(), self._arrived)
+
+    def close(self) -> None:
+        for client in list(self._clients):
+            self._forget(client)
+        super().close()
 
     def _arrived(self) -> None:
         with contextlib.suppress(OSError):
@@ -112,11 +122,15 @@ class _Datagrams:
                 self._carrier.carry(far, self._target)
                 self._carrier.watch(line.fileno(), lambda: self._answer(line, client))
             self._clients[client] = (line, time.monotonic())
-            line.send(data)
+            if data:  # on the wire an empty one would be the end
+                line.send(data)
 
     def _answer(self, line: socket.socket, client: tuple[str, int]) -> None:
         with contextlib.suppress(OSError):
-            self._listener.sendto(line.recv(_DATAGRAM_BYTES_MAX), client)
+            if data := line.recv(_DATAGRAM_BYTES_MAX):
+                self._listener.sendto(data, client)
+            else:  # refused inside; his next datagram gets a new connection
+                self._forget(client)
 
     def _expire(self) -> None:
         """Forget clients that have been silent, and the one silent for longest of too many."""
@@ -125,6 +139,9 @@ class _Datagrams:
         if len(self._clients) >= _CLIENTS_MAX and not old:
             old = [min(self._clients, key=lambda client: self._clients[client][1])]
         for client in old:
-            line, _ = self._clients.pop(client)
-            self._carrier.forget(line.fileno())
-            line.close()
+            self._forget(client)
+
+    def _forget(self, client: object) -> None:
+        line, _ = self._clients.pop(client)
+        self._carrier.forget(line.fileno())
+        line.close()

@@ -16,7 +16,7 @@ import os
 
 __all__ = ["MEMORY_BYTES", "RING_BYTES", "Wire", "leave_letter", "read_letter"]
 
-RING_BYTES = 1 << 22
+RING_BYTES = 1 << 21
 _PAGE = 4096
 MEMORY_BYTES = _PAGE + 2 * RING_BYTES
 _LETTER = _PAGE + RING_BYTES
@@ -74,7 +74,7 @@ class Wire:
 
     def ring(self) -> None:
         """Wake the other side. A line that is full of bells has woken it."""
-        with contextlib.suppress(BlockingIOError):
+        with contextlib.suppress(BlockingIOError, ConnectionError):  # `heard` tells of its end
             os.write(self.bell, b"!")
 
     def heard(self) -> bool:

@@ -3,7 +3,8 @@
 The kernel counts time by a clock that stands still while a laptop sleeps. And its own disk is a
 file that grows: were the machine's disk full first, writes would fail that the kernel has promised.
 So the machine's side tells both every now and then, and inside the clock is set, and as much of the
-disk kept back as the machine has no room for.
+disk kept back as the machine has no room for. If others fill it all the same, the kernel's disk
+takes no more writes; then the lab ends, and its next start finds the disk as its journal left it.
 """
 
 from __future__ import annotations
@@ -16,9 +17,10 @@ import struct
 import time
 from pathlib import Path
 
+from labkit.base.errors import SystemFailure
 from labkit.daemon.guest.carrier import Carrier
 
-__all__ = ["TOLD", "Surroundings", "kept_back", "take_in"]
+__all__ = ["TOLD", "Surroundings", "disk_errors", "kept_back", "take_in"]
 
 TOLD = "machine"
 """The first word of the name under which it is told; then the time and the free bytes."""
@@ -53,13 +55,23 @@ def kept_back(kept: int, free_inside: int, free_outside: int) -> int:
     return min(wanted, kept + free_inside // _STEP * _STEP)
 
 
-def take_in(told: list[str], home: Path) -> None:
-    """Inside: set the clock, and keep back what the machine's disk has no room for."""
+def disk_errors() -> int:
+    """Inside: how often the disk has failed since it was made."""
+    return int(Path("/sys/fs/ext4/ubda/errors_count").read_text())
+
+
+def take_in(told: list[str], home: Path, errors_before: int = 0) -> None:
+    """Inside: set the clock, and keep back what the machine's disk has no room for.
+
+    Raises SystemFailure when the disk has failed.
+    """
     # The machine keeps all these files in its own memory too; `Memory` can give this one back.
-    Path("/proc/sys/vm/drop_caches").write_text("1")
+    Path("/proc/sys/vm/drop_caches").write_text("3")
     now, free_outside = float(told[0]), int(told[1])
     if abs(time.time() - now) > _CLOCK_S:
         time.clock_settime(time.CLOCK_REALTIME, now)
+    if disk_errors() > errors_before:
+        raise SystemFailure("its disk has failed: was the machine's full?")
     file = os.open(home / "kept-back", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
     try:
         kept = os.fstat(file).st_size

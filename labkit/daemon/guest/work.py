@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import gc
 import os
+import signal
 import subprocess
 import sys
 from collections.abc import Sequence
@@ -41,12 +43,17 @@ class Daemon:
     def _start(self) -> None:
         """A copy of this process becomes labkitd: Python and half its modules are there already."""
         self._starts += 1
+        gc.freeze()  # pages that the collector does not walk through stay shared
         self.pid = os.fork()
         if self.pid:
             return
         code = 1
         try:
             os.setsid()
+            # The first process's connections would never end while a copy holds them.
+            signal.set_wakeup_fd(-1)
+            signal.signal(signal.SIGCHLD, signal.SIG_DFL)
+            os.closerange(3, max(map(int, os.listdir("/proc/self/fd"))) + 1)
             from labkit.daemon.__main__ import main as serve
 
             code = serve(self._arguments)

@@ -17,6 +17,8 @@ class Kernel:
     def ask(self, request):
         if request == "proc meminfo":
             return ""
+        if request == "config mem=trim":
+            raise OSError("Expected increment to start with '-' or '+'")
         change = int(request.removeprefix("config mem=").removesuffix("M"))
         if change > 0 and self.refusals:
             self.refusals -= 1

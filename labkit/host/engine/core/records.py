@@ -30,6 +30,7 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import SystemFailure
+from labkit.base.machinefiles import hand_to_machine
 from labkit.host.engine.core.sealedwords import SealedWords
 
 __all__ = ["EVENTS_KEPT", "HISTORY_KEPT", "Records", "StoredContainer", "Write"]
@@ -201,6 +202,9 @@ class Records:
                 return
             _finish(jobs[0], error)
             return
+        if any(job.done for job in jobs):
+            with contextlib.suppress(OSError):  # the record stands; a disk that fails stops the lab
+                hand_to_machine(self._path.parent)
         for job in jobs:
             _finish(job, None)
 

@@ -1,0 +1,36 @@
+"""What `labkit status` and `doctor` say about kernels: which one, and what the other one keeps."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from labkit.daemon.guest.choice import DISK, MACHINE, inside
+from labkit.host.isolation.findings import Finding
+
+__all__ = ["findings", "warnings"]
+
+
+def findings() -> list[Finding]:
+    """The doctor's lines about a kernel of the lab's own; none on the machine's."""
+    guest = inside()
+    if guest is None:
+        return []
+    why = f"because {guest.reason}"
+    own = Finding("kernel of its own", True, f"User-Mode Linux, {why}", why)
+    return [own, *(Finding(name, False, *rest) for name, *rest in guest.missing)]
+
+
+def warnings(home: Path) -> list[str]:
+    """Sentences for a lab whose home is `home`."""
+    found = [f"{one.name}: {one.found} ({one.fix})" for one in findings() if not one.ok]
+    if inside() is None:
+        other, name, is_kept = "own", "a kernel of its own", (home / DISK).exists()
+    else:
+        images = (home / MACHINE).glob("hosts/*/*/blobs/sha256/*")
+        other, name, is_kept = "machine", "the machine's kernel", any(images)
+    if is_kept:
+        found.append(
+            f"what this lab made in {name} is kept apart: `labkit down; labkit up --kernel {other}`"
+            " opens it, and `docker save` and `docker cp` take images and files out"
+        )
+    return found

@@ -1,0 +1,162 @@
+"""A kernel of the lab's own is killed, runs out of room, gets a neighbour: nothing is lost."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import random
+import signal
+import socket
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+import pytest
+
+from labkit.base.waiting import wait_until
+
+from .conftest import Lab, private_lab
+from .pod_kit import HOME, lab_for_pods, need_kernel, pod
+
+LABKIT = (sys.executable, "-P", "-m", "labkit.cli")
+
+
+@pytest.fixture(scope="module")
+def lab():
+    with private_lab(LABKIT_KERNEL="own", LABKIT_LINUX=str(need_kernel())) as made:
+        made.ok("pull", "-q", "busybox")
+        yield made
+
+
+def labkit(lab, *words):
+    return subprocess.run([*LABKIT, *words], env=lab.env, capture_output=True, text=True)
+
+
+def kernel_of(lab):
+    return int((lab.paths.run / "kernel" / "pid").read_text())
+
+
+def kill_kernel(lab):
+    os.kill(kernel_of(lab), signal.SIGKILL)
+    assert lab.process.wait(60)
+    assert wait_until(lambda: not lab.leftovers(), 30), lab.leftovers()
+    lab.start()
+
+
+def test_what_was_answered_outlives_a_kernel_that_is_killed_at_once(lab):
+    lab.ok("run", "--name=maker", "busybox", "sh", "-c", "seq 50000 > /numbers")
+    lab.ok("commit", "maker", "numbers")
+    lab.ok("run", "--rm", "-v", "kept:/v", "busybox", "sh", "-c", "echo here > /v/file")
+    lab.ok("network", "create", "last")
+    kill_kernel(lab)
+    words = ("run", "--rm", "--network=last", "-v", "kept:/v", "numbers")
+    assert lab.ok(*words, "tail", "-qn1", "/numbers", "/v/file") == "50000\nhere\n"
+
+
+def test_a_kernel_killed_in_a_build_and_a_load_goes_on_from_whole_layers(lab, tmp_path):
+    data = random.Random(1).randbytes(1 << 20)
+    (tmp_path / "data").write_bytes(data)
+    steps = "FROM busybox\nCOPY data /\nRUN cp /data /copy\n"
+    (tmp_path / "Dockerfile").write_text(steps + "RUN echo $((6 * 7))nd; sleep 600\n")
+    build = ("docker", "build", "-t", "built", str(tmp_path))
+    with (
+        socket.socket(socket.AF_UNIX) as load,
+        subprocess.Popen(
+            [*LABKIT, *build], env=lab.env, stdout=subprocess.PIPE, stderr=subprocess.STDOUT
+        ) as building,
+    ):
+        load.connect(str(lab.paths.docker_socket))
+        load.sendall(b"POST /images/load HTTP/1.1\r\nHost: lab\r\nContent-Length: 9999\r\n\r\n")
+        assert any(b"42nd" in line for line in building.stdout)
+        kill_kernel(lab)
+        assert building.wait(60)
+    (tmp_path / "Dockerfile").write_text(steps)
+    again = labkit(lab, *build)
+    assert "cache" in (again.stdout + again.stderr).lower()
+    sums = lab.ok("run", "--rm", "built", "sha256sum", "/data", "/copy").split()[::2]
+    assert sums == [hashlib.sha256(data).hexdigest()] * 2
+
+
+def test_a_daemon_that_dies_inside_is_replaced_and_its_clients_are_let_go(lab):
+    lab.ok("run", "-d", "--name=stays", "busybox", "sleep", "600")
+    lab.docker("run", "--pid=host", "--privileged", "busybox", "killall", "-9", "labkitd")
+    assert lab.ok("exec", "stays", "echo", "still") == "still\n"
+    lab.ok("rm", "-f", "stays")
+
+
+def test_the_other_kernel_is_refused_while_the_lab_is_up(lab):
+    done = labkit(lab, "up", "--kernel", "machine")
+    assert done.returncode == 1
+    assert "labkit down && labkit up --kernel machine" in done.stderr
+
+
+@pytest.mark.namespaces
+def test_a_second_lab_with_an_odd_home_says_what_its_other_kernel_keeps(lab, short_tmp):
+    second = Lab(short_tmp / "a b,c:ü", settings={"LABKIT_LINUX": lab.env["LABKIT_LINUX"]})
+
+    def up(kernel):
+        labkit(second, "down")
+        done = labkit(second, "up", "--kernel", kernel)
+        assert done.returncode == 0, done.stderr
+        return done.stdout
+
+    try:
+        assert "kept apart" not in up("machine")
+        second.ok("pull", "-q", "busybox")
+        assert "labkit up --kernel machine" in up("own")
+        for each in (lab, second):
+            assert each.ok("run", "--rm", "busybox", "echo", "runs") == "runs\n"
+        assert "labkit up --kernel own" in up("machine")
+        assert second.ok("images", "-q")
+    finally:
+        labkit(second, "reset", "--force")
+    assert not second.leftovers()
+
+
+@pytest.mark.slow
+def test_memory_is_taken_as_needed_and_given_back(lab):
+    def held_mib():
+        files = Path(f"/proc/{kernel_of(lab)}/fd").iterdir()
+        return max(one.stat().st_blocks for one in files if "deleted" in os.readlink(one)) >> 11
+
+    lab.ok("run", "-d", "--name=hungry", "--tmpfs=/m", "busybox", "sleep", "600")
+    lab.ok("exec", "hungry", "dd", "if=/dev/zero", "of=/m/file", "bs=1M", "count=400")
+    full = held_mib()
+    assert 400 < full < 800
+    lab.ok("rm", "-f", "hungry")
+    assert wait_until(lambda: held_mib() < full - 300, 120, every_s=1), held_mib()
+
+
+@pytest.mark.slow
+def test_a_lab_lives_through_a_sleep(lab):
+    lab.ok("run", "-d", "--name=sleeper", "busybox", "sleep", "600")
+    for number in (lab.process.pid, kernel_of(lab)):
+        os.kill(number, signal.SIGSTOP)
+    time.sleep(25)  # longer than any of their timers
+    for number in (lab.process.pid, kernel_of(lab)):
+        os.kill(number, signal.SIGCONT)
+    assert abs(int(lab.ok("exec", "sleeper", "date", "+%s")) - time.time()) < 20
+    lab.ok("rm", "-f", "sleeper")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("filler", ["a container", "somebody else"])
+def test_a_full_disk_loses_nothing(filler):
+    small = f"--tmpfs={HOME}:size=700m,uid=1000"
+    with lab_for_pods() as outer, pod(outer, "small", small) as visitor:
+        shell = (*LABKIT, "docker", "run", "--rm", "-v", "kept:/v", "busybox", "sh", "-c")
+        visitor.ok(*shell, "echo here > /v/file")
+        if filler == "somebody else":
+            visitor.run("sh", "-c", "cat /dev/zero > filler")
+            visitor.run(*shell, "echo more > /v/other")  # the lab ends over it
+            assert wait_until(lambda: "labkit.daemon" not in visitor.processes(), 60, every_s=1)
+        refused = visitor.run(*shell, "dd if=/dev/zero of=/filler bs=1M")
+        assert refused.returncode
+        assert "o space left" in refused.stderr, refused.stderr
+        visitor.ok("sh", "-c", "rm -f filler; sleep 3")
+        assert visitor.ok(*shell, "cat /v/file") == "here\n"
+        visitor.ok(*LABKIT, "down")
+        assert visitor.ok(*shell, "cat /v/file") == "here\n"
+        visitor.ok(*LABKIT, "down")
+        visitor.ok("/sbin/e2fsck", "-fp", ".local/share/labkit/disk")
