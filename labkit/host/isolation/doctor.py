@@ -149,7 +149,7 @@ def _cgroups(probe: Probe, paths: LabPaths) -> Iterable[Finding]:
         return
     found = f"{probe.cgroup}: {', '.join(sorted(probe.controllers & wanted))}"
     meaning = f"no limits for {', '.join(missing)}" if missing else ""
-    fix = ""
+    fix = "nothing to do here: this kernel or its boot options leave them out" if missing else ""
     if missing and os.geteuid() != 0:
         fix = "as root: systemctl edit user@.service, [Service] Delegate=cpu cpuset io memory pids"
     yield Finding("cgroups", not missing, found, meaning, fix)

@@ -248,7 +248,7 @@ class CgroupDriver:
         other = OTHER_NAMES.get(setting.file)
         if other is None or (base / setting.file).exists() or not (base / other).exists():
             return setting
-        return replace(setting, file=other)
+        return replace(setting, file=other, value=setting.bfq_value or setting.value)
 
     def device_program(self, order: GroupOrder) -> int | None:
         """The loaded v2 program of an order, kept open by this driver; None where none may be."""

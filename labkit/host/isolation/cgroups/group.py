@@ -175,11 +175,11 @@ class Cgroup:
         folder = self.v1.get(setting.controller, self.unified)
         if folder is None:
             return setting.missing
-        name = setting.file
+        name, value = setting.file, setting.value
         if name in OTHER_NAMES and not (folder / name).exists():
-            name = OTHER_NAMES[name]
+            name, value = OTHER_NAMES[name], setting.bfq_value or value
         try:
-            write_file(folder / name, setting.value)
+            write_file(folder / name, value)
         except OSError as error:
             if error.errno in _REFUSED and setting.missing:
                 return setting.missing

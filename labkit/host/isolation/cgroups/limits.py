@@ -10,7 +10,7 @@ import math
 import os
 import stat
 from collections.abc import Callable, Collection, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from labkit.base.errors import InvalidParameter
 from labkit.host.isolation.cgroups.devices import parse_device_rule
@@ -47,6 +47,8 @@ class Setting:
     file: str
     value: str
     missing: str = ""
+    bfq_value: str = field(default="", compare=False)
+    """A weight as the bfq scheduler's file takes it, whose scale ends at 1000 as Docker's does."""
 
 
 def _sentence(what: str, consequence: str) -> str:
@@ -233,11 +235,12 @@ def settings_v2(
         out.append(Setting("pids", "pids.max", _or_max(limits.pids), NO_PIDS))
     if limits.blkio_weight:
         value = str(_block_weight_v2(limits.blkio_weight))
-        out.append(Setting("io", "io.weight", value, NO_WEIGHT))
+        out.append(Setting("io", "io.weight", value, NO_WEIGHT, str(limits.blkio_weight)))
     for device in limits.blkio_weight_devices:
         major, minor = device_number(device.path)
         value = f"{major}:{minor} {_block_weight_v2(device.rate)}"
-        out.append(Setting("io", "io.weight", value, NO_DEVICE_WEIGHT))
+        plain = f"{major}:{minor} {device.rate}"
+        out.append(Setting("io", "io.weight", value, NO_DEVICE_WEIGHT, plain))
     for kind, devices in _throttles(limits):
         for device in devices:
             major, minor = device_number(device.path)

@@ -64,7 +64,7 @@ def _listed(text: str) -> list[int]:
 
 
 def _cpuset(folder: Path, effective: str) -> dict[str, Any]:
-    if not folder.is_dir():
+    if not (folder / f"cpuset.cpus{effective}").exists():  # no such controller
         return {}
     lists = {
         kind: _listed(_text(folder / f"cpuset.{kind}{effective}")) for kind in ("cpus", "mems")
