@@ -307,8 +307,8 @@ class Capture:
             self.tracer.close()
 
     def ordered(self) -> list[Captured]:
-        """Packets by time; those of one instant in the order in which they were seen."""
-        return sorted(self.packets, key=lambda found: (found.at_ns, found.number))
+        """Packets by time; within a clock's tick, one on a cable leaves before it arrives."""
+        return sorted(self.packets, key=lambda one: (one.at_ns, one.direction == "in", one.number))
 
     def where(self, found: Captured) -> str:
         """The interface in words."""
