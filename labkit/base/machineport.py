@@ -8,6 +8,7 @@ as it is open itself. Elsewhere it is a socket like any other.
 
 from __future__ import annotations
 
+import contextlib
 import errno
 import os
 import socket
@@ -17,6 +18,7 @@ __all__ = ["DOOR", "MachineSocket"]
 
 DOOR = "LABKIT_MACHINE"
 _ANSWER_BYTES = 100
+_PATIENCE_S = 5.0
 
 
 class MachineSocket(socket.socket):
@@ -65,7 +67,11 @@ class MachineSocket(socket.socket):
         return self._address or super().getsockname()
 
     def close(self) -> None:
-        """Let the machine's port go as well."""
+        """Let the machine's port go as well; it is free when this returns."""
         if self._lease is not None:
+            with contextlib.suppress(OSError):  # closed before
+                self._lease.settimeout(_PATIENCE_S)
+                self._lease.shutdown(socket.SHUT_WR)
+                self._lease.recv(1)
             self._lease.close()
         super().close()

@@ -32,7 +32,6 @@ from labkit.host.isolation.cgroups import CgroupDriver
 
 ROOT = Path(__file__).resolve().parents[2]
 START_S = 60.0
-PASSED_ON = ("LABKIT_SHIM", "LABKIT_OFFLINE", "LABKIT_KERNEL", "LABKIT_LINUX")
 
 
 class _Connection(http.client.HTTPConnection):
@@ -65,7 +64,7 @@ class Lab:
         """What every program of this lab sees: its folders, its socket, no configuration."""
         return {
             **{k: v for k, v in os.environ.items() if not k.startswith(("DOCKER_", "LABKIT_"))},
-            **{k: os.environ[k] for k in PASSED_ON if k in os.environ},
+            **{k: os.environ[k] for k in ("LABKIT_SHIM", "LABKIT_OFFLINE") if k in os.environ},
             "LABKIT_HOME": str(self.paths.home),
             "LABKIT_RUN": str(self.paths.run),
             "DOCKER_HOST": f"unix://{self.paths.docker_socket}",

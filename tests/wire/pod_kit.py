@@ -86,6 +86,12 @@ def need_kernel() -> Path:
     return program
 
 
+def need_built_kernel() -> None:
+    """Skip where there is Debian's only."""
+    if need_kernel().name == "linux.uml":
+        pytest.skip("Debian's kernel lacks nftables and more: make kernel")
+
+
 @contextlib.contextmanager
 def lab_for_pods() -> Iterator[Lab]:
     """A lab of this machine that has the pods' image."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import csv
 import http.server
 import os
 import shutil
@@ -12,24 +13,19 @@ import sys
 import threading
 import time
 import urllib.request
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 from labkit import isolation
 from labkit.base.errors import Unsupported
-from labkit.daemon.guest.kernel import find_kernel
 from tests.wire.conftest import ROOT, private_lab
+from tests.wire.pod_kit import need_built_kernel, need_kernel
 
 
 @pytest.fixture(scope="module")
 def lab():
-    try:
-        program = find_kernel()
-    except Unsupported as missing:
-        pytest.skip(missing.message)
-    if shutil.which("docker") is None:
-        pytest.skip("the docker client is not installed")
-    with private_lab(patience_s=60, LABKIT_KERNEL="own", LABKIT_LINUX=str(program)) as made:
+    with private_lab(patience_s=60, LABKIT_KERNEL="own", LABKIT_LINUX=str(need_kernel())) as made:
         made.ok("pull", "-q", "busybox")
         yield made
 
@@ -51,6 +47,23 @@ def test_status_says_which_kernel_and_why(lab):
     assert (status["kernel"], status["kernel_reason"]) == ("own", "it was asked for")
     assert status["pid"] == lab.process.pid
     assert status["docker_socket"] == str(lab.paths.docker_socket)
+
+
+def test_the_doctor_says_why_and_has_advice_for_all_that_is_missing(lab):
+    _, lines = lab.request("GET", "/v1/doctor", lab=True)
+    assert lines[0]["found"] == "User-Mode Linux, because it was asked for"
+    assert all(line["ok"] or line["fix"] for line in lines)
+
+
+def test_a_hundred_clients_follow_one_log(lab):
+    words = "echo one; until [ -e /go ]; do sleep 0.2; done; echo two"
+    lab.ok("run", "-dt", "--name=followed", "busybox", "sh", "-c", words)
+    path = "/containers/followed/logs?follow=1&stdout=1"
+    with ThreadPoolExecutor(100) as clients:
+        answers = [clients.submit(lab.request, "GET", path) for _ in range(100)]
+        lab.ok("exec", "-d", "followed", "touch", "/go")
+    assert {one.result() for one in answers} == {(200, "one\r\ntwo\r\n")}
+    lab.ok("rm", "followed")
 
 
 def test_input_goes_in_to_its_end_and_the_answer_comes_out(lab):
@@ -77,6 +90,14 @@ def test_a_published_port_answers_on_the_machine(lab):
         client.connect((host, int(port)))
 
 
+def test_a_port_that_nobody_listens_behind_resets_its_clients(lab):
+    lab.ok("run", "-d", "--name=deaf", "-p", "127.0.0.1::80", "busybox", "sleep", "100")
+    host, port = lab.ok("port", "deaf", "80").split()[0].split(":")
+    with pytest.raises(ConnectionResetError), socket.create_connection((host, port), 60) as client:
+        client.recv(1)
+    lab.ok("rm", "-f", "deaf")
+
+
 def test_a_port_that_is_taken_on_the_machine_is_refused(lab):
     with serving() as port:
         done = lab.docker("run", "--rm", "-p", f"127.0.0.1:{port}:80", "busybox", "true")
@@ -98,6 +119,12 @@ def test_folders_of_the_machine_can_be_read_and_written_where_they_are_mounted(l
     tmp_path.chmod(0o755)
     words = "cat /m/word && echo written > /m/answer"
     assert lab.ok("run", "--rm", "-v", f"{tmp_path}:/m", "busybox", "sh", "-c", words) == "seen"
+    assert (tmp_path / "answer").read_text() == "written\n"
+
+
+def test_a_volume_that_binds_a_folder_of_the_machine_can_be_written(lab, tmp_path):
+    lab.ok("volume", "create", "-otype=none", "-oo=bind", f"-odevice={tmp_path}", "bound")
+    lab.ok("run", "--rm", "-v", "bound:/m", "busybox", "sh", "-c", "echo written > /m/answer")
     assert (tmp_path / "answer").read_text() == "written\n"
 
 
@@ -129,6 +156,16 @@ def test_a_container_stands_in_the_hosts_own_network(lab, driver):
     lab.ok("run", "--rm", "--network=lan", "busybox", "ping", "-c1", "-w60", "192.168.77.9")
     lab.ok("rm", "-f", "there", "neighbour")
     lab.ok("network", "rm", "lan")
+
+
+def test_a_weight_on_the_disk_is_set_on_the_scale_of_its_scheduler(lab):
+    need_built_kernel()
+    shown = ("cat", "/sys/fs/cgroup/io.bfq.weight")
+    lab.ok("run", "-d", "--name=heavy", "--blkio-weight=300", "busybox", "sleep", "100")
+    assert lab.ok("exec", "heavy", *shown) == "default 300\n"
+    lab.ok("update", "--blkio-weight=700", "heavy")
+    assert lab.ok("exec", "heavy", *shown) == "default 700\n"
+    lab.ok("rm", "-f", "heavy")
 
 
 def test_the_clock_inside_follows_the_machines(lab):
@@ -164,16 +201,57 @@ def test_one_command_in_a_kernel_of_its_own_changes_what_it_may(lab, tmp_path):
     assert [path.name for path in tmp_path.rglob("*")] == ["open", "file"]
 
 
+def test_two_commands_at_once_and_each_hears_that_it_is_to_end(lab):
+    words = "trap 'echo told; exit 9' TERM; echo ready; sleep 600 >/dev/null 2>&1 & wait"
+    command = [sys.executable, "-m", "labkit.daemon.guest.run", "sh", "-c", words]
+    runs = [subprocess.Popen(command, env=lab.env, stdout=subprocess.PIPE) for _ in range(2)]
+    ready = [run.stdout.readline() for run in runs]
+    for run in runs:
+        run.terminate()
+    assert [(run.communicate(timeout=60)[0], run.returncode) for run in runs] == [
+        (b"told\n", 9)
+    ] * 2
+    assert ready == [b"ready\n"] * 2
+
+
+@pytest.mark.slow
+def test_a_class_is_graded_in_it(lab, tmp_path):
+    exercise = next((ROOT / "exercises").glob("01-*"))
+    for student, name in (("ada", "solution"), ("bob", exercise.name)):
+        folder = tmp_path / "in" / student / exercise.name
+        folder.mkdir(parents=True)
+        shutil.copy(exercise / f"{name}.ipynb", folder / f"{exercise.name}.ipynb")
+    words = ["grade", exercise, "--submissions=in", "--out=out", "--kernel=own"]
+    subprocess.run(
+        [sys.executable, "-m", "labkit.cli", *words], cwd=tmp_path, env=lab.env, check=True
+    )
+    ada, bob = csv.DictReader((tmp_path / "out" / "grades.csv").read_text().splitlines())
+    assert (ada["score"], float(bob["score"])) == (ada["max"], 0)
+
+
+FURTHER = [
+    f"system/{name}" for name in ("isolation", "network", "builder", "image", "oci", "ground")
+]
+
+
 @pytest.mark.timeout(900)
-def test_the_engines_system_tests_hold_in_it(lab):
-    """As on the machine's kernel: real containers, and engines that are killed. /tmp is memory, for
-    the machine's own can only be read there."""
-    words = 'mount -t tmpfs tmpfs /tmp && TMPDIR=/tmp exec "$@"'
+@pytest.mark.parametrize(
+    "folder",
+    ["system/engine", *(pytest.param(one, marks=pytest.mark.slow) for one in (*FURTHER, "escape"))],
+)
+def test_the_system_tests_hold_in_it(lab, folder):
+    """As on the machine's kernel: real containers, and engines that are killed. /tmp lies on the
+    kernel's disk, for the machine's own can only be read there."""
+    if folder != "system/engine":
+        need_built_kernel()
+    words = (
+        'mount --bind "$TMPDIR" /tmp && TMPDIR=/tmp HYPOTHESIS_STORAGE_DIRECTORY=/tmp/h exec "$@"'
+    )
     done = subprocess.run(
         [
             *(sys.executable, "-m", "labkit.daemon.guest.run", "sh", "-c", words, "sh"),
             *(sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider"),
-            "tests/system/engine",
+            *("-m", "not slow", f"tests/{folder}"),
         ],
         cwd=ROOT,
         env=lab.env,
@@ -184,3 +262,4 @@ def test_the_engines_system_tests_hold_in_it(lab):
     )
     assert done.returncode == 0, done.stdout[-4000:] + done.stderr[-2000:]
     assert " passed" in done.stdout
+    assert "netem" not in done.stdout, "skipped for what this kernel is meant to have"

@@ -11,7 +11,7 @@ import sysconfig
 import pytest
 
 from .conftest import ROOT
-from .pod_kit import HOME, lab_for_pods, pod
+from .pod_kit import HOME, lab_for_pods, need_built_kernel, pod
 
 CHAPTERS = sorted((ROOT / "notebooks").glob("*.ipynb"))
 OF_PACKAGES = {"09": ["redis", "nginx"], "17": ["nginx"], "20": ["redis", "postgres"]}
@@ -93,6 +93,7 @@ def test_a_pod_without_ptrace_is_hollow_and_says_so(lab, tmp_path):
 @pytest.fixture(scope="module")
 def built(lab, tmp_path_factory):
     """A pod in which binder/postBuild has installed the lab, as its builder does."""
+    need_built_kernel()
     wheels = tmp_path_factory.mktemp("wheels")
     # The pod has no index: what compiles the core is brought along, all else is there.
     tools = ("scikit-build-core", "cffi", "cmake", "ninja")

@@ -10,6 +10,7 @@ import asyncio
 import contextlib
 import fcntl
 import os
+from collections import deque
 from collections.abc import AsyncIterator, Callable
 
 from aiohttp import web
@@ -18,7 +19,7 @@ __all__ = ["RequestBody", "after_first", "written_by"]
 
 _CHUNK = 1 << 18
 """As much as asyncio takes from a socket at once: smaller pieces cost more turns of the loop."""
-_GATHERED_MAX = 2 << 20
+_GATHERED_MAX = 1 << 20
 Write = Callable[[bytes], object]
 
 
@@ -67,6 +68,7 @@ class RequestBody:
         self._content = request.content
         self._loop = asyncio.get_running_loop()
         self._rest = memoryview(b"")
+        self._pieces: deque[bytes] = deque()
         self._received = 0
 
     def read(self, size: int, /) -> bytes:
@@ -76,18 +78,20 @@ class RequestBody:
         archive's reader wants its headers one by one.
         """
         if not self._rest:
-            arrived = asyncio.run_coroutine_threadsafe(self._gather(), self._loop)
-            self._rest = memoryview(arrived.result())
+            if not self._pieces:
+                asyncio.run_coroutine_threadsafe(self._gather(), self._loop).result()
+            whole = self._pieces.popleft() if self._pieces else b""
+            if len(whole) <= size:
+                return whole
+            self._rest = memoryview(whole)
         piece, self._rest = self._rest[:size], self._rest[size:]
         return bytes(piece)
 
-    async def _gather(self) -> bytes:
+    async def _gather(self) -> None:
         """The longer a body has been, the more is waited for; a wrong start is seen at once."""
         enough = self._received + min(self._received // 2, _GATHERED_MAX)
-        pieces = []
         while piece := await self._content.readany():
-            pieces.append(piece)
+            self._pieces.append(piece)
             self._received += len(piece)
             if self._received >= enough:
                 break
-        return b"".join(pieces)

@@ -39,7 +39,17 @@ _UNREAD_AGAIN_S, _UNREAD_AGAIN_S_MAX = 0.0005, 0.1
 class _End:
     """A connection on this side, and the stream that it is the end of."""
 
-    __slots__ = ("connection", "ending", "held", "least", "mask", "pending", "reading", "stream")
+    __slots__ = (
+        "connection",
+        "ending",
+        "has_heard",
+        "held",
+        "least",
+        "mask",
+        "pending",
+        "reading",
+        "stream",
+    )
 
     def __init__(self, connection: socket.socket, stream: int) -> None:
         self.connection = connection
@@ -49,6 +59,8 @@ class _End:
         """Until the connection has said all it will."""
         self.ending = False
         """The other side has said all; so shall we, once it is written."""
+        self.has_heard = False
+        """Whether anything came from the other side, if only its end."""
         self.held = False
         """Nothing more is written until the client has read what it was sent."""
         self.least = 1 if connection.type == socket.SOCK_STREAM else 1 << 16
@@ -182,6 +194,7 @@ class Carrier:
         end = self._ends.get(event.stream)
         if end is None:
             return
+        end.has_heard |= event.kind in ("data", "ended")
         if event.kind == "data":
             end.pending.append(memoryview(event.data))
             self._write(end)
@@ -190,6 +203,10 @@ class Carrier:
         elif event.kind == "ended":
             end.ending = True
             self._write(end)
+        elif event.kind == "reset" and not end.has_heard and _is_inet(end.connection):
+            # Refused there is refused here: a reset, not an empty answer.
+            end.connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+            self._drop(end)
         elif event.kind == "reset":
             end.reading, end.ending = False, True
             self._write(end)
@@ -334,6 +351,10 @@ class Carrier:
         del self._acts[descriptor]
         self._poller.unregister(descriptor)
         end.connection.close()
+
+
+def _is_inet(connection: socket.socket) -> bool:
+    return connection.family != socket.AF_UNIX
 
 
 def _count(connection: socket.socket, request: int) -> int:

@@ -67,7 +67,6 @@ def _live() -> None:
     door = run / "machine.sock"
     os.environ.clear()
     os.environ.update(letter["environment"])
-    os.environ[DOOR] = str(door)
     socket.sethostname(letter["hostname"])
     outer_run = mounts.mount_lab(home, run)
     for folder in letter.get("writable", ()):
@@ -90,6 +89,7 @@ def _live() -> None:
     if "command" in letter:
         work = Command(letter["command"], letter["folder"])
     else:
+        os.environ[DOOR] = str(door)  # what a command listens on stays inside
         log = home / mounts.MACHINE / "labkitd.log"
         work = Daemon([*letter["arguments"], f"--log-file={log}"], home)
     _carry(wire, work, home, outer_run, asking)
@@ -106,6 +106,9 @@ def _carry(wire: Wire, work: Work, home: Path, outer_run: Path, asking: socket.s
             return _connect_unix(run / where[0])
         if kind == surroundings.TOLD:
             surroundings.take_in(where, home, errors)
+            return _nobody()
+        if kind == "terminate":
+            os.kill(work.pid, signal.SIGTERM)
             return _nobody()
         family = socket.AF_INET6 if ":" in where[0] else socket.AF_INET
         form = socket.SOCK_DGRAM if kind == "udp" else socket.SOCK_STREAM

@@ -60,21 +60,45 @@ class Guest:
         self._code: int | None = None
         """A command's, once it has ended."""
         self._printing = 0
+        self._is_lab = False
+        self._passes_signal = False
         self._carrier = Carrier(wire, self._connect, first=True)
 
     def serve(self, listeners: Mapping[str, socket.socket]) -> int:
         """Carry every client of the lab's sockets inside until the lab is down."""
+        self._is_lab = True
         names = {"docker": self._paths.docker_socket.name, "lab": self._paths.lab_socket.name}
         for key, listener in listeners.items():
             places.accept(self._carrier, listener, f"unix {names[key]}")
         return self.live()
+
+    def finish(self) -> int:
+        """Carry until the command inside has ended; its exit code. A first signal is passed on.
+
+        Raises SystemFailure when the kernel ended before it.
+        """
+        self._passes_signal = True
+        self.live()
+        if self._code is None:
+            raise SystemFailure(
+                f"the kernel ended before its command: {_last_words(self._paths)}",
+                hint=f"everything it printed is in {_log(self._paths)}",
+            )
+        return self._code
+
+    def _signalled(self) -> None:
+        if self._passes_signal:
+            self._passes_signal = False
+            self._carrier.ask("terminate").close()
+        else:
+            self._carrier.stop()
 
     def live(self) -> int:
         """Carry until the first process inside has ended its work; its exit code.
 
         Raises SystemFailure when the kernel ended by itself.
         """
-        self._carrier.watch_signals((signal.SIGTERM, signal.SIGINT), self._carrier.stop)
+        self._carrier.watch_signals((signal.SIGTERM, signal.SIGINT), self._signalled)
         console = Console(self._paths.run / kernel.NAME / "mconsole")
         Memory(console, self._process.pid, self._carrier.after)
         Surroundings(self._carrier, self._paths.home)
@@ -107,7 +131,7 @@ class Guest:
         if words[0] == "exit" and words[-1].isdecimal():
             self._code = int(words[-1][:3])
             self._carrier.after(_LAST_WORDS_S if self._printing else 0, self._carrier.stop)
-        if words[0] != "listen":
+        if words[0] != "listen" or not self._is_lab:
             raise OSError(errno.ECONNREFUSED, f"nothing is at {target}")
         ours, theirs = socket.socketpair()
         try:
@@ -133,7 +157,8 @@ class Guest:
         def copy() -> None:
             data = ours.recv(_PIECE)
             if data:
-                with open(descriptor, "wb", closefd=False) as file:
+                # The command goes on without a reader, as behind `| head`.
+                with contextlib.suppress(OSError), open(descriptor, "wb", closefd=False) as file:
                     file.write(data)
             else:
                 self._carrier.forget(ours.fileno())
@@ -166,7 +191,7 @@ def _missing(memory_folder: str, *, has_way_out: bool) -> Iterator[tuple[str, st
     if not has_way_out:
         yield (
             "the kernel's way out",
-            "slirp4netns is missing, or does not start",
+            "slirp4netns 1.2 or newer is missing, or does not start",
             "no registry and nothing else outside can be reached",
             "as root: apt-get install slirp4netns",
         )

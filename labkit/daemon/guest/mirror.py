@@ -40,6 +40,8 @@ class Mirror:
             self._sockets[name] = self._carrier.ask(f"listen unix {name}")
         for name in self._sockets.keys() - found:
             self._sockets.pop(name).close()
+            with contextlib.suppress(OSError):  # the machine hears of that after the answer
+                (self._outer / name).unlink()
         self._copy_kubeconfig()
 
     def _copy_kubeconfig(self) -> None:

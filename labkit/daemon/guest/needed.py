@@ -37,7 +37,7 @@ def main() -> int:
     """The exit code: 0 when one is needed."""
     found = reason()
     if found:
-        print(f"labkit: this machine's kernel allows you no containers ({found}).")
+        print(f"labkit: a kernel of the lab's own is needed ({found}).")
     return not found
 
 

@@ -7,10 +7,13 @@ those in --writable. Its exit code is ours.
 from __future__ import annotations
 
 import argparse
+import contextlib
+import fcntl
+import itertools
 import os
 import sys
 import tempfile
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from labkit.base.errors import LabkitError
@@ -31,18 +34,31 @@ def main(argv: Sequence[str] | None = None) -> int:
         "folder": os.getcwd(),
         "writable": [os.path.abspath(folder) for folder in options.writable],
     }
-    # What such a kernel keeps between two runs are images; its own home, for a lab may be up.
-    home = LabPaths.from_environment().home / "commands"
-    with tempfile.TemporaryDirectory(prefix="labkit-") as run:
-        paths = LabPaths(home, Path(run))
-        try:
-            paths.prepare()
-            return start(paths, work, "it runs one command", read_only=True).live()
-        except LabkitError as error:
-            print(f"labkit: {error}", file=sys.stderr)
-            if error.hint:
-                print(f"  next: {error.hint}", file=sys.stderr)
-            return error.exit_code
+    try:
+        with tempfile.TemporaryDirectory(prefix="labkit-") as run, _free_home(Path(run)) as paths:
+            return start(paths, work, "it runs one command", read_only=True).finish()
+    except LabkitError as error:
+        print(f"labkit: {error}", file=sys.stderr)
+        if error.hint:
+            print(f"  next: {error.hint}", file=sys.stderr)
+        return error.exit_code
+
+
+@contextlib.contextmanager
+def _free_home(run: Path) -> Iterator[LabPaths]:
+    """A home that keeps images between two runs; a lab, and other commands, have their own."""
+    lab = LabPaths.from_environment()
+    lab.home.mkdir(mode=0o700, parents=True, exist_ok=True)
+    for number in itertools.count(1):
+        paths = LabPaths(lab.home / ("commands" if number == 1 else f"commands-{number}"), run)
+        paths.prepare()
+        with open(paths.home / "command.lock", "w") as lock:
+            try:
+                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            except BlockingIOError:
+                continue
+            yield paths
+            return
 
 
 if __name__ == "__main__":

@@ -103,5 +103,6 @@ class Command:
     def ended(self, status: int) -> bool:
         """The machine hangs up once it knows the code, and has read what came before."""
         assert self._carrier is not None
-        self._carrier.ask(f"exit {os.waitstatus_to_exitcode(status) % 256}").detach()
+        code = os.waitstatus_to_exitcode(status)
+        self._carrier.ask(f"exit {code if code >= 0 else 128 - code}").detach()
         return False

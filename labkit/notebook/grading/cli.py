@@ -12,12 +12,14 @@ import time
 from collections.abc import Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 from shlex import quote
 from types import FrameType
 
 from labkit.base.errors import InvalidParameter, LabkitError, SystemFailure
 from labkit.base.paths import LabPaths
+from labkit.base.syscalls import die_with_parent
 from labkit.commands.grammar.dispatch import UnreadableLine, one_of, read_line, whole_number
 from labkit.commands.grammar.flags import Validators
 from labkit.commands.grammar.tree import Command
@@ -135,7 +137,19 @@ def _in_own_kernel(argv: Sequence[str], out: Path) -> int:
     out.mkdir(parents=True, exist_ok=True)
     python = [sys.executable, "-P", "-m"]
     inside = [*python, "labkit.cli", "grade", *argv, "--kernel", "machine"]
-    return subprocess.call([*python, "labkit.daemon.guest.run", "--writable", str(out), *inside])
+    words = [*python, "labkit.daemon.guest.run", "--writable", str(out), *inside]
+    cancel = threading.Event()
+    # In a session of its own it hears of an interruption once, from us, however we came to know.
+    follow = partial(die_with_parent, signal.SIGTERM)
+    with (
+        _signals(cancel),
+        subprocess.Popen(words, start_new_session=True, preexec_fn=follow) as run,
+    ):
+        while run.poll() is None:
+            if cancel.wait(0.1):
+                run.terminate()
+                break
+    return run.returncode
 
 
 def _grade(options: Options) -> int:

@@ -96,3 +96,17 @@ def test_paths_with_spaces_reach_the_kernel_whole(tmp_path):
     )  # fmt: skip
     assert 'ubd0="/home/a b/disk"' in words
     assert words.index("vec0:x") < words.index("--")
+
+
+def test_a_kernel_that_knows_memfd_needs_no_folder_but_memory(tmp_path):
+    program = tmp_path / "linux"
+    program.write_text("#!/bin/sh\necho memfd\n")
+    program.chmod(0o700)
+    assert kernel.place_memory(program, [], 1 << 30) == ("", 768)
+    with pytest.raises(Unsupported, match="needs 256 MB"):
+        kernel.place_memory(program, [str(tmp_path)], 100 << 20)
+    program.write_text("#!/bin/sh\n")
+    assert kernel.place_memory(program, [str(tmp_path)], 1 << 30) == (str(tmp_path), 768)
+    program.write_text("no program")
+    with pytest.raises(Unsupported, match="Exec format error"):
+        kernel.place_memory(program, [], 1 << 30)

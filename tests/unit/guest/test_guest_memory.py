@@ -8,6 +8,7 @@ import threading
 
 import pytest
 
+from labkit.daemon.guest.available import available_bytes
 from labkit.daemon.guest.memory import Console, spare_mib
 
 MIB = 1 << 20
@@ -58,3 +59,30 @@ def test_a_long_answer_is_put_together(console):
 def test_a_refusal_is_an_error_with_the_kernels_words(console):
     with pytest.raises(OSError, match="you said config"):
         console.ask("config mem=-1M")
+
+
+V2 = ("memory.max", "memory.current", "inactive_file")
+V1 = ("memory.limit_in_bytes", "memory.usage_in_bytes", "total_inactive_file")
+
+
+@pytest.mark.parametrize(
+    ("line", "folder", "names", "limit", "found"),
+    [
+        ("0::/", "", V2, 1000 * MIB, 800),
+        ("0::/", "", V2, "max", 4000),
+        ("0::/hub.slice/ada.service", "hub.slice", V2, 1000 * MIB, 800),
+        ("0::/hub.slice/ada.service", "other.slice", V2, 1000 * MIB, 4000),
+        ("4:memory:/docker/abc", "memory", V1, 1000 * MIB, 800),
+    ],
+    ids=["a pod", "no limit", "a service's slice", "another's", "a container under v1"],
+)
+def test_the_tightest_limit_above_us_counts(tmp_path, line, folder, names, limit, found):
+    group = tmp_path / "groups" / folder
+    group.mkdir(parents=True)
+    (tmp_path / "self").mkdir()
+    (tmp_path / "self" / "cgroup").write_text(line)
+    (tmp_path / "meminfo").write_text(f"MemAvailable: {4000 << 10} kB")
+    (group / names[0]).write_text(str(limit))
+    (group / names[1]).write_text(str(300 * MIB))
+    (group / "memory.stat").write_text(f"anon 5\n{names[2]} {100 * MIB}\n")
+    assert available_bytes(tmp_path, tmp_path / "groups") == found * MIB

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import bz2
+import contextlib
 import gzip
 import io
 import json
 import lzma
+import subprocess
 import sys
 import tarfile
 from collections.abc import Callable
@@ -207,3 +209,20 @@ def test_a_commit_keeps_what_the_container_changed(
         with tarfile.open(fileobj=io.BytesIO(buffer.getvalue())) as file:
             assert {"base", "dir/old", "new", ".dockerenv"} <= set(file.getnames())
         shots.remove(ID)
+
+
+def test_a_store_opens_after_a_load_that_was_killed(
+    store: ImageStore, busybox: str, tmp_path: Path
+) -> None:
+    killed = (
+        "import os, sys, pathlib; from labkit.host.image import archive, store;"
+        "lines = archive.load(store.ImageStore(pathlib.Path(sys.argv[1])), sys.stdin.buffer);"
+        "next(lines); os._exit(0)"
+    )
+    root, data = tmp_path / "other", saved(store, "busybox")
+    subprocess.run([sys.executable, "-c", killed, root], input=data, check=True)
+    assert any((root / "blobs" / "ingest").iterdir())
+    with contextlib.closing(ImageStore(root)) as other:
+        assert not any((root / "blobs" / "ingest").iterdir())
+        assert loaded(other, data) == ["Loaded image: busybox:latest\n"]
+        assert other.verify("busybox") == []

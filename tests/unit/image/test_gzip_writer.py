@@ -31,3 +31,11 @@ def test_an_error_of_the_disk_reaches_who_writes() -> None:
 
     with pytest.raises(OSError, match="No space"), GzipWriter(full) as writer:
         writer.write(b"x" * (5 << 20))
+
+
+def test_what_does_not_shrink_is_stored_as_it_is() -> None:
+    noise, text = random.Random(1).randbytes(4 << 20), b"words " * 100_000
+    found = packed([noise, text])
+    assert noise[:1000] in found
+    assert len(found) < len(noise) + len(text) // 10
+    assert gzip.decompress(found) == noise + text
