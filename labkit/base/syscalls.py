@@ -12,6 +12,7 @@ import fcntl
 import os
 import socket
 import struct
+from collections.abc import Sequence
 from typing import Final
 
 __all__ = [
@@ -35,6 +36,7 @@ __all__ = [
     "die_with_parent",
     "drop_all_capabilities",
     "drop_bounding",
+    "filter_system_calls",
     "forbid_new_privileges",
     "forbid_random_addresses",
     "in_chroot",
@@ -70,6 +72,8 @@ MNT_DETACH: Final = 2
 
 _PR_SET_PDEATHSIG: Final = 1
 _PR_SET_DUMPABLE: Final = 4
+_PR_SET_SECCOMP: Final = 22
+_SECCOMP_MODE_FILTER: Final = 2
 _PR_CAPBSET_DROP: Final = 24
 _PR_SET_NO_NEW_PRIVS: Final = 38
 _PR_CAP_AMBIENT: Final = 47
@@ -167,6 +171,14 @@ def set_dumpable(dumpable: bool) -> None:
 def forbid_new_privileges() -> None:
     """No execve may grant privileges from here on (PR_SET_NO_NEW_PRIVS, prctl(2))."""
     _prctl(_PR_SET_NO_NEW_PRIVS, 1, "set no_new_privs")
+
+
+def filter_system_calls(program: Sequence[tuple[int, int, int, int]]) -> None:
+    """Add a filter, as instructions of classic BPF, after `forbid_new_privileges` (seccomp(2))."""
+    code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *one) for one in program))
+    described = struct.pack("HP", len(program), ctypes.addressof(code))
+    mode = ctypes.c_ulong(_SECCOMP_MODE_FILTER)
+    _checked(_libc.prctl(ctypes.c_int(_PR_SET_SECCOMP), mode, described), "set seccomp filter")
 
 
 def forbid_random_addresses() -> None:

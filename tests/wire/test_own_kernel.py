@@ -201,6 +201,22 @@ def test_one_command_in_a_kernel_of_its_own_changes_what_it_may(lab, tmp_path):
     assert [path.name for path in tmp_path.rglob("*")] == ["open", "file"]
 
 
+def test_the_kernel_goes_on_after_many_threads_and_filters(lab):
+    """What some hundred containers do to it: each filter is mapped, and unmapped some day."""
+    script = """if True:
+        import ctypes, socket, struct, threading
+        accept = ctypes.create_string_buffer(struct.pack("HBBI", 6, 0, 0, 1))
+        program, SO_ATTACH_FILTER = struct.pack("HP", 1, ctypes.addressof(accept)), 26
+        for _ in range(150):
+            for one in [socket.socket() for _ in range(40)]:
+                one.setsockopt(socket.SOL_SOCKET, SO_ATTACH_FILTER, program)
+                threading.Timer(0.005, one.close).start()
+    """
+    need_built_kernel()
+    command = [sys.executable, "-m", "labkit.daemon.guest.run", sys.executable, "-c", script]
+    assert subprocess.call(command, env=lab.env) == 0
+
+
 def test_two_commands_at_once_and_each_hears_that_it_is_to_end(lab):
     words = "trap 'echo told; exit 9' TERM; echo ready; sleep 600 >/dev/null 2>&1 & wait"
     command = [sys.executable, "-m", "labkit.daemon.guest.run", "sh", "-c", words]

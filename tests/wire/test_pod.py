@@ -75,6 +75,20 @@ def test_the_kernel_takes_less_memory_than_the_pod_may_have(lab, visitor):
     assert int(re.search(r" mem=(\d+)M", visitor.processes())[1]) <= 1536
 
 
+def test_no_process_runs_on_outside_when_its_kernel_is_killed(visitor):
+    """In a pod, where it could do no harm. The machine's side is stopped, lest it clear up."""
+    script = """
+        inside='echo ready; while :; do true 2>&- >/tmp/escaped; done'
+        python -m labkit.daemon.guest.run sh -c "$inside" >said 2>&1 &
+        until grep -q ready said; do sleep 0.1; done
+        kill -STOP $!; kill -9 $(pgrep -P $! linux); sleep 1; kill -CONT $!
+        wait $! || ls /tmp
+    """
+    found = visitor.ok("sh", "-ec", script)
+    assert "labkit" in found
+    assert "escaped" not in found
+
+
 def test_it_goes_without_a_trace(visitor):
     assert "down" in visitor.ok(*LABKIT, "down")
     assert "linux" not in visitor.processes()

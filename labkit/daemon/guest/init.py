@@ -49,6 +49,7 @@ _SETTINGS = {
 
 def main() -> None:
     """Live as long as the kernel does."""
+    _be_first()
     try:
         _live()
     except BaseException as error:  # noqa: BLE001 - there is nobody above
@@ -56,6 +57,12 @@ def main() -> None:
         with contextlib.suppress(OSError):
             print(f"labkit: the kernel inside cannot go on: {error!r}", file=sys.stderr, flush=True)
     _power_off()
+
+
+def _be_first() -> None:
+    """What this program does, it must never do to the machine."""
+    if os.getpid() != 1:
+        sys.exit("labkit: this runs in the lab's own kernel only: labkit up --kernel own")
 
 
 def _live() -> None:
@@ -158,6 +165,7 @@ def _connect_unix(path: Path) -> socket.socket | None:
 def _power_off() -> None:
     """End every process, write everything to the disk, and end the kernel."""
     for number, patience in ((signal.SIGTERM, _FAREWELL_S), (signal.SIGKILL, 1.0)):
+        _be_first()
         with contextlib.suppress(OSError):
             os.kill(-1, number)
         deadline = time.monotonic() + patience

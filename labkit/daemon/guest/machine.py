@@ -23,17 +23,16 @@ from typing import TYPE_CHECKING
 from labkit.base.errors import LabkitError, SystemFailure
 from labkit.base.paths import LabPaths
 from labkit.base.syscalls import (
-    drop_all_capabilities,
-    forbid_new_privileges,
-    forbid_random_addresses,
     is_in_memory,
 )
 from labkit.daemon.guest import choice, kernel, outlet, places
 from labkit.daemon.guest.available import available_bytes
 from labkit.daemon.guest.carrier import Carrier
 from labkit.daemon.guest.memory import Console, Memory
+from labkit.daemon.guest.process import kill, spawn
 from labkit.daemon.guest.rings import MEMORY_BYTES, Wire, leave_letter
 from labkit.daemon.guest.surroundings import Surroundings
+from labkit.daemon.guest.watchdog import Watchdog
 
 if TYPE_CHECKING:
     from labkit.daemon.machine import Machine
@@ -101,24 +100,24 @@ class Guest:
         self._carrier.watch_signals((signal.SIGTERM, signal.SIGINT), self._signalled)
         console = Console(self._paths.run / kernel.NAME / "mconsole")
         Memory(console, self._process.pid, self._carrier.after)
+        Watchdog(console, self._end_silent, self._carrier.after)
         Surroundings(self._carrier, self._paths.home)
         self._carrier.watch(os.pidfd_open(self._process.pid), self._carrier.stop)
         self._carrier.run()
         self._carrier.close()  # inside, this is the word to end
-        try:
-            code = self._process.wait(_FAREWELL_S)
-        except subprocess.TimeoutExpired:
-            self._process.kill()
-            code = self._process.wait()
-        with contextlib.suppress(ProcessLookupError):
-            # Its processes are the machine's too, and outlive a kernel that was killed.
-            os.killpg(self._process.pid, signal.SIGKILL)
-        if code:
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            self._process.wait(_FAREWELL_S)
+        if code := kill(self._process):
             raise SystemFailure(
                 f"the lab's own kernel ended (status {code}): {_last_words(self._paths)}",
                 hint=f"everything it printed is in {_log(self._paths)}",
             )
         return self._code or 0
+
+    def _end_silent(self) -> None:
+        kill(self._process)
+        with contextlib.suppress(OSError), open(_log(self._paths), "a") as log:
+            print("labkit: it stood still and was killed; `make kernel` builds it anew", file=log)
 
     def _connect(self, target: str) -> socket.socket:
         """labkitd asks for a place on the machine, and has it while the connection is open.
@@ -266,16 +265,12 @@ def start(
         )
         shutil.rmtree(paths.run / kernel.NAME, ignore_errors=True)  # a killed kernel's
         with theirs, open(_log(paths), "wb", opener=_private) as output:
-            process = subprocess.Popen(
+            process = spawn(
                 words,
-                cwd=paths.run,
-                stdin=subprocess.DEVNULL,
-                stdout=output,
-                stderr=subprocess.STDOUT,
-                env=dict(kernel.environment(os.path.abspath(folder or paths.run))),
-                pass_fds=(disk, memory, theirs.fileno()),
-                start_new_session=True,
-                preexec_fn=_prepare_process,
+                folder=paths.run,
+                environment=kernel.environment(os.path.abspath(folder or paths.run)),
+                output=output,
+                descriptors=(disk, memory, theirs.fileno()),
             )
         _await_life(paths, process, ours)
     return Guest(paths, process, Wire(shared, ours.detach(), inner=False))
@@ -310,25 +305,12 @@ def _await_life(paths: LabPaths, process: subprocess.Popen[bytes], bell: socket.
     os.close(ended)
     if bell.fileno() in ready and bell.recv(1, socket.MSG_PEEK):  # nothing: it has hung up
         return
-    os.killpg(process.pid, signal.SIGKILL)
-    process.wait()
+    kill(process)
     bell.close()
     raise SystemFailure(
         f"the lab's own kernel does not start: {_last_words(paths) or 'it says nothing'}",
         hint="it needs ptrace: in a container, Docker's default profile allows it",
     )
-
-
-def _prepare_process() -> None:
-    """A kernel is a program that needs no rights, also when root starts it."""
-    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))  # a panic would write out all its memory
-    # It keeps records for every page up to its heap: 16 MB of them where that lies far away.
-    with contextlib.suppress(OSError):  # Docker's default profile refuses
-        forbid_random_addresses()
-    forbid_new_privileges()
-    if os.geteuid() == 0:
-        with contextlib.suppress(OSError):  # where some were withheld, so was this
-            drop_all_capabilities()
 
 
 def _wait_until_free(disk: Path) -> None:

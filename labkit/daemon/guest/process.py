@@ -1,0 +1,104 @@
+"""The kernel as a process of the machine: without rights, and outlived by none of its own.
+
+Each process inside is one of the machine's, whose system calls the kernel intercepts with ptrace.
+When a tracer dies they are let go, and a container's code would run on, on the machine. So the
+kernel leads a session with a terminal: however it ends, all of them get SIGHUP first (_exit(2)),
+which nothing inside can catch.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import fcntl
+import os
+import resource
+import signal
+import subprocess
+import termios
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import IO
+
+from labkit.base.errors import Unsupported
+from labkit.base.syscalls import (
+    drop_all_capabilities,
+    filter_system_calls,
+    forbid_new_privileges,
+    forbid_random_addresses,
+)
+
+__all__ = ["kill", "spawn"]
+
+_LOAD, _IF_EQUAL, _RETURN = 0x20, 0x15, 0x06
+_NUMBER, _FIRST_ARGUMENT = 0, 16
+_RT_SIGACTION = 13
+_NOT_DONE, _ALLOWED = 0x00050000, 0x7FFF0000
+_KEEP_SIGHUP = (
+    (_LOAD, 0, 0, _NUMBER),
+    (_IF_EQUAL, 0, 3, _RT_SIGACTION),
+    (_LOAD, 0, 0, _FIRST_ARGUMENT),
+    (_IF_EQUAL, 0, 1, int(signal.SIGHUP)),
+    (_RETURN, 0, 0, _NOT_DONE),
+    (_RETURN, 0, 0, _ALLOWED),
+)
+"""User-Mode Linux would ignore SIGHUP; this makes that call do nothing. A filter, not a patch, so
+that it holds for Debian's kernel too. Calls made inside never reach it."""
+
+
+def spawn(
+    words: Sequence[str],
+    *,
+    folder: Path,
+    environment: Mapping[str, str],
+    output: IO[bytes],
+    descriptors: Sequence[int],
+) -> subprocess.Popen[bytes]:
+    """Start it in `folder`. Raises Unsupported where it cannot be confined."""
+    try:
+        ends = os.openpty()
+    except OSError as error:
+        raise Unsupported(
+            f"no terminal for the kernel's session: {error.strerror}", hint="mount /dev/pts"
+        ) from error
+    try:
+        return subprocess.Popen(
+            words,
+            cwd=folder,
+            stdin=subprocess.DEVNULL,
+            stdout=output,
+            stderr=subprocess.STDOUT,
+            env=dict(environment),
+            pass_fds=(*descriptors, *ends),  # both, or our own end would hang up on it
+            start_new_session=True,
+            preexec_fn=lambda: _prepare(ends[1]),
+        )
+    except subprocess.SubprocessError as error:
+        raise Unsupported(
+            "cannot confine the kernel: a terminal or a seccomp filter is refused to it",
+            hint="in a container, Docker's default profile allows both",
+        ) from error
+    finally:
+        for end in ends:
+            os.close(end)
+
+
+def kill(kernel: subprocess.Popen[bytes]) -> int:
+    """End it with all its processes and helpers, if any are left; its status."""
+    with contextlib.suppress(ProcessLookupError):
+        os.killpg(kernel.pid, signal.SIGKILL)
+    return kernel.wait()
+
+
+def _prepare(terminal: int) -> None:
+    fcntl.ioctl(terminal, termios.TIOCSCTTY, 0)
+    signal.signal(signal.SIGHUP, signal.SIG_DFL)
+    signal.pthread_sigmask(signal.SIG_SETMASK, ())
+    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))  # a panic would write out all its memory
+    # It keeps records for every page up to its heap: 16 MB of them where that lies far away.
+    with contextlib.suppress(OSError):  # Docker's default profile refuses
+        forbid_random_addresses()
+    forbid_new_privileges()
+    filter_system_calls(_KEEP_SIGHUP)
+    if os.geteuid() == 0:
+        with contextlib.suppress(OSError):  # where some were withheld, so was this
+            drop_all_capabilities()
