@@ -131,11 +131,13 @@ def _serve(
             from labkit.daemon.machine import prepare_machine
 
             machine = prepare_machine(paths, options.mode)
+        gc.disable()  # imports make many objects and hardly any garbage
         from labkit.daemon.server import serve
 
         # What the imports left behind lives as long as the daemon: never walk through it again.
         gc.collect()
         gc.freeze()
+        gc.enable()
         return serve(paths, machine, early_ping, listeners)
     except LabkitError as error:
         logging.getLogger("labkit.daemon").error("cannot serve: %s", error)

@@ -74,6 +74,8 @@ class Lab:
 
     @contextlib.contextmanager
     def timing(self, name: str) -> Iterator[None]:
+        time.sleep(2)  # what the step before removed or wrote is not this one's cost
+        os.sync()
         start = time.perf_counter()
         yield
         self.found.setdefault(name, []).append(time.perf_counter() - start)
@@ -104,6 +106,10 @@ class Lab:
         assert data.read_bytes() == back.read_bytes()
         self.run(*docker, "commit", name, "big")
         self.run(*docker, "save", "-o", str(back), "big")
+        # A load keeps a blob and a layer: its floor, without wire, hashes or any code of ours.
+        twice = f"for n in 1 2; do dd if=/dev/zero of=/$n bs=1M count={SIZE_MB} conv=fsync; done"
+        with self.timing(f"dd writes {SIZE_MB} MB twice, synced (s)"):
+            self.run(*docker, "exec", name, "sh", "-c", twice)
         self.run(*docker, "rm", "-f", name)
         self.run(*docker, "rmi", "big")
         with self.timing(f"docker load of {SIZE_MB} MB (s)"):
