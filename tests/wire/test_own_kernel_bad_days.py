@@ -85,6 +85,18 @@ def test_a_daemon_that_dies_inside_is_replaced_and_its_clients_are_let_go(lab):
     lab.ok("rm", "-f", "stays")
 
 
+def test_a_daemon_that_is_killed_with_words_unread_takes_its_kernel_along(lab):
+    words = ("docker", "run", "busybox", "sh", "-c", "while :; do echo on; sleep 0.05; done")
+    with subprocess.Popen(words, env=lab.env, stdout=subprocess.PIPE) as talking:
+        talking.stdout.readline()
+        lab.process.send_signal(signal.SIGSTOP)
+        time.sleep(0.5)
+        lab.kill()
+        talking.kill()
+    lab.start()
+    assert not lab.ok("ps", "-q")
+
+
 def test_the_other_kernel_is_refused_while_the_lab_is_up(lab):
     done = labkit(lab, "up", "--kernel", "machine")
     assert done.returncode == 1
@@ -149,14 +161,13 @@ def test_a_full_disk_loses_nothing(filler):
         visitor.ok(*shell, "echo here > /v/file")
         if filler == "somebody else":
             visitor.run("sh", "-c", "cat /dev/zero > filler")
-            visitor.run(*shell, "echo more > /v/other")  # the lab ends over it
-            assert wait_until(lambda: "labkit.daemon" not in visitor.processes(), 60, every_s=1)
-        refused = visitor.run(*shell, "dd if=/dev/zero of=/filler bs=1M")
-        assert refused.returncode
-        assert "o space left" in refused.stderr, refused.stderr
+        # Where the lab ends over it, it is the next command that says why.
+        fill = (*shell, "dd if=/dev/zero of=/filler bs=1M")
+        assert wait_until(lambda: "o space left" in visitor.run(*fill).stderr, 60, every_s=1)
         visitor.ok("sh", "-c", "rm -f filler; sleep 3")
         assert visitor.ok(*shell, "cat /v/file") == "here\n"
         visitor.ok(*LABKIT, "down")
         assert visitor.ok(*shell, "cat /v/file") == "here\n"
         visitor.ok(*LABKIT, "down")
-        visitor.ok("/sbin/e2fsck", "-fp", ".local/share/labkit/disk")
+        visitor.run("/sbin/e2fsck", "-p", "-Ejournal_only", ".local/share/labkit/disk")
+        visitor.ok("/sbin/e2fsck", "-fn", ".local/share/labkit/disk")

@@ -140,7 +140,11 @@ class Carrier:
 
     def close(self) -> None:
         """Hang up: the other side's `run` ends."""
-        os.close(self._wire.bell)
+        with socket.socket(fileno=self._wire.bell) as bell, contextlib.suppress(OSError):
+            # Closed with bells unread it is reset, which a serial line does not take for its end.
+            bell.shutdown(socket.SHUT_RDWR)
+            while bell.recv(_SIGNALS_MAX):
+                pass
 
     def run(self) -> None:
         """Carry until `stop`, or until the other side is gone."""

@@ -314,7 +314,7 @@ def _await_life(paths: LabPaths, process: subprocess.Popen[bytes], bell: socket.
 
 
 def _wait_until_free(disk: Path) -> None:
-    """A kernel whose daemon was killed is still writing to its disk, and locks it till it ends."""
+    """A kernel whose daemon was killed locks its disk until it has ended too."""
     deadline = time.monotonic() + _FAREWELL_S
     with open(disk, "r+b") as file:
         while True:

@@ -21,6 +21,7 @@ from typing import IO
 
 from labkit.base.errors import Unsupported
 from labkit.base.syscalls import (
+    die_with_parent,
     drop_all_capabilities,
     filter_system_calls,
     forbid_new_privileges,
@@ -102,3 +103,4 @@ def _prepare(terminal: int) -> None:
     if os.geteuid() == 0:
         with contextlib.suppress(OSError):  # where some were withheld, so was this
             drop_all_capabilities()
+    die_with_parent()  # or it would keep its disk from the next lab

@@ -37,7 +37,7 @@ def set_opaque(dir_fd: int) -> None:
             return
         try:
             os.setxattr(dir_fd, name, b"y")
-            done = True
+            done = done or name in (_kernels_mark(), _OWN_OPAQUE)  # one that `is_opaque` reads
         except OSError as error:
             # Not the error itself: it would keep all callers alive, with their open folders.
             refusal = str(error.strerror)
