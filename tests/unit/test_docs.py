@@ -16,6 +16,7 @@ INTERNAL = {
     "CHAPTER_LEFT",
     "OWN_KERNEL",
     "MACHINE_PID",
+    "MACHINE_LACKS",
     "MACHINE",
 }
 

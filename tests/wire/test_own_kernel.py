@@ -81,6 +81,7 @@ def test_a_published_port_answers_on_the_machine(lab):
     lab.ok(
         "run", "-d", "--name", "web", "-p", "127.0.0.1::80", "busybox", "httpd", "-f", "-h", "/etc"
     )
+    lab.ok("exec", "web", "sh", "-c", "until netstat -ltn | grep -q :80; do sleep 0.1; done")
     address = lab.ok("port", "web", "80").split()[0]
     with urllib.request.urlopen(f"http://{address}/passwd", timeout=60) as answer:
         assert b"root" in answer.read()

@@ -71,6 +71,7 @@ def test_a_kernel_killed_in_a_build_and_a_load_goes_on_from_whole_layers(lab, tm
         assert any(b"42nd" in line for line in building.stdout)
         kill_kernel(lab)
         assert building.wait(60)
+        assert b"unexpected EOF" in building.stdout.read()
     (tmp_path / "Dockerfile").write_text(steps)
     again = labkit(lab, *build)
     assert "cache" in (again.stdout + again.stderr).lower()
@@ -163,7 +164,9 @@ def test_a_full_disk_loses_nothing(filler):
             visitor.run("sh", "-c", "cat /dev/zero > filler")
         # Where the lab ends over it, it is the next command that says why.
         fill = (*shell, "dd if=/dev/zero of=/filler bs=1M")
-        assert wait_until(lambda: "o space left" in visitor.run(*fill).stderr, 60, every_s=1)
+        assert wait_until(lambda: "o space left" in visitor.run(*fill).stderr, 60, every_s=1), (
+            visitor.run(*fill)
+        )
         visitor.ok("sh", "-c", "rm -f filler; sleep 3")
         assert visitor.ok(*shell, "cat /v/file") == "here\n"
         visitor.ok(*LABKIT, "down")

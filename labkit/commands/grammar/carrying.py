@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from http.client import IncompleteRead
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import CommandError, LabkitError
@@ -24,6 +25,10 @@ def carry_out(work: Callable[[], int], surface: Surface) -> int:
         if error.hint:
             surface.hint(error.hint)
         return error.exit_code if isinstance(error, CommandError) else 1
+    except (IncompleteRead, ConnectionResetError):
+        surface.err("unexpected EOF: the server ended in the middle of its answer\n")
+        surface.hint("`labkit status` says whether the lab is up")
+        return 1
     except BrokenPipeError:
         return 1  # whoever read our output has enough
     except KeyboardInterrupt:

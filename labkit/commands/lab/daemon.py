@@ -153,7 +153,7 @@ def up(call: Call) -> None:
         raise CommandError(
             f"cannot start the lab with --kernel {flags['kernel']}: "
             f"it is up already ({_mode(found)})",
-            hint=f"labkit down && labkit up --kernel {flags['kernel']}",
+            hint=f"labkit down && labkit up --kernel {shlex.quote(flags['kernel'])}",
         )
     lines = [f"labkit is up ({_mode(found)}, pid {found['pid']})."]
     lines += [f"  note: {warning}" for warning in found.get("warnings", ())]

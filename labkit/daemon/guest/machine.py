@@ -276,14 +276,18 @@ def start(
     return Guest(paths, process, Wire(shared, ours.detach(), inner=False))
 
 
+def _need_room(disk: Path) -> None:
+    if shutil.disk_usage(disk.parent).free < _ROOM_BYTES:
+        raise SystemFailure(
+            f"cannot start the lab's own kernel: no space left for {disk}",
+            hint="free some on that disk; the lab leaves its last 256 MB alone",
+        )
+
+
 @contextlib.contextmanager
 def _open_disk(path: Path) -> Iterator[int]:
     """The disk for a kernel that starts meanwhile; a new one goes again if none does."""
-    if shutil.disk_usage(path.parent).free < _ROOM_BYTES:
-        raise SystemFailure(
-            f"cannot start the lab's own kernel: no space left for {path}",
-            hint="free some on that disk; the lab leaves its last 256 MB alone",
-        )
+    _need_room(path)
     is_new = not path.exists()
     kernel.make_disk(path)
     _wait_until_free(path)
@@ -341,6 +345,8 @@ def become_guest(
         return None, start(paths, work, "it was asked for")
     refused = next((each for each in machine.probe.reasons if not each.ok), None)
     why = f"{refused.name}: {refused.found}" if refused else "the machine's kernel allows none"
+    if (disk := paths.home / choice.DISK).exists():
+        _need_room(disk)  # that passes, and a hollow lab would stay, as if all were lost
     try:
         return machine, start(paths, work, why)
     except LabkitError as error:
