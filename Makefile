@@ -64,6 +64,8 @@ lock: $(VENV)/bin/python ## renew constraints.txt: the newest versions that pypr
 lab: packages $(VENV)/.lab ## set up everything and open JupyterLab on the course
 	@if $(BIN)/python -P -m labkit.daemon.guest.needed; then $(MAKE) --no-print-directory kernel \
 		|| echo "labkit: going on without a kernel of its own: notebooks can be read, nothing runs"; fi
+	@if [ -n "$$(find native/kernel -type f -newer $(KERNEL) 2>/dev/null)" ]; then $(MAKE) --no-print-directory kernel \
+		|| echo "labkit: going on with the kernel that was built before"; fi
 	$(BIN)/labkit lab
 
 # Beside the environment that labkit is installed in, where labkit looks for it.

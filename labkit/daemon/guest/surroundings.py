@@ -20,7 +20,7 @@ from pathlib import Path
 from labkit.base.errors import SystemFailure
 from labkit.daemon.guest.carrier import Carrier
 
-__all__ = ["TOLD", "Surroundings", "disk_errors", "kept_back", "take_in"]
+__all__ = ["TOLD", "Surroundings", "disk_errors", "is_wrong", "kept_back", "take_in"]
 
 TOLD = "machine"
 """The first word of the name under which it is told; then the time and the free bytes."""
@@ -30,7 +30,7 @@ _SCARCE = 4 << 30
 _LEFT = 256 << 20
 """Never taken from the machine."""
 _STEP = 64 << 20
-_CLOCK_S = 0.5
+_BEHIND_S, _AHEAD_S = 0.5, 120.0
 _FITRIM = 0xC0185879
 """ioctl(2): tell the disk which blocks are free."""
 
@@ -55,6 +55,11 @@ def kept_back(kept: int, free_inside: int, free_outside: int) -> int:
     return min(wanted, kept + free_inside // _STEP * _STEP)
 
 
+def is_wrong(own_time: float, told_time: float) -> bool:
+    """Whether to set the clock. A busy kernel hears the time late, and must not go back to it."""
+    return not -_BEHIND_S <= own_time - told_time <= _AHEAD_S
+
+
 def disk_errors() -> int:
     """Inside: how often the disk has failed since it was made."""
     return int(Path("/sys/fs/ext4/ubda/errors_count").read_text())
@@ -68,7 +73,7 @@ def take_in(told: list[str], home: Path, errors_before: int = 0) -> None:
     # The machine keeps all these files in its own memory too; `Memory` can give this one back.
     Path("/proc/sys/vm/drop_caches").write_text("3")
     now, free_outside = float(told[0]), int(told[1])
-    if abs(time.time() - now) > _CLOCK_S:
+    if is_wrong(time.time(), now):
         time.clock_settime(time.CLOCK_REALTIME, now)
     if disk_errors() > errors_before:
         raise SystemFailure("its disk has failed: was the machine's full?")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from labkit.daemon.guest.surroundings import kept_back
+from labkit.daemon.guest.surroundings import is_wrong, kept_back
 
 MIB, GIB = 1 << 20, 1 << 30
 
@@ -23,3 +23,12 @@ MIB, GIB = 1 << 20, 1 << 30
 )
 def test_the_disk_inside_has_no_more_room_than_the_machine(kept, inside, outside, wanted):
     assert kept_back(kept, inside, outside) == wanted
+
+
+@pytest.mark.parametrize(
+    ("ahead_s", "is_set"),
+    [(0, False), (-2, True), (5, False), (3600, True)],
+    ids=["right", "after a sleep", "heard late", "the machine's was set back"],
+)
+def test_the_clock_is_set_when_it_is_wrong_and_not_when_the_word_is_old(ahead_s, is_set):
+    assert is_wrong(1000.0 + ahead_s, 1000.0) == is_set
