@@ -34,6 +34,12 @@ ROOT = Path(__file__).resolve().parents[2]
 START_S = 60.0
 
 
+def need_docker() -> None:
+    """Skip where Docker's own client is missing, as on a fresh Debian."""
+    if shutil.which("docker") is None:
+        pytest.skip("the docker client is not installed")
+
+
 class _Connection(http.client.HTTPConnection):
     def __init__(self, path: Path) -> None:
         super().__init__("lab", timeout=60)
@@ -111,6 +117,7 @@ class Lab:
         self, *words: str, given: str | None = None, timeout_s: float = 60
     ) -> subprocess.CompletedProcess[str]:
         """Run the real client to its end."""
+        need_docker()
         return subprocess.run(
             ["docker", *words],
             env=self.env,

@@ -8,7 +8,6 @@ from __future__ import annotations
 import contextlib
 import io
 import os
-import shutil
 import subprocess
 import sys
 import tarfile
@@ -20,7 +19,7 @@ import pytest
 from labkit.base.errors import Unsupported
 from labkit.daemon.guest.kernel import find_kernel
 
-from .conftest import ROOT, Lab, private_lab
+from .conftest import ROOT, Lab, need_docker, private_lab
 
 VISITOR = 1000
 HOME = "/home/visitor"
@@ -79,8 +78,7 @@ def need_kernel() -> Path:
         program = find_kernel()
     except Unsupported as missing:
         pytest.skip(missing.message)
-    if shutil.which("docker") is None:
-        pytest.skip("the docker client is not installed")
+    need_docker()
     if not Path("/bin").is_symlink():
         pytest.skip("this machine's /bin is no link to /usr/bin")
     return program
