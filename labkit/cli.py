@@ -20,6 +20,7 @@ COMMANDS: dict[str, tuple[str, str]] = {
     "down": ("Stop every container and the daemon", "commands.lab.daemon:main down"),
     "status": ("Show what runs and where", "commands.lab.daemon:main status"),
     "reset": ("Remove everything the lab has made", "commands.lab.daemon:main reset"),
+    "move": ("Take what the lab has made to its other kernel", "commands.lab.daemon:main move"),
     "doctor": ("Explain what this machine offers and lacks", "commands.lab.daemon:main doctor"),
     "env": ("Print shell lines that point docker at the lab", "commands.lab.daemon:main env"),
     "docker": ("Docker's command line, on the lab", "commands.programs:docker"),

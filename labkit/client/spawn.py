@@ -12,6 +12,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from labkit.base.errors import LabkitError, SystemFailure, Unavailable
+from labkit.base.labstate import COPYING
 from labkit.base.paths import LabPaths
 from labkit.client.client import Client
 
@@ -59,13 +60,29 @@ def ensure_daemon(
         ended = threading.Event()
         # Reaping in a thread: a daemon that ends while its first user lives leaves no zombie.
         threading.Thread(target=_reap, args=(pid, ended), name="labkit-reaper", daemon=True).start()
+        is_told = False
         while not is_daemon_running(paths):
             if ended.is_set():
                 raise _failed("the daemon ended while starting", paths)
+            if busy := _busy_with(paths):
+                deadline = time.monotonic() + wait_s
+                if not is_told:
+                    print(f"labkit: {busy} …", file=sys.stderr, flush=True)
+                    is_told = True
             if time.monotonic() > deadline:
                 raise _failed(f"the daemon did not answer within {wait_s:g} s", paths)
             time.sleep(_POLL_S)
     return paths
+
+
+def _busy_with(paths: LabPaths) -> str:
+    """What the daemon does before it answers, and may take as long for as it needs; or nothing."""
+    with contextlib.suppress(OSError), open(paths.run / COPYING, encoding="utf-8") as file:
+        try:
+            fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)  # a dead daemon's
+        except BlockingIOError:
+            return file.read()
+    return ""
 
 
 @contextlib.contextmanager

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import shutil
@@ -10,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import SystemFailure
+from labkit.base.labstate import ASKED
 from labkit.base.paths import LabPaths
 from labkit.base.waiting import wait_until
 from labkit.client.client import LabClient
@@ -28,6 +30,8 @@ def take_down(paths: LabPaths, *, remove_data: bool = False) -> bool:
     a daemon, so one is started for it. Raises SystemFailure when the daemon does not end.
     """
     running = is_daemon_running(paths)
+    with contextlib.suppress(OSError):
+        (paths.home / ASKED).unlink()
     if not running:
         if not _has_survivors(paths):
             return False

@@ -19,7 +19,7 @@ from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.paths import LabPaths
 from labkit.base.privileges import is_administrator
 from labkit.daemon import process, sockets
-from labkit.daemon.guest import choice
+from labkit.daemon.guest import arrival, choice
 
 if TYPE_CHECKING:
     import socket
@@ -70,6 +70,7 @@ def _become(options: Options, paths: LabPaths, report: process.Report) -> int:
     paths.prepare()
     keep_bytecode(paths.home)
     lock = process.take_lock(paths)
+    arrival.finish(paths.home)
     if gid is not None:
         # The group must be able to reach docker.sock, and nothing else in the folder.
         os.chown(paths.run, -1, gid)
@@ -95,8 +96,8 @@ def _serve(
     # A user namespace can only be entered while there is a single thread (setns(2)), so without
     # root the lab host comes before the thread that answers pings. So does a kernel of its own.
     machine = None
-    kernel = choice.wanted()
-    if kernel != "own" and not is_administrator():
+    asked = choice.by_hand(paths.home, options.mode)
+    if not asked and not is_administrator():
         from labkit.daemon.machine import prepare_machine
 
         machine = prepare_machine(paths, options.mode)
@@ -107,13 +108,14 @@ def _serve(
 
         read_settings(settings)
 
-    if choice.is_chosen(kernel, options.mode, machine.mode if machine else ""):
+    if asked or choice.is_chosen(choice.wanted(), options.mode, machine.mode if machine else ""):
         from labkit.daemon.guest.machine import become_guest
 
-        machine, guest = become_guest(paths, options, machine)
+        machine, guest = become_guest(paths, options, machine, asked)
         if guest is not None:
             report(0)
             return guest.serve(listeners)
+    choice.runs_on_machine(paths.home)
 
     from labkit.daemon.earlyping import EarlyPing
 

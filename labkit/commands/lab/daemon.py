@@ -17,7 +17,7 @@ from labkit.commands.grammar.tree import Call, Command, Tree
 if TYPE_CHECKING:
     from labkit.client import Client
 
-__all__ = ["TABLE", "doctor", "down", "env", "main", "reset", "status", "up"]
+__all__ = ["TABLE", "doctor", "down", "env", "is_agreed", "main", "reset", "status", "up"]
 
 TABLE = Tree(
     program="labkit",
@@ -65,6 +65,19 @@ TABLE = Tree(
             operands=(0, 0),
             flags="""
 -f, --force | Do not ask
+""",
+        ),
+        Command(
+            "move",
+            "[OPTIONS] own|machine",
+            "Take what the lab has made to a kernel of its own, or to the machine's\n\n"
+            "Images, volumes, containers, networks and clusters take the place of what the lab has "
+            "there. It is taken down first. Containers that start by themselves do so there too, "
+            "with the rights that they were made with.",
+            "moving:move",
+            operands=(1, 1),
+            flags="""
+-f, --force | Do not ask before replacing what is there
 """,
         ),
         Command(
@@ -180,19 +193,25 @@ def reset(call: Call) -> int:
     from labkit.client.takedown import remove_lab, take_down
 
     paths = LabPaths.from_environment()
-    if not call.flags["force"]:
-        if not call.surface.interactive:
-            raise CommandError(
-                "reset removes every container, image and volume of this lab; nothing was removed",
-                hint="say so: labkit reset --force",
-            )
-        question = f"Remove everything under {paths.home}? [y/N] "
-        if input(question).strip().lower() not in ("y", "yes"):
-            return 1
+    refusal = CommandError(
+        "reset removes every container, image and volume of this lab; nothing was removed",
+        hint="say so: labkit reset --force",
+    )
+    if not is_agreed(call, f"Remove everything under {paths.home}?", refusal):
+        return 1
     take_down(paths, remove_data=True)
     remove_lab(paths)
     call.surface.out(f"Removed {paths.home}.\n")
     return 0
+
+
+def is_agreed(call: Call, question: str, refusal: CommandError) -> bool:
+    """With --force, or after a yes. Raises `refusal` where nobody can be asked."""
+    if call.flags["force"]:
+        return True
+    if not call.surface.interactive:
+        raise refusal
+    return input(f"{question} [y/N] ").strip().lower() in ("y", "yes")
 
 
 def status(call: Call) -> int:

@@ -5,8 +5,10 @@ from __future__ import annotations
 import json
 import os
 from dataclasses import dataclass
+from pathlib import Path
 
 from labkit.base.errors import InvalidParameter
+from labkit.base.labstate import ASKED, COPIED, DISK, MOVED
 
 __all__ = [
     "DISK",
@@ -15,8 +17,11 @@ __all__ = [
     "MACHINE_PID",
     "MISSING",
     "Inside",
+    "Missing",
+    "by_hand",
     "inside",
     "is_chosen",
+    "runs_on_machine",
     "wanted",
 ]
 
@@ -26,10 +31,11 @@ MACHINE_PID = "LABKIT_MACHINE_PID"
 """Set beside it: the process that stands for the daemon outside."""
 MISSING = "LABKIT_MACHINE_LACKS"
 """And `Inside.missing`, as JSON."""
-DISK = "disk"
-"""The file in the home that holds what the lab makes in a kernel of its own."""
 MACHINE = "machine"
 """Inside, the folder in the home and in the run folder where the machine's own is seen."""
+
+Missing = tuple[str, str, str, str]
+"""What the machine could not give the kernel: a name, what was found, what that means, the fix."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,8 +44,7 @@ class Inside:
 
     reason: str
     machine_pid: int
-    missing: tuple[tuple[str, str, str, str], ...] = ()
-    """What the machine could not give it: a name, what was found, what that means, the fix."""
+    missing: tuple[Missing, ...] = ()
 
 
 def wanted() -> str:
@@ -50,6 +55,28 @@ def wanted() -> str:
             f"LABKIT_KERNEL={named} means nothing", hint="it may be own, machine or auto"
         )
     return named
+
+
+def by_hand(home: Path, mode: str) -> str:
+    """Why the user wants a kernel of the lab's own, now or from before; empty if he does not.
+
+    A lab that died must not come back in the machine's: it would seem empty, and run there what
+    was to be kept from it.
+    """
+    named = wanted()
+    if named == "own":
+        return "it was asked for"
+    if named == "machine" or mode != "auto" or inside() is not None:
+        return ""
+    if (home / MOVED).exists():
+        return "the lab was moved there"
+    return "it was asked for" if (home / ASKED).exists() else ""
+
+
+def runs_on_machine(home: Path) -> None:
+    """The lab starts in the machine's kernel: what was noted for the other one holds no more."""
+    for name in (ASKED, COPIED):
+        (home / name).unlink(missing_ok=True)
 
 
 def is_chosen(kernel: str, mode: str, found: str) -> bool:

@@ -94,7 +94,7 @@ def _live() -> None:
     work: Work
     os.environ["TMPDIR"] = mounts.make_temporary(home)
     if "command" in letter:
-        work = Command(letter["command"], letter["folder"])
+        work = Command(letter["command"], letter["folder"], stream="stream" in letter)
     else:
         os.environ[DOOR] = str(door)  # what a command listens on stays inside
         log = home / mounts.MACHINE / "labkitd.log"

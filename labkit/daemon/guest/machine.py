@@ -15,17 +15,16 @@ import signal
 import socket
 import subprocess
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import LabkitError, SystemFailure
+from labkit.base.labstate import ASKED, DISK
 from labkit.base.paths import LabPaths
-from labkit.base.syscalls import (
-    is_in_memory,
-)
-from labkit.daemon.guest import choice, kernel, outlet, places
+from labkit.base.syscalls import is_in_memory
+from labkit.daemon.guest import choice, firstdisk, kernel, outlet, places
 from labkit.daemon.guest.available import available_bytes
 from labkit.daemon.guest.carrier import Carrier
 from labkit.daemon.guest.memory import Console, Memory
@@ -61,6 +60,8 @@ class Guest:
         self._printing = 0
         self._is_lab = False
         self._passes_signal = False
+        self._stream: socket.socket | None = None
+        self._outputs = {"output 1": 1, "output 2": 2}
         self._carrier = Carrier(wire, self._connect, first=True)
 
     def serve(self, listeners: Mapping[str, socket.socket]) -> int:
@@ -71,12 +72,15 @@ class Guest:
             places.accept(self._carrier, listener, f"unix {names[key]}")
         return self.live()
 
-    def finish(self) -> int:
+    def finish(self, *, stream: socket.socket | None = None, errors: int = 2) -> int:
         """Carry until the command inside has ended; its exit code. A first signal is passed on.
 
-        Raises SystemFailure when the kernel ended before it.
+        `stream` is the input and output of a command that was started to have one; `errors` the
+        descriptor for its stderr. Raises SystemFailure when the kernel ended before it.
         """
         self._passes_signal = True
+        self._stream = stream
+        self._outputs["output 2"] = errors
         self.live()
         if self._code is None:
             raise SystemFailure(
@@ -125,8 +129,11 @@ class Guest:
         The answer is an errno, or 0 and the port. Whoever is root inside may be asking.
         """
         words = target.split(" ")
-        if target in ("output 1", "output 2"):
-            return self._print(int(words[1]))
+        if target in self._outputs:
+            return self._print(self._outputs[target])
+        if target == "stream" and self._stream is not None:
+            stream, self._stream = self._stream, None
+            return stream
         if words[0] == "exit" and words[-1].isdecimal():
             self._code = int(words[-1][:3])
             self._carrier.after(_LAST_WORDS_S if self._printing else 0, self._carrier.stop)
@@ -185,8 +192,7 @@ def _private(path: str, flags: int) -> int:
     return os.open(path, flags | os.O_CLOEXEC, 0o600)
 
 
-def _missing(memory_folder: str, *, has_way_out: bool) -> Iterator[tuple[str, str, str, str]]:
-    """As `choice.Inside.missing`."""
+def _missing(memory_folder: str, *, has_way_out: bool) -> Iterator[choice.Missing]:
     if not has_way_out:
         yield (
             "the kernel's way out",
@@ -224,14 +230,19 @@ def _letter(
 
 
 def start(
-    paths: LabPaths, work: Mapping[str, object], reason: str, *, read_only: bool = False
+    paths: LabPaths,
+    work: Mapping[str, object],
+    reason: str,
+    *,
+    read_only: bool = False,
+    missing: Sequence[choice.Missing] = (),
 ) -> Guest:
     """Start the kernel, and wait until its first process lives.
 
     `work` is what that does: labkitd with these `arguments`, or a `command`. `reason` says why
-    there is a kernel, for `labkit status`. With `read_only` only the lab's own folders can be
-    changed from inside. Raises Unsupported, naming what is missing, when this machine cannot run
-    one, SystemFailure when it ends at once.
+    there is a kernel and `missing` what it lacks, for `labkit status`. With `read_only` only the
+    lab's own folders can be changed from inside. Raises Unsupported, naming what is missing, when
+    this machine cannot run one, SystemFailure when it ends at once.
     """
     program = kernel.find_kernel()
     wanted = [os.environ.get("TMPDIR", ""), "/dev/shm", str(paths.run), "/tmp", str(paths.home)]  # noqa: S108 - the file has no name
@@ -240,14 +251,14 @@ def start(
     most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
     with contextlib.ExitStack() as handed:
-        disk = handed.enter_context(_open_disk(paths.home / choice.DISK))
+        disk = handed.enter_context(_open_disk(paths.home / DISK))
         memory = os.memfd_create("labkit-wire", os.MFD_CLOEXEC)
         handed.callback(os.close, memory)
         os.ftruncate(memory, MEMORY_BYTES)
         shared = mmap.mmap(memory, MEMORY_BYTES)
         has_way_out = outlet.start(paths.run / _CABLE)
-        missing = json.dumps(list(_missing(folder, has_way_out=has_way_out)))
-        letter = _letter(paths, work, {choice.INSIDE: reason, choice.MISSING: missing})
+        lacks = json.dumps([*missing, *_missing(folder, has_way_out=has_way_out)])
+        letter = _letter(paths, work, {choice.INSIDE: reason, choice.MISSING: lacks})
         leave_letter(shared, json.dumps(letter).encode())
         ours, theirs = socket.socketpair()
         ours.setblocking(False)
@@ -334,21 +345,23 @@ def _wait_until_free(disk: Path) -> None:
 
 
 def become_guest(
-    paths: LabPaths, options: Options, machine: Machine | None
+    paths: LabPaths, options: Options, machine: Machine | None, asked: str = "it was asked for"
 ) -> tuple[Machine | None, Guest | None]:
-    """Start a kernel where `machine` allows no containers, or because it was asked for.
+    """Start a kernel where `machine` allows no containers, or without one for the reason `asked`.
 
     Where none was asked for and none can be had, `machine` comes back with the reason added.
     """
     work = {"arguments": [f"--log-level={options.log_level}", f"--mode={options.mode}"]}
     if machine is None:
-        return None, start(paths, work, "it was asked for")
+        guest = start(paths, work, asked, missing=firstdisk.fill(paths))
+        (paths.home / ASKED).touch()
+        return None, guest
     refused = next((each for each in machine.probe.reasons if not each.ok), None)
     why = f"{refused.name}: {refused.found}" if refused else "the machine's kernel allows none"
-    if (disk := paths.home / choice.DISK).exists():
+    if (disk := paths.home / DISK).exists():
         _need_room(disk)  # that passes, and a hollow lab would stay, as if all were lost
     try:
-        return machine, start(paths, work, why)
+        return machine, start(paths, work, why, missing=firstdisk.fill(paths))
     except LabkitError as error:
         from labkit.host.isolation.findings import Finding
 

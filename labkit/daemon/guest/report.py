@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from labkit.daemon.guest.choice import DISK, MACHINE, inside
+from labkit.base.labstate import COPIED, DISK, has_state
+from labkit.daemon.guest.choice import MACHINE, inside
 from labkit.host.isolation.findings import Finding
 
 __all__ = ["findings", "warnings"]
@@ -24,13 +25,14 @@ def warnings(home: Path) -> list[str]:
     """Sentences for a lab whose home is `home`."""
     found = [f"{one.name}: {one.found} ({one.fix})" for one in findings() if not one.ok]
     if inside() is None:
-        other, name, is_kept = "own", "a kernel of its own", (home / DISK).exists()
+        here, other, name = "machine", "own", "a kernel of its own"
+        is_kept = (home / DISK).exists()
     else:
-        images = (home / MACHINE).glob("hosts/*/*/blobs/sha256/*")
-        other, name, is_kept = "machine", "the machine's kernel", any(images)
+        here, other, name = "own", "machine", "the machine's kernel"
+        is_kept = not (home / MACHINE / COPIED).exists() and has_state(home / MACHINE)
     if is_kept:
         found.append(
             f"what this lab made in {name} is kept apart: `labkit down; labkit up --kernel {other}`"
-            " opens it, and `docker save` and `docker cp` take images and files out"
+            f" opens it, and `labkit move {here}` brings it here"
         )
     return found

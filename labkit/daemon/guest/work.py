@@ -76,9 +76,13 @@ class Daemon:
 
 
 class Command:
-    """One command, whose output and exit code go to the machine."""
+    """One command, whose output and exit code go to the machine.
 
-    def __init__(self, words: Sequence[str], folder: str) -> None:
+    With `stream` its input and its output are one connection, which the machine's side has ready.
+    """
+
+    def __init__(self, words: Sequence[str], folder: str, *, stream: bool = False) -> None:
+        self._has_stream = stream
         self._words = words
         self._folder = folder
         self._carrier: Carrier | None = None
@@ -87,11 +91,14 @@ class Command:
     def join(self, carrier: Carrier) -> None:
         """Start it."""
         self._carrier = carrier
-        outputs = [carrier.ask(f"output {number}") for number in (1, 2)]
+        outputs = [
+            carrier.ask("stream" if self._has_stream else "output 1"),
+            carrier.ask("output 2"),
+        ]
         process = subprocess.Popen(
             self._words,
             cwd=self._folder,
-            stdin=subprocess.DEVNULL,
+            stdin=outputs[0].fileno() if self._has_stream else subprocess.DEVNULL,
             stdout=outputs[0].fileno(),
             stderr=outputs[1].fileno(),
         )

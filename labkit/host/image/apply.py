@@ -3,6 +3,7 @@
 Two ways to treat deletions: `overlay` writes overlayfs's own marks (a character device 0:0, an
 opaque attribute), because the folder becomes one lower of a stack; `merge` deletes for real,
 because the folder already holds the layers below (hosts without overlayfs, flattened copies).
+With `none` the members are no layer's, and `.wh.NAME` is a name like any other.
 
 What the kernel refuses to an unprivileged owner (foreign ids, device nodes, some attributes) is
 recorded in `Applied.refused` rather than failing: the layer's content is what matters to a lab.
@@ -44,11 +45,12 @@ class LayerApplier:
         self,
         root_fd: int,
         *,
-        deletions: Literal["overlay", "merge"] = "overlay",
+        deletions: Literal["overlay", "merge", "none"] = "overlay",
         ids: Literal["record", "require"] = "record",
     ) -> None:
         self._root = root_fd
         self._overlay = deletions == "overlay"
+        self._deletes = deletions != "none"
         self._parents: dict[tuple[str, ...], int] = {}
         self._folders: list[tuple[list[str], int]] = []  # times are set last
         self._seen: set[str] = set()
@@ -76,7 +78,7 @@ class LayerApplier:
         try:
             if not parts:
                 self._root_folder(entry)
-            elif parts[-1].startswith(WHITEOUT_PREFIX):
+            elif self._deletes and parts[-1].startswith(WHITEOUT_PREFIX):
                 self._deletion(parts)
             else:
                 self._member(parts, entry, content)

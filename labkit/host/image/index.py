@@ -355,7 +355,10 @@ def _open_readonly(path: Path) -> sqlite3.Connection:
     for option in ("mode=ro", "immutable=1"):
         try:
             database = sqlite3.connect(
-                f"file:{path}?{option}", uri=True, isolation_level=None, check_same_thread=False
+                f"{path.absolute().as_uri()}?{option}",
+                uri=True,
+                isolation_level=None,
+                check_same_thread=False,
             )
         except sqlite3.Error as error:
             last = error

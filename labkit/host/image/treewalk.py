@@ -6,7 +6,7 @@ import contextlib
 import errno
 import os
 import stat
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterator
 
 from labkit.host.image.beneath import O_DIRECTORY_FLAGS, proc_path
 from labkit.host.image.entry import Entry, Kind
@@ -28,11 +28,17 @@ TreeEntry = tuple[str, os.stat_result, int, str]
 """Path from the root, its lstat, a descriptor of its folder, and its name there."""
 
 
-def walk(root_fd: int, prefix: str = "", *, closed: Collection[int] = ()) -> Iterator[TreeEntry]:
+def walk(
+    root_fd: int,
+    prefix: str = "",
+    *,
+    closed: Collection[int] = (),
+    left_out: Callable[[str], bool] | None = None,
+) -> Iterator[TreeEntry]:
     """Every name below `root_fd`, folders before their content, sorted by bytes.
 
     The folder's descriptor is valid until the next step. Links are never followed, and folders of
-    file systems in `closed` (st_dev) not entered.
+    file systems in `closed` (st_dev) not entered. A path that is `left_out` is not looked at.
     """
     # One descriptor, whatever the depth: the way up is `..`, checked against where we came from.
     current = os.open(".", O_DIRECTORY_FLAGS, dir_fd=root_fd)
@@ -50,6 +56,8 @@ def walk(root_fd: int, prefix: str = "", *, closed: Collection[int] = ()) -> Ite
                         raise OSError(errno.ESTALE, "the tree was moved while it was read", prefix)
                 continue
             path = f"{level.path}/{name}" if level.path else name
+            if left_out is not None and left_out(path):
+                continue
             try:
                 found = os.stat(name, dir_fd=current, follow_symlinks=False)
             except FileNotFoundError:

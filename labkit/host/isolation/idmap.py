@@ -11,7 +11,7 @@ import os
 import pwd
 import shutil
 import subprocess
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Literal
 
@@ -19,6 +19,7 @@ from labkit.base.errors import SystemFailure
 from labkit.host.isolation.spec import IdMapping
 
 __all__ = [
+    "become_root",
     "granted_ranges",
     "map_lines",
     "root_mapping",
@@ -131,26 +132,45 @@ def user_namespace(uid_map: str, gid_map: str) -> int:
 
     Raises SystemFailure when the kernel refuses.
     """
-    from labkit.host.isolation.native import shim_path
+    with _new_namespace("for an idmapped mount") as pid:
+        try:
+            for name, text in (("uid_map", uid_map), ("gid_map", gid_map)):
+                with open(f"/proc/{pid}/{name}", "w", encoding="ascii") as file:
+                    file.write(text)
+            return os.open(f"/proc/{pid}/ns/user", os.O_RDONLY | os.O_CLOEXEC)
+        except OSError as error:
+            raise SystemFailure(f"cannot map ids for a mount: {error.strerror}") from error
 
-    # Something has to hold the namespace until it is open: a helper, until its input ends.
-    process = subprocess.Popen(
+
+def become_root(uids: Sequence[IdMapping], gids: Sequence[IdMapping]) -> None:
+    """Make this process, which must have one thread, root of a new user namespace with these maps.
+
+    Raises SystemFailure when the kernel refuses; then it is who it was.
+    """
+    from labkit.base.syscalls import CLONE_NEWUSER, set_dumpable, setns
+
+    with _new_namespace("for the lab's files") as pid:
+        write_maps(pid, uids, gids)
+        try:
+            with open(f"/proc/{pid}/ns/user", "rb") as namespace:
+                setns(namespace.fileno(), CLONE_NEWUSER)
+        except OSError as error:
+            raise SystemFailure(f"cannot enter a user namespace: {error.strerror}") from error
+    set_dumpable(True)  # or its own files in /proc are somebody else's
+
+
+@contextlib.contextmanager
+def _new_namespace(purpose: str) -> Iterator[int]:
+    """A process in a user namespace without maps. Something has to hold it until it is open."""
+    from labkit.host.isolation.shimfile import shim_path
+
+    with subprocess.Popen(
         [shim_path(), "anchor", "userns"],
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         stderr=subprocess.DEVNULL,
-    )
-    with process:
+    ) as process:  # it ends with its input
         assert process.stdout is not None
-        try:
-            if process.stdout.read(1) != b"r":
-                raise SystemFailure("cannot make a user namespace for an idmapped mount")
-            for name, text in (("uid_map", uid_map), ("gid_map", gid_map)):
-                with open(f"/proc/{process.pid}/{name}", "w", encoding="ascii") as file:
-                    file.write(text)
-            return os.open(f"/proc/{process.pid}/ns/user", os.O_RDONLY | os.O_CLOEXEC)
-        except OSError as error:
-            raise SystemFailure(f"cannot map ids for a mount: {error.strerror}") from error
-        finally:
-            assert process.stdin is not None
-            process.stdin.close()
+        if process.stdout.read(1) != b"r":
+            raise SystemFailure(f"cannot make a user namespace {purpose}")
+        yield process.pid

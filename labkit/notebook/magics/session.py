@@ -124,7 +124,7 @@ class Session:
         """The lab's folders, its daemon answering. Raises Unavailable when it cannot be started."""
         from labkit.client import ensure_daemon
 
-        return ensure_daemon(wait_s=15.0)
+        return ensure_daemon()
 
     def start_in_background(self) -> threading.Thread:
         """Begin starting the daemon without waiting; whoever needs it first waits for it.

@@ -1,0 +1,49 @@
+"""A lab that has moved takes the place of what was there, by renames that a kill cannot mix up.
+
+arriving   being filled: may be thrown away
+arrived    whole; the old state of both kernels is being put into `replaced`
+settling   the old state is out of the way; the new one is being taken out of here
+replaced   may be thrown away
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+from pathlib import Path
+
+from labkit.base.ids import new_id
+from labkit.base.labstate import ASKED, COPIED, DISK, MOVED, is_state
+
+__all__ = ["ARRIVING", "END", "commit", "finish"]
+
+ARRIVING, _ARRIVED, _SETTLING, _REPLACED = (
+    f"move.{step}" for step in ("arriving", "arrived", "settling", "replaced")
+)
+END = (sys.executable, "-P", "-m", "labkit.daemon.guest.homestream")
+"""The program that reads, writes and removes a lab's files as their owner."""
+
+
+def commit(home: Path) -> None:
+    """What lies in `arriving` is the lab from now on; `finish` puts it in its place."""
+    os.rename(home / ARRIVING, home / _ARRIVED)
+
+
+def finish(home: Path) -> None:
+    """Complete a move or undo it, also one that was killed. For whoever holds the lab's lock."""
+    if (home / _ARRIVED).is_dir():
+        old = home / _REPLACED / new_id()
+        old.mkdir(parents=True)
+        for name in os.listdir(home):
+            if is_state(name) or name in (DISK, ASKED, COPIED, MOVED):
+                os.rename(home / name, old / name)
+        os.rename(home / _ARRIVED, home / _SETTLING)
+    if (home / _SETTLING).is_dir():
+        for name in os.listdir(home / _SETTLING):
+            os.rename(home / _SETTLING / name, home / name)
+        os.rmdir(home / _SETTLING)
+    for name in (ARRIVING, _REPLACED):
+        if (home / name).exists():
+            import subprocess
+
+            subprocess.run([*END, "remove", home / name], check=False)

@@ -1,0 +1,142 @@
+"""`python -m labkit.daemon.guest.moving own|machine|copy`: a lab's state, to the other kernel.
+
+The machine's files have no owners and no overlay marks for the kernel inside, and its disk is a
+closed file outside. So a process on each side (`homestream`) passes the state as a stream, into the
+folder `arriving`. One rename (`arrival`) says that it is whole; until then nothing has changed.
+
+`copy` is for a daemon that holds the lab's lock and has no disk yet: it fills one, removes nothing.
+"""
+
+from __future__ import annotations
+
+import shutil
+import socket
+import subprocess
+import sys
+import tempfile
+from collections.abc import Sequence
+from pathlib import Path
+
+from labkit.base.errors import Conflict, LabkitError, SystemFailure, Unsupported
+from labkit.base.labstate import COPIED, DISK, MOVED
+from labkit.base.paths import LabPaths
+from labkit.base.syscalls import die_with_parent
+from labkit.daemon import process
+from labkit.daemon.guest import arrival
+from labkit.daemon.guest.machine import start
+from labkit.host.isolation.anchor import find_anchor
+from labkit.host.isolation.probe import probe
+
+__all__ = ["main"]
+
+_LEFT_BYTES = 256 << 20
+_REASON_BYTES = 2000
+
+
+def main(argv: Sequence[str]) -> int:
+    """The exit code. Why it failed is a line on stderr, and what to try a second one."""
+    (wanted,) = argv
+    paths = LabPaths.from_environment()
+    try:
+        if wanted != "copy":
+            _lock(paths)
+        _move(paths, wanted)
+    except (LabkitError, OSError) as error:
+        print(error, getattr(error, "hint", None) or "", sep="\n", file=sys.stderr)
+        return 1
+    return 0
+
+
+def _lock(paths: LabPaths) -> None:
+    """Until this process ends."""
+    try:
+        process.take_lock(paths)
+    except process.AlreadyRunning as error:
+        raise Conflict(f"the lab is in use (pid {error.pid})", hint="labkit down") from None
+
+
+def _move(paths: LabPaths, wanted: str) -> None:
+    home, new = paths.home, paths.home / arrival.ARRIVING
+    if any(find_anchor(paths, host.name) for host in home.glob("hosts/*")):
+        raise Conflict(
+            "the lab was not taken down in the machine's kernel",
+            hint="labkit down; labkit up --kernel machine; labkit down",
+        )
+    if wanted == "machine":
+        _need_containers(paths)
+    arrival.finish(home)
+    try:
+        new.mkdir(mode=0o700)
+        if wanted == "machine":
+            _carry(inner=("send", home), outer=("receive", new))
+        else:
+            _carry(inner=("receive", new), outer=("send", home))
+            (new / "kernel.log").unlink()
+        if wanted == "copy":
+            (home / COPIED).touch()
+            (new / DISK).rename(home / DISK)
+            return
+        if wanted == "own":
+            (new / MOVED).touch()
+        arrival.commit(home)
+    finally:
+        arrival.finish(home)
+
+
+def _need_containers(paths: LabPaths) -> None:
+    found = probe(paths)
+    if found.mode == "hollow":
+        refused = found.reasons[0]
+        raise Unsupported(
+            f"nothing can run there: {refused.name}: {refused.found}", hint=refused.fix
+        )
+    if not found.overlay:
+        raise Unsupported(
+            f"layers cannot be mounted on the file system of {paths.home}",
+            hint="put LABKIT_HOME on ext4, xfs or btrfs first",
+        )
+
+
+def _carry(*, inner: tuple[str, Path], outer: tuple[str, Path]) -> None:
+    """Each end has a work and a folder; the inner one's is where the kernel's disk lies."""
+    inner_end, outer_end = socket.socketpair()
+    with (
+        inner_end,
+        outer_end,
+        tempfile.TemporaryFile() as reasons,
+        tempfile.TemporaryDirectory(prefix="labkit-") as run,
+    ):
+        work = {"command": [*arrival.END, *map(str, inner)], "folder": "/", "stream": True}
+        guest = start(LabPaths(inner[1], Path(run)), work, "a lab moves", read_only=True)
+        with subprocess.Popen(
+            [*arrival.END, *outer],
+            stdin=outer_end.fileno(),
+            stdout=outer_end.fileno(),
+            stderr=reasons,
+            preexec_fn=die_with_parent,
+        ) as outside:
+            outer_end.close()
+            try:
+                code = guest.finish(stream=inner_end, errors=reasons.fileno())
+            finally:
+                inner_end.close()
+        if code or outside.returncode:
+            reasons.seek(0)
+            reason = reasons.read(_REASON_BYTES).decode(errors="replace").strip()
+            raise _failure(reason, outer[1])
+
+
+def _failure(reason: str, folder: Path) -> SystemFailure:
+    if "No space left" in reason or shutil.disk_usage(folder).free < _LEFT_BYTES:
+        return SystemFailure(
+            "no space left for a second copy of it",
+            hint="free some, for example with docker system prune",
+        )
+    return SystemFailure(
+        reason.splitlines()[-1] if reason else "it was interrupted",
+        hint="remove the container or volume that has this file" if reason else None,
+    )
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))

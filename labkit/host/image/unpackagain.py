@@ -1,0 +1,46 @@
+"""A copy of a store need not hold unpacked layers: where it arrives they are made of their blobs.
+
+That is half as much to carry, and gives them the owners and devices that a lab without root could
+not. Both functions are for a store that nobody has open.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from pathlib import Path
+
+from labkit.host.image.digests import hex_of
+from labkit.host.image.index import Index
+from labkit.host.image.indexrows import LayerRow
+from labkit.host.image.layers import LayerStore, decompressor
+
+__all__ = ["layers_with_blobs", "unpack_again"]
+
+
+def layers_with_blobs(root: Path) -> set[str]:
+    """The names of the folders in `overlay2` that `unpack_again` can make."""
+    with contextlib.closing(Index(root / "image.db", readonly=True)) as index:
+        return {hex_of(row.diff_id) for row in index.layers() if _blob(root, index, row)}
+
+
+def unpack_again(root: Path) -> None:
+    """Make those that are missing. Raises InvalidParameter or SystemFailure for a damaged blob."""
+    with contextlib.closing(Index(root / "image.db")) as index:
+        layers = LayerStore(root, index)
+        for row in index.layers():
+            path = _blob(root, index, row)
+            if path is None or (layers.folder / hex_of(row.diff_id)).exists():
+                continue
+            blobs = index.layer_blobs(row.diff_id)
+            index.remove_layer(row.diff_id)
+            with open(path, "rb") as file:
+                layers.unpack(decompressor(file, file.peek(4)), row.diff_id)
+            for blob in blobs:
+                index.add_layer_blob(blob)
+
+
+def _blob(root: Path, index: Index, layer: LayerRow) -> Path | None:
+    if layer.root:  # another store's
+        return None
+    names = (hex_of(blob.digest) for blob in index.layer_blobs(layer.diff_id))
+    return next(filter(Path.is_file, (root / "blobs" / "sha256" / name for name in names)), None)
