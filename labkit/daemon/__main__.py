@@ -20,6 +20,7 @@ from labkit.base.paths import LabPaths
 from labkit.base.privileges import is_administrator
 from labkit.daemon import process, sockets
 from labkit.daemon.guest import arrival, choice
+from labkit.daemon.httplibrary import import_aiohttp
 
 if TYPE_CHECKING:
     import socket
@@ -134,6 +135,7 @@ def _serve(
 
             machine = prepare_machine(paths, options.mode)
         gc.disable()  # imports make many objects and hardly any garbage
+        import_aiohttp()
         from labkit.daemon.server import serve
 
         # What the imports left behind lives as long as the daemon: never walk through it again.

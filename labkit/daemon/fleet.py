@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, NotFound
 from labkit.base.paths import LabPaths
 from labkit.daemon.chaos.actions import Chaos
+from labkit.daemon.managers.folder import CONTROL
 from labkit.daemon.managers.members.group import MEMBERS_MAX
 from labkit.daemon.managers.members.linkfaults import LinkFaults
 from labkit.daemon.managers.members.steering import FarSteering, Steered
@@ -25,7 +26,6 @@ from labkit.daemon.nodes.hollow_swarm import HollowSwarm
 from labkit.daemon.nodes.node import Node
 from labkit.daemon.nodes.registry import Nodes
 from labkit.daemon.nodes.swarm import NodesSwarm
-from labkit.daemon.swarm_cluster.messages import CONTROL
 
 if TYPE_CHECKING:
     from labkit.daemon.agents.commons import Commons

@@ -23,7 +23,7 @@ from labkit.daemon.agents.session import Session
 from labkit.daemon.agents.taskfiles import TaskFiles
 from labkit.daemon.agents.tasks import Tasks
 from labkit.daemon.agents.uplink import Uplink
-from labkit.daemon.swarm_cluster.messages import CONTROL
+from labkit.daemon.managers.folder import CONTROL
 from labkit.daemon.swarm_nodes.addresses import joined
 from labkit.daemon.swarm_nodes.calling import address_of
 from labkit.daemon.swarm_nodes.identity import Credentials, NodeDisk

@@ -2,7 +2,7 @@
 
 It answers what Docker's API asks a host about swarms. Whatever only a manager can answer is handed
 on to the manager on this node, which lives in the swarm's control process. What runs here while the
-host is a node is in agent.py.
+host is a node is in agent.py, and is imported when it becomes one: most hosts never do.
 """
 
 from __future__ import annotations
@@ -16,28 +16,22 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import LabkitError, Unavailable, Unsupported
-from labkit.cluster.swarm.tasks import object_id
-from labkit.cluster.swarm.tokens import read_token
 from labkit.daemon.agents import refusals
-from labkit.daemon.agents.agent import Agent
-from labkit.daemon.agents.attachments import Attachments
 from labkit.daemon.agents.describing import describe, swarm_info
-from labkit.daemon.agents.forwarding import forward
-from labkit.daemon.agents.renewal import manage
-from labkit.daemon.agents.session import Session
 from labkit.daemon.docker_api.swarm import no_manager
-from labkit.daemon.swarm_cluster.beginning import checked
-from labkit.daemon.swarm_cluster.messages import CONTROL
+from labkit.daemon.managers.folder import CONTROL
 from labkit.daemon.swarm_nodes.addresses import advertised, joined, listened
 from labkit.daemon.swarm_nodes.calling import address_of
 from labkit.daemon.swarm_nodes.identity import Credentials, NodeDisk, is_deserted
-from labkit.daemon.swarm_nodes.joining import join
 
 if TYPE_CHECKING:
     from aiohttp import web
 
     from labkit.base.paths import LabPaths
+    from labkit.daemon.agents.agent import Agent
+    from labkit.daemon.agents.attachments import Attachments
     from labkit.daemon.agents.commons import Commons
+    from labkit.daemon.agents.session import Session
     from labkit.daemon.hosts import Host
     from labkit.daemon.managers.control import Control
 
@@ -83,6 +77,8 @@ class Membership:
             await self._agent.close()
 
     def _make_agent(self, record: Json, own: Credentials) -> Agent:
+        from labkit.daemon.agents.agent import Agent
+
         make = self._socket if self._host.namespaces is not None else None
         self._agent = Agent(self._commons, self._host, self._address, self._disk, make, record, own)
         return self._agent
@@ -137,6 +133,8 @@ class Membership:
 
     async def init(self, body: Json) -> str:
         """Begin a swarm on this host; the node's id. Raises Unavailable if it is in one."""
+        from labkit.daemon.swarm_cluster.beginning import checked
+
         async with self._turn:
             if self._record:
                 if body.get("ForceNewCluster") and self._is_manager:
@@ -197,6 +195,10 @@ class Membership:
             raise Unavailable(refusals.JOIN_TIMEOUT) from None
 
     async def _join(self, body: Json) -> Session:
+        from labkit.cluster.swarm.tokens import read_token
+        from labkit.daemon.agents.renewal import manage
+        from labkit.daemon.swarm_nodes.joining import join
+
         async with self._turn:
             if self._record:
                 raise Unavailable(refusals.IN_A_SWARM)
@@ -316,6 +318,8 @@ class Membership:
 
     async def forward(self, request: web.Request) -> web.StreamResponse:
         """Let the manager on this node answer. Raises Unavailable without one."""
+        from labkit.daemon.agents.forwarding import forward
+
         if not self._record:
             raise no_manager()
         if not self._is_manager:
@@ -332,4 +336,6 @@ def free_name(paths: LabPaths) -> str:
 
 
 def _new_id() -> str:
+    from labkit.cluster.swarm.tasks import object_id
+
     return object_id(secrets.token_hex(16))

@@ -32,11 +32,11 @@ from labkit.daemon.kube_cluster.apiserver import SCHEDULER, ApiServer
 from labkit.daemon.kube_cluster.leading import lead
 from labkit.daemon.kube_cluster.peers import Peers
 from labkit.daemon.managers.context import Context
+from labkit.daemon.managers.folder import CONTROL
 from labkit.daemon.managers.members.group import Members
 from labkit.daemon.managers.members.member import Member
 from labkit.daemon.managers.members.steering import steering_route
 from labkit.daemon.routing import build_app
-from labkit.daemon.swarm_cluster.messages import CONTROL
 
 __all__ = ["ManyPlanes", "OnePlane", "Planes"]
 

@@ -8,8 +8,8 @@ from aiohttp import web
 
 from labkit.base.errors import Conflict
 from labkit.daemon.call import Call, json_answer
+from labkit.daemon.managers.folder import CONTROL
 from labkit.daemon.routing import Route, get
-from labkit.daemon.swarm_cluster.messages import CONTROL
 
 if TYPE_CHECKING:
     from labkit.daemon.lab import Lab

@@ -22,6 +22,7 @@ from importlib import import_module
 from labkit.base.bytecode import keep_bytecode
 from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.paths import LabPaths
+from labkit.daemon.httplibrary import import_aiohttp
 from labkit.daemon.logs import start_logging
 from labkit.daemon.managers.context import Context
 from labkit.daemon.managers.folder import ClusterFolder
@@ -40,6 +41,7 @@ def main() -> int:
     name, pipe = sys.argv[1], int(sys.argv[2])
     paths = LabPaths.from_environment()
     keep_bytecode(paths.home)
+    import_aiohttp()
     folder = ClusterFolder(paths, name)
     if sys.argv[3:]:
         _found(sys.argv[3])

@@ -23,8 +23,10 @@ from labkit.base.errors import Conflict, SystemFailure
 from labkit.base.paths import LabPaths
 from labkit.base.waiting import wait_until
 
-__all__ = ["ClusterFolder", "Holder"]
+__all__ = ["CONTROL", "ClusterFolder", "Holder"]
 
+CONTROL = ".control"
+"""In the place of a manager's name: the socket of the control process itself."""
 Json = dict[str, Any]
 _LOCK_WAIT_S = 15.0
 _PAUSE_S = 0.02

@@ -13,9 +13,9 @@ from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import Conflict, LabkitError
 from labkit.base.paths import LabPaths
+from labkit.daemon.managers.folder import CONTROL
 from labkit.daemon.managers.members.diskidentity import write_json
 from labkit.daemon.managers.members.steering import FarSteering
-from labkit.daemon.swarm_cluster.messages import CONTROL
 
 if TYPE_CHECKING:
     from labkit.daemon.agents.membership import Membership

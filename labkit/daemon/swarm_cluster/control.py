@@ -12,11 +12,11 @@ from typing import Any
 from labkit.base.errors import Unavailable
 from labkit.daemon.certificates import Authority
 from labkit.daemon.managers.context import Context
+from labkit.daemon.managers.folder import CONTROL
 from labkit.daemon.managers.members.group import Members
 from labkit.daemon.swarm_cluster.beginning import first_objects
 from labkit.daemon.swarm_cluster.locking import key_for, lock_of, new_unlock_key
 from labkit.daemon.swarm_cluster.managers import Managers
-from labkit.daemon.swarm_cluster.messages import CONTROL
 from labkit.daemon.swarm_cluster.places import Places
 from labkit.daemon.swarm_nodes.certificates import LIFETIME, Member, issue
 from labkit.daemon.swarm_nodes.identity import credentials

@@ -27,13 +27,13 @@ from labkit.cluster.control import Update, Write
 from labkit.cluster.swarm.objects import Cluster, Node
 from labkit.cluster.swarm.tasks import cluster_of
 from labkit.daemon.call import Call, finish, json_answer
+from labkit.daemon.managers.folder import CONTROL
 from labkit.daemon.managers.members.steering import steering_route
 from labkit.daemon.routing import Route, build_app, delete, get, post
 from labkit.daemon.swarm_cluster.dispatcher import Silence
 from labkit.daemon.swarm_cluster.history import history
 from labkit.daemon.swarm_cluster.locking import lock_of
 from labkit.daemon.swarm_cluster.managing import Managing
-from labkit.daemon.swarm_cluster.messages import CONTROL
 from labkit.daemon.swarm_cluster.places import Places
 from labkit.daemon.swarm_nodes.roots import finished, has_come_along
 from labkit.daemon.swarm_nodes.signing import new_tokens

@@ -26,6 +26,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from labkit.cluster.swarm.objects import Assignment, TaskStatus, from_plain, to_plain
+from labkit.daemon.managers.folder import CONTROL
 
 __all__ = [
     "AGENT_PATH",
@@ -44,7 +45,6 @@ __all__ = [
     "text",
 ]
 
-CONTROL = ".control"
 AGENT_PATH = "/agent"
 STREAM_PATH = "/agent/streams/"
 MESSAGE_BYTES_MAX = 64 << 20

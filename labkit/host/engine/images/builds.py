@@ -29,7 +29,6 @@ from labkit.host.engine.model.states import Change
 from labkit.host.engine.networks import hostfiles
 from labkit.host.engine.networks import joining as networking
 from labkit.host.engine.process.limits import limits_of
-from labkit.host.image.builder.building import build
 from labkit.host.image.builder.cachemounts import CacheMounts
 from labkit.host.image.builder.ports import BuildOptions, Output, RunRequest
 from labkit.host.image.builder.work import BuildPorts, download
@@ -88,6 +87,8 @@ class Builds:
 
         `archive` is read in a thread. See building.build for what raises and what is a line.
         """
+        from labkit.host.image.builder.building import build  # a twentieth of the daemon's start
+
         ports = self.ports
         has_failed = False
         for text in self._runner.check(options):

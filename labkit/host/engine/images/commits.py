@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING, Any
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, Unsupported
 from labkit.base.imagereference import Reference
 from labkit.base.imagereference import parse as parse_reference
-from labkit.host.engine.images.config_changes import with_changes
 from labkit.host.engine.model.config import ContainerConfig, merged
 from labkit.host.engine.model.container import Container
 from labkit.host.engine.model.gojson import read, write
@@ -86,7 +85,7 @@ class Commits:
             raise Conflict(f"You cannot commit container {container.id} which is {word}")
         named = _named(options.repository, options.tag)
         own = read(ContainerConfig, body) if body else ContainerConfig()
-        config = with_changes(write(merged(own, container.config)), options.changes)
+        config = _with_changes(write(merged(own, container.config)), options.changes)
         defaults = {key: value for key, value in config.items() if key not in _CONTAINERS_OWN}
         async with self._paused(container, wanted=options.pause):
             image = await asyncio.to_thread(self._store.get, container.definition.image_id)
@@ -142,7 +141,7 @@ class Commits:
         from labkit.host.image.commit import import_image as import_layer
 
         named = _named(repository, tag)
-        defaults = with_changes({}, changes)
+        defaults = _with_changes({}, changes)
         made = await asyncio.to_thread(
             lambda: import_layer(
                 self._store,
@@ -157,3 +156,10 @@ class Commits:
             "image", "import", made, {"name": named.familiar if named else made}
         )
         return made
+
+
+def _with_changes(config: Mapping[str, Any], changes: Sequence[str]) -> dict[str, Any]:
+    """They are read by the Dockerfile's parser, which a daemon does not load to start."""
+    from labkit.host.engine.images.config_changes import with_changes
+
+    return with_changes(config, changes)

@@ -12,15 +12,17 @@ import threading
 from collections.abc import Mapping, Sequence
 from contextlib import AsyncExitStack, suppress
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import InvalidParameter
 from labkit.base.quantities import parse_duration_ns
 from labkit.host.image.beneath import open_directory, remove_tree
-from labkit.host.image.builder.instructions import RunMount
 from labkit.host.image.builder.ports import BuildMount
 from labkit.host.image.model import format_time, parse_time
 from labkit.host.image.store import ImageStore
+
+if TYPE_CHECKING:
+    from labkit.host.image.builder.instructions import RunMount
 
 __all__ = ["CacheMounts"]
 

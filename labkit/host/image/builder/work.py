@@ -8,19 +8,21 @@ from collections.abc import Awaitable, Callable, Iterable
 from contextlib import ExitStack
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from labkit.base.errors import InvalidParameter, LabkitError, NotFound
 from labkit.base.imagereference import DEFAULT_DOMAIN, parse
 from labkit.host.image.builder.cache import BuildCache
 from labkit.host.image.builder.cachemounts import CacheMounts
-from labkit.host.image.builder.instructions import Stage
 from labkit.host.image.builder.ports import BuildOptions, Fetcher, Puller, Runner
 from labkit.host.image.builder.trees import SpooledTree, UnionTree
 from labkit.host.image.model import Image
 from labkit.host.image.platforms import of_platform
 from labkit.host.image.snapshots import Snapshotter
 from labkit.host.image.store import ImageStore
+
+if TYPE_CHECKING:
+    from labkit.host.image.builder.instructions import Stage
 
 __all__ = [
     "BuildPorts",

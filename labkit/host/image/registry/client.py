@@ -130,7 +130,9 @@ class RegistryClient:
         url = f"{endpoint.url}/v2/"
         host = endpoint.url.partition("://")[2].partition("/")[0]
         try:
-            checked = context_for(host, self._options.certificates, verify=endpoint.verify)
+            checked = await asyncio.to_thread(
+                context_for, host, self._options.certificates, verify=endpoint.verify
+            )
             async with asyncio.timeout(limit):
                 async with session.get(url, ssl=checked) as response:
                     if response.status not in (200, 401):

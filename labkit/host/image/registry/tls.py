@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import ssl
 from collections.abc import Sequence
+from functools import cache
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter
@@ -17,13 +18,13 @@ __all__ = ["context_for", "why_refused"]
 
 
 def context_for(domain: str, folders: Sequence[Path], *, verify: bool) -> ssl.SSLContext | bool:
-    """What aiohttp's `ssl` argument takes: True and False are its own defaults.
+    """What aiohttp's `ssl` argument takes; False is its own context that checks nothing. Blocking.
 
     Raises InvalidParameter naming the file that cannot be used.
     """
     folder = next((path for base in folders if (path := base / domain).is_dir()), None)
     if folder is None:
-        return verify
+        return _systems() if verify else False
     context = ssl.create_default_context()
     if not verify:
         context.check_hostname = False
@@ -39,6 +40,12 @@ def context_for(domain: str, folders: Sequence[Path], *, verify: bool) -> ssl.SS
         except (OSError, ssl.SSLError) as error:
             raise InvalidParameter(f"cannot use certificate {path}: {error}") from error
     return context
+
+
+@cache
+def _systems() -> ssl.SSLContext:
+    """Not aiohttp's default: the lab's processes import it without authorities, to start sooner."""
+    return ssl.create_default_context()
 
 
 def _partner(path: Path, suffix: str) -> Path:
