@@ -7,9 +7,10 @@ there. All else in a home (settings, logs, answers, the image server's files) is
 from __future__ import annotations
 
 import re
+import sys
 from pathlib import Path
 
-__all__ = ["ASKED", "COPIED", "COPYING", "DISK", "MOVED", "has_state", "is_state"]
+__all__ = ["ASKED", "AS_OWNER", "COPIED", "COPYING", "DISK", "MOVED", "has_state", "is_state"]
 
 DISK = "disk"
 """The file in the home that holds what the lab makes in a kernel of its own."""
@@ -21,6 +22,8 @@ COPIED = "disk.copied"
 """There while the home holds nothing that the disk was not filled with."""
 COPYING = "copying"
 """A file in the run folder, locked while a new disk is filled. It says so in a sentence."""
+AS_OWNER = (sys.executable, "-P", "-m", "labkit.daemon.guest.homestream")
+"""The program that sends, receives and removes such files: some belong to users of containers."""
 
 _STATE = re.compile(
     r"hosts|catalog|kube|managers|swarm(-\d+)?|nodes\.json|swarm-up\.json|chaos\.jsonl"

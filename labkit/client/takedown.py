@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import SystemFailure
-from labkit.base.labstate import ASKED
+from labkit.base.labstate import AS_OWNER, ASKED
 from labkit.base.paths import LabPaths
 from labkit.base.waiting import wait_until
 from labkit.client.client import LabClient
@@ -91,6 +91,13 @@ def remove_lab(paths: LabPaths) -> None:
 
     Raises SystemFailure naming the first thing that could not be removed.
     """
+    if os.geteuid() != 0 and (paths.home / "hosts").exists():
+        import subprocess
+
+        # What stays is named below.
+        subprocess.run(
+            [*AS_OWNER, "remove", paths.home / "hosts"], capture_output=True, check=False
+        )
     for folder in (paths.home, paths.run):
         if folder.is_symlink() or not folder.exists():
             continue

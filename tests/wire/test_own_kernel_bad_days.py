@@ -117,11 +117,12 @@ def test_a_second_lab_with_an_odd_home_says_what_its_other_kernel_keeps(lab, sho
     try:
         assert "kept apart" not in up("machine")
         second.ok("pull", "-q", "busybox")
-        assert "labkit up --kernel machine" in up("own")
+        assert "kept apart" not in up("own"), "its disk has begun as a copy"
         for each in (lab, second):
             assert each.ok("run", "--rm", "busybox", "echo", "runs") == "runs\n"
         assert "labkit up --kernel own" in up("machine")
         assert second.ok("images", "-q")
+        assert "labkit up --kernel machine" in up("own")
     finally:
         labkit(second, "reset", "--force")
     assert not second.leftovers()

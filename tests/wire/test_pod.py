@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import json
 import re
+import shutil
 import subprocess
 import sys
 import sysconfig
 
 import pytest
+
+from labkit.base.waiting import wait_until
 
 from .conftest import ROOT
 from .pod_kit import HOME, lab_for_pods, need_built_kernel, pod
@@ -73,6 +76,25 @@ def test_the_kernel_takes_less_memory_than_the_pod_may_have(lab, visitor):
     if not json.loads(lab.ok("info", "--format={{json .MemoryLimit}}")):
         pytest.skip("no limits of memory here")
     assert int(re.search(r" mem=(\d+)M", visitor.processes())[1]) <= 1536
+
+
+def test_it_pulls_from_a_registry_outside_and_its_containers_reach_that_too(lab, visitor):
+    """The registry is in another pod, on the network between the two."""
+    need_built_kernel()
+    if shutil.which("slirp4netns") is None:
+        pytest.skip("slirp4netns is not installed")
+    with pod(lab, "registry", LABKIT_KERNEL="machine") as other:
+        address = lab.ok("inspect", "-f", "{{.NetworkSettings.IPAddress}}", "registry").strip()
+        lab.ok("exec", "-d", "registry", *LABKIT, "images", "serve", f"--listen={address}:5000")
+        name = f"{address}:5000/far"
+        other.ok("env", f"LABKIT_INSECURE_REGISTRIES={address}:5000", *LABKIT, "up")
+        other.ok(*LABKIT, "docker", "pull", "-q", "busybox")
+        other.ok(*LABKIT, "docker", "tag", "busybox", name)
+        assert wait_until(lambda: not other.run(*LABKIT, "docker", "push", name).returncode, 60)
+        visitor.ok(*LABKIT, "down")
+        visitor.ok("env", f"LABKIT_INSECURE_REGISTRIES={address}:5000", *LABKIT, "up")
+        asked = ("wget", "-qO-", f"http://{address}:5000/v2/_catalog")
+        assert "far" in visitor.ok(*LABKIT, "docker", "run", "--rm", name, *asked)
 
 
 def test_no_process_runs_on_outside_when_its_kernel_is_killed(visitor):

@@ -7,6 +7,7 @@ import sys
 from functools import partial
 from signal import SIGTERM
 
+from labkit.base import movefailure
 from labkit.base.errors import CommandError
 from labkit.base.labstate import DISK, has_state
 from labkit.base.paths import LabPaths
@@ -43,16 +44,15 @@ def move(call: Call) -> int:
         [sys.executable, "-P", "-m", "labkit.daemon.guest.moving", wanted],
         stdin=subprocess.DEVNULL,
         stderr=subprocess.PIPE,
-        text=True,
         start_new_session=True,
         preexec_fn=partial(die_with_parent, SIGTERM),
         check=False,
     )
     if done.returncode:
-        reason, _, hint = done.stderr.strip().partition("\n")
+        failure = movefailure.heard(done.stderr)
         raise CommandError(
-            f"cannot move the lab to {there}: {reason or 'it was interrupted'}; nothing is lost",
-            hint=hint or None,
+            f"cannot move the lab to {there}: {failure.message}; nothing is lost",
+            hint=failure.hint,
         )
     call.surface.out("Moved. The next command starts it there.\n")
     return 0

@@ -9,19 +9,16 @@ replaced   may be thrown away
 from __future__ import annotations
 
 import os
-import sys
 from pathlib import Path
 
 from labkit.base.ids import new_id
-from labkit.base.labstate import ASKED, COPIED, DISK, MOVED, is_state
+from labkit.base.labstate import AS_OWNER, ASKED, COPIED, DISK, MOVED, is_state
 
-__all__ = ["ARRIVING", "END", "commit", "finish"]
+__all__ = ["ARRIVING", "commit", "finish"]
 
 ARRIVING, _ARRIVED, _SETTLING, _REPLACED = (
     f"move.{step}" for step in ("arriving", "arrived", "settling", "replaced")
 )
-END = (sys.executable, "-P", "-m", "labkit.daemon.guest.homestream")
-"""The program that reads, writes and removes a lab's files as their owner."""
 
 
 def commit(home: Path) -> None:
@@ -46,4 +43,4 @@ def finish(home: Path) -> None:
         if (home / name).exists():
             import subprocess
 
-            subprocess.run([*END, "remove", home / name], check=False)
+            subprocess.run([*AS_OWNER, "remove", home / name], check=False)

@@ -10,6 +10,7 @@ import fcntl
 import subprocess
 import sys
 
+from labkit.base import movefailure
 from labkit.base.labstate import COPYING, DISK, has_state
 from labkit.base.paths import LabPaths
 from labkit.base.syscalls import die_with_parent
@@ -36,20 +37,19 @@ def fill(paths: LabPaths) -> list[Missing]:
             [sys.executable, "-P", "-m", "labkit.daemon.guest.moving", "copy"],
             stdin=subprocess.DEVNULL,
             capture_output=True,
-            text=True,
             preexec_fn=die_with_parent,
             check=False,
         )
     (paths.run / COPYING).unlink()
     if not done.returncode:
         return []
-    reason, _, fix = done.stderr.strip().partition("\n")
+    failure = movefailure.heard(done.stderr)
     then = "then: labkit move own"
     return [
         (
             "what the lab had made before",
-            f"not copied: {reason or 'it was interrupted'}",
+            f"not copied: {failure.message}",
             "it is as it was, but not seen in this kernel",
-            f"{fix}; {then}" if fix else then,
+            f"{failure.hint}; {then}" if failure.hint else then,
         )
     ]

@@ -1,6 +1,6 @@
-"""`python -m labkit.daemon.guest.homestream send|receive|remove FOLDER`: one end of a move.
+"""`python -m labkit.daemon.guest.homestream send|receive|remove FOLDER`: a lab's files, whole.
 
-Each end is a process of its own, because it has to be root of its lab: inside the kernel it is, and
+A process of its own, because it has to be root of its lab: inside a kernel of the lab's it is, and
 for an ordinary user outside it enters a user namespace. The stream is its input or its output.
 """
 
@@ -15,7 +15,8 @@ from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import IO
 
-from labkit.base.errors import InvalidParameter, LabkitError, SystemFailure
+from labkit.base import movefailure
+from labkit.base.errors import InvalidParameter, LabkitError, SystemFailure, Unsupported
 from labkit.base.labstate import is_state
 from labkit.base.syscalls import sync_file_system
 from labkit.host.image.beneath import open_directory, remove_tree
@@ -64,7 +65,8 @@ def send(home: Path, out: IO[bytes], owners: Owners | None = None) -> None:
         except PermissionError as error:
             raise SystemFailure(
                 f"cannot read {home / last}: it belongs to a user of a container, "
-                "and this machine gives you no user namespace to be that one"
+                "and this machine gives you no user namespace to be that one",
+                hint="have root allow user namespaces for a moment, or give you that file",
             ) from error
 
 
@@ -72,7 +74,11 @@ def receive(source: IO[bytes], home: Path) -> None:
     """Make it in `home`, which holds none of it yet, and see it to the disk."""
     before = set(os.listdir(home))
     with _opened(home) as root:
-        receive_tree(source, root)
+        try:
+            receive_tree(source, root)
+        except Unsupported as error:
+            hint = "remove the container or volume that has it"
+            raise Unsupported(error.message, hint=hint) from error
     for name in set(os.listdir(home)) - before:
         if not is_state(name) or (home / name).is_symlink():
             raise InvalidParameter(f"{name} is nothing that a lab makes")
@@ -131,14 +137,14 @@ _WORKS: dict[str, Callable[[Path, Owners | None], None]] = {
 
 
 def main(argv: Sequence[str]) -> int:
-    """The exit code. Why it failed is one line, and none where the other end failed first."""
+    """The exit code. Why it failed is told, unless it is that the other end has gone."""
     work, folder = argv
     try:
         _WORKS[work](Path(folder), _become_root())
     except (ConnectionError, EOFError):
         return 1
     except (LabkitError, OSError) as error:
-        print(error, file=sys.stderr)
+        movefailure.tell(error)
         return 1
     return 0
 

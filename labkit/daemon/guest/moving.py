@@ -17,8 +17,9 @@ import tempfile
 from collections.abc import Sequence
 from pathlib import Path
 
+from labkit.base import movefailure
 from labkit.base.errors import Conflict, LabkitError, SystemFailure, Unsupported
-from labkit.base.labstate import COPIED, DISK, MOVED
+from labkit.base.labstate import AS_OWNER, COPIED, DISK, MOVED
 from labkit.base.paths import LabPaths
 from labkit.base.syscalls import die_with_parent
 from labkit.daemon import process
@@ -29,12 +30,13 @@ from labkit.host.isolation.probe import probe
 
 __all__ = ["main"]
 
-_LEFT_BYTES = 256 << 20
-_REASON_BYTES = 2000
+_LEFT_BYTES = 384 << 20
+"""A little more than a kernel leaves of the machine's disk."""
+_REASON_BYTES = 1 << 16
 
 
 def main(argv: Sequence[str]) -> int:
-    """The exit code. Why it failed is a line on stderr, and what to try a second one."""
+    """The exit code; why it failed is told for the process that started this one."""
     (wanted,) = argv
     paths = LabPaths.from_environment()
     try:
@@ -42,7 +44,7 @@ def main(argv: Sequence[str]) -> int:
             _lock(paths)
         _move(paths, wanted)
     except (LabkitError, OSError) as error:
-        print(error, getattr(error, "hint", None) or "", sep="\n", file=sys.stderr)
+        movefailure.tell(error)
         return 1
     return 0
 
@@ -79,6 +81,12 @@ def _move(paths: LabPaths, wanted: str) -> None:
         if wanted == "own":
             (new / MOVED).touch()
         arrival.commit(home)
+    except (LabkitError, OSError) as error:
+        # However that shows: inside as a full disk, a failed one, or a kernel that has ended.
+        if shutil.disk_usage(home).free < _LEFT_BYTES:
+            hint = "free some, for example with docker system prune"
+            raise SystemFailure(f"no space left in {home} for a second copy", hint=hint) from error
+        raise
     finally:
         arrival.finish(home)
 
@@ -106,10 +114,10 @@ def _carry(*, inner: tuple[str, Path], outer: tuple[str, Path]) -> None:
         tempfile.TemporaryFile() as reasons,
         tempfile.TemporaryDirectory(prefix="labkit-") as run,
     ):
-        work = {"command": [*arrival.END, *map(str, inner)], "folder": "/", "stream": True}
+        work = {"command": [*AS_OWNER, *map(str, inner)], "folder": "/", "stream": True}
         guest = start(LabPaths(inner[1], Path(run)), work, "a lab moves", read_only=True)
         with subprocess.Popen(
-            [*arrival.END, *outer],
+            [*AS_OWNER, *outer],
             stdin=outer_end.fileno(),
             stdout=outer_end.fileno(),
             stderr=reasons,
@@ -122,20 +130,7 @@ def _carry(*, inner: tuple[str, Path], outer: tuple[str, Path]) -> None:
                 inner_end.close()
         if code or outside.returncode:
             reasons.seek(0)
-            reason = reasons.read(_REASON_BYTES).decode(errors="replace").strip()
-            raise _failure(reason, outer[1])
-
-
-def _failure(reason: str, folder: Path) -> SystemFailure:
-    if "No space left" in reason or shutil.disk_usage(folder).free < _LEFT_BYTES:
-        return SystemFailure(
-            "no space left for a second copy of it",
-            hint="free some, for example with docker system prune",
-        )
-    return SystemFailure(
-        reason.splitlines()[-1] if reason else "it was interrupted",
-        hint="remove the container or volume that has this file" if reason else None,
-    )
+            raise movefailure.heard(reasons.read(_REASON_BYTES))
 
 
 if __name__ == "__main__":

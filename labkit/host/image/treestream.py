@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import asdict
 from typing import IO
 
-from labkit.base.errors import InvalidParameter, Unsupported
+from labkit.base.errors import InvalidParameter, LabkitError, Unsupported
 from labkit.host.image.apply import LayerApplier
 from labkit.host.image.beneath import open_in_root, proc_path
 from labkit.host.image.entry import Entry
@@ -80,9 +80,8 @@ def _access_lists(dir_fd: int, name: str) -> dict[str, bytes]:
 def receive_tree(source: IO[bytes], root_fd: int) -> None:
     """Make the tree in an empty folder, and nothing outside of it, whoever has written the stream.
 
-    Raises EOFError for a stream that breaks off, InvalidParameter for one that is none or for an
-    owner that cannot be given here, Unsupported for attributes that the file system does not take,
-    SystemFailure when it is full.
+    Raises EOFError for a stream that breaks off, InvalidParameter for one that is none, Unsupported
+    for an owner, a device or an attribute that cannot be had here, and OSError.
     """
     inherited: list[tuple[str, bytes]] = []
     with LayerApplier(root_fd, deletions="none", ids="require") as applier:
@@ -92,7 +91,7 @@ def receive_tree(source: IO[bytes], root_fd: int) -> None:
                 with _folder(root_fd, "/".join(folder)) as fd:
                     make_whiteout(fd, name)
                 continue
-            applier.add(entry, _pieces(source) if entry.kind == "file" else ())
+            _add(applier, entry, source)
             if mark == _OPAQUE:
                 with _folder(root_fd, entry.name) as fd:
                     set_opaque(fd)
@@ -104,6 +103,19 @@ def receive_tree(source: IO[bytes], root_fd: int) -> None:
     for path, default_list in inherited:  # only now, or all that was made there would have it
         with _folder(root_fd, path) as fd:
             os.setxattr(fd, _DEFAULT_LIST, default_list)
+
+
+def _add(applier: LayerApplier, entry: Entry, source: IO[bytes]) -> None:
+    try:
+        applier.add(entry, _pieces(source) if entry.kind == "file" else ())
+    except LabkitError as error:
+        if not isinstance(cause := error.__cause__, OSError):
+            raise
+        if cause.errno not in (errno.EPERM, errno.EINVAL):
+            raise OSError(cause.errno, cause.strerror, entry.name) from error
+        is_device = entry.kind in ("char", "block")
+        what = "a device" if is_device else f"a file of user {entry.uid}, group {entry.gid}"
+        raise Unsupported(f"{entry.name} is {what}, which you may not make here") from error
 
 
 def _members(source: IO[bytes]) -> Iterator[tuple[str, Entry, bytes]]:

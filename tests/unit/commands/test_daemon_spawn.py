@@ -90,6 +90,21 @@ def test_a_daemon_that_never_answers_is_given_up(stand_in: Path, lab_paths: LabP
         ensure_daemon(lab_paths, wait_s=0.5)
 
 
+def test_a_daemon_that_fills_a_disk_is_waited_for_and_says_so(
+    stand_in: Path, lab_paths: LabPaths, capsys: pytest.CaptureFixture[str]
+) -> None:
+    copying = (
+        "import fcntl, os, time\n"
+        "with open(os.environ['LABKIT_RUN'] + '/copying', 'w') as file:\n"
+        "    print('copying', end='', file=file, flush=True)\n"
+        "    fcntl.flock(file, fcntl.LOCK_EX)\n"
+        "    time.sleep(3)\n"
+    )
+    _write(stand_in, copying + SERVING)
+    ensure_daemon(lab_paths, wait_s=2)
+    assert capsys.readouterr().err == "labkit: copying …\n"
+
+
 def test_a_socket_without_a_daemon_is_not_a_running_one(lab_paths: LabPaths) -> None:
     lab_paths.docker_socket.touch()
     assert not is_daemon_running(lab_paths)

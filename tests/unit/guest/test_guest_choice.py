@@ -36,6 +36,23 @@ def test_the_environment_decides_with_a_known_word(monkeypatch):
         choice.wanted()
 
 
+@pytest.mark.parametrize(
+    ("named", "mode", "noted", "reason"),
+    [
+        ("", "auto", "disk", ""),
+        ("own", "auto", "disk", "it was asked for"),
+        ("", "auto", "disk.asked", "it was asked for"),
+        ("", "auto", "disk.moved", "the lab was moved there"),
+        ("machine", "auto", "disk.moved", ""),
+        ("", "hollow", "disk.asked", ""),
+    ],
+)
+def test_a_choice_by_hand_outlives_the_daemon(monkeypatch, tmp_path, named, mode, noted, reason):
+    monkeypatch.setenv("LABKIT_KERNEL", named)
+    (tmp_path / noted).touch()
+    assert choice.by_hand(tmp_path, mode) == reason
+
+
 def test_a_kernel_that_is_not_there_is_named_with_the_way_to_get_one(monkeypatch, tmp_path):
     monkeypatch.setattr("platform.machine", lambda: "x86_64")
     monkeypatch.setenv("LABKIT_LINUX", str(tmp_path / "linux"))

@@ -6,7 +6,10 @@ import datetime
 import errno
 import ipaddress
 import json
+import os
 import ssl
+import subprocess
+import sys
 from pathlib import Path
 from typing import Any
 
@@ -197,6 +200,19 @@ async def test_an_authority_in_certs_d_is_believed_and_no_other(
             pass
     finally:
         await server.close()
+
+
+def test_a_daemon_believes_the_machines_authorities_though_aiohttp_has_not_read_them(
+    authority: Authority,
+) -> None:
+    script = """if True:
+        from labkit.daemon.httplibrary import import_aiohttp
+        import_aiohttp()
+        from labkit.host.image.registry.tls import context_for
+        print(context_for("example.org", (), verify=True).get_ca_certs()[0]["subject"])
+    """
+    env = {**os.environ, "SSL_CERT_FILE": str(authority.file)}
+    assert b"a test's authority" in subprocess.check_output([sys.executable, "-c", script], env=env)
 
 
 async def test_a_clients_own_certificate_is_shown(
