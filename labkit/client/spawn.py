@@ -21,6 +21,7 @@ __all__ = ["ensure_daemon", "is_daemon_running"]
 _POLL_S = 0.01
 _LOG_LINES = 12
 _TAIL_BYTES = 8192
+_FULL_BYTES = 1 << 16
 
 
 def is_daemon_running(paths: LabPaths, *, timeout_s: float = 2.0) -> bool:
@@ -159,6 +160,14 @@ def _reap(pid: int, ended: threading.Event) -> None:
 
 
 def _failed(what: str, paths: LabPaths) -> Unavailable:
+    with contextlib.suppress(OSError):
+        disk = os.statvfs(paths.home)
+        if disk.f_blocks and disk.f_bavail * disk.f_frsize < _FULL_BYTES:
+            # Its last words found no room either: what its log ends with is from before.
+            return Unavailable(
+                f"cannot start the lab: {what}: no space left for {paths.home}",
+                hint="free some on that disk",
+            )
     lines = []
     for file in (_printed(paths), paths.daemon_log):
         with contextlib.suppress(OSError):

@@ -79,6 +79,17 @@ def test_the_last_words_of_a_daemon_that_ends_are_shown(
         ensure_daemon(lab_paths, wait_s=20)
 
 
+def test_a_full_disk_is_named_although_the_daemon_could_not_write_that_down(
+    stand_in: Path, lab_paths: LabPaths, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    _write(stand_in, "raise SystemExit(1)")
+    lab_paths.daemon_log.write_text("yesterday's trouble\n")
+    full = os.statvfs_result((4096, 4096, 1000, 0, 0, 0, 0, 0, 0, 255))
+    monkeypatch.setattr(os, "statvfs", lambda _: full)
+    with pytest.raises(Unavailable, match="ended while starting: no space left"):
+        ensure_daemon(lab_paths, wait_s=20)
+
+
 def test_a_daemon_that_never_answers_is_given_up(stand_in: Path, lab_paths: LabPaths) -> None:
     _write(
         stand_in,
