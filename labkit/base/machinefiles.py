@@ -11,9 +11,22 @@ import os
 from pathlib import Path
 
 from labkit.base.machineport import DOOR
-from labkit.base.syscalls import MS_NODEV, MS_NOSUID, mount, sync_file_system
+from labkit.base.syscalls import (
+    CLONE_FS,
+    CLONE_NEWNS,
+    MS_NODEV,
+    MS_NOSUID,
+    attach_mounts,
+    mount,
+    setns,
+    sync_file_system,
+    unshare,
+    writable_copy,
+)
 
-__all__ = ["hand_to_machine", "let_write", "mount_machine"]
+__all__ = ["hand_to_machine", "is_machines", "let_write", "mount_machine"]
+
+_ROOT = Path("/")
 
 
 def mount_machine(folder: str, place: str) -> None:
@@ -21,16 +34,45 @@ def mount_machine(folder: str, place: str) -> None:
     mount("machine", place, "hostfs", MS_NOSUID | MS_NODEV, folder)
 
 
-def let_write(path: str) -> None:
-    """Before a container mounts `path`, which may not exist yet. Elsewhere this does nothing."""
-    if DOOR not in os.environ:
+def is_machines(path: Path) -> bool:
+    """Whether this is the lab's own kernel, and `path` a file that the machine shows to it.
+
+    Those have no attributes, so overlayfs would not see their marks.
+    """
+    return DOOR in os.environ and path.exists() and path.stat().st_dev == _ROOT.stat().st_dev
+
+
+def let_write(path: str, namespace: int | None = None, *, make: bool = False) -> None:
+    """Before `path` is mounted or made on the host whose mount `namespace` this is. Raises OSError.
+
+    With `make` a missing one is made, as a folder. Where nothing is read-only this does nothing.
+    """
+    if DOOR not in os.environ or not os.statvfs(_ROOT).f_flag & os.ST_RDONLY:
         return
-    folder = Path(path)
-    while not folder.is_dir():
-        folder = folder.parent
-    is_machines = folder.stat().st_dev == os.stat("/").st_dev
-    if is_machines and os.statvfs(folder).f_flag & os.ST_RDONLY and folder != Path("/"):
-        mount_machine(str(folder), str(folder))
+    from concurrent.futures import ThreadPoolExecutor
+
+    def act() -> None:
+        if namespace is not None:
+            unshare(CLONE_FS)
+            setns(namespace, CLONE_NEWNS)
+        _open_up(Path(os.path.realpath(path)), make=make)
+
+    with ThreadPoolExecutor(1, "let-write") as own:  # where a thread has gone, it ends
+        own.submit(act).result()
+
+
+def _open_up(path: Path, *, make: bool) -> None:
+    folder = next(one for one in (path, *path.parents) if one.is_dir())
+    if not is_machines(folder) or not os.statvfs(folder).f_flag & os.ST_RDONLY:
+        return
+    if make and not os.path.lexists(path):
+        with writable_copy(str(folder)) as tree:
+            os.makedirs(f"/proc/thread-self/fd/{tree}/{path.relative_to(folder)}", exist_ok=True)
+        folder = path
+    if folder != _ROOT:
+        # A copy with all that is mounted below it: the lab's own folders may be.
+        with writable_copy(str(folder)) as tree:
+            attach_mounts(tree, str(folder))
 
 
 def hand_to_machine(folder: Path) -> None:

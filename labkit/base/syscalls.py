@@ -7,15 +7,17 @@ page that describes it is named in its docstring.
 
 from __future__ import annotations
 
+import contextlib
 import ctypes
 import fcntl
 import os
 import socket
 import struct
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 __all__ = [
+    "CLONE_FS",
     "CLONE_NEWCGROUP",
     "CLONE_NEWIPC",
     "CLONE_NEWNET",
@@ -33,6 +35,7 @@ __all__ = [
     "MS_REC",
     "MS_REMOUNT",
     "MS_SHARED",
+    "attach_mounts",
     "die_with_parent",
     "drop_all_capabilities",
     "drop_bounding",
@@ -49,8 +52,10 @@ __all__ = [
     "sync_file_system",
     "umount",
     "unshare",
+    "writable_copy",
 ]
 
+CLONE_FS: Final = 0x00000200
 CLONE_NEWNS: Final = 0x00020000
 CLONE_NEWCGROUP: Final = 0x02000000
 CLONE_NEWUTS: Final = 0x04000000
@@ -81,6 +86,9 @@ _PR_CAP_AMBIENT_CLEAR_ALL: Final = 4
 _ADDR_NO_RANDOMIZE: Final = 0x0040000
 _TMPFS_MAGIC: Final = 0x01021994
 _CAPABILITY_VERSION_3: Final = 0x20080522
+_SYS_OPEN_TREE, _SYS_MOVE_MOUNT, _SYS_MOUNT_SETATTR = 428, 429, 442  # on every architecture
+_AT_FDCWD, _AT_EMPTY_PATH, _AT_RECURSIVE = -100, 0x1000, 0x8000
+_OPEN_TREE_CLONE, _MOVE_MOUNT_F_EMPTY_PATH, _MOUNT_ATTR_RDONLY = 1, 4, 1
 _SYS_PIVOT_ROOT: Final = {"x86_64": 155, "aarch64": 41}
 
 _libc = ctypes.CDLL(None, use_errno=True)
@@ -120,6 +128,32 @@ def mount(source: str, target: str, kind: str = "", flags: int = 0, data: str = 
 def umount(target: str, flags: int = 0) -> None:
     """umount2(2)."""
     _checked(_libc.umount2(os.fsencode(target), ctypes.c_int(flags)), f"umount {target}")
+
+
+@contextlib.contextmanager
+def writable_copy(folder: str) -> Iterator[int]:
+    """A folder with the mounts below it, attached nowhere, the topmost not read-only.
+
+    open_tree(2) and mount_setattr(2), which came with Linux 5.12.
+    """
+    flags = _OPEN_TREE_CLONE | _AT_RECURSIVE | os.O_CLOEXEC
+    opened = _libc.syscall(_SYS_OPEN_TREE, _AT_FDCWD, os.fsencode(folder), flags)
+    tree = _checked(opened, f"open_tree {folder}")
+    try:
+        change = struct.pack("4Q", 0, _MOUNT_ATTR_RDONLY, 0, 0)
+        size = ctypes.c_size_t(len(change))
+        done = _libc.syscall(_SYS_MOUNT_SETATTR, tree, b"", _AT_EMPTY_PATH, change, size)
+        _checked(done, f"mount_setattr {folder}")
+        yield tree
+    finally:
+        os.close(tree)
+
+
+def attach_mounts(tree: int, target: str) -> None:
+    """move_mount(2), for what `writable_copy` gave."""
+    place = (_AT_FDCWD, os.fsencode(target))
+    done = _libc.syscall(_SYS_MOVE_MOUNT, tree, b"", *place, _MOVE_MOUNT_F_EMPTY_PATH)
+    _checked(done, f"move_mount to {target}")
 
 
 def pivot_root(new_root: str, put_old: str) -> None:

@@ -98,6 +98,19 @@ def test_a_move_that_is_killed_loses_nothing_and_one_that_ends_lasts(lab):
 
 
 @pytest.mark.root
+def test_images_that_another_lab_shares_hide_what_they_have_deleted(lab, short_tmp):
+    lab.settings["LABKIT_KERNEL"] = "machine"
+    ok(lab, "docker", "run", "--name=two", "changed", "sh", "-c", "rm -r /home; mkdir /home")
+    ok(lab, "docker", "commit", "two", "emptied")
+    shared = {"LABKIT_KERNEL": "own", "LABKIT_SHARED_IMAGES": str(lab.paths.host_data())}
+    other = Lab(short_tmp / "other", settings={**lab.settings, **shared})
+    try:
+        assert ok(other, "docker", "run", "--rm", "emptied", "ls", "/home") == ""
+    finally:
+        labkit(other, "reset", "--force")
+
+
+@pytest.mark.root
 @pytest.mark.slow
 @pytest.mark.timeout(600)
 def test_clusters_move_too(lab):

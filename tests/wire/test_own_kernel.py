@@ -6,6 +6,7 @@ import contextlib
 import csv
 import http.server
 import os
+import shlex
 import shutil
 import socket
 import subprocess
@@ -127,6 +128,51 @@ def test_a_volume_that_binds_a_folder_of_the_machine_can_be_written(lab, tmp_pat
     lab.ok("volume", "create", "-otype=none", "-oo=bind", f"-odevice={tmp_path}", "bound")
     lab.ok("run", "--rm", "-v", "bound:/m", "busybox", "sh", "-c", "echo written > /m/answer")
     assert (tmp_path / "answer").read_text() == "written\n"
+
+
+def test_a_mounted_folder_may_hold_the_labs_own(lab):
+    words = "touch /m/written && ls /m/run"
+    found = lab.ok("run", "--rm", "-v", f"{lab.folder}:/m", "busybox", "sh", "-c", words)
+    assert "docker.sock" in found
+    assert (lab.folder / "written").exists()
+    socket_too = ("-v", "/var/run/docker.sock:/var/run/docker.sock")
+    lab.ok("run", "--rm", *socket_too, "busybox", "test", "-S", "/var/run/docker.sock")
+
+
+def test_a_missing_folder_is_made_also_when_it_was_there_before(lab, tmp_path):
+    need_built_kernel()
+    for _ in range(2):
+        lab.ok("run", "--rm", "-v", f"{tmp_path}/a/b:/m", "busybox", "mkdir", "/m/new")
+        shutil.rmtree(tmp_path / "a")
+    lab.ok("run", "--rm", "-v", f"{tmp_path}/c:/m:ro", "busybox", "true")
+    assert (tmp_path / "c").is_dir()
+
+
+def test_what_the_machine_does_to_a_mounted_file_is_seen_or_the_lab_says_that_it_is_not(
+    lab, tmp_path
+):
+    file = tmp_path / "settings"
+    file.write_text("one\n")
+    mounts = ("-v", f"{file}:/file", "-v", f"{tmp_path}:/folder")
+    lab.ok("run", "-d", "--name=reads", *mounts, "busybox", "tail", "-f", "/folder/settings")
+    assert lab.ok("exec", "reads", "cat", "/file") == "one\n"
+    seen = []
+    for text in ("two\n", "longer than before\n", "s\n"):
+        file.write_text(text)
+        seen.append(lab.ok("exec", "reads", "cat", "/file", "/folder/settings") == 2 * text)
+    _, status = lab.request("GET", "/v1/status", lab=True)
+    assert all(seen) != any("mounted files" in line for line in status["warnings"])
+    if all(seen):
+        file.write_text("outside\n")
+        lab.ok("exec", "reads", "sh", "-c", "echo inside >> /file")
+        assert file.read_text() == "outside\ninside\n"
+        (tmp_path / "saved").write_text("by an editor\n")
+        (tmp_path / "saved").rename(file)
+        both = lab.ok("exec", "reads", "cat", "/folder/settings", "/file")
+        assert both == "by an editor\noutside\ninside\n", "a mounted file stays the one it was"
+    else:
+        assert need_kernel().name == "linux.uml", "ours has a patch for it"
+    lab.ok("rm", "-f", "reads")
 
 
 def test_a_notebook_looks_at_a_process_by_the_number_that_docker_tells(lab, monkeypatch):
@@ -258,12 +304,17 @@ FURTHER = [
 )
 def test_the_system_tests_hold_in_it(lab, folder):
     """As on the machine's kernel: real containers, and engines that are killed. /tmp lies on the
-    kernel's disk, for the machine's own can only be read there."""
+    kernel's disk, for the machine's own can only be read there; a clone in it stays in sight."""
     if folder != "system/engine":
         need_built_kernel()
-    words = (
-        'mount --bind "$TMPDIR" /tmp && TMPDIR=/tmp HYPOTHESIS_STORAGE_DIRECTORY=/tmp/h exec "$@"'
-    )
+    ours = sorted({str(ROOT), sys.prefix, sys.base_prefix, str(need_kernel().parent)})
+    words = f"""
+        set -e
+        for kept in {shlex.join(one for one in ours if one.startswith("/tmp/"))}; do
+            mkdir -p "$TMPDIR${{kept#/tmp}}"; mount --bind "$kept" "$TMPDIR${{kept#/tmp}}"
+        done
+        mount --rbind "$TMPDIR" /tmp; TMPDIR=/tmp HYPOTHESIS_STORAGE_DIRECTORY=/tmp/h exec "$@"
+    """
     done = subprocess.run(
         [
             *(sys.executable, "-m", "labkit.daemon.guest.run", "sh", "-c", words, "sh"),

@@ -79,22 +79,25 @@ def test_the_kernel_takes_less_memory_than_the_pod_may_have(lab, visitor):
 
 
 def test_it_pulls_from_a_registry_outside_and_its_containers_reach_that_too(lab, visitor):
-    """The registry is in another pod, on the network between the two."""
+    """The registry is in another pod. Their network is none that a lab has inside too."""
     need_built_kernel()
     if shutil.which("slirp4netns") is None:
         pytest.skip("slirp4netns is not installed")
-    with pod(lab, "registry", LABKIT_KERNEL="machine") as other:
-        address = lab.ok("inspect", "-f", "{{.NetworkSettings.IPAddress}}", "registry").strip()
-        lab.ok("exec", "-d", "registry", *LABKIT, "images", "serve", f"--listen={address}:5000")
-        name = f"{address}:5000/far"
-        other.ok("env", f"LABKIT_INSECURE_REGISTRIES={address}:5000", *LABKIT, "up")
+    lab.ok("network", "create", "--subnet=192.168.77.0/24", "between")
+    lab.ok("network", "connect", "between", "pod")
+    with pod(lab, "registry", "--network=between", LABKIT_KERNEL="machine") as other:
+        asked = ("inspect", "-f", "{{.NetworkSettings.Networks.between.IPAddress}}", "registry")
+        address = f"{lab.ok(*asked).strip()}:5000"
+        lab.ok("exec", "-d", "registry", *LABKIT, "images", "serve", f"--listen={address}")
+        visitor.ok(*LABKIT, "down")
+        for each in (other, visitor):
+            each.ok("env", f"LABKIT_INSECURE_REGISTRIES={address}", *LABKIT, "up")
+        name = f"{address}/far"
         other.ok(*LABKIT, "docker", "pull", "-q", "busybox")
         other.ok(*LABKIT, "docker", "tag", "busybox", name)
         assert wait_until(lambda: not other.run(*LABKIT, "docker", "push", name).returncode, 60)
-        visitor.ok(*LABKIT, "down")
-        visitor.ok("env", f"LABKIT_INSECURE_REGISTRIES={address}:5000", *LABKIT, "up")
-        asked = ("wget", "-qO-", f"http://{address}:5000/v2/_catalog")
-        assert "far" in visitor.ok(*LABKIT, "docker", "run", "--rm", name, *asked)
+        fetch = ("wget", "-qO-", f"http://{address}/v2/_catalog")
+        assert "far" in visitor.ok(*LABKIT, "docker", "run", "--rm", name, *fetch)
 
 
 def test_no_process_runs_on_outside_when_its_kernel_is_killed(visitor):

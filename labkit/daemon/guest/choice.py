@@ -18,6 +18,7 @@ __all__ = [
     "MISSING",
     "Inside",
     "Missing",
+    "add_missing",
     "by_hand",
     "inside",
     "is_chosen",
@@ -97,3 +98,8 @@ def inside() -> Inside | None:
         return None
     missing = tuple(map(tuple, json.loads(os.environ.get(MISSING, "[]"))))
     return Inside(reason, int(os.environ.get(MACHINE_PID, "0")), missing)
+
+
+def add_missing(missing: Missing) -> None:
+    """Inside, before labkitd starts."""
+    os.environ[MISSING] = json.dumps([*json.loads(os.environ[MISSING]), missing])

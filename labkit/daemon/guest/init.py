@@ -24,7 +24,7 @@ from typing import Any
 
 from labkit.base.machinefiles import mount_machine
 from labkit.base.machineport import DOOR
-from labkit.daemon.guest import mounts, outlet, surroundings
+from labkit.daemon.guest import choice, mounts, outlet, surroundings
 from labkit.daemon.guest.carrier import Carrier
 from labkit.daemon.guest.mirror import Mirror
 from labkit.daemon.guest.multiplexer import FRAME_BYTES_MAX
@@ -45,6 +45,12 @@ _SETTINGS = {
     "vm/dirty_writeback_centisecs": 100,
     "vm/dirty_expire_centisecs": 100,
 }
+_STALE_FILES = (
+    "mounted files",
+    "changes made on the machine are not seen while a container has the file open or mounted",
+    "it may read the old content until it is restarted",
+    "build a kernel from Linux 6.1 or 6.12: make kernel",
+)
 
 
 def main() -> None:
@@ -97,6 +103,9 @@ def _live() -> None:
         work = Command(letter["command"], letter["folder"], stream="stream" in letter)
     else:
         os.environ[DOOR] = str(door)  # what a command listens on stays inside
+        mounts.allow_writable_binds()
+        if not mounts.sees_changes(run):
+            choice.add_missing(_STALE_FILES)
         log = home / mounts.MACHINE / "labkitd.log"
         work = Daemon([*letter["arguments"], f"--log-file={log}"], home)
     _carry(wire, work, home, outer_run, asking)

@@ -354,7 +354,8 @@ def become_guest(
     work = {"arguments": [f"--log-level={options.log_level}", f"--mode={options.mode}"]}
     if machine is None:
         guest = start(paths, work, asked, missing=firstdisk.fill(paths))
-        (paths.home / ASKED).touch()
+        with contextlib.suppress(OSError):
+            (paths.home / ASKED).touch()
         return None, guest
     refused = next((each for each in machine.probe.reasons if not each.ok), None)
     why = f"{refused.name}: {refused.found}" if refused else "the machine's kernel allows none"

@@ -9,16 +9,28 @@ import shutil
 from pathlib import Path
 
 from labkit.base.machinefiles import mount_machine
-from labkit.base.syscalls import MS_BIND, MS_NODEV, MS_NOSUID, MS_REC, MS_SHARED, mount
+from labkit.base.syscalls import (
+    MS_BIND,
+    MS_NODEV,
+    MS_NOSUID,
+    MS_RDONLY,
+    MS_REC,
+    MS_REMOUNT,
+    MS_SHARED,
+    mount,
+    umount,
+)
 from labkit.daemon.guest.choice import MACHINE
 from labkit.daemon.guest.kernel import MODULES
 
 __all__ = [
     "MACHINE",
+    "allow_writable_binds",
     "find_modules",
     "make_temporary",
     "mount_lab",
     "mount_system",
+    "sees_changes",
     "use_resolver",
 ]
 
@@ -65,6 +77,34 @@ def mount_lab(home: Path, run: Path) -> Path:
         (home / name).mkdir(exist_ok=True)
         mount(str(home / MACHINE / name), str(home / name), flags=MS_BIND)
     return run / MACHINE
+
+
+def allow_writable_binds() -> None:
+    """Where the machine's files are read-only: let that be so of their mount only, not of the file
+    system, so that a bind of a folder can be made writable (`machinefiles.let_write`)."""
+    if os.statvfs("/").f_flag & os.ST_RDONLY:
+        mount("", "/", flags=MS_REMOUNT)
+        mount("", "/", flags=MS_REMOUNT | MS_BIND | MS_RDONLY)
+
+
+def sees_changes(run: Path) -> bool:
+    """Whether this kernel notices what the machine does to a file that is open here.
+
+    One that native/kernel/files.patch did not fit does not. A second mount stands for the machine.
+    """
+    second, name = run / "second", "changes.probe"
+    second.mkdir()
+    mount_machine(str(run), str(second))
+    try:
+        with open(run / MACHINE / name, "wb") as file:
+            (second / name).write_bytes(b"!")
+            return os.fstat(file.fileno()).st_size == 1
+    except OSError:  # the machine's disk is full: nothing to tell
+        return True
+    finally:
+        (run / MACHINE / name).unlink(missing_ok=True)
+        umount(str(second))
+        second.rmdir()
 
 
 def make_temporary(home: Path) -> str:

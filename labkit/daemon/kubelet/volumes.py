@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import Any, TypeAlias
 
 from labkit.base.errors import InvalidParameter, Unsupported
+from labkit.base.machinefiles import let_write
 from labkit.cluster.kube.kubelet.volumefiles import File
 from labkit.cluster.kube.quantities import amount
 from labkit.daemon.agents.memory import have_memory, leave_memory, opened
@@ -93,10 +94,12 @@ class Volumes:
         wanted = volume["hostPath"].get("type") or ""
         path = self._opened(volume["hostPath"]["path"])
         if wanted == "DirectoryOrCreate" and not path.exists():
-            path.mkdir(mode=0o755, parents=True)
+            let_write(volume["hostPath"]["path"], self._host.mnt, make=True)
+            path.mkdir(mode=0o755, parents=True, exist_ok=True)
             if volume.get("isClaimed"):
                 path.chmod(0o777)
         elif wanted == "FileOrCreate" and not path.exists():
+            let_write(volume["hostPath"]["path"], self._host.mnt)
             path.touch(0o644)
         problem = host_path_problem(path, wanted)
         if problem:

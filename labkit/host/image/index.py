@@ -253,6 +253,10 @@ class Index:
             row.root,
         )
 
+    def own_layer(self, diff_id: str) -> None:
+        """It lies in this store from now on."""
+        self._change("UPDATE layers SET root = '' WHERE diff_id = ?", diff_id)
+
     def layer(self, diff_id: str) -> LayerRow | None:
         with self._lock:
             row = self._db.execute(

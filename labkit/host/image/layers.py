@@ -185,7 +185,14 @@ class LayerStore:
             row = self._index.layer(diff_id)
             return row if row is not None else self._unpack(source, diff_id, limits)
 
-    def _unpack(self, source: _Source, diff_id: str | None, limits: TarLimits | None) -> LayerRow:
+    def unpack_again(self, blob: Path, diff_id: str) -> None:
+        """Give a layer that is known a folder here: it has none, or one in another store."""
+        with open(blob, "rb") as file:
+            self._unpack(decompressor(file, file.peek(4)), diff_id, None, again=True)
+
+    def _unpack(
+        self, source: _Source, diff_id: str | None, limits: TarLimits | None, *, again: bool = False
+    ) -> LayerRow:
         from labkit.host.image.apply import LayerApplier
         from labkit.host.image.tarread import TarReader
 
@@ -208,23 +215,26 @@ class LayerStore:
                 )
             if applied.refused:
                 _write_json(temporary / "refused.json", applied.refused)
-            return self.publish(temporary, LayerRow(hashing.digest, applied.size, ""))
+            return self.publish(temporary, LayerRow(hashing.digest, applied.size, ""), again=again)
         except BaseException:
             self._discard(name)
             raise
 
-    def publish(self, temporary: Path, row: LayerRow) -> LayerRow:
-        """Give a finished temporary folder its name and its row."""
+    def publish(self, temporary: Path, row: LayerRow, *, again: bool = False) -> LayerRow:
+        """Give a finished temporary folder its name and its row; see `unpack_again`."""
         target = self.folder / hex_of(row.diff_id)
         with self._guard:
             present = self._index.layer(row.diff_id)
-            if present is not None:
+            if present is not None and (not again or (not present.root and target.exists())):
                 self._discard(temporary.name)
                 return present
             if target.exists():  # a leftover without a row: never to be trusted
                 self._discard(target.name)
             os.rename(temporary, target)
-            self._index.add_layer(row)
+            if present is None:
+                self._index.add_layer(row)
+            else:
+                self._index.own_layer(row.diff_id)
         return row
 
     def remove(self, diff_id: str) -> int:

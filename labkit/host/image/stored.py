@@ -17,6 +17,7 @@ from typing import Any
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, NotFound, SystemFailure
 from labkit.base.ids import is_id_prefix
 from labkit.base.imagereference import Reference, familiar_name, parse
+from labkit.base.machinefiles import is_machines
 from labkit.host.image.blobs import BlobStore
 from labkit.host.image.digests import chain_ids
 from labkit.host.image.index import Index
@@ -185,6 +186,8 @@ class StoredImages:
         paths = []
         for diff_id in image.diff_ids:
             path = self.layers.path(diff_id)
+            if path is not None and self.shared and is_machines(path):
+                path = self._unpacked_here(diff_id)
             if path is None or not path.is_dir():
                 raise SystemFailure(
                     f"image {image.id}: layer {diff_id} is missing on disk",
@@ -192,6 +195,15 @@ class StoredImages:
                 )
             paths.append(path)
         return paths
+
+    def _unpacked_here(self, diff_id: str) -> Path | None:
+        """A shared layer that lies outside the lab's own kernel would show what it has deleted."""
+        found = (self.blobs.find(blob.digest) for blob in self.index.layer_blobs(diff_id))
+        blob = next(filter(None, found), None)
+        if blob is None:
+            return None
+        self.layers.unpack_again(blob, diff_id)
+        return self.layers.path(diff_id)
 
     def shown(self, path: Path) -> str:
         """A path below the root as the lab host sees it."""

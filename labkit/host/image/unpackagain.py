@@ -12,7 +12,7 @@ from pathlib import Path
 from labkit.host.image.digests import hex_of
 from labkit.host.image.index import Index
 from labkit.host.image.indexrows import LayerRow
-from labkit.host.image.layers import LayerStore, decompressor
+from labkit.host.image.layers import LayerStore
 
 __all__ = ["layers_with_blobs", "unpack_again"]
 
@@ -29,14 +29,8 @@ def unpack_again(root: Path) -> None:
         layers = LayerStore(root, index)
         for row in index.layers():
             path = _blob(root, index, row)
-            if path is None or (layers.folder / hex_of(row.diff_id)).exists():
-                continue
-            blobs = index.layer_blobs(row.diff_id)
-            index.remove_layer(row.diff_id)
-            with open(path, "rb") as file:
-                layers.unpack(decompressor(file, file.peek(4)), row.diff_id)
-            for blob in blobs:
-                index.add_layer_blob(blob)
+            if path is not None and not (layers.folder / hex_of(row.diff_id)).exists():
+                layers.unpack_again(path, row.diff_id)
 
 
 def _blob(root: Path, index: Index, layer: LayerRow) -> Path | None:

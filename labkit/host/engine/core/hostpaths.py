@@ -6,6 +6,7 @@ import functools
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from labkit.base.machinefiles import let_write
 from labkit.host.image.beneath import in_tree_of
 
 if TYPE_CHECKING:
@@ -46,3 +47,8 @@ class HostPaths:
         if self._host is None or not self._host.anchor_pid:
             return path
         return in_tree_of(self._host.anchor_pid, path)
+
+    def let_write(self, path: str, *, make: bool = False) -> None:
+        """Before `path` of the lab host is written to, in a kernel of the lab's own. Blocking."""
+        if self._host is not None:
+            let_write(path, self._host.mnt, make=make)

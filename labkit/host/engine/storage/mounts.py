@@ -16,7 +16,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import InvalidParameter, LabkitError, NotFound, SystemFailure
-from labkit.base.machinefiles import let_write
 from labkit.host.engine.model.config import ContainerConfig
 from labkit.host.engine.model.container import Container, Definition, MountRecord
 from labkit.host.engine.model.hostconfig import HostConfig, MountPoint
@@ -126,9 +125,7 @@ class Mounts:
         that are mounts mounted."""
         for mount in mounts:
             if mount.kind == "bind":
-                if mount.writable:
-                    await asyncio.to_thread(let_write, mount.source)
-                await asyncio.to_thread(_make_source, self._paths.opened(mount.source), mount)
+                await asyncio.to_thread(_make_source, self._paths, mount)
             elif mount.kind == "volume":
                 await self._volumes.mount(mount.name)
 
@@ -229,15 +226,18 @@ def _anonymous(target: str) -> MountRecord:
     return MountRecord("volume", "", posixpath.normpath(target), True, anonymous=True)
 
 
-def _make_source(opened: str, mount: MountRecord) -> None:
-    if os.path.lexists(opened):
-        return
-    if mount.must_exist:
+def _make_source(paths: HostPaths, mount: MountRecord) -> None:
+    opened = paths.opened(mount.source)
+    is_missing = not os.path.lexists(opened)
+    if is_missing and mount.must_exist:
         raise InvalidParameter(
             f'invalid mount config for type "bind": bind source path does not exist: {mount.source}'
         )
     try:
-        os.makedirs(opened, exist_ok=True)
+        if is_missing or mount.writable:
+            paths.let_write(mount.source, make=True)
+        if is_missing:
+            os.makedirs(opened, exist_ok=True)
     except OSError as error:
         raise SystemFailure(
             f"error while creating mount source path '{mount.source}': mkdir {mount.source}: "

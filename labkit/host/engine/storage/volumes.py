@@ -28,7 +28,6 @@ from labkit.base.errors import (
     Unsupported,
 )
 from labkit.base.ids import new_id
-from labkit.base.machinefiles import let_write
 from labkit.host.engine.storage.rootfiles import RootFiles
 from labkit.host.engine.storage.volumeopts import check_options, mount_plan
 from labkit.host.image.beneath import open_directory
@@ -219,7 +218,7 @@ class Volumes:
             source, kind, _, _ = mount_plan(name, volume.options)
             if kind:
                 return  # a fresh tmpfs would be gone before anybody saw the files
-            let_write(source)
+            self._paths.let_write(source)
             folder = Path(self._paths.opened(source))
         else:
             folder = self.folder(name)
@@ -239,7 +238,7 @@ class Volumes:
                 return
             source, kind, flags, data = mount_plan(name, volume.options)
             if not kind and "ro" not in flags:
-                await asyncio.to_thread(let_write, source)
+                await asyncio.to_thread(self._paths.let_write, source)
             arguments = {"source": source, "fstype": kind, "flags": list(flags), "data": data}
             error = await self._on_host("mount", name, arguments)
         if error:
