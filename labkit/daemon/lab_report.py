@@ -132,6 +132,7 @@ async def doctor(paths: LabPaths, machine: Machine, boxes: BoxRegistry) -> list[
 
         found = await asyncio.to_thread(examine, paths, machine.probe)
     lines = [_line(finding) for finding in (*report.findings(), *found)]
+    lines += [_line(finding) for finding in report.offer(machine.mode)]
     lines += [_limit_line(limit, machine) for limit in limits(boxes.groups)]
     source = await image_source()
     lines.append(

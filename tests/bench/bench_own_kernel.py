@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import hashlib
 import os
 import shutil
 import statistics
@@ -97,7 +98,7 @@ class Lab:
         docker = [shutil.which("docker") or ""] if shutil.which("docker") else None
         docker = docker or [sys.executable, "-P", "-m", "labkit.cli", "docker"]
         data, back = self.folder / "data", self.folder / "back"
-        data.write_bytes(os.urandom(SIZE_MB << 20))
+        data.write_bytes(content := os.urandom(SIZE_MB << 20))
         name = self.run(*docker, "run", "-d", "busybox", "sleep", "1000").strip()
         with self.timing(f"docker cp of {SIZE_MB} MB, in (s)"):
             self.run(*docker, "cp", str(data), f"{name}:/data")
@@ -110,6 +111,10 @@ class Lab:
         twice = f"for n in 1 2; do dd if=/dev/zero of=/$n bs=1M count={SIZE_MB} conv=fsync; done"
         with self.timing(f"dd writes {SIZE_MB} MB twice, synced (s)"):
             self.run(*docker, "exec", name, "sh", "-c", twice)
+        # And it hashes both, which one processor does in turn.
+        with self.timing(f"SHA-256 of {SIZE_MB} MB twice, outside (s)"):
+            for _ in range(2):
+                hashlib.sha256(content).digest()
         self.run(*docker, "rm", "-f", name)
         self.run(*docker, "rmi", "big")
         with self.timing(f"docker load of {SIZE_MB} MB (s)"):

@@ -69,6 +69,7 @@ def test_a_home_opens_in_its_own_kernel_and_comes_back_only_when_asked(lab):
 
     ok(lab, "down")
     assert "labkit move machine" in ok(lab, "up")
+    assert "`labkit up --kernel own` gives them" in ok(lab, "doctor")
     assert "later" not in lab.ok("volume", "ls")
     refused = labkit(lab, "move", "machine")
     assert (refused.returncode, "--force" in refused.stderr) == (1, True)

@@ -175,6 +175,21 @@ def test_what_the_machine_does_to_a_mounted_file_is_seen_or_the_lab_says_that_it
     lab.ok("rm", "-f", "reads")
 
 
+def test_explain_fits_the_steps_inside_to_the_notebooks_own(lab):
+    script = """if True:
+        import time
+        from IPython.core.interactiveshell import InteractiveShell
+        shell = InteractiveShell.instance()
+        shell.run_line_magic("load_ext", "labkit")
+        began = time.monotonic()
+        shell.run_cell("view = %explain docker run --rm busybox true")
+        state = shell.user_ns["view"].state
+        assert "shim" in {step["by"] for step in state["steps"]}
+        assert state["total_us"] < (time.monotonic() - began) * 1e6
+    """
+    subprocess.run([sys.executable, "-c", script], env=lab.env, check=True, timeout=120)
+
+
 def test_a_notebook_looks_at_a_process_by_the_number_that_docker_tells(lab, monkeypatch):
     for name in ("LABKIT_HOME", "LABKIT_RUN"):
         monkeypatch.setenv(name, lab.env[name])

@@ -8,7 +8,7 @@ from labkit.base.labstate import COPIED, DISK, has_state
 from labkit.daemon.guest.choice import MACHINE, inside
 from labkit.host.isolation.findings import Finding
 
-__all__ = ["findings", "warnings"]
+__all__ = ["findings", "offer", "warnings"]
 
 
 def findings() -> list[Finding]:
@@ -19,6 +19,14 @@ def findings() -> list[Finding]:
     why = f"because {guest.reason}"
     own = Finding("kernel of its own", True, f"User-Mode Linux, {why}", why)
     return [own, *(Finding(name, False, *rest) for name, *rest in guest.missing)]
+
+
+def offer(mode: str) -> list[Finding]:
+    """The doctor's line for a lab whose containers' root is the machine's."""
+    if mode != "rootful" or inside() is not None:
+        return []
+    found = "the machine's; `labkit up --kernel own` gives them one without rights on it"
+    return [Finding("kernel of containers", True, found)]
 
 
 def warnings(home: Path) -> list[str]:

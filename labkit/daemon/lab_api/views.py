@@ -74,13 +74,17 @@ async def disk(call: Call[Lab]) -> web.Response:
 
 async def container_timeline(call: Call[Lab]) -> web.Response:
     """GET /v1/containers/X/timeline: the kernel steps of its last start."""
-    found: dict[str, Any] = call.state.engine.views.timeline(call.params["id"])
-    return json_answer(found)
+    return _with_clock(call.state.engine.views.timeline(call.params["id"]))
 
 
 async def exec_timeline(call: Call[Lab]) -> web.Response:
     """GET /v1/execs/X/timeline: the kernel steps of one exec."""
-    return json_answer(call.state.engine.views.exec_timeline(call.params["id"]))
+    return _with_clock(call.state.engine.views.exec_timeline(call.params["id"]))
+
+
+def _with_clock(timeline: dict[str, Any]) -> web.Response:
+    """And what its clock says now: a client's runs in another kernel, where the lab has its own."""
+    return json_answer({**timeline, "now_ns": time.monotonic_ns()})
 
 
 ROUTES: tuple[Route, ...] = (

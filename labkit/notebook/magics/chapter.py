@@ -44,7 +44,8 @@ def enter(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int
 
 def describe(status: Mapping[str, Any]) -> list[str]:
     """Mode, limits and images from GET /v1/status, each as a short phrase."""
-    parts = [str(status["mode"])]
+    where = " in a kernel of its own" if status.get("kernel") == "own" else ""
+    parts = [f"{status['mode']}{where}"]
     limits = status.get("limits", ())
     entries = [entry for entry in limits if isinstance(entry, Mapping)]
     if entries:

@@ -1,7 +1,8 @@
 """`%explain docker run …`: run the command, then draw what was done, measured, step by step.
 
 The client's part is measured here, around each request; the daemon's, shim's and child's parts
-are what the native core recorded. All use the same clock (CLOCK_MONOTONIC), so they fit together.
+are what the native core recorded. All use CLOCK_MONOTONIC; a kernel of the lab's own counts that
+from its own start, and its steps are moved by the difference.
 """
 
 from __future__ import annotations
@@ -29,6 +30,8 @@ class Recording:
 
     calls: list[dict[str, Any]] = field(default_factory=list)
     timeline: dict[str, Any] | None = None
+    behind_ns: tuple[int, int] = (0, 0)
+    """How far the daemon's clock is behind ours: at least, and at most."""
     problem: str = ""
     started: str = ""
     processes: list[dict[str, Any]] = field(default_factory=list)
@@ -165,7 +168,10 @@ def _fetch(notebook: Notebook, path: str, recording: Recording) -> None:
         lab = notebook.session.lab()
         found = lab.json("GET", "/v1/views/namespaces")["processes"]
         recording.alive = found if not recording.alive else recording.alive
+        asked_ns = time.monotonic_ns()
         recording.timeline = lab.json("GET", f"/v1/{what}/{identifier}/timeline")
+        if now_ns := (recording.timeline or {}).get("now_ns"):
+            recording.behind_ns = asked_ns - now_ns, time.monotonic_ns() - now_ns
     except LabkitError as error:
         # A real engine has no timeline: then the client's part is all there is to see.
         recording.problem = error.message
@@ -210,7 +216,7 @@ def _link(role: str, text: str, pid: int | None, inside: int | None = None) -> d
 def timeline_state(title: str, recording: Recording) -> dict[str, Any]:
     """Everything the timeline view draws: steps in order of time, µs from the first."""
     timeline = recording.timeline or {}
-    steps = [*recording.calls, *(timeline.get("steps") or [])]
+    steps = [*recording.calls, *_by_our_clock(timeline.get("steps") or [], recording)]
     steps.sort(key=lambda step: (step["start_ns"], -step["end_ns"]))
     origin = min(step["start_ns"] for step in steps)
     end = max(_visible_end(step, steps) for step in steps)
@@ -240,6 +246,20 @@ def timeline_state(title: str, recording: Recording) -> dict[str, Any]:
         "processes": recording.processes,
         "problem": recording.problem,
     }
+
+
+def _by_our_clock(steps: list[dict[str, Any]], recording: Recording) -> list[dict[str, Any]]:
+    least, most = recording.behind_ns
+    if least <= 0 <= most or not steps:
+        return steps
+    first_ns = min(step["start_ns"] for step in steps)
+    for call in recording.calls:
+        if call["call"].endswith("/start"):  # nothing was done before it was asked for
+            least = max(least, call["start_ns"] - first_ns)
+    by = max(least, (least + most) // 2)
+    return [
+        {**one, "start_ns": one["start_ns"] + by, "end_ns": one["end_ns"] + by} for one in steps
+    ]
 
 
 def _step_name(step: dict[str, Any]) -> str:

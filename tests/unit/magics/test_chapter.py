@@ -142,4 +142,5 @@ def test_without_a_chapter_nothing_is_added() -> None:
 
 def test_limits_may_be_plain_words() -> None:
     assert chapter.describe({"mode": "hollow"}) == ["hollow", "limits that hold: none"]
+    assert chapter.describe({"mode": "rootful", "kernel": "own"})[0].endswith("kernel of its own")
     assert "limits that hold: memory" in chapter.describe({"mode": "x", "limits": ["memory"]})

@@ -168,3 +168,21 @@ def test_explain_refuses_what_starts_nothing(shell: Any, docker: Any) -> None:
             shell.run_cell(f"%explain {line}").raise_error()
         assert "%explain takes one docker command" in captured.stderr
     assert docker.calls == []
+
+
+def test_steps_by_another_kernels_clock_fall_into_the_request_that_caused_them() -> None:
+    hour = 3600 * 10**9
+    common = {"detail": "", "error": 0}
+    asked = {"name": "start", "call": "POST /containers/a/start", "by": "client", **common}
+    done = {"name": "mount", "call": "mount()", "by": "shim", **common}
+    recording = Recording(
+        calls=[{**asked, "start_ns": hour, "end_ns": hour + 50_000_000}],
+        timeline={"steps": [{**done, "start_ns": 1_000_000, "end_ns": 41_000_000}]},
+        behind_ns=(hour - 9_000_000, hour + 3_000_000),
+    )
+    state = timeline_state("docker start", recording)
+    assert state["total_us"] == 50_000
+    assert [(step["by"], step["start_us"]) for step in state["steps"]] == [
+        ("client", 0),
+        ("shim", 2000),
+    ]
