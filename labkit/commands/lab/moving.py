@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 import subprocess
 import sys
 from functools import partial
@@ -34,7 +35,7 @@ def move(call: Call) -> int:
         return 0
     refusal = CommandError(
         f"a move replaces what the lab has made in {there}; nothing was moved",
-        hint=f"say so: labkit move --force {wanted}",
+        hint=f"say so: labkit move --force {shlex.quote(wanted)}",
     )
     if holds[wanted] and not is_agreed(call, f"Replace what the lab has in {there}?", refusal):
         return 1
