@@ -114,6 +114,7 @@ def test_what_listens_on_the_machines_loopback_is_out_of_reach(lab):
                 given="GET / HTTP/1.0\r\n\r\n",
             )  # fmt: skip
             assert (done.returncode, done.stdout) == (1, "")
+        assert "machine's loopback" in lab.docker("pull", f"127.0.0.1:{port}/app").stderr
 
 
 def test_folders_of_the_machine_can_be_read_and_written_where_they_are_mounted(lab, tmp_path):

@@ -13,6 +13,7 @@ import aiohttp
 from yarl import URL
 
 from labkit.base.errors import SystemFailure, Unavailable
+from labkit.base.machineport import DOOR
 from labkit.host.image.registry.tls import why_refused
 
 __all__ = ["is_below", "pause_of", "read_error", "read_limited", "unreachable"]
@@ -85,6 +86,10 @@ def unreachable(url: str, error: BaseException, method: str = "Get") -> Unavaila
         code = error.os_error.errno
         words = os.strerror(code).lower() if code else str(error)
         reason = f"dial tcp {host}: connect: {words}"
+        if DOOR in os.environ and host.startswith(("localhost", "127.", "[::1]")):
+            # In the message, for Docker's API has no place for a hint.
+            reason += " (a lab in its own kernel reaches no registry on the machine's loopback, "
+            reason += "only one in a container)"
     elif isinstance(error, TimeoutError):
         reason = "net/http: request canceled while waiting for connection"
     else:
