@@ -70,6 +70,11 @@ class LabPaths:
         return self.run / "labkitd.pid"
 
     @property
+    def starting_lock(self) -> Path:
+        """Held by whoever starts the daemon, so that two clients start one."""
+        return self.run / "starting.lock"
+
+    @property
     def daemon_log(self) -> Path:
         return self.home / "labkitd.log"
 

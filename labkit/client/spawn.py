@@ -54,7 +54,7 @@ def ensure_daemon(
         return paths
     paths.prepare()
     deadline = time.monotonic() + wait_s
-    with _only_one(paths.run / "starting.lock", deadline):
+    with _only_one(paths.starting_lock, deadline):
         if is_daemon_running(paths):  # somebody else was faster while we waited for the lock
             return paths
         pid = _spawn(paths, options)

@@ -90,9 +90,11 @@ def test_a_move_that_is_killed_loses_nothing_and_one_that_ends_lasts(lab):
         moving.wait()
     assert "kernel of its own" not in ok(lab, "up")
     assert is_whole(lab)
+    ok(lab, "down")
     assert not [*home.glob("move.*"), *home.glob(DISK)]
 
-    ok(lab, "move", "own")
+    twice = [subprocess.Popen([*LABKIT, "move", "-f", "own"], env=lab.env) for _ in range(2)]
+    assert [one.wait(200) for one in twice] == [0, 0]
     assert not has_state(home)
     assert "because the lab was moved there" in ok(lab, "up")
     assert is_whole(lab)

@@ -9,17 +9,18 @@ folder `arriving`. One rename (`arrival`) says that it is whole; until then noth
 
 from __future__ import annotations
 
+import fcntl
+import os
 import shutil
 import socket
 import subprocess
 import sys
-import tempfile
 from collections.abc import Sequence
 from pathlib import Path
 
 from labkit.base import movefailure
 from labkit.base.errors import Conflict, LabkitError, SystemFailure, Unsupported
-from labkit.base.labstate import AS_OWNER, COPIED, DISK, MOVED
+from labkit.base.labstate import AS_OWNER, COPIED, DISK, MOVED, has_state
 from labkit.base.paths import LabPaths
 from labkit.base.syscalls import die_with_parent
 from labkit.daemon import process
@@ -50,7 +51,9 @@ def main(argv: Sequence[str]) -> int:
 
 
 def _lock(paths: LabPaths) -> None:
-    """Until this process ends."""
+    """Until this process ends. Who wants to start the lab meanwhile waits, as for a starter."""
+    paths.prepare()
+    fcntl.flock(os.open(paths.starting_lock, os.O_RDWR | os.O_CREAT, 0o600), fcntl.LOCK_EX)
     try:
         process.take_lock(paths)
     except process.AlreadyRunning as error:
@@ -67,12 +70,14 @@ def _move(paths: LabPaths, wanted: str) -> None:
     if wanted == "machine":
         _need_containers(paths)
     arrival.finish(home)
+    if not ((home / DISK).exists() if wanted == "machine" else has_state(home)):
+        return  # another move was first: an empty lab must not take the place of what it brought
     try:
         new.mkdir(mode=0o700)
         if wanted == "machine":
-            _carry(inner=("send", home), outer=("receive", new))
+            _carry(paths.run, inner=("send", home), outer=("receive", new))
         else:
-            _carry(inner=("receive", new), outer=("send", home))
+            _carry(paths.run, inner=("receive", new), outer=("send", home))
             (new / "kernel.log").unlink()
         if wanted == "copy":
             (home / COPIED).touch()
@@ -105,17 +110,12 @@ def _need_containers(paths: LabPaths) -> None:
         )
 
 
-def _carry(*, inner: tuple[str, Path], outer: tuple[str, Path]) -> None:
+def _carry(run: Path, *, inner: tuple[str, Path], outer: tuple[str, Path]) -> None:
     """Each end has a work and a folder; the inner one's is where the kernel's disk lies."""
     inner_end, outer_end = socket.socketpair()
-    with (
-        inner_end,
-        outer_end,
-        tempfile.TemporaryFile() as reasons,
-        tempfile.TemporaryDirectory(prefix="labkit-") as run,
-    ):
+    with inner_end, outer_end, open(os.memfd_create("reasons"), "r+b") as reasons:
         work = {"command": [*AS_OWNER, *map(str, inner)], "folder": "/", "stream": True}
-        guest = start(LabPaths(inner[1], Path(run)), work, "a lab moves", read_only=True)
+        guest = start(LabPaths(inner[1], run), work, "a lab moves", read_only=True)
         with subprocess.Popen(
             [*AS_OWNER, *outer],
             stdin=outer_end.fileno(),
