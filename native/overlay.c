@@ -24,6 +24,17 @@ static bool takes_layers(void) {
     return major > 6 || (major == 6 && minor >= 5);
 }
 
+/*
+ * Some kernels are built to copy up only a file's attributes, or a renamed folder's name. A layer
+ * made of such an upper folder would hold zeros. With userxattr the kernel does neither.
+ */
+static bool turns_features_off(const struct lk_spec *spec) {
+    return spec->upper[0] != 0 && !(spec->basics.flags & (LK_USERXATTR | LK_OVERLAY_DEFAULTS));
+}
+
+static const char *const features[] = {"metacopy", "redirect_dir", "index"};
+enum { FEATURE_COUNT = sizeof features / sizeof *features };
+
 static int overlay_layers(int fs, const struct lk_spec *spec) {
     for (size_t i = 0; i < spec->lower_count; i++)
         if (sys_fsconfig(fs, FSCONFIG_SET_STRING, "lowerdir+", spec->lowers[i]) < 0)
@@ -34,6 +45,9 @@ static int overlay_layers(int fs, const struct lk_spec *spec) {
         return -errno;
     if (spec->basics.flags & LK_USERXATTR)
         (void)sys_fsconfig(fs, FSCONFIG_SET_FLAG, "userxattr", NULL);
+    for (size_t i = 0; i < FEATURE_COUNT && turns_features_off(spec); i++)
+        if (sys_fsconfig(fs, FSCONFIG_SET_STRING, features[i], "off") < 0)
+            return -errno;
     /* Otherwise the whole file system below is synced when this one is unmounted. */
     if (spec->basics.flags & LK_VOLATILE && spec->upper[0] != 0)
         (void)sys_fsconfig(fs, FSCONFIG_SET_FLAG, "volatile", NULL);
@@ -82,6 +96,8 @@ static int overlay_old(const struct lk_spec *spec, const char *mountpoint, struc
     char data[LK_MOUNT_DATA_MAX + 1];
     for (int by_descriptor = 0; by_descriptor < 2; by_descriptor++) {
         size_t used = append(data, 0, "%s", spec->basics.flags & LK_USERXATTR ? "userxattr," : "");
+        for (size_t i = 0; i < FEATURE_COUNT && turns_features_off(spec); i++)
+            used = append(data, used, "%s=off,", features[i]);
         bool plain = true;
         for (size_t i = 0; i < spec->lower_count; i++) {
             struct lk_fd_path path;

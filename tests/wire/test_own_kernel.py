@@ -191,6 +191,21 @@ def test_explain_fits_the_steps_inside_to_the_notebooks_own(lab):
     subprocess.run([sys.executable, "-c", script], env=lab.env, check=True, timeout=120)
 
 
+def test_a_commit_is_whole_where_overlayfs_would_copy_up_attributes_only(lab):
+    """Some distributions build their kernels so; this one's switches are ours to turn."""
+    lab.ok("run", "--name=first", "busybox", "sh", "-c", "mkdir /d; echo 1 >/d/f; echo 2 >/g")
+    lab.ok("commit", "first", "lower")
+    switches = ("run", "--rm", "--privileged", "-w/sys/module/overlay/parameters", "busybox")
+    lab.ok(*switches, "sh", "-c", "echo Y | tee metacopy redirect_dir index")
+    try:
+        lab.ok("run", "--name=second", "lower", "sh", "-c", "chmod 600 /g; mv /d /e")
+        lab.ok("commit", "second", "upper")
+        assert lab.ok("run", "--rm", "upper", "cat", "/e/f", "/g") == "1\n2\n"
+    finally:
+        lab.ok(*switches, "sh", "-c", "echo N | tee metacopy redirect_dir index")
+    lab.ok("rm", "first", "second")
+
+
 def test_a_notebook_looks_at_a_process_by_the_number_that_docker_tells(lab, monkeypatch):
     for name in ("LABKIT_HOME", "LABKIT_RUN"):
         monkeypatch.setenv(name, lab.env[name])

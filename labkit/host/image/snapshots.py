@@ -56,6 +56,8 @@ class _Snapshot:
     image_id: str
     diff_ids: tuple[str, ...]
     overlay: bool
+    is_plain: bool
+    """Always mounted without overlayfs's references to lower files; the first releases did not."""
 
 
 class Snapshotter:
@@ -84,6 +86,7 @@ class Snapshotter:
                     "image": image.id,
                     "diff_ids": list(image.diff_ids),
                     "overlay": self._overlay,
+                    "plain": True,
                 }
                 # The record keeps image removal from taking the layers; a folder without one is
                 # a leftover.
@@ -122,6 +125,7 @@ class Snapshotter:
             lowers=tuple(self._snapshot_lowers(snapshot)),
             upper=snapshot.folder / "diff",
             work=snapshot.folder / "work",
+            kernel_defaults=not snapshot.is_plain,
         )
 
     def remove(self, container_id: str) -> None:
@@ -228,7 +232,11 @@ class Snapshotter:
         except (FileNotFoundError, ValueError):
             raise NotFound(f"no writable layer for container {container_id}") from None
         return _Snapshot(
-            folder, record["image"], tuple(record["diff_ids"]), bool(record["overlay"])
+            folder,
+            record["image"],
+            tuple(record["diff_ids"]),
+            bool(record["overlay"]),
+            "plain" in record,
         )
 
     def _snapshot_lowers(self, snapshot: _Snapshot) -> list[Path]:

@@ -36,11 +36,12 @@ _BYTES_MAX = 1 << 20
 """Of a member's line, and of a piece."""
 _END = b"\n"
 _ACCESS_LIST, _DEFAULT_LIST = "system.posix_acl_access", "system.posix_acl_default"
+_REFERENCES = {"trusted.overlay.metacopy", "trusted.overlay.redirect"}
 _WHITEOUT, _OPAQUE = "whiteout", "opaque"
 
 
 def send_tree(names: Iterable[TreeEntry], out: IO[bytes], owners: Owners | None = None) -> None:
-    """Write what a `walk` finds. Raises OSError."""
+    """Write what a `walk` finds. Raises OSError, and Unsupported for what is not all there."""
     first: dict[tuple[int, int], str] = {}
     for path, found, dir_fd, name in names:
         entry = entry_of(path, found, dir_fd, name)
@@ -55,7 +56,7 @@ def send_tree(names: Iterable[TreeEntry], out: IO[bytes], owners: Owners | None 
             entry.kind, entry.link = "link", first[found.st_dev, found.st_ino]
         if owners is not None:
             entry.uid, entry.gid = owners(entry.uid, entry.gid)
-        xattrs = {**entry.xattrs, **_access_lists(dir_fd, name)}
+        xattrs = {**entry.xattrs, **_access_lists(dir_fd, name, path)}
         line = {**asdict(entry), "xattrs": {key: value.hex() for key, value in xattrs.items()}}
         out.write(json.dumps([mark, line]).encode() + b"\n")
         if entry.kind == "file":
@@ -66,15 +67,21 @@ def send_tree(names: Iterable[TreeEntry], out: IO[bytes], owners: Owners | None 
     out.write(_END)
 
 
-def _access_lists(dir_fd: int, name: str) -> dict[str, bytes]:
+def _access_lists(dir_fd: int, name: str, shown: str) -> dict[str, bytes]:
     path = proc_path(dir_fd, name)
     try:
-        keys = {_ACCESS_LIST, _DEFAULT_LIST}.intersection(os.listxattr(path, follow_symlinks=False))
+        keys = set(os.listxattr(path, follow_symlinks=False))
     except OSError as error:
         if error.errno != errno.ENOTSUP:
             raise
         return {}
-    return {key: os.getxattr(path, key, follow_symlinks=False) for key in keys}
+    if keys & _REFERENCES:
+        raise Unsupported(
+            f"{shown} only refers to its content, in a way of this kernel's overlayfs",
+            hint="make its container anew; `docker cp` takes files out of it while it runs",
+        )
+    lists = keys & {_ACCESS_LIST, _DEFAULT_LIST}
+    return {key: os.getxattr(path, key, follow_symlinks=False) for key in lists}
 
 
 def receive_tree(source: IO[bytes], root_fd: int) -> None:

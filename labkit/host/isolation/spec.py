@@ -120,6 +120,9 @@ class RootSpec:
     """What is written need not survive a power cut: fsync(2) inside does nothing, and nothing is
     written back when the container ends. The kernel leaves a mark in `work` and refuses to mount
     the same `upper` again while it is there (overlayfs.rst, "Volatile mount")."""
+    kernel_defaults: bool = False
+    """Leave `metacopy`, `redirect_dir` and `index` as the kernel has them: for an `upper` that was
+    begun so. Where they are on, it does not hold all that has changed, and makes no layer."""
 
 
 AccessTimes = Literal["noatime", "nodiratime", "strictatime"]

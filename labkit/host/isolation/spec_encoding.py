@@ -215,6 +215,7 @@ def _basics(
         (around.userxattr, SpecFlag.USERXATTR),
         (around.stop_built, SpecFlag.STOP_BUILT),
         (spec is not None and spec.root.volatile, SpecFlag.VOLATILE),
+        (spec is not None and spec.root.kernel_defaults, SpecFlag.OVERLAY_DEFAULTS),
     ):
         flags |= bit if condition else 0
     clone = 0

@@ -71,6 +71,7 @@ class SpecFlag(IntEnum):
     USERXATTR = 1 << 11
     STOP_BUILT = 1 << 12  # once before pivot_root, for the hooks of an OCI bundle
     VOLATILE = 1 << 13  # what is written to the root need not survive a power cut
+    OVERLAY_DEFAULTS = 1 << 14  # the upper folder may refer to what lower ones hold
 
 
 class MountKind(IntEnum):

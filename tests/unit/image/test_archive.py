@@ -180,6 +180,18 @@ def test_an_imported_tree_is_an_image_of_one_layer(
         import_image(store, io.BytesIO(b"x" * 4096))
 
 
+def test_a_container_of_an_earlier_release_is_mounted_as_it_was_begun(
+    store: ImageStore, make_image: MakeImage
+) -> None:
+    make_image(store, "app", layers=[BASE])
+    shots, image = Snapshotter(store), store.get("app")
+    assert not shots.prepare(ID, image).kernel_defaults
+    assert not shots.root_spec(ID).kernel_defaults
+    earlier = {"image": image.id, "diff_ids": image.diff_ids, "overlay": True}
+    (shots.upper(ID).parent / "snapshot.json").write_text(json.dumps(earlier))
+    assert shots.root_spec(ID).kernel_defaults
+
+
 def test_a_commit_keeps_what_the_container_changed(
     store: ImageStore, make_image: MakeImage
 ) -> None:

@@ -18,6 +18,7 @@ import os
 import shutil
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import Conflict, LabkitError
@@ -33,7 +34,6 @@ from labkit.host.isolation.spec import (
     NamespaceChoice,
     NamespaceKind,
     ProcessSpec,
-    RootSpec,
 )
 
 if TYPE_CHECKING:
@@ -121,7 +121,7 @@ class ContainerFiles:
         spec = ContainerSpec(
             id=identifier,
             process=ProcessSpec(args=("/",)),
-            root=RootSpec(root.lowers, root.upper, root.work, root.path, readonly),
+            root=replace(root, readonly=readonly),
             mounts=(*files, *mounts),
             namespaces={
                 "mnt": NamespaceChoice.NEW,
