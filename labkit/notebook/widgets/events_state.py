@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import time
-from collections import deque
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
@@ -18,6 +17,8 @@ __all__ = ["LANES_MAX", "Feed", "event_row", "events_state"]
 LANES_MAX = 14
 _BACK_S = 600
 _ROWS_MAX = 200
+_LATE_NS = 10 * 10**9
+"""An event is told once it is on the disk, which may be after others that happened later."""
 
 
 class Feed:
@@ -25,7 +26,8 @@ class Feed:
 
     def __init__(self, client: LabClient) -> None:
         self._client = client
-        self._rows: deque[dict[str, Any]] = deque(maxlen=_ROWS_MAX)
+        self._rows: dict[int, dict[str, Any]] = {}
+        """By their times, which no two share."""
         self._since_ns = int((time.time() - _BACK_S) * 1e9)
         self._drawn_until = 0.0
 
@@ -41,14 +43,13 @@ class Feed:
             found = list(client.stream("GET", "/events", query=query))
         finally:
             client.close()
-        for event in found:
-            nanoseconds = int(event.get("timeNano") or 0)
-            if nanoseconds > self._since_ns:
-                self._rows.append(event_row(event))
-                self._since_ns = nanoseconds
-        if found or not self._drawn_until:
+        rows = self._rows | {int(one.get("timeNano") or 0): event_row(one) for one in found}
+        rows = dict(sorted(rows.items())[-_ROWS_MAX:])
+        if rows.keys() != self._rows.keys() or not self._drawn_until:
             self._drawn_until = until_ns / 1e9
-        return events_state(self._rows, self._drawn_until)
+        self._rows = rows
+        self._since_ns = max(self._since_ns, until_ns - _LATE_NS)
+        return events_state(rows.values(), self._drawn_until)
 
 
 def _stamp(nanoseconds: int) -> str:

@@ -46,7 +46,7 @@ class EventLog:
         return len(self._listeners)
 
     def make(self, kind: str, action: str, identifier: str, attributes: Mapping[str, str]) -> Json:
-        """An event of now. Times strictly grow, so `since` the last one seen misses nothing."""
+        """An event of now. Times strictly grow; it may be published after a later one."""
         at_ns = max(time.time_ns(), self._last_ns + 1)
         self._last_ns = at_ns
         event: Json = {}
