@@ -6,6 +6,7 @@ there. All else in a home (settings, logs, answers, the image server's files) is
 
 from __future__ import annotations
 
+import os
 import re
 import sys
 from pathlib import Path
@@ -37,9 +38,9 @@ _MADE = (
 )
 
 
-def is_state(name: str) -> bool:
-    """Whether this name in a home is part of what the lab has made."""
-    return _STATE.fullmatch(name) is not None
+def is_state(home: Path, name: str) -> bool:
+    """Whether this name in a home is part of what the lab has made. A cluster may have any."""
+    return _STATE.fullmatch(name) is not None or os.path.exists(home / name / "control.json")
 
 
 def has_state(home: Path) -> bool:

@@ -91,7 +91,7 @@ def remove_lab(paths: LabPaths) -> None:
 
     Raises SystemFailure naming the first thing that could not be removed.
     """
-    if os.geteuid() != 0 and (paths.home / "hosts").exists():
+    if os.geteuid() != 0 and not paths.home.is_symlink() and (paths.home / "hosts").exists():
         import subprocess
 
         # What stays is named below.

@@ -122,7 +122,7 @@ def test_clusters_move_too(lab):
     ok(lab, "kube", "start", "--nodes=1")
     ok(lab, "kubectl", "create", "configmap", "note", "--from-literal=word=moved")
     ok(lab, "down")
-    others = {name for name in os.listdir(lab.paths.home) if not is_state(name)}
+    others = {name for name in os.listdir(lab.paths.home) if not is_state(lab.paths.home, name)}
     assert all(name.startswith(("labkitd.", "bytecode")) for name in others), others
     ok(lab, "move", "own")
     asked = ("kubectl", "get", "configmap", "note", "-ojsonpath={.data.word}")

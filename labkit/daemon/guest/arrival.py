@@ -1,9 +1,9 @@
 """A lab that has moved takes the place of what was there, by renames that a kill cannot mix up.
 
-arriving   being filled: may be thrown away
-arrived    whole; the old state of both kernels is being put into `replaced`
-settling   the old state is out of the way; the new one is being taken out of here
-replaced   may be thrown away
+move.arriving   being filled: may be thrown away
+move.arrived    whole; the old state of both kernels is being put aside
+move.settling   the old state is out of the way; the new one is being taken out of here
+move.replaced   the old state: may be thrown away
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ def finish(home: Path) -> None:
         old = home / _REPLACED / new_id()
         old.mkdir(parents=True)
         for name in os.listdir(home):
-            if is_state(name) or name in (DISK, ASKED, COPIED, MOVED):
+            if is_state(home, name) or name in (DISK, ASKED, COPIED, MOVED):
                 os.rename(home / name, old / name)
         os.rename(home / _ARRIVED, home / _SETTLING)
     if (home / _SETTLING).is_dir():

@@ -47,7 +47,7 @@ def send(home: Path, out: IO[bytes], owners: Owners | None = None) -> None:
     last = ""
 
     def is_left_out(path: str) -> bool:
-        is_other = not is_state(path.partition("/")[0])
+        is_other = "/" not in path and not is_state(home, path)
         return is_other or path in unpacked or _NOT_KEPT.fullmatch(path) is not None
 
     def names(root: int) -> Iterator[TreeEntry]:
@@ -80,7 +80,7 @@ def receive(source: IO[bytes], home: Path) -> None:
             hint = "remove the container or volume that has it"
             raise Unsupported(error.message, hint=hint) from error
     for name in set(os.listdir(home)) - before:
-        if not is_state(name) or (home / name).is_symlink():
+        if not is_state(home, name) or (home / name).is_symlink():
             raise InvalidParameter(f"{name} is nothing that a lab makes")
     for index in home.glob(_STORES):
         if index.resolve() != home.resolve() / index.relative_to(home):

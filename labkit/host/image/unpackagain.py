@@ -1,6 +1,6 @@
 """A copy of a store need not hold unpacked layers: where it arrives they are made of their blobs.
 
-That is half as much to carry, and gives them the owners and devices that a lab without root could
+That is less to carry, and gives them the owners and devices that a lab without root could
 not. Both functions are for a store that nobody has open.
 """
 

@@ -11,7 +11,7 @@ from labkit.base.errors import Conflict, InvalidParameter
 from labkit.daemon.guest import arrival, homestream
 
 OLD = {"hosts/default/old": "", "swarm-2/control.json": "", "nodes.json": "old", "disk": "old"}
-NEW = {"hosts/default/new": "", "nodes.json": "new", "kube/control.json": ""}
+NEW = {"hosts/default/new": "", "nodes.json": "new", "any-name/control.json": ""}
 OTHERS = {"etc/daemon.json": "{}", "answers/01.json": "[]", "registry/blob": "", "swarming": ""}
 
 
@@ -60,7 +60,7 @@ def test_nothing_else_is_taken(tmp_path, monkeypatch):
     (tmp_path / "new").mkdir()
     stream = io.BytesIO()
     with monkeypatch.context() as patched:
-        patched.setattr(homestream, "is_state", lambda name: True)
+        patched.setattr(homestream, "is_state", lambda home, name: True)
         homestream.send(tmp_path / "old", stream)
     with pytest.raises(InvalidParameter, match="etc is nothing"):
         homestream.receive(io.BytesIO(stream.getvalue()), tmp_path / "new")

@@ -103,6 +103,18 @@ def test_an_owner_that_cannot_be_given_is_named(opened, monkeypatch):
         receive_tree(io.BytesIO(stream), other)
 
 
+@pytest.mark.root
+def test_a_file_whose_content_lies_in_a_lower_layer_is_not_sent_as_zeros(opened):
+    source, one = opened("source")
+    (source / "file").touch()
+    try:
+        os.setxattr(source / "file", "trusted.overlay.metacopy", b"")
+    except OSError:
+        pytest.skip("overlayfs's attributes cannot be set here")
+    with pytest.raises(Unsupported, match="file only refers to its content"):
+        streamed(one)
+
+
 def test_a_stream_that_breaks_off_anywhere_is_no_tree(opened):
     source, one = opened("source")
     (source / "file").write_text("content")
