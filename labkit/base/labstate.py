@@ -22,7 +22,7 @@ MOVED = "disk.moved"
 COPIED = "disk.copied"
 """There while the home holds nothing that the disk was not filled with."""
 COPYING = "copying"
-"""A file in the run folder, locked while a new disk is filled. It says so in a sentence."""
+"""A file in the run folder, locked while a new disk is filled, and left until the next start."""
 AS_OWNER = (sys.executable, "-P", "-m", "labkit.daemon.guest.homestream")
 """The program that sends, receives and removes such files: some belong to users of containers."""
 

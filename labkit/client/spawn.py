@@ -57,33 +57,43 @@ def ensure_daemon(
     with _only_one(paths.starting_lock, deadline):
         if is_daemon_running(paths):  # somebody else was faster while we waited for the lock
             return paths
+        if not _copying(paths)[1]:
+            (paths.run / COPYING).unlink(missing_ok=True)  # an earlier daemon's
         pid = _spawn(paths, options)
         ended = threading.Event()
         # Reaping in a thread: a daemon that ends while its first user lives leaves no zombie.
         threading.Thread(target=_reap, args=(pid, ended), name="labkit-reaper", daemon=True).start()
         is_told = False
-        while not is_daemon_running(paths):
+        while True:
+            is_up = is_daemon_running(paths)
+            # Also when it is over: a short copy may begin and end while one ping waits.
+            words, is_going_on = _copying(paths)
+            if words and not is_told:
+                print(f"labkit: {words} …", file=sys.stderr, flush=True)
+                is_told = True
+            if is_up:
+                return paths
             if ended.is_set():
                 raise _failed("the daemon ended while starting", paths)
-            if busy := _busy_with(paths):
+            if is_going_on:
                 deadline = time.monotonic() + wait_s
-                if not is_told:
-                    print(f"labkit: {busy} …", file=sys.stderr, flush=True)
-                    is_told = True
             if time.monotonic() > deadline:
                 raise _failed(f"the daemon did not answer within {wait_s:g} s", paths)
             time.sleep(_POLL_S)
-    return paths
 
 
-def _busy_with(paths: LabPaths) -> str:
-    """What the daemon does before it answers, and may take as long for as it needs; or nothing."""
-    with contextlib.suppress(OSError), open(paths.run / COPYING, encoding="utf-8") as file:
-        try:
-            fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)  # a dead daemon's
-        except BlockingIOError:
-            return file.read()
-    return ""
+def _copying(paths: LabPaths) -> tuple[str, bool]:
+    """What the daemon says of a copy that it makes before it answers; and whether that goes on."""
+    try:
+        with open(paths.run / COPYING, encoding="utf-8") as file:
+            words = file.read()
+            try:
+                fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+            except BlockingIOError:
+                return words, True
+            return words, False
+    except OSError:
+        return "", False
 
 
 @contextlib.contextmanager

@@ -40,7 +40,6 @@ def fill(paths: LabPaths) -> list[Missing]:
             preexec_fn=die_with_parent,
             check=False,
         )
-    (paths.run / COPYING).unlink()
     if not done.returncode:
         return []
     failure = movefailure.heard(done.stderr)

@@ -116,6 +116,16 @@ def test_a_daemon_that_fills_a_disk_is_waited_for_and_says_so(
     assert capsys.readouterr().err == "labkit: copying …\n"
 
 
+def test_a_copy_that_is_over_at_once_is_told_and_an_earlier_one_is_not(
+    stand_in: Path, lab_paths: LabPaths, capsys: pytest.CaptureFixture[str]
+) -> None:
+    (lab_paths.run / "copying").write_text("yesterday")
+    told = "import os, pathlib\npathlib.Path(os.environ['LABKIT_RUN'], 'copying').write_text('now')"
+    _write(stand_in, told + SERVING)
+    ensure_daemon(lab_paths, wait_s=20)
+    assert capsys.readouterr().err == "labkit: now …\n"
+
+
 def test_a_socket_without_a_daemon_is_not_a_running_one(lab_paths: LabPaths) -> None:
     lab_paths.docker_socket.touch()
     assert not is_daemon_running(lab_paths)
