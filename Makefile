@@ -8,6 +8,8 @@ WORKERS ?= 2
 SEEDS ?= 1000
 # What an installation copies away from here, so that a change needs a new one.
 INSTALLED := $(shell find native labkit/notebook/jupyter/labextension -type f 2>/dev/null)
+# Many images set this variable. With it, every process that a test starts compiles labkit again.
+unexport PYTHONDONTWRITEBYTECODE
 PYTEST := $(BIN)/python -m pytest
 PARALLEL := $(PYTEST) -n $(WORKERS) --dist loadfile -q -rfE --durations=25
 # Only the long tier retries: some of its tests run five nodes on cores that other tests use too.
