@@ -18,8 +18,10 @@ __all__ = ["InsufficientMemory", "MemoryReserve"]
 
 _DEFAULT_BYTES = 192 << 20
 """Above the kubelet's eviction threshold, so that a started pod is not evicted at once."""
-_SHORTAGE_CACHE_S = 0.5
-"""Thousands of waiting tasks retry together; they share one reading."""
+_READING_LIFETIME_S = 0.5
+"""A reading takes a millisecond, and thousands of tasks may start or retry together."""
+_BYTES_PER_CHECK = 32 << 20
+"""What each check deducts from a reading, so that near the reserve every check takes its own."""
 
 
 class InsufficientMemory(Unavailable):
@@ -36,15 +38,19 @@ class MemoryReserve:
     ) -> None:
         self._read_available = read_available
         self._clock = clock
-        self._full_until = 0.0
+        self._spare_bytes = 0
+        """The estimate of the memory above the reserve; negative if the machine is full."""
+        self._expires_at = 0.0
 
     def check(self) -> None:
         """Raise InsufficientMemory if less than the reserve is available."""
         reserve = _reserve_bytes()
-        if self._clock() >= self._full_until:
-            if self._read_available() >= reserve:
-                return
-            self._full_until = self._clock() + _SHORTAGE_CACHE_S
+        if self._clock() >= self._expires_at or 0 <= self._spare_bytes < _BYTES_PER_CHECK:
+            self._spare_bytes = self._read_available() - reserve
+            self._expires_at = self._clock() + _READING_LIFETIME_S
+        if self._spare_bytes >= 0:
+            self._spare_bytes = max(0, self._spare_bytes - _BYTES_PER_CHECK)
+            return
         # The text omits the current reading: each new text would be a write to the store.
         raise InsufficientMemory(
             f"insufficient memory: waiting until the machine has {reserve >> 20} MiB available; "

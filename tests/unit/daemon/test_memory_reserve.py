@@ -36,6 +36,16 @@ async def test_a_burst_of_starts_stops_at_the_reserve_and_resumes(monkeypatch):
     assert running == ["later"]
 
 
+def test_starts_share_a_reading_while_memory_is_plentiful():
+    readings, now = [0, 8000 * MIB], 0.0
+    reserve = MemoryReserve(readings.pop, lambda: now)
+    for _ in range(100):
+        reserve.check()
+    now += 1
+    with pytest.raises(InsufficientMemory):
+        reserve.check()
+
+
 def test_an_invalid_reserve_is_named(monkeypatch):
     monkeypatch.setenv("LABKIT_MEMORY_RESERVE", "plenty")
     with pytest.raises(InvalidParameter, match="LABKIT_MEMORY_RESERVE is 'plenty'"):
