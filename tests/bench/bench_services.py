@@ -2,10 +2,10 @@
 
 On each engine, one after the other: 20 tasks, then 50, then the end of one that has to be replaced.
 Asked at the API, because the client waits five seconds more to see whether tasks are stable. With
-`--ping` the engine is also asked for `_ping`, idle and all the while (in milliseconds). Asserts
-nothing about time.
+`--ping` the engine is also asked for `_ping`, idle and all the while (in milliseconds). labkit
+answers that in a thread; `--ping /volumes` shows how long other requests wait. Asserts nothing.
 
-    python tests/bench/bench_services.py [--rounds 3] [--ping] [--only labkit]
+    python tests/bench/bench_services.py [--rounds 3] [--ping [PATH]] [--only labkit]
 
 dockerd runs in a network of its own: its swarm makes bridges and rules.
 """
@@ -93,17 +93,17 @@ class Swarm:
             time.sleep(0.1)
 
 
-def pings(engine: Engine, until: threading.Event) -> list[float]:
-    """How long `_ping` takes, 50 times a second, in milliseconds."""
+def pings(engine: Engine, until: threading.Event, path: str) -> list[float]:
+    """How long a GET of `path` takes, 50 times a second, in milliseconds."""
     found = []
     while not until.wait(0.02):
         begin = time.monotonic()
-        engine.api.ask("GET", "/_ping")
+        engine.api.ask("GET", path)
         found.append((time.monotonic() - begin) * 1000)
     return sorted(found)
 
 
-def measure(engine: Engine, rounds: int, *, ping: bool) -> dict[str, float]:
+def measure(engine: Engine, rounds: int, *, ping: str | None) -> dict[str, float]:
     swarm = Swarm(engine)
     times: dict[str, list[float]] = {"20 tasks": [], "20 to 50": [], "one replaced": []}
     told: list[list[float]] = []
@@ -111,10 +111,10 @@ def measure(engine: Engine, rounds: int, *, ping: bool) -> dict[str, float]:
     if ping:
         done = threading.Event()
         threading.Timer(_IDLE_S, done.set).start()
-        idle = pings(engine, done)
+        idle = pings(engine, done, ping)
     for _ in range(rounds):
         done = threading.Event()
-        asking = threading.Thread(target=lambda done=done: told.append(pings(engine, done)))
+        asking = threading.Thread(target=lambda done=done: told.append(pings(engine, done, ping)))
         if ping:
             asking.start()
         times["20 tasks"].append(swarm.scale(20))
@@ -136,7 +136,7 @@ def measure(engine: Engine, rounds: int, *, ping: bool) -> dict[str, float]:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--ping", action="store_true")
+    parser.add_argument("--ping", nargs="?", const="/_ping", metavar="PATH")
     parser.add_argument("--only", choices=("labkit", "dockerd"))
     chosen = parser.parse_args()
     results = {}

@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import queue
 import socket
 import time
 from collections.abc import Iterator
@@ -38,7 +39,7 @@ def test_pings_are_answered_one_after_the_other(listener: socket.socket) -> None
         head = _answer(client, b"\r\n\r\n")
         assert head.startswith(b"HTTP/1.1 200 OK\r\n")
         assert b"Api-Version: 1.50\r\n" in head
-        client.sendall(b"GET /v1.41/_ping HTTP/1.1\r\nHost: d\r\n\r\n")
+        client.sendall(b"GET /_ping HTTP/1.1\r\nHost: d\r\n\r\n")
         assert _answer(client, b"OK").endswith(b"\r\n\r\nOK")
         kept = early_ping.hand_over()[listener]
         assert len(kept) == 1  # alive, and the server's from now on
@@ -57,6 +58,22 @@ def test_everything_else_waits_unread_for_the_server(listener: socket.socket) ->
         with connection:
             connection.setblocking(True)
             assert connection.recv(1000) == request
+
+
+def test_the_server_gets_held_and_later_connections_but_no_ping(listener: socket.socket) -> None:
+    early_ping = EarlyPing([listener])
+    received: queue.Queue[socket.socket] = queue.Queue()
+    with _connect_to(listener) as early, _connect_to(listener) as late:
+        early.sendall(b"GET /info")
+        late.sendall(b"GET /_ping HTTP/1.1\r\n\r\n")
+        assert _answer(late, b"OK")
+        early_ping.forward_to(lambda _, connection: received.put(connection))
+        late.sendall(b"GET /_ping HTTP/1.1\r\n\r\n")
+        assert _answer(late, b"OK")
+        late.sendall(b"GET /version")
+        with received.get(timeout=5) as first, received.get(timeout=5) as second:
+            assert {first.recv(100), second.recv(100)} == {b"GET /info", b"GET /version"}
+    assert early_ping.hand_over() == {listener: []}
 
 
 def test_a_client_that_leaves_or_closes_is_forgotten(listener: socket.socket) -> None:
