@@ -6,6 +6,8 @@ Each subcommand is therefore named by a string and imported only when it runs.
 
 from __future__ import annotations
 
+import atexit
+import gc
 import sys
 from collections.abc import Callable, Sequence
 from importlib import import_module
@@ -13,6 +15,8 @@ from importlib import import_module
 from labkit.base.errors import LabkitError
 
 __all__ = ["COMMANDS", "main"]
+
+_ALLOCATIONS_PER_COLLECTION = 100_000
 
 COMMANDS: dict[str, tuple[str, str]] = {
     "lab": ("Open JupyterLab on the course", "notebook.terminal:lab"),
@@ -62,6 +66,11 @@ COMMANDS: dict[str, tuple[str, str]] = {
 
 def main(argv: Sequence[str] | None = None) -> int:
     """Run one command line and return its exit status. Errors go to stderr as one sentence."""
+    if argv is None:
+        # This is the whole process, and mostly a short one. Collecting garbage during its imports
+        # and at its exit would take a sixth of its time.
+        gc.set_threshold(_ALLOCATIONS_PER_COLLECTION)
+        atexit.register(gc.freeze)
     arguments = list(sys.argv[1:] if argv is None else argv)
     if not arguments or arguments[0] in ("-h", "--help", "help"):
         _print_help()

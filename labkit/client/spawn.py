@@ -5,18 +5,21 @@ from __future__ import annotations
 import contextlib
 import fcntl
 import os
-import subprocess
 import sys
 import threading
 import time
 from collections.abc import Iterator, Sequence
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from labkit.base.errors import LabkitError, SystemFailure, Unavailable, Unsupported
 from labkit.base.lab_state import COPYING
 from labkit.base.paths import LabPaths
 from labkit.client.client import Client
 from labkit.client.version_skew import warn_of_version_skew
+
+if TYPE_CHECKING:
+    import subprocess
 
 __all__ = ["ensure_daemon", "is_daemon_running"]
 
@@ -133,6 +136,8 @@ def _spawn(paths: LabPaths, options: Sequence[str]) -> subprocess.Popen[bytes]:
 
     Not with os.posix_spawn: conda-forge's Python lacks its `setsid`.
     """
+    import subprocess  # most commands find the daemon running, and save this import
+
     environment = {
         **os.environ,
         "LABKIT_HOME": str(paths.home),

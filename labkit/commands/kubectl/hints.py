@@ -100,13 +100,12 @@ _MESSAGE_HINTS: tuple[tuple[str, str], ...] = (
     ((r'service "\S+?/([^"]+)" does not exist|<error: services? '
     r'"([^"]+)" not found>'), "`kubectl get services`: {0} does not exist"),
 )  # fmt: skip
-_COMPILED = [(re.compile(pattern), advice) for pattern, advice in _MESSAGE_HINTS]
 
 
 def hint_for_message(text: str, name: str = "") -> str | None:
     """Return the hint for a message from the cluster, or None if it needs none."""
-    for pattern, advice in _COMPILED:
-        if match := pattern.search(text):
+    for pattern, advice in _MESSAGE_HINTS:
+        if match := re.search(pattern, text):
             return _format_hint(advice, *(group for group in match.groups() if group), name=name)
     return None
 
