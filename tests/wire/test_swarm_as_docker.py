@@ -103,6 +103,21 @@ def test_logs_after_a_new_root_and_snapshots(swarm: Lab) -> None:
     until(lambda: any((swarm.paths.home / "swarm" / "store").glob("*/**/*snap*")))
 
 
+def test_leaving_disconnects_containers_from_overlays_and_removes_those() -> None:
+    with private_lab() as lab:
+        lab.ok("swarm", "init")
+        lab.ok("network", "create", "-d", "overlay", "--attachable", "back")
+        lab.ok("run", "-d", "--name", "only", "--stop-timeout", "0", "--network", "back", *SLEEP)
+        lab.ok("run", "-d", "--name", "both", "--stop-timeout", "0", *SLEEP)
+        lab.ok("network", "connect", "back", "both")
+        lab.ok("swarm", "leave", "--force")
+        assert lab.ok("network", "ls", "-qf", "driver=overlay") == ""
+        listed = lab.ok("ps", "--format", "{{.Names}}:{{.Networks}}").split()
+        assert listed == ["both:bridge", "only:"]
+        lab.ok("restart", "both")
+        lab.ok("rm", "-f", "only", "both")
+
+
 def test_a_hand_made_swarm_locks_on_restart_and_is_taken_down() -> None:
     with private_lab() as lab:
         labkit(lab, "nodes", "add", "alpha")

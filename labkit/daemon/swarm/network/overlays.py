@@ -194,11 +194,19 @@ class Overlays:
         self._worker.close()
 
     async def leave(self) -> None:
-        """Remove all overlays after the node has left its swarm and its tasks are gone."""
+        """Remove all overlays after the node has left its swarm and its tasks are gone.
+
+        As in Docker, standalone containers are disconnected from them and keep running.
+        """
         host = self._host
         if host is None:
             return
         for network in self._networks.list({"driver": ["overlay"]}):
+            for container in self._networks.inspect(network["Id"])["Containers"]:
+                with contextlib.suppress(LabkitError):  # the removal reports what remains
+                    await self._networks.disconnect(
+                        network["Id"], {"Container": container, "Force": True}
+                    )
             try:
                 await self._networks.remove(network["Id"])
             except LabkitError as error:
