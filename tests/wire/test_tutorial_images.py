@@ -25,7 +25,7 @@ def offline() -> Iterator[Lab]:
 @pytest.mark.parametrize(
     ("image", "script", "expected"),
     [
-        ("perl:5.34", "perl -Mbignum=bpi -wle 'print bpi(9)'", "3.14159265"),
+        ("perl:5.34", "perl -Mbignum=bpi -wle 'print bpi(1001)'", "2164201989\n"),
         ("debian:wheezy", "/bin/ping -c 1 127.0.0.1", "1 packets transmitted"),
         ("gcr.io/google-containers/busybox", "echo ran", "ran"),
         ("nicolaka/netshoot", "dig -v 2>&1; ip -V; curl -V", "DiG 9"),

@@ -29,8 +29,22 @@ def build_perl() -> StandIn:
             "the real Perl",
             {"Env": [PATH], "Cmd": ["perl", "-de0"]},
             ('CMD ["perl" "-de0"]',),
+            finish=_patch_bpi,
         )
     )
+
+
+def _patch_bpi(root: RootBuilder, _: Sequence[DebianPackage]) -> None:
+    """Fix `bpi(2000)` under bignum, the example Job of Kubernetes, which crashes in Perl 5.36.
+
+    Tutorials name perl:5.34 for that reason, but the stand-in has this machine's version. There,
+    bignum downgrades the iteration's whole numbers to Math::BigInt, whose fields differ.
+    """
+    for path in root.paths():
+        if path.endswith("/Math/BigFloat.pm") and b"VERSION = '1.999830'" in root.read(path):
+            guard_digits = b"$n += 8;"
+            patched = root.read(path).replace(guard_digits, guard_digits + b" local $downgrade;")
+            root.data(path, patched)
 
 
 def build_echo() -> StandIn:
