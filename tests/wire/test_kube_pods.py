@@ -131,6 +131,15 @@ def test_an_attach_to_a_container_that_has_just_exited_fails(cluster, kubectl):
         asyncio.run(EnginePodConnector(cluster.paths).open(exited, Request("attach", "c")))
 
 
+def test_a_late_attach_of_run_gets_the_output_that_it_missed(cluster, kubectl):
+    stdin = {"stdin": True, "stdinOnce": True}
+    kubectl(
+        "apply", "-f", "-", stdin=pod("a", "echo early; read line", stdin, restartPolicy="Never")
+    )
+    until(lambda: "Running" in kubectl("get", "pod", "a") and kubectl("logs", "a"))
+    assert kubectl("attach", "-iq", "a", stdin="\n") == "early\n"
+
+
 def test_memory_beyond_the_limit_ends_a_container(kubectl):
     limits = {"resources": {"limits": {"memory": "16Mi"}}}
     greedy = "exec dd if=/dev/zero of=/dev/null bs=64M"

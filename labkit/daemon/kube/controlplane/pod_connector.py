@@ -11,7 +11,8 @@ import contextlib
 import json
 import os
 import socket
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
+from functools import partial
 from typing import Any
 from urllib.parse import urlencode
 
@@ -232,7 +233,46 @@ async def _read_logs(engine: _EngineClient, reference: str, request: Logs) -> _E
     return _EngineStream(reader, writer, framed=not inspected["Config"]["Tty"], chunked=chunked)
 
 
-async def _attach(engine: _EngineClient, reference: str, request: Request) -> _EngineStream:
+class _AttachOrLogStream:
+    """An attach session that delivers the container's log if it ends without any output.
+
+    `kubectl run -i` attaches once the pod runs, and prints the log only if that fails. The lab's
+    attach is fast enough to succeed between a short command's output and its exit.
+    """
+
+    def __init__(
+        self, session: _EngineStream, open_log: Callable[[], Awaitable[_EngineStream]]
+    ) -> None:
+        self.exit_code: int | None = None
+        self._session = self._source = session
+        self._open_log = open_log
+        self._is_silent = True
+
+    async def read(self) -> tuple[int, bytes] | None:
+        """Return the next channel number and data, or None at the end."""
+        chunk = await self._source.read()
+        was_silent, self._is_silent = self._is_silent, False
+        if chunk is None and was_silent:
+            with contextlib.suppress(LabkitError):  # the container has been removed
+                self._source = await self._open_log()
+                return await self._source.read()
+        return chunk
+
+    async def write(self, data: bytes) -> None:
+        """Write to stdin. Empty data closes it."""
+        await self._session.write(data)
+
+    async def resize(self, rows: int, columns: int) -> None:
+        """Resize the process's terminal."""
+        await self._session.resize(rows, columns)
+
+    async def close(self) -> None:
+        """Close the connections."""
+        await self._session.close()
+        await self._source.close()
+
+
+async def _attach(engine: _EngineClient, reference: str, request: Request) -> PodStream:
     params = {"stream": 1, "stdout": 1, "stderr": 1, "stdin": int(request.stdin)}
     path = f"/containers/{reference}"
     reader, writer, _ = await engine.begin("POST", f"{path}/attach?{urlencode(params)}")
@@ -249,7 +289,12 @@ async def _attach(engine: _EngineClient, reference: str, request: Request) -> _E
     async def resized(rows: int, columns: int) -> None:
         await engine.ask("POST", f"{path}/resize?h={rows}&w={columns}")
 
-    return _EngineStream(reader, writer, framed=not inspected["Config"]["Tty"], resized=resized)
+    session = _EngineStream(reader, writer, framed=not inspected["Config"]["Tty"], resized=resized)
+    if not inspected["Config"]["StdinOnce"]:  # which `kubectl run -i` sets
+        return session
+    return _AttachOrLogStream(
+        session, partial(_read_logs, engine, reference, Logs(request.container))
+    )
 
 
 async def _execute(engine: _EngineClient, reference: str, request: Request) -> _EngineStream:
