@@ -18,8 +18,6 @@ __all__ = ["MAX_SOCKET_PATH", "LabPaths"]
 
 MAX_SOCKET_PATH = 107  # sun_path holds 108 bytes with its final NUL (unix(7))
 
-_ROOT_HOME = Path("/var/lib/labkit")
-
 
 @dataclass(frozen=True, slots=True)
 class LabPaths:
@@ -28,18 +26,13 @@ class LabPaths:
     home: Path
     run: Path
 
-    @property
-    def is_machine_default(self) -> bool:
-        """Return whether this is root's default lab, of which a machine has only one."""
-        return self.home == _ROOT_HOME
-
     @classmethod
     def from_environment(cls) -> LabPaths:
         """Read LABKIT_HOME and LABKIT_RUN, falling back to the documented defaults."""
         home = os.environ.get("LABKIT_HOME")
         run = os.environ.get("LABKIT_RUN")
         if os.geteuid() == 0:
-            default_home, default_run = _ROOT_HOME, Path("/run/labkit")
+            default_home, default_run = Path("/var/lib/labkit"), Path("/run/labkit")
         else:
             data = os.environ.get("XDG_DATA_HOME") or os.path.expanduser("~/.local/share")
             runtime = os.environ.get("XDG_RUNTIME_DIR")

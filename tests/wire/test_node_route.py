@@ -13,33 +13,36 @@ from .conftest import Lab
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(os.geteuid() != 0, reason="needs root")]
 
-# The daemon takes the test's lab for the machine's default one.
-DAEMON = """
-import os, pathlib, runpy
-from labkit.base import paths
-paths._ROOT_HOME = pathlib.Path(os.environ["LABKIT_HOME"])
-runpy.run_module("labkit.daemon", run_name="__main__")
-"""
 SCRIPT = """
 set -e
 labkit() { "$PYTHON" -m labkit.cli "$@"; }
 ip link set lo up
-"$PYTHON" -c "$DAEMON" >/dev/null 2>&1 &
 trap 'labkit down' EXIT
-until [ -S "$LABKIT_RUN/docker.sock" ]; do kill -0 $!; sleep 0.1; done
+labkit up
 labkit kube start
 labkit kubectl run web --image busybox -- sh -c 'echo reached >/index.html; exec httpd -f -h /'
 labkit kubectl create service nodeport web --tcp 80 --node-port 30080
 labkit kubectl label pod web app=web
 labkit kubectl wait --for condition=Ready --timeout 120s pod/web
+for link in lk-other office; do
+    ip link add $link type bridge
+    ip link set $link up
+    ip route add 192.168.99.101 dev $link
+    labkit kube ip
+    ip route get 192.168.99.101 | grep " dev $link "
+    ip link delete $link
+done
+ip rule add to 192.168.99.101 prohibit
+labkit kube ip
+ip rule delete to 192.168.99.101 prohibit
 address=$(labkit kube ip)
 ip route get "$address" | grep ' dev lk-'
 curl --noproxy '*' -sS --max-time 5 --retry 5 --retry-all-errors "http://$address:30080/"
 """
 
 
-def test_the_default_lab_routes_the_address_of_kube_ip(short_tmp: Path) -> None:
-    variables = {**Lab(short_tmp).env, "PYTHON": sys.executable, "DAEMON": DAEMON}
+def test_kube_ip_routes_the_address_unless_it_is_taken(short_tmp: Path) -> None:
+    variables = {**Lab(short_tmp).env, "PYTHON": sys.executable}
     variables.pop("KUBECONFIG", None)
     done = subprocess.run(
         ["unshare", "-n", "sh", "-c", SCRIPT],
@@ -49,3 +52,6 @@ def test_the_default_lab_routes_the_address_of_kube_ip(short_tmp: Path) -> None:
         timeout=400,
     )
     assert "reached" in done.stdout, done.stdout + done.stderr
+    reasons = ("a node of another lab", "192.168.99.101/32 on office", "routing rules")
+    warnings = [line for line in done.stderr.splitlines() if line.startswith("warning: 192.")]
+    assert all(reason in line for reason, line in zip(reasons, warnings, strict=True)), warnings

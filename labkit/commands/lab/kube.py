@@ -160,9 +160,11 @@ def ip(call: Call) -> None:
     except NotFound:  # a daemon of an earlier release
         route = {}
     if not route.get("is_routed"):
-        call.surface.hint(
-            "only pods and containers reach this address; from here, use localhost with the same "
-            "node port (labkit kube service NAME)"
+        # Not a hint, which a script would not see: its requests would go to another host.
+        problem = route.get("problem") or "the lab has added no route"
+        call.surface.err(
+            f"warning: {node['address']} reaches {node['name']} only from pods and containers: "
+            f"{problem}.\nFrom here, use localhost; `labkit kube service NAME` prints the URL.\n"
         )
 
 

@@ -35,6 +35,7 @@ from labkit.host.network.netlink.sockets import (
 __all__ = ["Firewall", "Uplink", "address_of_machine", "has_default_route", "machine_firewall"]
 
 _SIOCGIFADDR = 0x8915
+_INTERFACE_PREFIX = "lk-"
 _SECONDARY_INTERFACE = "machine"
 """The name of the lab host's end if another uplink uses `eth0`."""
 
@@ -118,17 +119,18 @@ def machine_firewall(own_table: str = "") -> Firewall | None:
     return None
 
 
-def _machine_subnets(ignored_interface: str = "") -> list[ipaddress.IPv4Network]:
-    subnets = []
+def _machine_routes() -> list[tuple[str, ipaddress.IPv4Network]]:
+    """Return the interface and destination of the machine's routes, except for default routes."""
+    routes = []
     with contextlib.suppress(OSError), open("/proc/net/route", encoding="ascii") as file:
         for line in file.readlines()[1:]:
             columns = line.split()
             address = socket.inet_ntoa(struct.pack("=I", int(columns[1], 16)))
             mask = socket.inet_ntoa(struct.pack("=I", int(columns[7], 16)))
             network = ipaddress.IPv4Network(f"{address}/{mask}", strict=False)
-            if network.prefixlen and columns[0] != ignored_interface:
-                subnets.append(network)
-    return subnets
+            if network.prefixlen > 1:  # VPNs override the default route with two /1 routes
+                routes.append((columns[0], network))
+    return routes
 
 
 class Uplink:
@@ -137,7 +139,7 @@ class Uplink:
     def __init__(self, plumbing: BridgeDriver, instance: str) -> None:
         self._plumbing = plumbing
         self.instance = instance
-        self.interface = f"lk-{instance}"
+        self.interface = f"{_INTERFACE_PREFIX}{instance}"
         self.table = f"labkit_{instance}"
         self.machine_address: ipaddress.IPv4Address | None = None
         """The address of the machine's end of the veth pair, once it exists."""
@@ -146,7 +148,7 @@ class Uplink:
 
     def _subnet(self) -> ipaddress.IPv4Network:
         """Return a /30 of 198.18.0.0/15 to which the machine has no route yet."""
-        used = _machine_subnets()
+        used = [subnet for _, subnet in _machine_routes()]
         start = int(hashlib.sha256(self.instance.encode()).hexdigest()[:8], 16)
         for offset in range(1 << 15):
             number = (start + offset) % (1 << 15)
@@ -204,26 +206,32 @@ class Uplink:
             self._masquerade(subnet)
             self.problem = self._forwarding_problem()
 
-    async def route_into_lab(self, address: ipaddress.IPv4Address) -> bool:
-        """Route one address from the machine to the lab host, and return whether it is routed.
+    async def route_into_lab(self, address: ipaddress.IPv4Address) -> str:
+        """Route one address from the machine to the lab host; return why it cannot be, or "".
 
-        An address in a network that the machine already has a route to is left alone.
+        All labs give their nodes the same addresses, so the first lab to ask keeps an address until
+        it stops. An address in one of the machine's own networks is left alone.
         """
+        return await self._plumbing.worker.run(None, lambda: self._route_into_lab(address))
 
-        def work() -> bool:
-            index = rtnetlink.index_of(self.interface)
-            if self.machine_address is None or not index:
-                return False
-            if any(address in subnet for subnet in _machine_subnets(self.interface)):
-                return False
-            route = rtnetlink.add_route(
-                f"{address}/32", gateway=self.machine_address + 1, index=index
-            )
-            with NetlinkSocket() as machine:
-                machine.send([route])
-            return True
-
-        return await self._plumbing.worker.run(None, work)
+    def _route_into_lab(self, address: ipaddress.IPv4Address) -> str:
+        index = rtnetlink.index_of(self.interface)
+        if self.machine_address is None or not index:
+            return "the lab has no link to this machine"
+        for interface, subnet in _machine_routes():
+            if address in subnet and interface != self.interface:
+                if interface.startswith(_INTERFACE_PREFIX):
+                    return "it leads to a node of another lab on this machine"
+                return f"it belongs to this machine's network {subnet} on {interface}"
+        route = rtnetlink.add_route(f"{address}/32", gateway=self.machine_address + 1, index=index)
+        with NetlinkSocket() as machine:
+            machine.send([route])
+        # A VPN's rules may precede the main table. Connecting a UDP socket sends nothing.
+        with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
+            probe.connect_ex((str(address), 9))
+            if probe.getsockname()[0] != str(self.machine_address):
+                return "this machine's routing rules (ip rule) take precedence"
+        return ""
 
     def _masquerade(self, subnet: ipaddress.IPv4Network) -> None:
         rule = [

@@ -83,6 +83,15 @@ def test_kube_tells_where_the_cluster_is(line, said):
     assert surface.stdout.startswith(said)
 
 
+@pytest.mark.parametrize("problem", ["", "it leads to a node of another lab on this machine"])
+def test_kube_ip_warns_on_stderr_unless_the_address_is_routed(problem):
+    surface = BufferSurface()
+    kube.run(["ip"], Lab({**CLUSTER, "is_routed": not problem, "problem": problem}), surface)
+    assert surface.stdout == "192.168.99.1\n"
+    assert problem in surface.stderr
+    assert ("use localhost" in surface.stderr) == bool(problem)
+
+
 def test_kube_start_says_how_many_nodes_there_shall_be():
     lab = Lab(CLUSTER)
     kube.run(["start", "--nodes", "2", "--hollow=50"], lab, BufferSurface())

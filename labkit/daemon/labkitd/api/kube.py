@@ -121,16 +121,16 @@ async def load(call: Call[Lab]) -> web.Response:
 
 
 async def route(call: Call[Lab]) -> web.Response:
-    """POST /v1/kube/route {"node": NAME}: route a node's address from the machine, if possible.
-
-    All labs give their nodes the same addresses, so only the machine's default lab does it.
-    """
+    """POST /v1/kube/route {"node": NAME}: route a node's address from the machine, if possible."""
     lab, name = call.state, str((await call.body()).get("node") or "")
     address, uplink = (await lab.fleet()).nodes.get(name).address, lab.engine.way_out.uplink
-    is_routed = False
-    if address and uplink is not None and lab.paths.is_machine_default:
-        is_routed = await uplink.route_into_lab(ipaddress.IPv4Address(address))
-    return json_response({"is_routed": is_routed})
+    if not address:
+        problem = "the node has no network"
+    elif uplink is None:
+        problem = "only a lab that root runs on this machine's kernel can add a route"
+    else:
+        problem = await uplink.route_into_lab(ipaddress.IPv4Address(address))
+    return json_response({"is_routed": not problem, "problem": problem})
 
 
 ROUTES: tuple[Route, ...] = (
