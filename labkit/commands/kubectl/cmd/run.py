@@ -121,25 +121,39 @@ def run(call: Call) -> int:
             "error: --rm should only be used for attached containers",
             hint="add -i, or --attach",
         )
-    if not should_attach or call.dry_run:
-        create_object(call, value, manager="kubectl-run")
-        if flags["expose"]:
-            port = parse_port(required_flag(call, "port"))
-            ports = [{"port": port, "protocol": "TCP", "targetPort": port}]
-            create_object(call, service_body(name, labels, ports), manager="kubectl-run")
-        return 0
-    return run_attached(call, value)
+    service = None
+    if flags["expose"]:
+        port = parse_port(required_flag(call, "port"))
+        service = service_body(
+            name, labels, [{"port": port, "protocol": "TCP", "targetPort": port}]
+        )
+    if should_attach and not call.dry_run:
+        return run_attached(call, value, service)
+    if service is not None and not call.dry_run:
+        # kubectl prints the Service first, but creates none if the pod is refused.
+        path = f"/api/v1/namespaces/{call.namespace}/pods"
+        call.client.request("POST", path, {"dryRun": "All"}, value)
+    for obj in filter(None, (service, value)):
+        create_object(call, obj, manager="kubectl-run")
+    return 0
 
 
 _START_TIMEOUT_S = 60.0
 
 
-def run_attached(call: Call, value: JsonDict) -> int:
-    """Create a pod and attach to it, as `kubectl run -i` does; with `--rm`, then delete it."""
+def run_attached(call: Call, value: JsonDict, service: JsonDict | None = None) -> int:
+    """Create a pod and attach to it, as `kubectl run -i` does; with `--rm`, then delete it.
+
+    `service` is created with the pod, and deleted with it.
+    """
     path = f"/api/v1/namespaces/{call.namespace}/pods"
     pod = call.write("POST", path, value, manager="kubectl-run")
     name = pod["metadata"]["name"]
+    created = ["pod"]
     try:
+        if service is not None:
+            create_object(call, service, manager="kubectl-run")
+            created.append("service")
         pod = _wait_pod_started(call, f"{path}/{name}")
         container = pod["spec"]["containers"][0]["name"]
         if pod["status"]["phase"] == "Running":
@@ -148,9 +162,10 @@ def run_attached(call: Call, value: JsonDict) -> int:
             show_log(call, f"{path}/{name}/log", container)
         return _exit_code(call, f"{path}/{name}")
     finally:
-        if call.flags["rm"]:
-            call.write("DELETE", f"{path}/{name}", {"propagationPolicy": "Background"})
-            call.out(f'pod "{name}" deleted')
+        for kind in created if call.flags["rm"] else ():
+            object_path = f"/api/v1/namespaces/{call.namespace}/{kind}s/{name}"
+            call.write("DELETE", object_path, {"propagationPolicy": "Background"})
+            call.out(f'{kind} "{name}" deleted')
 
 
 def _wait_pod_started(call: Call, path: str) -> JsonDict:
