@@ -21,7 +21,7 @@ from labkit.client.websocket import WebSocket, handshake
 if TYPE_CHECKING:
     from labkit.client.exec_credential import Credential
 
-__all__ = ["DEFAULT_TIMEOUT_S", "KubeClient", "KubeError"]
+__all__ = ["DEFAULT_TIMEOUT_S", "KubeClient", "KubeError", "RepeatedHeaders"]
 
 _TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io,application/json"
 _URL_SYNTAX = "%/:=&?~+!$,;'@()*[]"
@@ -57,13 +57,25 @@ class KubeError(CommandError):
         return f"Error from server{reason}: {doing}{self.said}"
 
 
+class RepeatedHeaders(dict[str, Any]):
+    """Request headers in which a tuple stands for one header line per item."""
+
+    def items(self) -> Any:
+        """Return the name and value of each header line, which is what http.client sends."""
+        return [
+            (name, line)
+            for name, value in super().items()
+            for line in (value if isinstance(value, tuple) else (value,))
+        ]
+
+
 class KubeClient:
     """A client for one cluster with one user's credentials."""
 
     def __init__(
         self,
         context: KubeContext,
-        headers: Mapping[str, str] | None = None,
+        headers: Mapping[str, str | tuple[str, ...]] | None = None,
         patience_s: float = DEFAULT_TIMEOUT_S,
     ) -> None:
         self._timeout_s = patience_s
@@ -140,8 +152,9 @@ class KubeClient:
         target += f"?{query_string}" if query_string else ""
         data = body if isinstance(body, bytes) or body is None else json.dumps(body).encode()
         authorization = {"Authorization": f"Bearer {self._token}"} if self._token else {}
+        all_headers = RepeatedHeaders({**self._headers, **authorization, **headers})
         try:
-            connection.request(method, target, data, {**self._headers, **authorization, **headers})
+            connection.request(method, target, data, all_headers)
             response = connection.getresponse()
         except ValueError as error:
             connection.close()

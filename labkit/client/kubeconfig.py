@@ -122,6 +122,13 @@ class MergedConfig:
                 return dict(entry.get(section.removesuffix("s")) or {})
         return {}
 
+    def update(self, section: str, name: str, settings: Mapping[str, Any]) -> None:
+        """Change the settings of a cluster, context or user in memory; create it if necessary."""
+        entry = {"name": name, section.removesuffix("s"): self.entry(section, name) | {**settings}}
+        others = [other for other in self.config[section] if other["name"] != name]
+        self.config[section] = [entry, *others]
+        self.origins.setdefault((section, name), Path("the command line"))
+
     def read_file(self, section: str, name: str, setting: str) -> bytes:
         """Return the content of the file that a setting names, relative to its kubeconfig.
 
@@ -229,11 +236,17 @@ def merge_configs(files: Iterable[Path]) -> MergedConfig:
 
 
 def read_context(
-    paths: LabPaths, *, config: str = "", context: str = "", user: str = ""
+    paths: LabPaths,
+    *,
+    config: str = "",
+    context: str = "",
+    user: str = "",
+    overrides: Mapping[str, Any] | None = None,
 ) -> KubeContext:
     """Return the cluster and the credentials for a command. Raises CommandError.
 
-    `context` replaces the current context, and `user` that context's user.
+    `context` replaces the current context, and `user` that context's user. `overrides` holds
+    settings of the context, cluster and user that replace the kubeconfig's, like kubectl's flags.
     """
     files = config_files(paths, config, context)
     is_named = config or os.environ.get("KUBECONFIG", "").strip(":")
@@ -242,6 +255,9 @@ def read_context(
         # The default files are alternatives: a cluster in one must not replace its namesake.
         merged = merge_configs(files[1:])
     name = context or merged.config.get("current-context") or ""
+    is_missing = bool(config) and files != [paths.kubeconfig] and not os.path.exists(config)
+    if overrides and "server" in overrides and not name and not is_missing:
+        merged.update("contexts", name, {})  # the flags alone describe the connection
     if ("contexts", name) not in merged.origins:
         if name:
             raise CommandError(
@@ -251,22 +267,60 @@ def read_context(
             raise CommandError(
                 "error: current-context is not set", hint="kubectl config use-context NAME"
             )
-        if config and files != [paths.kubeconfig] and not os.path.exists(config):
+        if is_missing:
             raise CommandError(f"error: stat {config}: no such file or directory")
         raise CommandError("error: there is no cluster", hint="start one: labkit kube start")
-    return _resolve_context(merged, name, user)
+    return _resolve_context(merged, name, user, overrides or {})
 
 
-def _resolve_context(merged: MergedConfig, name: str, user_override: str) -> KubeContext:
+def _apply_overrides(
+    merged: MergedConfig, cluster: str, user: str, overrides: Mapping[str, Any]
+) -> None:
+    """Replace settings of a cluster and a user, like client-go's ConfigOverrides."""
+    cluster_settings = {key: value for key, value in overrides.items() if key in _CLUSTER_SHAPE}
+    if cluster_settings.keys() - {"server"}:
+        trust = ("certificate-authority", "certificate-authority-data", "insecure-skip-tls-verify")
+        cluster_settings = dict.fromkeys(trust) | cluster_settings
+    if "server" in overrides:
+        cluster_settings["tls-server-name"] = None
+    merged.update("clusters", cluster, cluster_settings)
+    credentials = {key: value for key, value in overrides.items() if key in _USER_SHAPE}
+    is_plain_http = _server_url(merged.entry("clusters", cluster), cluster).startswith("http:")
+    if credentials and is_plain_http:
+        raise CommandError(
+            f"error: --{min(credentials)} is not sent to a server without TLS",
+            hint="use a server of the form https://HOST:PORT",
+        )
+    if credentials or is_plain_http:
+        # A server prefers a certificate to a token, so the kubeconfig's must not be sent as well.
+        stored = merged.entry("users", user)
+        unused = [key for key in stored if is_plain_http or not _is_other_half(key, credentials)]
+        merged.update("users", user, dict.fromkeys(unused) | credentials)
+
+
+def _is_other_half(setting: str, credentials: Mapping[str, Any]) -> bool:
+    """Return whether a setting is the key of an overridden certificate, or the reverse."""
+    halves = {"client-certificate", "client-key"}
+    return halves - credentials.keys() == {setting.removesuffix("-data")}
+
+
+def _resolve_context(
+    merged: MergedConfig, name: str, user_override: str, overrides: Mapping[str, Any]
+) -> KubeContext:
     context = merged.entry("contexts", name)
-    cluster_name, user = context.get("cluster") or "", user_override or context.get("user") or ""
-    if ("clusters", cluster_name) not in merged.origins:
+    cluster_name = overrides.get("cluster") or context.get("cluster") or ""
+    user = user_override or context.get("user") or ""
+    if ("clusters", cluster_name) not in merged.origins and (
+        cluster_name or "server" not in overrides
+    ):
         raise CommandError(
             f'error: cluster "{cluster_name}" of context "{name}" does not exist',
             hint="kubectl config get-clusters",
         )
     if user_override and ("users", user) not in merged.origins:
         raise CommandError(f'error: auth info "{user}" does not exist')
+    if overrides.keys() - {"cluster"}:
+        _apply_overrides(merged, cluster_name, user, overrides)
     cluster, credentials = merged.entry("clusters", cluster_name), merged.entry("users", user)
     if credentials.get("auth-provider"):
         raise CommandError(

@@ -7,7 +7,8 @@
 from __future__ import annotations
 
 import importlib
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from itertools import pairwise
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -108,13 +109,24 @@ def _merge_template_into_output(flags: Flags) -> None:
 
 def _with_subcommand_first(tokens: list[str]) -> list[str]:
     """Move a flag that splits a command's path, as in `create -n shop secret`, to the end."""
-    flags = ("-n", "--namespace", "--kubeconfig", "--context")
     for index, token in enumerate(tokens[1:3], 1):
-        if tokens[0] in _WITH_SUBCOMMANDS and token.startswith(flags):
-            end = index + (2 if token in flags else 1)
+        if tokens[0] not in _WITH_SUBCOMMANDS:
+            break
+        spelling = token.partition("=")[0] if token.startswith("--") else token[:2]
+        for flag in (flag for flag in GLOBAL if spelling in (f"--{flag.long}", f"-{flag.short}")):
+            end = index + (2 if token == spelling and not flag.is_switch else 1)
             if end < len(tokens) and not tokens[end].startswith("-"):
                 return [*tokens[:index], *tokens[end:], *tokens[index:end]]
     return tokens
+
+
+def _without_token(argv: Sequence[str]) -> Iterator[str]:
+    """Yield the arguments with the value of `--token` masked."""
+    for previous, arg in pairwise(["", *argv]):
+        if arg.startswith("--token="):
+            yield "--token=<masked>"
+        else:
+            yield "<masked>" if previous == "--token" else arg
 
 
 def _main(
@@ -143,6 +155,10 @@ def _main(
         return 0
     path, command, operands = find_command(_with_subcommand_first(rest))
     if command is None:
+        from labkit.commands.kubectl.plugins import find_plugin, run_plugin
+
+        if plugin_argv := find_plugin(argv):
+            return run_plugin(plugin_argv, surface, paths)
         raise CommandError(
             f'error: unknown command "{rest[0]}" for "kubectl"',
             hint="run labkit kubectl --help to list the commands",
@@ -181,7 +197,7 @@ def _main(
         call.dry_run = DryRun.CLIENT
     if flags.get("record"):
         call.warn("Flag --record has been deprecated, --record will be removed in the future")
-        call.change_cause = " ".join(["kubectl", *argv])
+        call.change_cause = " ".join(["kubectl", *_without_token(argv)])
     module, _, function = command.handler.partition(":")
     handler = getattr(importlib.import_module(f"{__name__}.{module}"), function)
     try:

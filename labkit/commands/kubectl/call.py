@@ -53,10 +53,17 @@ class Call:
         user = self.flags["user"] if isinstance(self.flags["user"], str) else ""
         if self.name.startswith("config "):
             user = ""  # there, --user is a field of the context being edited
-        kube_context = read_context(self.paths, config=config, context=context, user=user)
-        headers = {}
+        kube_context = read_context(
+            self.paths, config=config, context=context, user=user, overrides=self._overrides()
+        )
+        headers: dict[str, str | tuple[str, ...]] = {}
         if self.flags["as"]:
             headers["Impersonate-User"] = self.flags["as"]
+            headers["Impersonate-Group"] = tuple(self.flags["as-group"])
+        elif self.flags["as-group"]:
+            raise CommandError(
+                "error: requesting groups without impersonating a user", hint="add --as NAME"
+            )
         timeout_s = _request_timeout_s(self.flags["request-timeout"])
         if self.flags["v"]:
             from labkit.commands.kubectl.request_log import URL_LEVEL, LoggingClient
@@ -73,6 +80,15 @@ class Call:
             self.known[key] = KubeClient(kube_context, headers, timeout_s)
         client: KubeClient = self.known[key]
         return client
+
+    def _overrides(self) -> dict[str, Any]:
+        """Return the kubeconfig settings that flags replace, with absolute file names."""
+        files = ("certificate-authority", "client-certificate", "client-key")
+        return {
+            name: str((self.cwd / value).absolute()) if name in files else value
+            for name in ("cluster", "server", "insecure-skip-tls-verify", "token", *files)
+            if (value := self.flags[name])
+        }
 
     @cached_property
     def kinds(self) -> RestMapper:

@@ -1,4 +1,4 @@
-"""Waiting for deleted objects to disappear, shared by `delete` and `replace`."""
+"""Waiting for deleted objects to disappear, and replacing an object by a new one."""
 
 from __future__ import annotations
 
@@ -6,11 +6,12 @@ import math
 import time
 
 from labkit.base.errors import CommandError
+from labkit.base.types import JsonDict
 from labkit.client.kube import KubeError
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.hints import deletion_blocker
 
-__all__ = ["wait_deleted"]
+__all__ = ["recreate", "wait_deleted"]
 
 _HINT_AFTER_S = 5.0
 _POLL_INTERVAL_S = 0.1
@@ -38,3 +39,20 @@ def wait_deleted(call: Call, path: str, uid: str, deadline: float | None) -> Non
             hint_at = math.inf
         time.sleep(pause)
         pause = min(pause * 1.5, 1.0)
+
+
+def recreate(
+    call: Call, path: str, live: JsonDict, desired: JsonDict, manager: str, validation: str = ""
+) -> JsonDict:
+    """Replace an object that cannot be patched, unless the new one would be refused as well."""
+    collection = path.rpartition("/")[0]
+    query = {"dryRun": "All", "fieldValidation": validation}
+    try:
+        call.client.request("POST", collection, query, desired)
+    except KubeError as error:
+        if error.reason != "AlreadyExists":
+            raise
+    call.write("DELETE", path, {"propagationPolicy": "Background"})
+    wait_deleted(call, path, live["metadata"]["uid"], None)
+    created: JsonDict = call.write("POST", collection, desired, manager=manager)
+    return created

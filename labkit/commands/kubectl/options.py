@@ -18,13 +18,21 @@ __all__ = [
 ]
 
 OPTIONS = """\
-    --as string              | Impersonate this user for the operation
-    --context string         | Use this kubeconfig context instead of the current one
-    --kubeconfig string      | The path of the kubeconfig file to use
--n, --namespace string       | The namespace to run the command in
-    --user string            | The name of the kubeconfig user to authenticate as
-    --request-timeout string | The timeout of each API request, such as 10s
--v, --v int                  | Log API requests: 6 their URLs, 7 also headers, 8 and 9 also bodies
+    --as string                    | Impersonate this user for the operation
+    --as-group list                | Impersonate this group too; requires --as, and can be repeated
+    --certificate-authority string | The path of the CA certificate that signed the server's
+    --client-certificate string    | The path of a client certificate to authenticate with
+    --client-key string            | The path of the client certificate's private key
+    --cluster string               | The name of the kubeconfig cluster to connect to
+    --context string               | Use this kubeconfig context instead of the current one
+    --insecure-skip-tls-verify     | Do not verify the server's certificate (insecure)
+    --kubeconfig string            | The path of the kubeconfig file to use
+-n, --namespace string             | The namespace to run the command in
+    --request-timeout string       | The timeout of each API request, such as 10s
+-s, --server string                | The URL of the API server, instead of the kubeconfig's
+    --token string                 | A bearer token; other users can read it in the process list
+    --user string                  | The name of the kubeconfig user to authenticate as
+-v, --v int                        | Log API requests: 6 URLs, 7 also headers, 8 and 9 also bodies
 """
 OUTPUT = """\
 -o, --output string | Output format: wide, yaml, json, name, jsonpath=…, custom-columns=…

@@ -11,7 +11,7 @@ from datetime import datetime
 from typing import Any
 from urllib.parse import urlencode
 
-from labkit.client.kube import KubeClient, Query
+from labkit.client.kube import KubeClient, Query, RepeatedHeaders
 
 __all__ = ["URL_LEVEL", "LoggingClient"]
 
@@ -58,7 +58,7 @@ class LoggingClient(KubeClient):
         if self.level >= _HEADER_LEVEL:
             self._log(f"{method} {url}")
             self._log("Request Headers:")
-            for name, value in {**self._headers, **headers}.items():
+            for name, value in RepeatedHeaders({**self._headers, **headers}).items():
                 self._log(f"    {name}: {value}")
             if self._token:
                 self._log("    Authorization: <masked>")

@@ -29,6 +29,7 @@ WRITING = {
     "annotate": ["configmap settings a=b"],
     "apply": ["-f new.json", "-f changed.json", "-f changed.json --server-side --force-conflicts"],
     "apply set-last-applied": ["-f changed.json --create-annotation"],
+    "auth reconcile": ["-f role.json", "-f binding.json"],
     "autoscale": ["deployment web --max 2"],
     "cordon": ["NAME"],
     "create": ["-f new.json"],
@@ -164,6 +165,13 @@ class Sandbox:
         self.create(f"{core}/services", "front", spec={"clusterIP": "None"})
         rbac = "rbac.authorization.k8s.io"
         role = {"apiGroup": rbac, "kind": "Role", "name": "reader"}
+        subjects = [{"apiGroup": rbac, "kind": "User", "name": "ann"}]
+        for file, kind, title, fields in (
+            ("role.json", "Role", "new", {}),
+            ("binding.json", "RoleBinding", "readers", {"roleRef": role, "subjects": subjects}),
+        ):
+            header = {"apiVersion": f"{rbac}/v1", "kind": kind, "metadata": {"name": title}}
+            (self.folder / file).write_text(json.dumps(header | fields))
         self.create(f"/apis/{rbac}/v1/namespaces/{name}/rolebindings", "readers", roleRef=role)
         spec = {"replicas": 0, "selector": {"matchLabels": {"app": "web"}}}
         web = self.create(

@@ -164,6 +164,23 @@ def test_a_refused_edit_leaves_a_copy(sandbox, monkeypatch):
     assert "Sometimes" in Path(re.search('stored to "(.*)"', surface.stderr)[1]).read_text()
 
 
+def test_edit_last_applied_changes_only_the_annotation(sandbox, monkeypatch):
+    monkeypatch.setenv("KUBE_EDITOR", "sed -i s/a:.c/a:\\ d/")
+    assert "no last-applied" in sandbox.run("apply edit-last-applied cm settings")[1].stderr
+    output(sandbox, "apply -f changed.json")
+    assert output(sandbox, "apply edit-last-applied cm settings") == "configmap/settings edited\n"
+    assert "no changes made" in output(sandbox, "apply edit-last-applied cm settings")
+    assert "  a: d\n" in output(sandbox, "apply view-last-applied cm settings")
+    assert output(sandbox, "get cm settings -o jsonpath={.data.a}") == "c"
+
+
+def test_run_exposes_only_a_pod_that_is_accepted(sandbox):
+    flags = "--image nginx --port 80 --expose"
+    assert "already exists" in sandbox.run(f"run web {flags}")[1].stderr
+    assert "services/web" not in sandbox.snapshot()
+    assert output(sandbox, f"run new {flags}") == "service/new created\npod/new created\n"
+
+
 def test_config_set_and_unset(sandbox):
     output(sandbox, "config set-credentials ann.test --username ann --password sesame")
     output(sandbox, "config set users.ann.test.token abc")

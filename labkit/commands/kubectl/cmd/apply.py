@@ -9,7 +9,7 @@ from labkit.base.types import JsonDict
 from labkit.client.kube import KubeError
 from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call
-from labkit.commands.kubectl.deletion import wait_deleted
+from labkit.commands.kubectl.deletion import recreate
 from labkit.commands.kubectl.discovery import Kind
 from labkit.commands.kubectl.dry_run import DryRun
 from labkit.commands.kubectl.manifests import each_manifest
@@ -162,7 +162,8 @@ def _client_side_apply(call: Call, kind: Kind, path: str, value: JsonDict, sourc
         )
     except KubeError as write_error:
         if call.flags["force"] and write_error.reason in ("Invalid", "Conflict"):
-            print_write_result(call, kind, _recreate(call, path, live, desired), "configured")
+            created = recreate(call, path, live, desired, manager_option["manager"], validation)
+            print_write_result(call, kind, created, "configured")
             return
         metadata, text = (
             value["metadata"],
@@ -178,18 +179,3 @@ def _client_side_apply(call: Call, kind: Kind, path: str, value: JsonDict, sourc
         )
         raise CommandError(write_error.sentence(prefix), hint=write_error.hint) from None
     print_write_result(call, kind, live, "configured")
-
-
-def _recreate(call: Call, path: str, live: JsonDict, desired: JsonDict) -> JsonDict:
-    """Replace an object that cannot be patched, unless the new one would be refused as well."""
-    collection, manager = path.rpartition("/")[0], "kubectl-client-side-apply"
-    query = {"dryRun": "All", "fieldValidation": field_validation_mode(call)}
-    try:
-        call.client.request("POST", collection, query, desired)
-    except KubeError as error:
-        if error.reason != "AlreadyExists":
-            raise
-    call.write("DELETE", path, {"propagationPolicy": "Background"})
-    wait_deleted(call, path, live["metadata"]["uid"], None)
-    created: JsonDict = call.write("POST", collection, desired, manager=manager)
-    return created
