@@ -63,7 +63,7 @@ def test_lines_that_are_refused(sandbox):
         "apply -f new.json --prune": "without explicitly passing --all",
         "cordon": "USAGE: cordon NODE",
         "set env deploy/web -c absent A=b": 'unable to find container named "absent"',
-        "config unset users.absent": "is invalid",
+        "config unset users.absent.token": "is invalid",
     }.items():
         code, surface = sandbox.run(line)
         assert (code, expected in surface.stderr) == (1, True), (line, surface.stderr)
@@ -181,6 +181,22 @@ def test_run_exposes_only_a_pod_that_is_accepted(sandbox):
     assert output(sandbox, f"run new {flags}") == "service/new created\npod/new created\n"
 
 
+def test_output_formats_from_files(sandbox):
+    file = sandbox.folder / "template"
+    table = "NAME       A\nsettings   b\n"
+    for output_format, text, expected in (
+        ("custom-columns", "NAME   A\r\nmetadata.name  .data.a\r\n", table),
+        ("custom-columns", "NAME:metadata.name\nA:.data.a\n", table),
+        ("custom-columns", "NAME A\n.data.a\n", "headers (2) and field specifications (1)"),
+        ("custom-columns", "", "missing spec line"),
+        ("go-template", "{{.data.a}}\n", "b\n"),
+        ("jsonpath", "{.data.a}\n", "b\n"),
+    ):
+        file.write_text(text)
+        _, surface = sandbox.run(f"get cm settings -o {output_format}-file={file}")
+        assert expected in surface.stdout + surface.stderr, text
+
+
 def test_config_set_and_unset(sandbox):
     output(sandbox, "config set-credentials ann.test --username ann --password sesame")
     output(sandbox, "config set users.ann.test.token abc")
@@ -191,6 +207,8 @@ def test_config_set_and_unset(sandbox):
     assert "Authorization: <masked>" in log
     output(sandbox, "config --context=absent unset users.ann.test")
     assert "ann" not in output(sandbox, "config get-users")
+    output(sandbox, "config unset users.absent")
+    assert sandbox.run("config unset users.test.tokn")[0] == 1
 
 
 def test_verbosity_logs_requests(sandbox):

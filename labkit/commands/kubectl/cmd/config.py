@@ -464,13 +464,14 @@ def unset_property(call: Call) -> int:
         path = _defining_file(call, section, name)
         config = _read_file(path)
         entry = _entry(config, section, name)
-        if entry is None:
+        if entry is not None:
+            if field:
+                (entry.get(section[:-1]) or {}).pop(field, None)
+            else:
+                config[section].remove(entry)
+            _write(path, config)
+        elif field or "." in name:  # as in kubectl, removing an absent entry is no error
             raise CommandError(f"error: current map key `{name}` is invalid")
-        if field:
-            (entry.get(section[:-1]) or {}).pop(field, None)
-        else:
-            config[section].remove(entry)
-        _write(path, config)
     call.out(f'Property "{call.args[0]}" unset.')
     return 0
 

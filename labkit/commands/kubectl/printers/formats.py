@@ -121,8 +121,8 @@ def format_object(output: str, value: Json, names: Sequence[str]) -> str:
     from labkit.commands.kubectl.serialization import as_json, as_yaml
 
     format_name, _, argument = output.partition("=")
-    if format_name in ("jsonpath-file", "go-template-file", "templatefile", "custom-columns-file"):
-        argument = read_text(Path(argument)).strip()
+    if format_name in ("jsonpath-file", "go-template-file", "templatefile"):
+        argument = read_text(Path(argument))
         format_name = {"templatefile": "go-template"}.get(
             format_name, format_name.removesuffix("-file")
         )
@@ -138,7 +138,9 @@ def format_object(output: str, value: Json, names: Sequence[str]) -> str:
         case "jsonpath-as-json":
             return as_json(select(argument.strip("{}"), value, value))
         case "custom-columns":
-            return _custom_columns(argument, value)
+            return _custom_columns(_columns_of_spec(argument), value)
+        case "custom-columns-file":
+            return _custom_columns(_columns_of_template(read_text(Path(argument))), value)
     if not argument:
         raise CommandError("error: template format specified but no template given")
     from labkit.base.gotemplate import TemplateError, TemplateSyntaxError, render
@@ -169,7 +171,27 @@ def _base64decode(text: str) -> str:
         raise CallError(f"base64 decode failed: {error}") from None
 
 
-def _custom_columns(text: str, value: Json) -> str:
+def _columns_of_template(text: str) -> list[tuple[str, str]]:
+    """Return the header and path of each column, from a line of headers and a line of paths."""
+    lines = [line.split() for line in text.strip().splitlines()]
+    if lines and ":" in lines[0][0]:
+        return _columns_of_spec(text.strip())  # earlier releases read only this form
+    if len(lines) < 2:
+        raise CommandError(
+            "error: invalid template, missing spec line",
+            hint="write a line of headers, then a line of paths, separated by spaces",
+        )
+    headers, paths = lines[:2]
+    if len(headers) != len(paths):
+        raise CommandError(
+            f"error: number of headers ({len(headers)}) and field specifications ({len(paths)}) "
+            "don't match"
+        )
+    return list(zip(headers, paths, strict=True))
+
+
+def _columns_of_spec(text: str) -> list[tuple[str, str]]:
+    """Return the header and path of each column in `HEADER:PATH,…`."""
     if not text:
         raise CommandError("error: custom-columns format specified but no custom columns given")
     pairs = []
@@ -180,7 +202,12 @@ def _custom_columns(text: str, value: Json) -> str:
                 f"error: unexpected custom-columns spec: {column}, expected "
                 "<header>:<json-path-expr>"
             )
-        pairs.append((name, relaxed(path)[1:-1]))
+        pairs.append((name, path))
+    return pairs
+
+
+def _custom_columns(specs: Sequence[tuple[str, str]], value: Json) -> str:
+    pairs = [(name, relaxed(path)[1:-1]) for name, path in specs]
     items = value["items"] if value.get("kind", "").endswith("List") else [value]
     rows = [[name for name, _ in pairs]]
     for item in items:
