@@ -133,6 +133,6 @@ def _full_copy_step(path: str, entry: Entry, number: int) -> State:
     return _step(
         number,
         "read here",
-        "This machine has no overlayfs, so the container got a copy of every file when it was "
+        "The lab cannot use overlayfs here, so the container got a copy of every file when it was "
         f"created: {_size(entry)} are read from that copy.",
     )

@@ -127,7 +127,10 @@ def _stack_frames(
         else "A layer can hide a file of a lower layer, but never removes it."
     )
     if is_full_copy(data):
-        overview = "This machine has no overlayfs, so the container has a full copy of the image."
+        overview = (
+            "The lab cannot use overlayfs here, so the container has a full copy of the image. "
+            "%lab doctor shows the reason and the remedy."
+        )
     yield frame("overview", "Overview", overview, -1, {})
     for number, column in enumerate(columns):
         for step, (caption, drawn) in enumerate(scripts[number]):
