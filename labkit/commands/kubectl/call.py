@@ -215,7 +215,9 @@ class Call:
         return ""
 
     def require_all_or_selector(self) -> None:
-        """Raise CommandError if a command that has `--all` got a type and nothing to select by."""
+        """Raise CommandError if a command that changes objects got a type and no way to choose."""
+        if self.name in ("autoscale", "expose", "patch") and not self.flags.get("all"):
+            raise CommandError("error: resource(s) were provided, but no name was specified")
         if self.flags.get("all") is False and not any(self.selectors.values()):
             raise CommandError(
                 "error: resource(s) were provided, but no name was specified",

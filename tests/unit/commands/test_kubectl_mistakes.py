@@ -105,3 +105,17 @@ def loud_event(sandbox):
 )
 def test_control_characters_are_escaped(sandbox, line):
     assert re.search(r"one (\^\[|\\x1b)\[2J\\x07\\x9b two", sandbox.run(line)[1].stdout)
+
+
+@pytest.mark.parametrize(
+    ("line", "message"),
+    [
+        ("patch configmap -p 'data: {a: c}'", "no name was specified"),
+        ("create job new --image busybox date", "expected 'kubectl create job NAME"),
+        ("create clusterrole new --verb GET --non-resource-url /healthz", "invalid verb: 'GET'"),
+        ("get pod web -o jsonpath=", "no template given"),
+    ],
+)
+def test_an_incomplete_line_does_nothing_else_instead(sandbox, line, message):
+    code, surface = sandbox.run(line)
+    assert (code, message in surface.stderr) == (1, True), surface.stderr

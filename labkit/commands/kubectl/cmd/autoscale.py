@@ -56,7 +56,7 @@ def autoscale(call: Call) -> int:
         target = {"apiVersion": kind.api_version, "kind": kind.kind, "name": name}
         spec: JsonDict = {"maxReplicas": flags["max"], "scaleTargetRef": target}
         spec |= {"minReplicas": flags["min"]} if flags["min"] > 0 else {}
-        if flags["cpu-percent"] > 0:
+        if flags["cpu-percent"] >= 0:
             spec["targetCPUUtilizationPercentage"] = flags["cpu-percent"]
         value = new_object("autoscaling/v1", "HorizontalPodAutoscaler", flags["name"] or name)
         value |= {"spec": spec, "status": {"currentReplicas": 0, "desiredReplicas": 0}}

@@ -13,7 +13,7 @@ from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.generators import container_spec, create_object, required_flag
 from labkit.commands.kubectl.manifests import manifests
-from labkit.commands.kubectl.options import AT_LEAST_ONE, CREATE_FLAGS, FILES, OUTPUT, RECORD
+from labkit.commands.kubectl.options import CREATE_FLAGS, FILES, OUTPUT, RECORD
 from labkit.commands.kubectl.printers.formats import format_object, is_object_format
 from labkit.commands.kubectl.suggestions import report_error
 
@@ -43,7 +43,7 @@ COMMANDS = (
         "Create a Deployment from an image",
         "cmd.create:create_deployment",
         spellings=("create deploy",),
-        operands=AT_LEAST_ONE,
+        operands=(1, 1),
         flags=CREATE_FLAGS
         + """\
     --image strings | The images to run, one container for each
@@ -57,7 +57,7 @@ COMMANDS = (
         "Create an empty namespace",
         "cmd.create:create_namespace",
         spellings=("create ns",),
-        operands=AT_LEAST_ONE,
+        operands=(1, 1),
         flags=CREATE_FLAGS,
     ),
     Command(
@@ -66,7 +66,7 @@ COMMANDS = (
         "Create a ServiceAccount",
         "cmd.create:create_service_account",
         spellings=("create sa",),
-        operands=AT_LEAST_ONE,
+        operands=(1, 1),
         flags=CREATE_FLAGS,
     ),
     Command(
@@ -74,7 +74,7 @@ COMMANDS = (
         "NAME --image=IMAGE | --from=cronjob/NAME [-- COMMAND...]",
         "Create a Job, which runs pods to completion",
         "cmd.create:create_job",
-        operands=AT_LEAST_ONE,
+        operands=(1, 1),
         flags=CREATE_FLAGS
         + """\
     --image string | The container image to run
@@ -87,7 +87,7 @@ COMMANDS = (
         "Create a CronJob, which starts Jobs on a schedule",
         "cmd.create:create_cronjob",
         spellings=("create cj",),
-        operands=AT_LEAST_ONE,
+        operands=(1, 1),
         flags=CREATE_FLAGS
         + """\
     --image string    | The container image to run
@@ -100,7 +100,7 @@ COMMANDS = (
         "ACCOUNT",
         "Request a token for a ServiceAccount",
         "cmd.create:create_token",
-        operands=AT_LEAST_ONE,
+        operands=(1, 1),
         flags=OUTPUT
         + """\
     --duration duration | How long the token is valid, such as 1h
@@ -130,7 +130,7 @@ def create(call: Call) -> int:
 def _container_name(image: str) -> str:
     """Derive a container name from an image reference."""
     name = image.rpartition("/")[2].partition("@")[0].partition(":")[0]
-    return re.sub("[^a-z0-9-]", "-", name.lower()).strip("-")
+    return re.sub("[^a-z0-9-]", "-", name, flags=re.IGNORECASE).strip("-")
 
 
 def _pod_template(
@@ -147,7 +147,7 @@ def create_deployment(call: Call) -> int:
     if len(images) > 1 and call.after:
         raise CommandError("error: cannot specify multiple --image options and command")
     port = call.flags["port"]
-    fields = {"ports": [{"containerPort": port}]} if port > 0 else {}
+    fields = {"ports": [{"containerPort": port}]} if port >= 0 else {}
     containers = [
         container_spec(_container_name(image), image, call.after, **fields) for image in images
     ]

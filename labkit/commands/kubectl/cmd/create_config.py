@@ -201,6 +201,6 @@ def create_registry_secret(call: Call) -> int:
         credentials = {"username": user, "password": password}
         credentials |= {"email": flags["docker-email"]} if flags["docker-email"] else {}
         credentials["auth"] = base64.b64encode(f"{user}:{password}".encode()).decode()
-        docker_config = {"auths": {flags["docker-server"]: credentials}}
+        docker_config = {"auths": {required_flag(call, "docker-server"): credentials}}
         text = json.dumps(docker_config, separators=(",", ":")).encode()
     return send_secret(call, {".dockerconfigjson": text}, "kubernetes.io/dockerconfigjson")

@@ -92,9 +92,12 @@ def _rules(call: Call) -> list[JsonDict]:
     if not verbs:
         raise CommandError("error: at least one verb must be specified")
     for verb in verbs:
-        if verb not in _VERBS:
+        if verb not in _VERBS and flags["resource"]:
             call.warn(f"Warning: '{verb}' is not a standard resource verb")
     paths = flags.get("non-resource-url") or []
+    for verb in verbs if paths else ():
+        if verb not in ("*", "get", "post", "put", "delete", "patch", "head", "options"):
+            raise CommandError(f"error: invalid verb: '{verb}' for nonResourceURL")
     if not flags["resource"] and not paths:
         raise CommandError("error: at least one resource must be specified")
     groups: dict[str, list[str]] = {}

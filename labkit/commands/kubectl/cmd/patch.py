@@ -60,22 +60,23 @@ def patch(call: Call) -> int:
     except yaml.YAMLError as error:
         raise CommandError(f'error: unable to parse "{text}": {error}') from None
     types = {"json": "application/json-patch+json", "merge": MERGE, "strategic": STRATEGIC}
-    if flags["type"] not in types:
+    patch_type = flags["type"].lower()
+    if patch_type not in types:
         raise CommandError(
             f'error: --type must be one of [json merge strategic], not "{flags["type"]}"'
         )
     is_operation_list = isinstance(body, list) and all(
         isinstance(operation, dict) for operation in body
     )
-    if not (is_operation_list if flags["type"] == "json" else isinstance(body, dict)):
-        expected = "a list of operations" if flags["type"] == "json" else "an object"
+    if not (is_operation_list if patch_type == "json" else isinstance(body, dict)):
+        expected = "a list of operations" if patch_type == "json" else "an object"
         raise CommandError(
             f"error: a {flags['type']} patch must be {expected}",
             hint="""-p '{"spec": {...}}', or --type=json -p '[{"op": ...}]'""",
         )
     for kind, value in target_objects(call):
         path = path_of(kind, value, flags["subresource"])
-        after = send_patch(call, path, value, body, types[flags["type"]], manager="kubectl-patch")
+        after = send_patch(call, path, value, body, types[patch_type], manager="kubectl-patch")
         verb = "patched (no change)" if is_unchanged(call, value, after) else "patched"
         print_write_result(call, kind, after, verb)
     return 0

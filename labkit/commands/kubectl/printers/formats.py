@@ -133,7 +133,7 @@ def format_object(output: str, value: Json, names: Sequence[str]) -> str:
             return as_yaml(value)
         case "json":
             return as_json(value)
-        case "jsonpath":
+        case "jsonpath" if argument:
             return evaluate(argument, value)
         case "jsonpath-as-json":
             return as_json(select(argument.strip("{}"), value, value))
