@@ -7,6 +7,7 @@ from collections.abc import Iterable
 
 from labkit.base.types import Json
 from labkit.cluster.control import View
+from labkit.cluster.kube.selectors import matches
 from labkit.kubeapi.quantity import amount
 
 __all__ = [
@@ -24,6 +25,7 @@ __all__ = [
     "class_of",
     "default_class",
     "foreign_claim_error",
+    "is_candidate",
     "is_reserved_for",
     "mismatch",
     "node_terms",
@@ -145,6 +147,12 @@ def is_reserved_for(volume: Json, claim: Json) -> bool:
         metadata["name"],
     )
     return is_same_name and claim_ref.get("uid") in (None, "", metadata["uid"])
+
+
+def is_candidate(volume: Json, claim: Json) -> bool:
+    """Return whether a claim that names no volume may get this one, by its spec and selector."""
+    selector = claim["spec"].get("selector") or {}
+    return not mismatch(volume, claim) and matches(selector, volume["metadata"].get("labels"))
 
 
 def mismatch(volume: Json, claim: Json) -> str:

@@ -18,6 +18,7 @@ __all__ = ["EndpointsController"]
 
 _SERVICE = "kubernetes.io/service-name"
 _MANAGER = "endpointslice.kubernetes.io/managed-by"
+_CONTROLLER = "endpointslice-controller"
 _MIRROR = "endpointslicemirroring-controller.k8s.io"
 
 
@@ -70,7 +71,7 @@ class EndpointsController:
         )
         service = view.get(key)
         if service is None:
-            leftovers = [view.get(endpoints_key), view.get(slice_key)]
+            leftovers = [view.get(endpoints_key), _generated_slice(view, slice_key)]
             return Outcome([Write(obj.key, None, obj.revision) for obj in leftovers if obj])
         if not service.value["spec"].get("selector"):
             return Outcome(_mirror(view, service, endpoints_key, slice_key))
@@ -91,9 +92,16 @@ class EndpointsController:
         )
 
 
+def _generated_slice(view: View, key: str) -> Object | None:
+    """Return the EndpointSlice under a key, unless a user wrote it."""
+    obj = view.get(key)
+    labels = (obj.value["metadata"].get("labels") or {}) if obj is not None else {}
+    return obj if labels.get(_MANAGER) in (_CONTROLLER, _MIRROR) else None
+
+
 def _mirror(view: View, service: Object, endpoints_key: str, slice_key: str) -> list[Write]:
     """Mirror user-written Endpoints to an EndpointSlice, because some clients read only slices."""
-    current_slice, endpoints = view.get(slice_key), view.get(endpoints_key)
+    current_slice, endpoints = _generated_slice(view, slice_key), view.get(endpoints_key)
     if endpoints is not None and SKIP_MIRROR_LABEL in (
         endpoints.value["metadata"].get("labels") or {}
     ):
@@ -226,7 +234,7 @@ def _slice(service: Object, pods: Sequence[Json], labels: Json) -> dict[str, Any
     ports = _ports(service.value, pods[0]) if pods else ()
     return {
         "metadata": {
-            "labels": {**labels, _SERVICE: metadata["name"], _MANAGER: "endpointslice-controller"},
+            "labels": {**labels, _SERVICE: metadata["name"], _MANAGER: _CONTROLLER},
             "ownerReferences": [controller_reference(service.value)],
         },
         "addressType": "IPv4",

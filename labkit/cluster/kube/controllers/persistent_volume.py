@@ -27,6 +27,7 @@ from labkit.cluster.kube.volumes import (
     claim_names_of,
     class_of,
     default_class,
+    is_candidate,
     is_reserved_for,
     mismatch,
     node_terms,
@@ -117,7 +118,7 @@ class PersistentVolumeController:
         free = [
             volume
             for volume in view.every(VOLUMES)
-            if _is_free(volume.value) and not mismatch(volume.value, claim.value)
+            if _is_free(volume.value) and is_candidate(volume.value, claim.value)
             if node is None or _is_mountable_on(volume.value, node)
         ]
         return (
@@ -146,8 +147,12 @@ class PersistentVolumeController:
                 "delayed, please verify that the provisioner is running and correctly registered."
             )
             return Outcome((), None, [Event(claim.key, "ExternalProvisioning", message)])
+        why = ""
         if claim.value["spec"].get("volumeMode") == "Block":
             why = f"{PROVISIONER} provisions directories, not block devices"
+        elif claim.value["spec"].get("selector"):
+            why = "claim.Spec.Selector is not supported"
+        if why:
             return _provisioning_failed(
                 claim, f'failed to provision volume with StorageClass "{name}": {why}'
             )

@@ -7,12 +7,14 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
+from functools import partial
 from typing import NamedTuple
 
 from labkit.base.types import Json
 from labkit.cluster.kube.pods import is_active
 from labkit.cluster.kube.scheduler.node_info import NodeInfo
-from labkit.cluster.kube.selectors import matches
+from labkit.cluster.kube.selectors import matches, matches_node_terms
+from labkit.cluster.kube.taints import tolerates
 
 __all__ = ["AffinityState", "affinity_state_of", "anti_affinity_index", "has_pod_affinity"]
 
@@ -35,6 +37,8 @@ class SpreadConstraint(NamedTuple):
     counts: Mapping[str, int]
     itself: int
     """1 if the pod itself matches the selector, else 0."""
+    min_domains: int = 1
+    """The number of domains below which the emptiest one counts as having no pods."""
 
 
 class AffinityState(NamedTuple):
@@ -56,7 +60,8 @@ class AffinityState(NamedTuple):
             if spread.must:
                 if spread.key not in labels:
                     return (f"{SPREAD_MISMATCH} (missing required label)",)
-                min_count = min(spread.counts.values(), default=0)
+                has_domains = len(spread.counts) >= spread.min_domains
+                min_count = min(spread.counts.values()) if has_domains else 0
                 count = spread.counts.get(labels[spread.key], 0)
                 if count + spread.itself - min_count > spread.skew_max:
                     return (SPREAD_MISMATCH,)
@@ -93,30 +98,31 @@ def anti_affinity_index(pod: Json) -> Iterable[str]:
     return ("all",) if anti_affinity.get(_REQUIRED) else ()
 
 
-def _term_matches(term: Json, namespace: str, other: Json) -> bool:
+def _term_matches(term: Json, namespace: str, other: Json, namespaces: Mapping[str, Json]) -> bool:
     """Return whether an affinity term of a pod in `namespace` matches another pod."""
-    metadata = other["metadata"]
-    names = term.get("namespaces") or ()
-    if not names and term.get("namespaceSelector") is None:
-        names = (namespace,)
-    all_namespaces = term.get("namespaceSelector") == {}
-    return (all_namespaces or metadata.get("namespace") in names) and matches(
-        term.get("labelSelector"), metadata.get("labels")
-    )
+    metadata, selector = other["metadata"], term.get("namespaceSelector")
+    names = term.get("namespaces") or ((namespace,) if selector is None else ())
+    other_namespace = metadata.get("namespace", "")
+    is_in_scope = other_namespace in names or matches(selector, namespaces.get(other_namespace))
+    return is_in_scope and matches(term.get("labelSelector"), metadata.get("labels"))
 
 
 def affinity_state_of(
     pod: Json, placed: Sequence[tuple[Json, NodeInfo]], repelling: Sequence[tuple[Json, NodeInfo]],
-    rooms: Iterable[NodeInfo],
+    rooms: Iterable[NodeInfo], namespaces: Mapping[str, Json] | None = None,
 ) -> AffinityState | None:  # fmt: skip
-    """Compute a pod's affinity state from the scheduled pods, or None if no rule applies."""
+    """Compute a pod's affinity state from the scheduled pods, or None if no rule applies.
+
+    `namespaces` holds the labels of each namespace.
+    """
+    term_matches = partial(_term_matches, namespaces=namespaces or {})
     namespace = pod["metadata"].get("namespace", "default")
     forbidden = []
     for other, node in repelling:
         terms = other["spec"]["affinity"]["podAntiAffinity"].get(_REQUIRED) or ()
         for term in terms:
             key = term.get("topologyKey", "")
-            if key in node.labels and _term_matches(term, other["metadata"]["namespace"], pod):
+            if key in node.labels and term_matches(term, other["metadata"]["namespace"], pod):
                 forbidden.append((key, frozenset((node.labels[key],))))
     if not has_pod_affinity(pod):
         return AffinityState((), (), forbidden, (), ()) if forbidden else None
@@ -132,13 +138,13 @@ def affinity_state_of(
         return frozenset(
             node.labels[key]
             for other, node in active
-            if key in node.labels and _term_matches(term, namespace, other)
+            if key in node.labels and term_matches(term, namespace, other)
         )
 
     required = []
     for term in pod_affinity.get(_REQUIRED) or ():
         domains = domains_of(term)
-        if not domains and _term_matches(term, namespace, pod):
+        if not domains and term_matches(term, namespace, pod):
             # The first pod of a group with affinity to itself may go anywhere.
             domains = frozenset(node.labels.get(term.get("topologyKey", ""), "") for node in rooms)
         required.append((term.get("topologyKey", ""), domains))
@@ -168,15 +174,36 @@ def _spread(
 ) -> SpreadConstraint:
     key, namespace = rule["topologyKey"], pod["metadata"].get("namespace")
     selector = rule.get("labelSelector")
-    counts = Counter({node.labels[key]: 0 for node in nodes if key in node.labels})
+    domains = {
+        node.name: node.labels[key]
+        for node in nodes
+        if key in node.labels and _is_eligible(rule, pod["spec"], node)
+    }
+    counts = Counter(dict.fromkeys(domains.values(), 0))
     for other, node in active:
         metadata = other["metadata"]
-        if key in node.labels and metadata.get("namespace") == namespace:
-            counts[node.labels[key]] += matches(selector, metadata.get("labels"))
+        if node.name in domains and metadata.get("namespace") == namespace:
+            counts[domains[node.name]] += matches(selector, metadata.get("labels"))
     return SpreadConstraint(
         key,
         int(rule.get("maxSkew") or 1),
         rule.get("whenUnsatisfiable", "DoNotSchedule") == "DoNotSchedule",
         counts,
         int(matches(selector, pod["metadata"].get("labels"))),
+        rule.get("minDomains") or 1,
+    )
+
+
+def _is_eligible(rule: Json, pod_spec: Json, node: NodeInfo) -> bool:
+    """Return whether a node counts for a spread constraint, by its two inclusion policies."""
+    if rule.get("nodeTaintsPolicy") == "Honor" and any(
+        taint.get("effect") != "PreferNoSchedule"
+        and not tolerates(pod_spec.get("tolerations") or (), taint)
+        for taint in node.taints
+    ):
+        return False
+    required = ((pod_spec.get("affinity") or {}).get("nodeAffinity") or {}).get(_REQUIRED)
+    return rule.get("nodeAffinityPolicy") == "Ignore" or (
+        matches({"matchLabels": pod_spec.get("nodeSelector")}, node.labels)
+        and (not required or matches_node_terms(required.get("nodeSelectorTerms") or (), node.node))
     )

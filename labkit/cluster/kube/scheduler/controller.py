@@ -78,7 +78,7 @@ class Scheduler:
             if before is None or after is None or has_ended(before) != has_ended(after):
                 self._stale |= node_names - {""}
                 return ("",) if before is not None and (after is None or has_ended(after)) else ()
-        elif kind_of(update.key) in (CLAIMS, CLASSES, VOLUMES):
+        elif kind_of(update.key) in (CLAIMS, CLASSES, VOLUMES, "namespaces"):
             return ("",)
         return ()
 
@@ -223,15 +223,21 @@ class _SchedulingPass:
             if node_of(other.value) in self.node_infos and not has_ended(other.value)
         ]
         repelling += [binding for binding in self._bound if list(anti_affinity_index(binding[0]))]
+        if not has_pod_affinity(pod) and not repelling:
+            return None
+        namespaces = {
+            namespace.key.partition("/")[2]: namespace.value["metadata"].get("labels") or {}
+            for namespace in self.view.every("namespaces")
+        }
         if not has_pod_affinity(pod):
-            return affinity_state_of(pod, (), repelling, ()) if repelling else None
+            return affinity_state_of(pod, (), repelling, (), namespaces)
         placed = [
             (other.value, self.node_infos[node_of(other.value)])
             for other in self.view.every("pods")
             if node_of(other.value) in self.node_infos
         ]
         return affinity_state_of(
-            pod, [*placed, *self._bound], repelling, list(self.node_infos.values())
+            pod, [*placed, *self._bound], repelling, list(self.node_infos.values()), namespaces
         )
 
     def _bind(self, pod: Object, node: str) -> None:

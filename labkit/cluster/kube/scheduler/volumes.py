@@ -15,7 +15,7 @@ from labkit.cluster.kube.volumes import (
     VOLUMES,
     claim_names_of,
     foreign_claim_error,
-    mismatch,
+    is_candidate,
     node_terms,
     storage_class,
     waits_for_first_consumer,
@@ -91,7 +91,7 @@ def _unbound_claim_constraint(view: View, claim: Json) -> VolumeConstraint:
     free = [
         node_terms(volume.value)
         for volume in view.every(VOLUMES)
-        if not volume.value["spec"].get("claimRef") and not mismatch(volume.value, claim)
+        if not volume.value["spec"].get("claimRef") and is_candidate(volume.value, claim)
     ]
     provisioner = (storage_class(view, claim) or {}).get("provisioner")
     if provisioner == NO_PROVISIONER:

@@ -85,6 +85,7 @@ class PodMounts:
             volume = volumes.get(item["name"])
             if volume is None:
                 raise NotFound(f'volume "{item["name"]}" of the mount is not in the pod')
+            is_read_only = (volume.get("persistentVolumeClaim") or {}).get("readOnly")
             volume = self._node.resolve_volume(pod, volume)
             source = self._volumes.source(pod, volume)
             sub_path = item.get("subPath") or expand(item.get("subPathExpr") or "", known)
@@ -92,7 +93,8 @@ class PodMounts:
                 source = self._volumes.sub_path(source, sub_path)
             # Volumes built from API objects are read-only: the next update would discard any
             # writes.
-            is_read_only = item.get("readOnly") or not {"emptyDir", "hostPath"} & set(volume)
+            is_writable = not {"emptyDir", "hostPath"}.isdisjoint(volume)
+            is_read_only = is_read_only or item.get("readOnly") or not is_writable
             bind_specs.append(f"{source}:{item['mountPath']}:{'ro' if is_read_only else 'rw'}")
         uid, name = pod["metadata"]["uid"], f"{container['name']}.{attempt}"
         termination_log = self._volumes.own_file(uid, name)

@@ -82,6 +82,16 @@ def object_usage(resource: str, value: Json) -> dict[str, Fraction]:
     return usage
 
 
+def _has_cross_namespace_affinity(pod_spec: Json) -> bool:
+    terms = (
+        term.get("podAffinityTerm", term)
+        for kind in ("podAffinity", "podAntiAffinity")
+        for terms in ((pod_spec.get("affinity") or {}).get(kind) or {}).values()
+        for term in terms
+    )
+    return any(term.get("namespaces") or "namespaceSelector" in term for term in terms)
+
+
 def _is_in_scope(quota: Json, resource: str, value: Json) -> bool:
     spec = quota.get("spec") or {}
     scopes = [{"scopeName": name, "operator": "Exists"} for name in spec.get("scopes") or ()]
@@ -103,6 +113,7 @@ def _is_in_scope(quota: Json, resource: str, value: Json) -> bool:
             "NotTerminating": not has_deadline,
             "BestEffort": is_best_effort,
             "NotBestEffort": not is_best_effort,
+            "CrossNamespacePodAffinity": _has_cross_namespace_affinity(pod),
             "PriorityClass": priority in values if values else bool(priority),
         }.get(name, True)
         if scope.get("operator") in ("NotIn", "DoesNotExist"):
