@@ -115,5 +115,7 @@ def _number(text: str, names: Mapping[str, int]) -> int:
     if text.lower() in names:
         return names[text.lower()]
     if not text.isdecimal():
-        raise ValueError(f"failed to parse int from {text}")
+        raise ValueError(
+            f'failed to parse int from {text}: strconv.Atoi: parsing "{text}": invalid syntax'
+        )
     return int(text)

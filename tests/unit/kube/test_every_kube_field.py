@@ -1,10 +1,12 @@
 """Every field of every served kind acts, is refused, draws a warning, or only informs.
 
-A field counts as acting if the code that runs a cluster names it. That is coarse, but a field that
-nobody reads cannot pass, and a newer schema cannot add one unnoticed.
+READERS names the modules that act on a type, and on the types in it that have no row. A field
+counts as acting if one of those modules has its name as a string. So a field cannot pass because
+another type has one of that name, and a newer schema cannot add one unnoticed.
 """
 
-import re
+import ast
+from functools import cache
 from pathlib import Path
 
 import labkit
@@ -12,49 +14,116 @@ from labkit.cluster.kube.apiserver.resources import BUILT_IN
 from labkit.cluster.kube.apiserver.schema.objects import type_of_resource
 from labkit.cluster.kube.apiserver.unimplemented import UNIMPLEMENTED_FIELDS, UNIMPLEMENTED_KINDS
 
-ONLY_CHECKING_OR_SHOWING = ("/validation/", "/printers/", "/schema/", "/upstream/", "unimplemented",
-                            "openapi", "pod_security_standards")  # fmt: skip
-OTHERWISE_HANDLED = {
-    "acts in validation, defaults or tables": "immutable stringData jsonPath",
-    "acts under a computed name": "livenessProbe startupProbe",
-    "is dropped, as by the feature gates of 1.31": "hostUsers resizePolicy image "
-    "supplementalGroupsPolicy",
-    "is refused": "$ref additionalItems definitions dependencies id patternProperties uniqueItems "
-    "preserveUnknownFields $schema",
-    "only informs other programs, in Kubernetes too": "appProtocol related series configSource "
-    "externalID providerID example externalDocs title preferredHolder deprecatedTopology fsType",
-    "differs as docs/differences.md says": "conversion listKind x-kubernetes-map-type usages hints",
+KUBELET = "kubelet/* pods.py"
+READERS = {
+    "CertificateSigningRequest": "controlplane/csr_signer.py apiserver/user_admission.py",
+    "ClusterRole": "apiserver/rbac/authorizer.py controllers/cluster_role_aggregation.py",
+    "ClusterRoleBinding Role RoleBinding": "apiserver/rbac/authorizer.py",
+    "ConfigMap Secret": "kubelet/volume_files.py kubelet/environment.py",
+    "ControllerRevision": "controllers/controller_revision.py",
+    "CronJob": "controllers/cronjob.py",
+    "CustomResourceDefinition": "apiserver/crd.py apiserver/custom_schema.py",
+    "CustomResourceColumnDefinition": "apiserver/printers/table.py",
+    "CustomResourceSubresourceScale": "apiserver/subresources.py",
+    "DaemonSet": "controllers/daemonset.py controllers/controller_revision.py selectors.py",
+    "Deployment": "controllers/deployment.py",
+    "Endpoints": "proxy/*",
+    "HorizontalPodAutoscaler": "controllers/autoscaler.py",
+    "Ingress IngressClass": "ingress/routes.py",
+    "Job JobSpec": "controllers/job*.py selectors.py apiserver/admission/__init__.py",
+    "LimitRange": "apiserver/admission/limit_ranger.py",
+    "Namespace": "controllers/namespace.py",
+    "NetworkPolicy": "network_policy.py",
+    "Node": "scheduler/* taints.py controllers/node_lifecycle.py controlplane/kubelet_endpoints.py",
+    "PersistentVolume PersistentVolumeClaimSpec StorageClass": "volumes.py "
+    "controllers/persistent_volume.py kubelet/node_context.py apiserver/admission/volumes.py",
+    "PersistentVolumeClaim PodTemplate PodTemplateSpec": "",
+    "Pod PodSpec": f"{KUBELET} scheduler/* apiserver/admission/pods.py controllers/endpoints.py",
+    "Container EphemeralContainer PodSecurityContext": KUBELET,
+    "ContainerPort": "proxy/services.py",
+    "Affinity TopologySpreadConstraint": "scheduler/*",
+    "NodeSelector NodeSelectorTerm": "selectors.py volumes.py ../../kubeapi/label_selector.py",
+    "Toleration": "taints.py controllers/node_lifecycle.py",
+    "Volume": "kubelet/volume*.py kubelet/mounts.py volumes.py controllers/ephemeral_volume.py",
+    "HostPathVolumeSource LocalVolumeSource": "kubelet/volumes.py",
+    "ObjectFieldSelector ResourceFieldSelector": "kubelet/environment.py kubelet/volume_files.py",
+    "PodDisruptionBudget": "controllers/disruption.py apiserver/subresources.py",
+    "PriorityClass ServiceAccount": "apiserver/admission/pods.py",
+    "ReplicaSet ReplicationController": "controllers/replicaset.py selectors.py",
+    "ResourceQuota": "apiserver/admission/resource_quota.py",
+    "Service": "proxy/* controllers/endpoints.py controllers/load_balancer.py "
+    "apiserver/admission/services.py",
+    "StatefulSet": "controllers/statefulset.py controllers/controller_revision.py",
 }
-EXPLAINED = " ".join(OTHERWISE_HANDLED.values()).split()
+"""Paths are relative to both labkit/cluster/kube and labkit/daemon/kube."""
+READERS_BY_TYPE = {name: paths for names, paths in READERS.items() for name in names.split()}
+RECORDS = ("Event", "Lease")
+"""The kinds that only hold what clients tell each other."""
+OTHERWISE_HANDLED = {
+    "acts in validation or defaults": "ConfigMap.immutable Secret.immutable Secret.stringData "
+    "Secret.type RoleRef.apiGroup Subject.apiGroup",
+    "acts under a computed name": "Container.livenessProbe Container.readinessProbe "
+    "Container.startupProbe EphemeralContainer.livenessProbe EphemeralContainer.readinessProbe "
+    "EphemeralContainer.startupProbe",
+    "is dropped, as by the feature gates of 1.31": "Container.resizePolicy Volume.image "
+    "EphemeralContainer.resizePolicy PodSecurityContext.supplementalGroupsPolicy PodSpec.hostUsers",
+    "is refused": "CustomResourceDefinitionSpec.preserveUnknownFields JSONSchemaProps.$ref "
+    "JSONSchemaProps.additionalItems JSONSchemaProps.definitions JSONSchemaProps.dependencies "
+    "JSONSchemaProps.id JSONSchemaProps.patternProperties JSONSchemaProps.uniqueItems",
+    "draws a warning where it would matter": "CustomResourceDefinitionSpec.conversion "
+    "IngressClassSpec.controller",
+    "only informs, in Kubernetes too": "CertificateSigningRequestSpec.groups "
+    "CertificateSigningRequestSpec.username EndpointAddress.targetRef EndpointPort.appProtocol "
+    "EndpointSubset.notReadyAddresses JSONSchemaProps.$schema JSONSchemaProps.description "
+    "JSONSchemaProps.example JSONSchemaProps.externalDocs JSONSchemaProps.title "
+    "LocalVolumeSource.fsType NodeSpec.configSource NodeSpec.externalID NodeSpec.providerID "
+    "ObjectReference.fieldPath ObjectReference.resourceVersion PodTemplate.template "
+    "PriorityClass.description ServiceAccount.secrets ServicePort.appProtocol "
+    "VolumeResourceRequirements.limits",
+    "differs as docs/differences.md says": "CertificateSigningRequestSpec.usages "
+    "CustomResourceDefinitionNames.listKind JSONSchemaProps.x-kubernetes-map-type",
+}
+EXPLAINED = set(" ".join(OTHERWISE_HANDLED.values()).split())
 
 
-def unexplained_fields(type_, known, visited):
+@cache
+def strings_in(paths):
+    strings = set()
+    for pattern in paths.split():
+        roots = (Path(labkit.__file__).with_name(name) / "kube" for name in ("cluster", "daemon"))
+        files = [file for root in roots for file in root.glob(pattern) if file.suffix == ".py"]
+        assert files, pattern
+        nodes = (node for file in files for node in ast.walk(ast.parse(file.read_text())))
+        strings.update(node.value for node in nodes if isinstance(node, ast.Constant))
+    return strings
+
+
+def unread_fields(type_, paths, visited):
     while type_.of is not None:
         type_ = type_.of
-    if type_.kind != "struct" or type_.name.startswith("meta.") or type_.name in visited:
+    type_name = type_.name.rpartition(".")[2]
+    paths = READERS_BY_TYPE.get(type_name, paths)
+    if type_.kind != "struct" or type_.name.startswith("meta.") or (type_, paths) in visited:
         return
-    visited.add(type_.name)
+    visited.add((type_, paths))
     for name, field in type_.fields.items():
-        if name == "status" or name in (*EXPLAINED, *UNIMPLEMENTED_FIELDS.get(type_.name, ())):
+        if name == "status" or name in UNIMPLEMENTED_FIELDS.get(type_.name, ()):
             continue
-        if name not in known:
-            yield f"{type_.name}.{name}"
+        if name in strings_in(paths) or name in ("apiVersion", "kind", "metadata", "spec"):
+            yield from unread_fields(field.type, paths, visited)
         else:
-            yield from unexplained_fields(field.type, known, visited)
+            yield f"{type_name}.{name}"
 
 
-def test_no_field_is_silently_ignored():
-    known = set()
-    for package in ("cluster", "daemon"):
-        root = Path(labkit.__file__).with_name(package) / "kube"
-        for file in root.rglob("*.py"):
-            if not any(part in f"/{file.relative_to(root)}" for part in ONLY_CHECKING_OR_SHOWING):
-                known.update(re.findall(r"""["']([\w$-]+)["']""", file.read_text()))
-    visited = {"events.v1.Event"}  # a view of the core events
-    unexplained = [
+def test_no_field_is_silently_ignored_and_no_explanation_is_stale():
+    visited = set()
+    unread = {
         field
         for resource in BUILT_IN
-        if "update" in resource.verbs and resource.kind not in UNIMPLEMENTED_KINDS
-        for field in unexplained_fields(type_of_resource(resource), known, visited)
-    ]
-    assert not unexplained
+        if "update" in resource.verbs and resource.kind not in (*UNIMPLEMENTED_KINDS, *RECORDS)
+        for field in unread_fields(
+            type_of_resource(resource), READERS_BY_TYPE[resource.kind], visited
+        )
+    }
+    assert sorted(unread - EXPLAINED) == []
+    assert sorted(EXPLAINED - unread) == []

@@ -1,14 +1,22 @@
 """Kinds and fields that need a controller or an admission plugin to have an effect."""
 
 import base64
+from unittest.mock import Mock
+
+import pytest
 
 from labkit.cluster.control import Write
 from labkit.daemon.controlplane.memory_store import MemoryStore
 from labkit.daemon.kube.apiserver.cluster import Cluster
+from labkit.daemon.kube.kubelet.mounts import PodMounts
 from tests.unit.kube.control_plane import CONTAINERS, MERGE, ControlPlane, template
 
 ROLES = "clusterroles.rbac.authorization.k8s.io"
 BOOKS = {"apiGroups": ["a.test"], "resources": ["books"], "verbs": ["get"]}
+NEAR_TEAM = (
+    "affinity: {podAffinity: {requiredDuringSchedulingIgnoredDuringExecution: "
+    "[{topologyKey: zone, labelSelector: {}, namespaceSelector: {matchLabels: {team: a}}}]}}"
+)
 SET = f"spec: {{selector: {{matchLabels: {{app: a}}}}, {template()}}}"
 
 
@@ -178,3 +186,88 @@ async def test_a_custom_resource_scales_at_the_path_of_its_definition(plane):
     await plane.create("herds.a.test/a", "spec: {size: 1}")
     assert await plane.patch("herds.a.test/a", "spec: {replicas: 3}", "scale") == []
     assert plane.view.value("herds.a.test/a")["spec"] == {"size": 3}
+
+
+async def test_a_claim_binds_only_to_a_volume_that_its_selector_matches(plane):
+    common = "storageClassName: '', accessModes: [ReadWriteOnce]"
+    for name, size in (("small", 1), ("large", 2)):
+        spec = f"{common}, capacity: {{storage: {size}Gi}}, hostPath: {{path: /{name}}}"
+        fields = f"metadata: {{labels: {{size: {name}}}}}, spec: {{{spec}}}"
+        assert await plane.create(f"persistentvolumes/{name}", fields) == []
+    bound = {}
+    for size in ("huge", "large"):
+        key, request = f"persistentvolumeclaims/default/{size}", "{requests: {storage: 1Gi}}"
+        selector = f"{{matchLabels: {{size: {size}}}}}"
+        await plane.create(key, f"spec: {{{common}, selector: {selector}, resources: {request}}}")
+        bound[size] = plane.view.value(key)["spec"].get("volumeName")
+    assert bound == {"huge": None, "large": "large"}
+
+
+async def test_an_endpoint_slice_of_a_user_is_kept_and_draws_a_warning(plane):
+    key = "endpointslices.discovery.k8s.io/default/db"
+    (warning,) = await plane.create(key, "addressType: IPv4, endpoints: []")
+    assert "write an Endpoints object" in warning
+    await plane.create("services/default/db", "spec: {ports: [{port: 80}]}")
+    assert plane.view.get(key) is not None
+
+
+async def test_cel_rules_draw_warnings_and_a_definition_takes_its_objects_along(plane):
+    key = "customresourcedefinitions.apiextensions.k8s.io/spans.a.test"
+    schema = "{openAPIV3Schema: {type: object, x-kubernetes-validations: [{rule: 'false'}]}}"
+    version = f"{{name: v1, served: true, storage: true, schema: {schema}}}"
+    names = "{plural: spans, kind: Span}"
+    spec = f"group: a.test, scope: Cluster, names: {names}, versions: [{version}]"
+    warnings = await plane.create(key, f"spec: {{{spec}}}") + await plane.create("spans.a.test/a")
+    assert ["(CEL)" in text and "--upstream" in text for text in warnings] == [True, True]
+    assert "finalizers" not in plane.view.value(key)["metadata"]
+    await plane.delete(key)
+    assert (plane.view.get(key), plane.view.get("spans.a.test/a")) == (None, None)
+
+
+async def test_a_quota_for_cross_namespace_affinity_counts_only_such_pods(plane):
+    scope = "{matchExpressions: [{scopeName: CrossNamespacePodAffinity, operator: Exists}]}"
+    quota = f"spec: {{hard: {{pods: 0}}, scopeSelector: {scope}}}"
+    await plane.create("resourcequotas/default/a", quota)
+    assert await plane.create("pods/default/a", f"spec: {{{CONTAINERS}}}") == []
+    (refusal,) = await plane.create("pods/default/b", f"spec: {{{CONTAINERS}, {NEAR_TEAM}}}")
+    assert "exceeded quota" in refusal
+
+
+async def add_nodes(plane, *zones):
+    status = "{capacity: {pods: 9}, conditions: [{type: Ready, status: 'True'}]}"
+    for zone in zones:
+        fields = f"metadata: {{labels: {{zone: {zone}}}}}, status: {status}"
+        assert await plane.create(f"nodes/{zone}", fields) == []
+
+
+async def test_pod_affinity_selects_namespaces_by_their_labels(plane):
+    await add_nodes(plane, "east", "west")
+    await plane.create("namespaces/other")
+    await plane.create("pods/other/db", f"spec: {{{CONTAINERS}, nodeName: west}}")
+    await plane.create("pods/default/web", f"spec: {{{CONTAINERS}, {NEAR_TEAM}}}")
+    assert "nodeName" not in plane.view.value("pods/default/web")["spec"]
+    await plane.patch("namespaces/other", "metadata: {labels: {team: a}}")
+    assert plane.view.value("pods/default/web")["spec"]["nodeName"] == "west"
+
+
+@pytest.mark.parametrize(
+    ("options", "scheduled"),
+    [("", 3), ("nodeAffinityPolicy: Ignore", 1), ("minDomains: 2", 1)],
+)
+async def test_a_spread_counts_the_nodes_that_its_pod_may_use(plane, options, scheduled):
+    await add_nodes(plane, "east", "west")
+    rule = "maxSkew: 1, topologyKey: zone, whenUnsatisfiable: DoNotSchedule, labelSelector: {}"
+    spec = f"nodeSelector: {{zone: east}}, topologySpreadConstraints: [{{{rule}, {options}}}]"
+    for name in "abc":
+        assert await plane.create(f"pods/default/{name}", f"spec: {{{CONTAINERS}, {spec}}}") == []
+    assert sum("nodeName" in plane.view.value(key)["spec"] for key in plane.pods()) == scheduled
+
+
+@pytest.mark.parametrize(("source", "mode"), [({}, "rw"), ({"readOnly": True}, "ro")])
+def test_a_read_only_claim_is_mounted_read_only(source, mode):
+    node = Mock(resolve_volume=lambda *_: {"name": "v", "hostPath": {"path": "/data"}})
+    mounts = PodMounts(node, Mock(source=lambda *_: "/data"), Mock(), Mock())
+    volume = {"name": "v", "persistentVolumeClaim": {"claimName": "c", **source}}
+    pod = {"metadata": {"uid": "u"}, "spec": {"volumes": [volume]}}
+    container = {"name": "c", "volumeMounts": [{"name": "v", "mountPath": "/v"}]}
+    assert mounts.binds(pod, container, 0, {})[0] == f"/data:/v:{mode}"

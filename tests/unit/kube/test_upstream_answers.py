@@ -25,12 +25,6 @@ MERGE = {"Content-Type": "application/merge-patch+json"}
 NO_EFFECT = " is stored but has no effect"
 # The lab reports these errors at the field of the manifest; upstream has an internal path or none.
 OWN_ANSWERS = {
-    "spec.versions.0.additionalPrinterColumns": [
-        (
-            'spec.versions[0].additionalPrinterColumns[0].jsonPath: Invalid value: "spec.a": '
-            "must be a simple json path starting with ."
-        )
-    ],
     "spec.source": [
         (
             'spec.source: Invalid value: "": "spec.source" must validate one and only one schema '
@@ -143,8 +137,27 @@ async def test_a_stored_version_cannot_be_removed(api):
             "spec.versions.0.schema.openAPIV3Schema.properties.a",
             {"type": "array", "items": {"type": "string", "x-kubernetes-validations": [{}]}},
             [
-                "spec.versions[0].schema.openAPIV3Schema.properties[a].items.x-kubernetes-validations"
+                (
+                    "spec.versions[0].schema.openAPIV3Schema.properties[a].items"
+                    ".x-kubernetes-validations (CEL)"
+                )
             ],
+        ),
+        (
+            "pod",
+            "spec.containers.0.resources.limits",
+            {"ephemeral-storage": "1Gi"},
+            ["spec.containers[0].resources.limits[ephemeral-storage]"],
+        ),
+        (
+            "pod",
+            "spec.volumes",
+            [
+                {"name": "a", "emptyDir": {"medium": "Memory"}},
+                {"name": "b", "emptyDir": {"medium": "HugePages"}},
+                {"name": "c", "projected": {"sources": [{"serviceAccountToken": {"path": "t"}}]}},
+            ],
+            ["spec.volumes[1].emptyDir.medium HugePages"],
         ),
     ],
 )

@@ -7,11 +7,18 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+import orjson
+
 from labkit.base.types import Json
 from labkit.cluster.kube.apiserver.custom_schema import SchemaValidator
 from labkit.kubeapi.errors import Cause
 
-__all__ = ["CRD_CLEANUP_FINALIZER", "CustomResourceInfo", "resource_fields_of_crd"]
+__all__ = [
+    "CRD_CLEANUP_FINALIZER",
+    "CustomResourceInfo",
+    "resource_fields_of_crd",
+    "with_cleanup_finalizer",
+]
 
 
 CRD_CLEANUP_FINALIZER = "customresourcecleanup.apiextensions.k8s.io"
@@ -29,6 +36,7 @@ class CustomResourceInfo:
         self.schemas: dict[str, Json] = {}
         self.columns: dict[str, Sequence[Json]] = {}
         self.deprecations: dict[str, str] = {}
+        self.versions_with_cel: set[str] = set()
         self.storage_version = ""
         self.scale_paths: Json = {}
         """The paths of the scale subresource in the storage version, such as specReplicasPath."""
@@ -41,6 +49,8 @@ class CustomResourceInfo:
                 self.deprecations[version["name"]] = _deprecation_warning(spec, version)
             schema = (version.get("schema") or {}).get("openAPIV3Schema") or {}
             self.schemas[version["name"]] = schema
+            if b'"x-kubernetes-validations":[{' in orjson.dumps(schema):
+                self.versions_with_cel.add(version["name"])
             self.columns[version["name"]] = version.get("additionalPrinterColumns") or ()
 
     def prune_and_default(self, version: str, value: Json) -> tuple[dict[str, Any], list[str]]:
@@ -71,6 +81,16 @@ class CustomResourceInfo:
         """Return an object in another version, like the conversion strategy None."""
         group = value["apiVersion"].rpartition("/")[0]
         return {**self.prune_and_default(version, value)[0], "apiVersion": f"{group}/{version}"}
+
+
+def with_cleanup_finalizer(definition: Json) -> Json:
+    """Return a CRD with the finalizer that it gets when its deletion starts."""
+    metadata = definition["metadata"]
+    finalizers = metadata.get("finalizers") or ()
+    if "deletionTimestamp" in metadata or CRD_CLEANUP_FINALIZER in finalizers:
+        return definition
+    metadata = {**metadata, "finalizers": [*finalizers, CRD_CLEANUP_FINALIZER]}
+    return {**definition, "metadata": metadata}
 
 
 def _deprecation_warning(spec: Json, version: Json) -> str:

@@ -72,28 +72,23 @@ _FIELDS: Mapping[str, tuple[str, ...]] = {
 }
 
 
-def _parse_field_selector(
-    resource: Resource, text: str, labels: str
-) -> list[tuple[str, bool, str]]:
+def _parse_field_selector(resource: Resource, text: str) -> list[tuple[str, bool, str]]:
     supported = ("metadata.name", "metadata.namespace", *_FIELDS.get(resource.name, ()))
     terms = []
     for term in filter(None, (term.strip() for term in text.split(","))):
-        match = re.match(r"([^=!]+)(!=|==|=)(.*)\Z", term)
+        match = re.match(r"([^=!]*)(!=|==|=)(.*)\Z", term)
         if match is None:
             raise bad_request(f"invalid selector: '{term}'; can't understand '{term}'")
         path, operator, value = match[1].strip(), match[2], match[3].strip()
         if path not in supported:
-            raise bad_request(
-                f'Unable to find "{resource.name}" that match label selector "{labels}", '
-                f'field selector "{text}": field label not supported: {path}'
-            )
+            raise bad_request(f"field label not supported: {path}")
         terms.append((path, operator != "!=", value))
     return terms
 
 
-def selected_name(resource: Resource, labels: str, fields: str) -> str:
+def selected_name(resource: Resource, fields: str) -> str:
     """Return the one name that a field selector requires, or "". Raises BadRequest."""
-    terms = _parse_field_selector(resource, fields, labels)
+    terms = _parse_field_selector(resource, fields)
     return next((text for path, equal, text in terms if equal and path == "metadata.name"), "")
 
 
@@ -102,7 +97,7 @@ def selector_filter(resource: Resource, labels: str, fields: str) -> ObjectFilte
     expressions = parse_label_selector(labels) if labels.strip() else []
     for expression in expressions:
         _check_requirement(expression)
-    field_terms = _parse_field_selector(resource, fields, labels) if fields else []
+    field_terms = _parse_field_selector(resource, fields) if fields else []
     if not expressions and not field_terms:
         return None
 

@@ -2,25 +2,28 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 from labkit.base.types import Json
 from labkit.cluster.kube.apiserver.resources import Resource
 from labkit.cluster.kube.apiserver.schema.objects import type_of_resource
 from labkit.cluster.kube.ingress.annotations import ANNOTATION_PREFIX, IMPLEMENTED_ANNOTATIONS
+from labkit.cluster.kube.ingress.routes import INGRESS_CLASS
 from labkit.cluster.kube.system_pods import COREFILE_KEY, ignored_plugins
 from labkit.cluster.kube.volumes import UNSUPPORTED_SOURCES
 from labkit.kubeapi.schema_types import SchemaType, type_of
 
 __all__ = ["UNIMPLEMENTED_FIELDS", "UNIMPLEMENTED_KINDS", "unimplemented_warnings"]
 
+_CEL = " (CEL)"
 UNIMPLEMENTED_KINDS = frozenset(
     {
         "APIService",
         "CSIDriver",
         "CSINode",
         "CSIStorageCapacity",
+        "EndpointSlice",
         "FlowSchema",
         "MutatingWebhookConfiguration",
         "PriorityLevelConfiguration",
@@ -58,24 +61,36 @@ UNIMPLEMENTED_FIELDS: Mapping[str, tuple[str, ...]] = {
     "core.v1.ResourceRequirements": ("claims",),
     "core.v1.SeccompProfile": ("localhostProfile",),
     "core.v1.SecurityContext": (*_SECURITY, "procMount"),
+    "core.v1.ServiceAccountTokenProjection": ("expirationSeconds",),
     "core.v1.ServiceSpec": (
+        "healthCheckNodePort",
         "loadBalancerSourceRanges",
         "sessionAffinityConfig",
         "trafficDistribution",
     ),
-    "core.v1.TopologySpreadConstraint": (
-        "matchLabelKeys",
-        "minDomains",
-        "nodeAffinityPolicy",
-        "nodeTaintsPolicy",
-    ),
+    "core.v1.TopologySpreadConstraint": ("matchLabelKeys",),
     "core.v1.Volume": ("gitRepo", *UNSUPPORTED_SOURCES),
     "core.v1.VolumeMount": ("mountPropagation", "recursiveReadOnly"),
     "core.v1.VolumeProjection": ("clusterTrustBundle",),
+    "networking.v1.IngressBackend": ("resource",),
     "networking.v1.IngressClassSpec": ("parameters",),
     "storage.v1.StorageClass": ("allowedTopologies", "mountOptions", "parameters"),
 }
 """The fields without effect, by the type that has them."""
+_UNIMPLEMENTED_VALUES: Mapping[str, tuple[str, Callable[[Any], bool], str]] = {
+    "core.v1.EmptyDirVolumeSource": ("medium", lambda medium: medium != "Memory", ""),
+    "core.v1.PersistentVolumeSpec": (
+        "persistentVolumeReclaimPolicy",
+        lambda policy: policy == "Recycle",
+        "",
+    ),
+    "core.v1.ResourceRequirements": (
+        "limits",
+        lambda limits: "ephemeral-storage" in limits,
+        "[ephemeral-storage]",
+    ),
+}
+"""By type, a field that acts only in part: its name, a test for the rest, and the key of that."""
 _UPSTREAM_SUBJECTS = (
     "AdmissionPolicy",
     "AdmissionPolicyBinding",
@@ -85,15 +100,16 @@ _UPSTREAM_SUBJECTS = (
     "WebhookConfiguration",
     ".selectableFields",
     ".webhook",
-    ".x-kubernetes-validations",
+    _CEL,
 )
 """The endings of the kinds and fields that work with the upstream control plane."""
-_NEUTRAL_VALUES = {
-    "mountPropagation": "None",
-    "os": {"name": "linux"},
-    "procMount": "Default",
-    "recursiveReadOnly": "Disabled",
-    "sessionAffinityConfig": {"clientIP": {"timeoutSeconds": 10800}},
+_NEUTRAL_VALUES: Mapping[str, tuple[Any, ...]] = {
+    "expirationSeconds": (3600, 3607),
+    "mountPropagation": ("None",),
+    "os": ({"name": "linux"},),
+    "procMount": ("Default",),
+    "recursiveReadOnly": ("Disabled",),
+    "sessionAffinityConfig": ({"clientIP": {"timeoutSeconds": 10800}},),
 }
 """The values that ask for what the lab does anyway, where that is not the zero value."""
 _POD_SECURITY_AUDIT = "pod-security.kubernetes.io/audit"
@@ -105,6 +121,8 @@ def unimplemented_warnings(resource: Resource, obj: Json) -> Iterator[str]:
     for subject in _unimplemented_parts(resource, obj):
         is_upstream = subject.endswith(_UPSTREAM_SUBJECTS)
         advice = "to try it, use `labkit kube start --upstream`" if is_upstream else ""
+        if subject == "EndpointSlice":
+            advice = "its proxies read Endpoints, so write an Endpoints object"
         yield (
             f"{subject} is stored but has no effect in this lab; "
             f"{advice or 'see docs/differences.md'}"
@@ -113,6 +131,8 @@ def unimplemented_warnings(resource: Resource, obj: Json) -> Iterator[str]:
 
 def _unimplemented_parts(resource: Resource, obj: Json) -> Iterator[str]:
     if resource.custom is not None:
+        if resource.version in resource.custom.versions_with_cel:
+            yield f"the definition's x-kubernetes-validations{_CEL}"
         return
     if resource.kind in UNIMPLEMENTED_KINDS:
         yield resource.kind
@@ -123,6 +143,9 @@ def _unimplemented_parts(resource: Resource, obj: Json) -> Iterator[str]:
             option = name.removeprefix(ANNOTATION_PREFIX)
             if option != name and option not in IMPLEMENTED_ANNOTATIONS:
                 yield f"metadata.annotations[{name}]"
+    elif resource.kind == "IngressClass" and metadata["name"] != INGRESS_CLASS:
+        if obj["spec"].get("controller") == "k8s.io/ingress-nginx":
+            yield f"a class for ingress-nginx with another name than {INGRESS_CLASS}"
     elif resource.kind == "Namespace" and _POD_SECURITY_AUDIT in (metadata.get("labels") or ()):
         yield f"metadata.labels[{_POD_SECURITY_AUDIT}]"
     elif resource.key(metadata.get("namespace", ""), metadata["name"]) == COREFILE_KEY:
@@ -137,11 +160,16 @@ def _unimplemented_fields(type_: SchemaType, value: Any, path: str) -> Iterator[
                 if isinstance(item, dict):
                     yield from _unimplemented_fields(type_.of, item, f"{path}[{key}]")
         return
+    if type_.name in _UNIMPLEMENTED_VALUES:
+        name, is_unimplemented, key = _UNIMPLEMENTED_VALUES[type_.name]
+        if value.get(name) and is_unimplemented(value[name]):
+            yield f"{path}.{name}{key or f' {value[name]}'}".lstrip(".")
     unimplemented = UNIMPLEMENTED_FIELDS.get(type_.name, ())
     for name, child in value.items():
         if name in unimplemented:
-            if child != _NEUTRAL_VALUES[name] if name in _NEUTRAL_VALUES else child:
-                yield f"{path}.{name}".lstrip(".")
+            if child and child not in _NEUTRAL_VALUES.get(name, ()):
+                language = _CEL if name == "x-kubernetes-validations" else ""
+                yield f"{path}.{name}{language}".lstrip(".")
         elif child and isinstance(child, dict | list) and name not in ("metadata", "status"):
             field = type_.fields.get(name)
             if field is not None and field.type.kind != "any":

@@ -8,6 +8,7 @@ from typing import Any
 
 from labkit.base.types import Json
 from labkit.cluster.control import Object, Update, View, Write, merged
+from labkit.cluster.kube.apiserver.crd import with_cleanup_finalizer
 from labkit.cluster.kube.pods import grace_s, has_ended, node_of, with_disruption
 from labkit.cluster.kube.selectors import matches, selector_of
 from labkit.kubeapi.timestamps import stamp
@@ -211,6 +212,8 @@ def delete_gracefully(thing: Object, now: float) -> list[Write]:
 
     Return no writes if the object is already terminating.
     """
+    if thing.key.startswith("customresourcedefinitions.apiextensions.k8s.io/"):
+        thing = thing._replace(value=with_cleanup_finalizer(thing.value))
     metadata = thing.value["metadata"]
     if metadata.get("deletionTimestamp"):
         return []

@@ -23,10 +23,10 @@ def qos_class(pod: Json) -> str:
 
 
 def _requests_and_limits(resources: Json) -> tuple[dict[str, str], dict[str, str]]:
-    def counted(field: str) -> dict[str, str]:
-        amounts = resources.get(field) or {}
-        return {name: str(amounts[name]) for name in _COUNTED if str(amounts.get(name, "0")) != "0"}
+    limits = resources.get("limits") or {}
+    requests = {**limits, **(resources.get("requests") or {})}  # a missing one is the limit
+    return _counted(requests), _counted(limits)
 
-    limits = counted("limits")
-    # A missing request defaults to the limit.
-    return limits | counted("requests") if limits else counted("requests"), limits
+
+def _counted(amounts: Json) -> dict[str, str]:
+    return {name: str(amounts[name]) for name in _COUNTED if str(amounts.get(name, "0")) != "0"}

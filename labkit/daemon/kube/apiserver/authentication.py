@@ -88,9 +88,7 @@ def action_of(request: web.Request, asked: RequestInfo) -> AccessAttributes:
             verb = "watch"
         elif not name:
             verb = "list"
-        name = name or selected_name(
-            resource, query.get("labelSelector", ""), query.get("fieldSelector", "")
-        )
+        name = name or selected_name(resource, query.get("fieldSelector", ""))
     elif verb == "delete" and not name:
         verb = "deletecollection"
     namespace = asked.name if resource.name == "namespaces" else asked.namespace

@@ -19,7 +19,6 @@ from labkit.cluster.kube.apiserver.admission.volumes import (
     check_claim_resize,
     set_default_storage_class,
 )
-from labkit.cluster.kube.apiserver.crd import CRD_CLEANUP_FINALIZER
 from labkit.cluster.kube.apiserver.resources import Resource
 from labkit.world.interfaces import Rng
 
@@ -76,9 +75,6 @@ def admit(
         value = _generate_job_selector(value)
     elif resource.name == "ingresses.networking.k8s.io":
         value = _set_default_ingress_class(known, value)
-    elif resource.kind == "CustomResourceDefinition":
-        finalizers = [*(value["metadata"].get("finalizers") or ()), CRD_CLEANUP_FINALIZER]
-        value = {**value, "metadata": {**value["metadata"], "finalizers": finalizers}}
     if resource.namespaced and resource.name != "events":
         check_quotas(known.every, resource.name, value)
     return add_protection_finalizer(resource.name, value)
@@ -118,9 +114,10 @@ def _set_default_ingress_class(context: AdmissionContext, value: dict[str, Any])
 def _generate_job_selector(value: dict[str, Any]) -> dict[str, Any]:
     """Make a Job select its pods by its UID, so that two Jobs of the same name never share pods."""
     spec = value.get("spec") or {}
-    if spec.get("manualSelector"):
-        return value
     metadata = value["metadata"]
+    if spec.get("manualSelector"):
+        labels = metadata.get("labels") or (spec["template"].get("metadata") or {}).get("labels")
+        return {**value, "metadata": {**metadata, "labels": labels}} if labels else value
     uid, name = metadata["uid"], metadata["name"]
     job_labels = {
         _BATCH + "controller-uid": uid,

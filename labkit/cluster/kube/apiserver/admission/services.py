@@ -7,6 +7,7 @@ from ipaddress import IPv4Address, IPv4Network
 from typing import Any
 
 from labkit.base.types import JsonDict
+from labkit.cluster.kube.apiserver.validation.services import is_externally_accessible
 from labkit.kubeapi.errors import Cause, invalid
 from labkit.world.interfaces import Rng
 
@@ -20,11 +21,18 @@ _RESERVED = 256
 
 
 def drop_stale_node_ports(before: Mapping[str, Any], value: JsonDict) -> JsonDict:
-    """Remove the node ports from a Service whose new type has none.
+    """Remove the node ports and the other fields that a Service's new type does not have.
 
-    Node ports that the same update changed are kept, so that validation reports them.
+    Those that the same update changed are kept, so that validation reports them.
     """
     old, spec = before.get("spec") or {}, value.get("spec") or {}
+    stale = ["allocateLoadBalancerNodePorts", "loadBalancerClass"]
+    if spec.get("type") == "LoadBalancer":
+        stale = []
+    elif not is_externally_accessible(spec):
+        stale.append("externalTrafficPolicy")
+    spec = {k: v for k, v in spec.items() if k not in stale or v != old.get(k)}
+    value = {**value, "spec": spec}
     has_ports = [version.get("type") in ("NodePort", "LoadBalancer") for version in (old, spec)]
     given = [
         [port.get("nodePort") for port in version.get("ports") or ()] for version in (old, spec)
@@ -54,6 +62,7 @@ def allocate_service(
     if spec.get("type") == "ExternalName":
         for field in ("clusterIP", "clusterIPs", "ipFamilies", "ipFamilyPolicy"):
             spec.pop(field, None)
+        spec.pop("internalTrafficPolicy", None)
     else:
         causes += _check_ip_families(spec)
         spec.setdefault("clusterIP", old.get("clusterIP") or (spec.get("clusterIPs") or [""])[0])

@@ -147,7 +147,7 @@ def _quota(quota: Json) -> list[Any]:
     for name, hard in sorted((status.get("hard") or {}).items()):
         text = f"{name}: {used.get(name, '0')}/{hard}"
         (limits if name.startswith("limits.") else requests).append(text)
-    return [name_of(quota), ", ".join(requests), ", ".join(limits), age(quota)]
+    return [name_of(quota), age(quota), ", ".join(requests), ", ".join(limits)]
 
 
 def _priority_class(priority_class: Json) -> list[Any]:
@@ -157,7 +157,6 @@ def _priority_class(priority_class: Json) -> list[Any]:
         priority_class.get("value", 0),
         is_default,
         age(priority_class),
-        priority_class.get("preemptionPolicy", ""),
     ]
 
 

@@ -93,8 +93,8 @@ _COLUMNS = {
     "certificatesigningrequests.certificates.k8s.io": "Name, Age, SignerName, Requestor, "
     "RequestedDuration, Condition",
     "leases.coordination.k8s.io": "Name, Holder, Age",
-    "resourcequotas": "Name, Request, Limit, Age",
-    "priorityclasses.scheduling.k8s.io": "Name, Value#, Global-Default?, Age, PreemptionPolicy",
+    "resourcequotas": "Name, Age, Request, Limit",
+    "priorityclasses.scheduling.k8s.io": "Name, Value#, Global-Default?, Age",
     "runtimeclasses.node.k8s.io": "Name, Handler, Age",
     "csidrivers.storage.k8s.io": "Name, AttachRequired?, PodInfoOnMount?, StorageCapacity?, "
     "TokenRequests, RequiresRepublish?, Modes, Age",

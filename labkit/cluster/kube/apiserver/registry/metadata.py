@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from labkit.cluster.kube.apiserver.bootstrap import NAMESPACES
+from labkit.cluster.kube.apiserver.crd import with_cleanup_finalizer
 from labkit.cluster.kube.apiserver.name_generator import new_uid
 from labkit.cluster.kube.apiserver.resources import Resource
 from labkit.kubeapi.errors import forbidden
@@ -113,6 +114,8 @@ def prepare_for_delete(
     any object. Raises Forbidden.
     """
     check_deletable(resource, value)
+    if resource.kind == "CustomResourceDefinition":
+        value = with_cleanup_finalizer(value)
     metadata = dict(value["metadata"])
     grace = _grace(resource, value, grace_s)
     finalizers = [

@@ -6,6 +6,7 @@ together, with kube-apiserver's messages.
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple, TypeAlias
 
@@ -22,7 +23,7 @@ from labkit.cluster.kube.apiserver.registry.watch_history import ChangeOrigin
 from labkit.cluster.kube.apiserver.resources import Resource
 from labkit.cluster.kube.apiserver.schema.conversion import as_stored
 from labkit.cluster.kube.apiserver.schema.decoder import DecodeError
-from labkit.cluster.kube.apiserver.schema.objects import read, type_of_resource
+from labkit.cluster.kube.apiserver.schema.objects import read, type_of_resource, with_defaults
 from labkit.cluster.kube.apiserver.unimplemented import unimplemented_warnings
 from labkit.cluster.kube.apiserver.validation import validate
 from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
@@ -127,6 +128,10 @@ class Requests:
             value.pop("status", None)
             if resource.name in ("persistentvolumeclaims", "persistentvolumes"):
                 value["status"] = {"phase": "Pending"}
+            elif resource.kind == "CustomResourceDefinition":
+                versions = (value.get("spec") or {}).get("versions") or ()
+                stored = [version.get("name", "") for version in versions if version.get("storage")]
+                value["status"] = {"storedVersions": stored[:1]}
         name = object_metadata.get("name") or ""
         key = resource.key(object_metadata.get("namespace", ""), name)
         if name:
@@ -333,6 +338,9 @@ class Requests:
             # An earlier release may have stored errors. They must not block a repair, or the
             # removal of a finalizer (Kubernetes calls this validation ratcheting).
             tolerated = validate(resource, current)
+            # Its defaults may differ too, which is no change of an immutable field.
+            with contextlib.suppress(DecodeError):
+                causes = validate(resource, after, with_defaults(resource, before))
             causes = [cause for cause in causes if cause not in tolerated]
         if causes:
             raise errors.invalid(resource.kind, resource.group, name, causes)

@@ -59,11 +59,7 @@ class ObjectDecoder:
                     if type(item) is not str and item is not None:
                         raise _mismatch(item, type_.of, path, owner)
                 return {k: v or "" for k, v in value.items()}
-            return {
-                name: self._read(type_.of, item, f"{path}.{name}", owner)
-                for name, item in value.items()
-                if item is not None
-            }
+            return self._map(type_.of, value, path, owner)
         if kind == "any":
             return value
         return _scalar(type_, value, path, owner)
@@ -83,6 +79,21 @@ class ObjectDecoder:
         set_defaults = self._defaults.get(type_.name)
         if set_defaults is not None:
             set_defaults(result)
+        return result
+
+    def _map(self, item_type: SchemaType, value: dict[str, Any], path: str, owner: str) -> Any:
+        result = {}
+        for name, item in value.items():
+            if item is None:
+                if item_type.kind == "bytes":
+                    result[name] = ""
+                continue
+            # Go's type errors omit the key from the path, but the paths of unknown fields have it.
+            count = len(self.unknown)
+            result[name] = self._read(item_type, item, path, owner)
+            self.unknown[count:] = [
+                f"{path}.{name}{field.removeprefix(path)}" for field in self.unknown[count:]
+            ]
         return result
 
     def _list(self, type_: SchemaType, value: Any, path: str, owner: str) -> Any:
@@ -111,14 +122,16 @@ def _scalar(type_: SchemaType, value: Any, path: str, owner: str) -> Any:
         if type(value) in (int, str):
             return value
     elif kind == "quantity":
-        if type(value) in (int, float, str):
-            try:
-                return canonical(value)
-            except InvalidQuantity as error:
-                raise DecodeError(str(error)) from None
+        try:
+            return canonical(value if type(value) in (int, float, str) else repr(value))
+        except InvalidQuantity as error:
+            raise DecodeError(str(error)) from None
     elif kind == "number":
         if type(value) in (int, float):
             return value
+    elif kind == "bytes" and type(value) is list:  # Go reads an array of numbers too
+        if all(item is None or (type(item) is int and 0 <= item < 256) for item in value):
+            return binascii.b2a_base64(bytes(item or 0 for item in value), newline=False).decode()
     elif type(value) is str:
         return _bytes(value) if kind == "bytes" else _time(value)
     raise _mismatch(value, type_, path, owner)

@@ -58,10 +58,8 @@ def _pod_spec(obj: JsonDict) -> None:
     _POD_SPEC(obj)
     obj.pop("hostUsers", None)
     obj["securityContext"].pop("supplementalGroupsPolicy", None)
-    if obj.get("hostNetwork"):
-        for container in [*obj.get("containers", ()), *obj.get("initContainers", ())]:
-            for port in container.get("ports", ()):
-                port.setdefault("hostPort", port.get("containerPort", 0))
+    if account := obj.get("serviceAccountName") or obj.get("serviceAccount"):
+        obj["serviceAccountName"] = obj["serviceAccount"] = account  # a deprecated alias
 
 
 _POD_SPEC = _static_defaults(
@@ -83,6 +81,8 @@ def _pod(obj: JsonDict) -> None:
     if spec["terminationGracePeriodSeconds"] < 0:
         spec["terminationGracePeriodSeconds"] = 1
     for container in [*spec.get("containers", ()), *spec.get("initContainers", ())]:
+        for port in container.get("ports", ()) if spec.get("hostNetwork") else ():
+            port["hostPort"] = port.get("hostPort") or port.get("containerPort", 0)
         resources = container["resources"]
         limits = resources.get("limits")
         if limits:  # a missing request defaults to the limit
@@ -110,7 +110,7 @@ def _service(obj: JsonDict) -> None:
         port.setdefault("protocol", "TCP")
         if port.get("targetPort") in (None, 0, "") and "port" in port:
             port["targetPort"] = port["port"]
-    if kind in ("NodePort", "LoadBalancer"):
+    if kind in ("NodePort", "LoadBalancer") or (kind == "ClusterIP" and spec.get("externalIPs")):
         spec.setdefault("externalTrafficPolicy", "Cluster")
     if kind == "LoadBalancer":
         spec.setdefault("allocateLoadBalancerNodePorts", True)
@@ -158,7 +158,8 @@ def _replication_controller(obj: JsonDict) -> None:
     labels = spec.get("template", {}).get("metadata", {}).get("labels")
     if labels:
         spec["selector"] = spec.get("selector") or dict(labels)
-        obj.setdefault("metadata", {}).setdefault("labels", dict(labels))
+        metadata = obj.setdefault("metadata", {})
+        metadata["labels"] = metadata.get("labels") or dict(labels)
 
 
 def _strategy(obj: JsonDict) -> None:
@@ -243,7 +244,7 @@ def _subject(obj: JsonDict) -> None:
 
 def _definition_spec(obj: JsonDict) -> None:
     names = obj.setdefault("names", {})
-    if "kind" in names:
+    if names.get("kind"):
         names.setdefault("singular", names["kind"].lower())
         names.setdefault("listKind", f"{names['kind']}List")
     obj.setdefault("conversion", {"strategy": "None"})
@@ -294,6 +295,8 @@ _ZERO_MEANS_UNSET = {
     "core.v1.Secret": "type",
     "core.v1.ServicePort": "protocol",
     "core.v1.ServiceSpec": "externalTrafficPolicy ipFamilies sessionAffinity type",
+    "rbac.v1.RoleRef": "apiGroup",
+    "rbac.v1.Subject": "apiGroup",
     "storage.v1.StorageClass": "reclaimPolicy",
 }
 """The fields that are not pointers in Go, so that `""` and 0 get the default too."""
@@ -406,6 +409,7 @@ _DEFAULTS: dict[str, Defaulter] = {
     "networking.v1.NetworkPolicy": _static_defaults(
         {"spec": {"podSelector": {}, "policyTypes": ["Ingress"]}}
     ),
+    "networking.v1.IngressClass": _static_defaults({"spec": {}}),
     "networking.v1.NetworkPolicyPort": _PROTOCOL,
     "networking.v1.NetworkPolicySpec": _policy_spec,
     "networking.v1.IngressClassParametersReference": _static_defaults({"scope": "Cluster"}),

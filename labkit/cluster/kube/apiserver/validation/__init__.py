@@ -53,7 +53,11 @@ def _pod(errors: FieldErrors, value: Json, before: Json | None) -> None:
     check_pod_status(errors.at("status"), value.get("status") or {})
     if before is not None:
         check_pod_update(errors, spec, before.get("spec") or {})
-    elif spec.get("nodeName") and spec.get("schedulingGates"):
+        return
+    if spec.get("ephemeralContainers"):
+        reason = "cannot be set on create; use the ephemeralcontainers updates instead"
+        errors.forbidden("spec.ephemeralContainers", reason)
+    if spec.get("nodeName") and spec.get("schedulingGates"):
         errors.forbidden(
             "spec.nodeName", "cannot be set until all schedulingGates have been cleared"
         )
@@ -85,7 +89,7 @@ _CHECKS: Mapping[str, Validator] = {
     "endpointslices.discovery.k8s.io": _ignoring_old(endpoints.check_endpoint_slice),
     "networkpolicies.networking.k8s.io": _ignoring_old(network_policy.check_network_policy),
     "nodes": scheduling.check_node,
-    "priorityclasses.scheduling.k8s.io": _ignoring_old(scheduling.check_priority_class),
+    "priorityclasses.scheduling.k8s.io": scheduling.check_priority_class,
     "leases.coordination.k8s.io": _lease,
     f"mutatingwebhookconfigurations.{_ADMISSION_GROUP}": _ignoring_old(webhooks.check_webhooks),
     f"validatingwebhookconfigurations.{_ADMISSION_GROUP}": _ignoring_old(webhooks.check_webhooks),

@@ -17,6 +17,10 @@ def check_autoscaler(faults: FieldErrors, value: Json) -> None:
     max_replicas, min_replicas = spec.get("maxReplicas", 0), spec.get("minReplicas", 1)
     if min_replicas < 1:
         at.invalid("minReplicas", min_replicas, "must be greater than or equal to 1")
+    metric_types = {metric.get("type") for metric in spec.get("metrics") or ()}
+    if min_replicas == 0 and metric_types.isdisjoint(("External", "Object")):
+        reason = "must specify at least one Object or External metric to support scaling to zero"
+        at.forbidden("metrics", f"{reason} replicas")
     if max_replicas < 1:
         at.invalid("maxReplicas", max_replicas, "must be greater than 0")
     if max_replicas < min_replicas:
@@ -68,8 +72,11 @@ def _check_metric(faults: FieldErrors, metric: Json) -> None:
 
 
 def _check_scaling_rules(faults: FieldErrors, rules: Json) -> None:
-    faults.check_minimum("stabilizationWindowSeconds", rules.get("stabilizationWindowSeconds"))
-    if (window := rules.get("stabilizationWindowSeconds", 0)) > 3600:
+    if (window := rules.get("stabilizationWindowSeconds", 0)) < 0:
+        faults.invalid(
+            "stabilizationWindowSeconds", window, "must be greater than or equal to zero"
+        )
+    elif window > 3600:
         faults.invalid("stabilizationWindowSeconds", window, "must be less than or equal to 3600")
     faults.one_of("selectPolicy", rules.get("selectPolicy"), ("Disabled", "Max", "Min"))
     for at, policy in faults.each("policies", rules):

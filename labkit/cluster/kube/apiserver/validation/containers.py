@@ -7,10 +7,10 @@ from typing import Any
 
 from labkit.base.types import Json
 from labkit.cluster.kube.apiserver.validation import names
-from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
+from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors, GoLiteral
 from labkit.kubeapi.quantity import InvalidQuantity, exact
 
-__all__ = ["check_containers", "check_port", "check_resources"]
+__all__ = ["check_containers", "check_port", "check_resource_name", "check_resources"]
 
 
 PROTOCOLS = ("SCTP", "TCP", "UDP")
@@ -24,9 +24,15 @@ _FIELD_PATH = re.compile(
 _STANDARD = frozenset({"cpu", "memory", "ephemeral-storage"})
 
 
-def check_containers(faults: FieldErrors, field: str, spec: Json, taken: set[str]) -> None:
-    """Validate one list of containers in a pod spec. `taken` holds the names already in use."""
-    volumes = {volume.get("name") for volume in spec.get("volumes") or ()}
+def check_containers(
+    faults: FieldErrors, field: str, spec: Json, taken: set[str], volumes: set[Any] | None = None
+) -> None:
+    """Validate one list of containers in a pod spec.
+
+    `taken` holds the names already in use, and `volumes` those of the valid volumes.
+    """
+    if volumes is None:
+        volumes = {volume.get("name") for volume in spec.get("volumes") or ()}
     for position, container in enumerate(spec.get(field) or ()):
         at = faults.at(field, position)
         name = container.get("name", "")
@@ -120,8 +126,6 @@ def _check_environment(faults: FieldErrors, container: Json) -> None:
             at.invalid("", "", "may not have more than one field specified at a time")
         for name in ("configMapKeyRef", "secretKeyRef"):
             if name in source:
-                if not source[name].get("name"):
-                    at.required(f"{name}.name")
                 if not source[name].get("key"):
                     at.required(f"{name}.key")
                 else:
@@ -168,6 +172,9 @@ def _check_mounts(faults: FieldErrors, container: Json, volumes: set[Any]) -> No
             at.invalid("subPath", sub_path, "must be a relative path")
         elif ".." in sub_path.split("/"):
             at.invalid("subPath", sub_path, "must not contain '..'")
+        if sub_path and mount.get("subPathExpr"):
+            reason = "subPathExpr and subPath are mutually exclusive"
+            at.invalid("subPathExpr", mount["subPathExpr"], reason)
 
 
 def check_resources(faults: FieldErrors, resources: Json) -> None:
@@ -175,12 +182,8 @@ def check_resources(faults: FieldErrors, resources: Json) -> None:
     limits, requests = resources.get("limits") or {}, resources.get("requests") or {}
     for field, quantities in (("limits", limits), ("requests", requests)):
         for name, quantity in quantities.items():
-            if name not in _STANDARD and not name.startswith("hugepages-") and "/" not in name:
-                for why in (
-                    "must be a standard resource type or fully qualified",
-                    "must be a standard resource for containers",
-                ):
-                    faults.invalid(field, name, why)
+            if name not in _STANDARD and not name.startswith("hugepages-"):
+                check_resource_name(faults.item(field, name), name, "containers")
             try:
                 if exact(quantity) < 0:
                     why = "must be greater than or equal to 0"
@@ -195,6 +198,16 @@ def check_resources(faults: FieldErrors, resources: Json) -> None:
         if limit is not None and exact(quantity) > exact(limit):
             why = f"must be less than or equal to {name} limit of {limit}"
             faults.invalid("requests", quantity, why)
+
+
+def check_resource_name(errors: FieldErrors, name: str, user: str) -> None:
+    """Validate a resource name that is not a standard one for `user`: containers or quota."""
+    reasons = names.qualified(name)
+    if "/" not in name:
+        reasons = reasons or ["must be a standard resource type or fully qualified"]
+        reasons.append(f"must be a standard resource for {user}")
+    for reason in reasons:
+        errors.invalid("", GoLiteral(name), reason)
 
 
 def _check_probe(faults: FieldErrors, probe: Json, kind: str) -> None:

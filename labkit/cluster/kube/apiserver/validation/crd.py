@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from labkit.base.types import Json
 from labkit.cluster.kube.apiserver.custom_schema import SCHEMA_TYPES, SchemaValidator
 from labkit.cluster.kube.apiserver.resources import BUILT_IN_NAMES
@@ -29,12 +31,12 @@ def check_crd(faults: FieldErrors, crd: Json, old: Json | None) -> None:
     spec, at = crd.get("spec") or {}, faults.at("spec")
     name, group = crd["metadata"].get("name", ""), spec.get("group", "")
     crd_names = spec.get("names") or {}
-    if name != f"{crd_names.get('plural', '')}.{group}":
+    if name and name != f"{crd_names.get('plural', '')}.{group}":
         faults.invalid("metadata.name", name, 'must be spec.names.plural+"."+spec.group')
     elif name in BUILT_IN_NAMES:
         faults.invalid("metadata.name", name, "must not be the name of a built-in resource")
     at.check_required_format("group", group, names.dns_subdomain)
-    if group and "." not in group:
+    if "." not in group and not names.dns_subdomain(group):
         at.invalid("group", group, "should be a domain with at least one dot")
     if not spec.get("scope"):
         at.required("scope")
@@ -44,8 +46,10 @@ def check_crd(faults: FieldErrors, crd: Json, old: Json | None) -> None:
         reason = "set x-kubernetes-preserve-unknown-fields to true in spec.versions[*].schema"
         at.invalid("preserveUnknownFields", True, f"cannot set to true, {reason} instead")
     version_names = [version.get("name") for version in spec.get("versions") or ()]
+    if old is None and not (crd.get("status") or {}).get("storedVersions"):
+        faults.invalid("status.storedVersions", None, "must have at least one stored version")
     for stored_at, stored in faults.at("status").each("storedVersions", crd.get("status") or {}):
-        if stored not in version_names:
+        if stored and stored not in version_names:
             stored_at.invalid("", stored, "must appear in spec.versions")
     for field in ("plural", "singular"):
         at.check_required_format(f"names.{field}", crd_names.get(field), names.dns_label_1035)
@@ -68,32 +72,56 @@ def _kind(text: str) -> list[str]:
 
 
 def _check_versions(faults: FieldErrors, spec: Json) -> None:
-    versions = spec.get("versions") or ()
+    versions = spec.get("versions") or []
+
+    def is_shared(field: str) -> bool:
+        # kube-apiserver reports what all versions share under its v1beta1 path.
+        return all(version.get(field) == versions[0].get(field) for version in versions)
+
+    if versions and versions[0].get("name"):
+        faults.check_format("version", versions[0]["name"], names.dns_label_1035)
     for at, version in faults.each("versions", spec):
         at.check_format("name", version.get("name", ""), names.dns_label_1035)
         schema = (version.get("schema") or {}).get("openAPIV3Schema")
         if schema is None:
             at.required("schema.openAPIV3Schema", "schemas are required")
         else:
-            # kube-apiserver reports a schema that all versions share under its v1beta1 path.
-            is_shared = all(other.get("schema") == version["schema"] for other in versions)
-            root = (faults.at("validation") if is_shared else at.at("schema")).at("openAPIV3Schema")
+            root = faults.at("validation") if is_shared("schema") else at.at("schema")
+            root = root.at("openAPIV3Schema")
             _check_schema(root, schema, "at the root")
-            if schema.get("type", "object") != "object":
+            if schema.get("type") not in (None, "", "object"):
                 root.invalid("type", schema["type"], "must be object at the root")
-        for column_at, column in at.each("additionalPrinterColumns", version):
-            for field in ("name", "jsonPath"):
-                if not column.get(field):
-                    column_at.required(field)
-            if (path := column.get("jsonPath")) and not path.startswith("."):
-                column_at.invalid("jsonPath", path, "must be a simple json path starting with .")
-            column_at.one_of("type", column.get("type", ""), _COLUMN_TYPES)
+        columns_at = faults if is_shared("additionalPrinterColumns") else at
+        for column_at, column in columns_at.each("additionalPrinterColumns", version):
+            _check_column(column_at, column)
+        if (scale := (version.get("subresources") or {}).get("scale")) is not None:
+            scale_at = (faults if is_shared("subresources") else at).at("subresources", "scale")
+            for root_field in ("spec", "status"):
+                field, check = f"{root_field}ReplicasPath", partial(_json_path, f".{root_field}")
+                scale_at.check_required_format(field, scale.get(field), check)
     version_names = [version.get("name", "") for version in versions]
     if len(set(version_names)) < len(versions):
         faults.invalid("versions", version_names, "must contain unique version names")
     if sum(bool(version.get("storage")) for version in versions) != 1:
         reason = "must have exactly one version marked as storage version"
         faults.invalid("versions", version_names, reason)
+
+
+def _check_column(errors: FieldErrors, column: Json) -> None:
+    if not column.get("name"):
+        errors.required("name")
+    errors.check_required_format("JSONPath", column.get("jsonPath"), partial(_json_path, ""))
+    reason = f"must be one of {','.join(_COLUMN_TYPES)}"
+    if not column.get("type"):
+        errors.required("type", reason)
+    elif column["type"] not in _COLUMN_TYPES:
+        errors.invalid("type", column["type"], reason)
+
+
+def _json_path(root: str, path: str) -> list[str]:
+    if not path.startswith("."):
+        return ["must be a simple json path starting with ."]
+    return [] if path.startswith(f"{root}.") else [f"should be a json path under {root}"]
 
 
 def _check_schema(faults: FieldErrors, schema: Json, position: str) -> None:

@@ -17,7 +17,8 @@ def check_endpoints(faults: FieldErrors, endpoints: Json) -> None:
             subset_at.required("", "must specify `addresses` or `notReadyAddresses`")
         for field in ("addresses", "notReadyAddresses"):
             for at, address in subset_at.each(field, subset):
-                at.check_format("ip", address.get("ip", ""), names.routable_ip)
+                for check in (names.ip, names.routable_ip):
+                    at.check_format("ip", address.get("ip", ""), check)
                 _check_host(at, address)
         for at, port in subset_at.each("ports", subset):
             if port.get("name") or len(subset["ports"]) > 1:
@@ -41,8 +42,7 @@ def check_endpoint_slice(faults: FieldErrors, endpoint_slice: Json) -> None:
             elif address_type in ("IPv4", "IPv6"):
                 if names.ip(address) or (":" in address) != (address_type == "IPv6"):
                     at.invalid("", address, f"must be a valid {address_type} address")
-                else:
-                    at.check_format("", address, names.routable_ip)
+                at.check_format("", address, names.routable_ip)
         _check_host(endpoint_at, endpoint)
     for at, port in faults.each("ports", endpoint_slice):
         if port.get("name"):

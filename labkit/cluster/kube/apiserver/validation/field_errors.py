@@ -28,7 +28,7 @@ class GoLiteral(str):
 def format_go_value(value: Any) -> str:
     """Format a value in Go syntax, as kube-apiserver's messages do."""
     if isinstance(value, GoLiteral) or value is None:
-        return str(value or "null")
+        return "null" if value is None else str(value)
     if isinstance(value, str):
         return orjson.dumps(value).decode()
     if isinstance(value, Mapping) and all(isinstance(item, str) for item in value.values()):
@@ -113,6 +113,10 @@ class FieldErrors:
         """Report a number that is below the minimum. An unset value is accepted."""
         if isinstance(value, int) and value < least:
             self.invalid(name, value, f"must be greater than or equal to {least}")
+
+    def invalid_as_whole(self, name: str, why: str) -> None:
+        """Report that a field is invalid, without repeating its value."""
+        self.found.append(Cause("FieldValueInvalid", f"Invalid value: {why}", self._at(name)))
 
     def one_of(self, name: str, value: Any, known: Iterable[str]) -> None:
         """Report a value that is not in `known`. An unset value is accepted."""

@@ -17,6 +17,7 @@ __all__ = ["check_field_rules"]
 
 Rule: TypeAlias = Callable[[FieldErrors, Json], None]
 _UNCHECKED_FIELDS = ("metadata", "status")
+_CHECKED_BY_PARENT = ("core.v1.DownwardAPIVolumeFile.resourceFieldRef", "core.v1.PodSpec.volumes")
 _SYSCTL = r"^([a-z0-9]([-_a-z0-9]*[a-z0-9])?[\./])*[a-z0-9]([-_a-z0-9]*[a-z0-9])?$"
 _ID_RANGE = "must be between 0 and 2147483647, inclusive"
 _CONTAINER_RESOURCES = tuple(
@@ -107,8 +108,9 @@ def _field_ref(errors: FieldErrors, selector: Json) -> None:
 
 
 def _resource_ref(errors: FieldErrors, selector: Json) -> None:
-    name = selector.get("resource")
-    if name and ".hugepages-" not in name:
+    if not (name := selector.get("resource")):
+        errors.required("resource")
+    elif ".hugepages-" not in name:
         errors.one_of("resource", name, _CONTAINER_RESOURCES)
 
 
@@ -121,6 +123,8 @@ def _downward_api_files(errors: FieldErrors, source: Json) -> None:
             errors.required("", "one of fieldRef and resourceFieldRef is required")
         elif not item["resourceFieldRef"].get("containerName"):
             errors.required("resourceFieldRef.containerName")
+        else:  # Kubernetes leaves the index out of this field path
+            _resource_ref(errors.at("resourceFieldRef"), item["resourceFieldRef"])
 
 
 def _volume_field_path(path: str) -> list[str]:
@@ -237,22 +241,28 @@ def _domain_prefixed_path(path: str) -> list[str]:
     return ['must be a domain-prefixed path (such as "acme.io/foo")']
 
 
-def _provisioner(name: str) -> list[str]:
-    return names.qualified(name.lower())
+def _provisioner(errors: FieldErrors, storage_class: Json) -> None:
+    if name := storage_class.get("provisioner"):
+        errors.check_format("provisioner", name.lower(), names.qualified)
 
 
-def _json_path(field: str, *roots: str) -> tuple[Rule, Rule]:
-    reason = f"should be a json path under {' or '.join(roots)}"
-    return _required(field), _format(field, _matching(rf"({'|'.join(roots)})\..+", reason))
+def _key_selector(errors: FieldErrors, selector: Json) -> None:
+    errors.check_format("name", selector.get("name", ""), names.dns_subdomain)
+
+
+def _nfs_path(errors: FieldErrors, source: Json) -> None:
+    if not (path := source.get("path", "")).startswith("/"):
+        errors.invalid("path", path, "must be an absolute path")
+
+
+def _ip_families(errors: FieldErrors, spec: Json) -> None:
+    for at, family in errors.each("ipFamilies", spec):
+        at.one_of("", family, ("IPv4", "IPv6"))
 
 
 _NAME = _format("name", names.dns_subdomain)
 _STORAGE_CLASS = _format("storageClassName", names.dns_subdomain)
 _RULES: Mapping[str, tuple[Rule, ...]] = {
-    "apiextensions.v1.CustomResourceSubresourceScale": (
-        *_json_path("specReplicasPath", ".spec"),
-        *_json_path("statusReplicasPath", ".status"),
-    ),
     "apps.v1.StatefulSetOrdinals": (_minimum("start"),),
     "autoscaling.v2.HPAScalingRules": (_scaling_policies,),
     "batch.v1.CronJobSpec": (
@@ -268,7 +278,7 @@ _RULES: Mapping[str, tuple[Rule, ...]] = {
         _within("timeoutSeconds", 1, 86400, "must be greater than 0 and less than 86400"),
     ),
     "core.v1.ConfigMapEnvSource": (_NAME,),
-    "core.v1.ConfigMapKeySelector": (_NAME,),
+    "core.v1.ConfigMapKeySelector": (_key_selector,),
     "core.v1.ConfigMapProjection": (_required("name"),),
     "core.v1.Container": (
         _one_of("terminationMessagePolicy", "File", "FallbackToLogsOnError"),
@@ -279,11 +289,10 @@ _RULES: Mapping[str, tuple[Rule, ...]] = {
     "core.v1.EnvFromSource": (_format("prefix", names.env_name),),
     "core.v1.GRPCAction": (_within("port", 1, 65535, "must be between 1 and 65535, inclusive", 0),),
     "core.v1.HostAlias": (_format("hostnames", names.dns_subdomain),),
-    "core.v1.HostPathVolumeSource": (_required("path"), _one_of("type", *_HOST_PATH_TYPES)),
+    "core.v1.HostPathVolumeSource": (_one_of("type", *_HOST_PATH_TYPES),),
     "core.v1.HTTPGetAction": (_http_headers,),
     "core.v1.KeyToPath": (_required("key"),),
-    "core.v1.LocalVolumeSource": (_required("path"),),
-    "core.v1.NFSVolumeSource": (_format("path", _matching("(?s)/.*", "must be an absolute path")),),
+    "core.v1.NFSVolumeSource": (_nfs_path,),
     "core.v1.ObjectFieldSelector": (_field_ref,),
     "core.v1.PersistentVolumeClaimSpec": (_STORAGE_CLASS,),
     "core.v1.PersistentVolumeSpec": (_STORAGE_CLASS,),
@@ -306,11 +315,11 @@ _RULES: Mapping[str, tuple[Rule, ...]] = {
     "core.v1.Probe": (
         _within("terminationGracePeriodSeconds", 1, 2**63, "must be greater than 0"),
     ),
-    "core.v1.ResourceFieldSelector": (_required("resource"), _resource_ref),
+    "core.v1.ResourceFieldSelector": (_resource_ref,),
     "core.v1.ScopeSelector": (_scope_selector,),
     "core.v1.SeccompProfile": (_profile("seccompProfile", "seccomp"),),
     "core.v1.SecretEnvSource": (_NAME,),
-    "core.v1.SecretKeySelector": (_NAME,),
+    "core.v1.SecretKeySelector": (_key_selector,),
     "core.v1.SecretProjection": (_required("name"),),
     "core.v1.ServiceAccountTokenProjection": (
         _within("expirationSeconds", 600, 2**63, "may not specify a duration less than 10 minutes"),
@@ -320,8 +329,11 @@ _RULES: Mapping[str, tuple[Rule, ...]] = {
         _one_of("internalTrafficPolicy", "Cluster", "Local"),
         _one_of("ipFamilyPolicy", "PreferDualStack", "RequireDualStack", "SingleStack"),
         _unique("ipFamilies"),
+        _ip_families,
+        _format("loadBalancerClass", names.qualified, may_be_empty=False),
         _source_ranges,
     ),
+    "core.v1.StorageOSVolumeSource": (_required("volumeName"),),
     "core.v1.Sysctl": (
         _required("name"),
         _format(
@@ -356,9 +368,19 @@ _RULES: Mapping[str, tuple[Rule, ...]] = {
         _role_selectors,
     ),
     "rbac.v1.Subject": (_subject,),
-    "scheduling.v1.PriorityClass": (_one_of("preemptionPolicy", "PreemptLowerPriority", "Never"),),
-    "storage.v1.StorageClass": (_format("provisioner", _provisioner),),
+    "storage.v1.StorageClass": (_provisioner,),
 }
+
+
+@cache
+def _rules_of(type_: SchemaType) -> tuple[Rule, ...]:
+    """Return a type's rules. A volume source also needs the texts that its schema requires."""
+    required = (
+        _required(name)
+        for name, field in type_.fields.items()
+        if "VolumeSource" in type_.name and field.required and field.type.kind in ("list", "string")
+    )
+    return (*required, *_RULES.get(type_.name, ()))
 
 
 @cache
@@ -369,14 +391,14 @@ def _struct_fields(type_: SchemaType) -> dict[str, SchemaType]:
     types = {
         name: field.type.of if field.type.kind == "list" else field.type
         for name, field in type_.fields.items()
-        if name not in _UNCHECKED_FIELDS
+        if name not in _UNCHECKED_FIELDS and f"{type_.name}.{name}" not in _CHECKED_BY_PARENT
     }
     return {name: item for name, item in types.items() if item and item.kind == "struct"}
 
 
 def check_field_rules(errors: FieldErrors, type_: SchemaType, value: Any) -> None:
     """Apply the rules of a struct's type, and of the types of all structs in it."""
-    for rule in _RULES.get(type_.name, ()):
+    for rule in _rules_of(type_):
         rule(errors, value)
     struct_fields = _struct_fields(type_)
     for name, child in value.items():

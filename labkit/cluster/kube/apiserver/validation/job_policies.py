@@ -49,9 +49,9 @@ def _check_failure_rule(errors: FieldErrors, rule: Json, spec: Json, pod: Json) 
         _check_exit_codes(errors.at("onExitCodes"), rule["onExitCodes"], pod)
         if rule.get("onPodConditions"):
             reason = "specifying both OnExitCodes and OnPodConditions is not supported"
-            errors.invalid("", "", reason)
+            errors.invalid_as_whole("", reason)
     elif not rule.get("onPodConditions"):
-        errors.invalid("", "", "specifying one of OnExitCodes and OnPodConditions is required")
+        errors.invalid_as_whole("", "specifying one of OnExitCodes and OnPodConditions is required")
     for at, pattern in errors.each("onPodConditions", rule):
         at.check_format("type", pattern.get("type", ""), names.qualified)
         at.one_of("status", pattern.get("status"), ("False", "True", "Unknown"))

@@ -45,14 +45,11 @@ def check_metadata(faults: FieldErrors, resource: Resource, own: Json) -> None:
                 faults.at("ownerReferences", position).invalid(field, "", "must not be empty")
     if resource.custom is not None or resource.kind == "CustomResourceDefinition":
         return  # their finalizers need no domain
-    for finalizer in own.get("finalizers") or ():
+    for at, finalizer in faults.each("finalizers", own):
         faults.check_format("finalizers", finalizer, names.qualified)
         if "/" not in finalizer and finalizer not in ("orphan", "foregroundDeletion", "kubernetes"):
-            faults.invalid(
-                "finalizers",
-                finalizer,
-                "name is neither a standard finalizer name nor is it fully qualified",
-            )
+            reason = "name is neither a standard finalizer name nor is it fully qualified"
+            at.invalid("", finalizer, reason)
 
 
 def check_labels(faults: FieldErrors, name: str, labels: Json | None) -> None:

@@ -159,7 +159,7 @@ def port_name(text: str) -> list[str]:
     errors = []
     if len(text) > 15:
         errors.append("must be no more than 15 characters")
-    if re.fullmatch("[-a-z0-9]*", text) is None:
+    if re.fullmatch("[-a-z0-9]+", text) is None:
         errors.append("must contain only alpha-numeric characters (a-z, 0-9), and hyphens (-)")
     if re.search("[a-z]", text) is None:
         errors.append("must contain at least one letter (a-z)")
@@ -188,8 +188,8 @@ def ip(text: str) -> list[str]:
 
 def routable_ip(text: str) -> list[str]:
     """Return the errors of an address to or from which a Service forwards traffic."""
-    if errors := ip(text):
-        return errors
+    if ip(text):
+        return ["must be a valid IP address"]
     address = ip_address(text)
     if address.is_unspecified:
         return [f"may not be unspecified ({text})"]

@@ -6,7 +6,7 @@ from ipaddress import ip_network
 
 from labkit.base.types import Json
 from labkit.cluster.kube.apiserver.validation import names
-from labkit.cluster.kube.apiserver.validation.containers import PROTOCOLS, check_port
+from labkit.cluster.kube.apiserver.validation.containers import check_port
 from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
 from labkit.cluster.kube.apiserver.validation.metadata import check_selector
 
@@ -28,7 +28,7 @@ def check_network_policy(faults: FieldErrors, policy: Json) -> None:
 
 
 def _check_port_range(faults: FieldErrors, port: Json) -> None:
-    faults.one_of("protocol", port.get("protocol"), PROTOCOLS)
+    faults.one_of("protocol", port.get("protocol"), ("TCP", "UDP", "SCTP"))
     first, last = port.get("port"), port.get("endPort")
     if first is not None:
         check_port(faults, "port", first)
@@ -37,9 +37,9 @@ def _check_port_range(faults: FieldErrors, port: Json) -> None:
     if not isinstance(first, int):
         state = "not specified" if first is None else "non-numeric"
         faults.invalid("endPort", last, f"may not be specified when `port` is {state}")
-    elif last < first:
-        faults.invalid("endPort", first, "must be greater than or equal to `port`")
     else:
+        if last < first:
+            faults.invalid("endPort", first, "must be greater than or equal to `port`")
         check_port(faults, "endPort", last)
 
 

@@ -9,9 +9,11 @@ from labkit.base.types import Json
 from labkit.cluster.kube.apiserver.validation import names
 from labkit.cluster.kube.apiserver.validation.containers import check_containers
 from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
+from labkit.cluster.kube.apiserver.validation.field_rules import check_field_rules
 from labkit.cluster.kube.apiserver.validation.metadata import check_labels
 from labkit.cluster.kube.apiserver.validation.scheduling import TAINT_EFFECTS, check_placement
 from labkit.cluster.kube.apiserver.validation.storage import check_claim
+from labkit.kubeapi.schema_types import type_of
 
 __all__ = ["check_pod_spec", "check_pod_status", "check_pod_update"]
 
@@ -19,15 +21,9 @@ __all__ = ["check_pod_spec", "check_pod_status", "check_pod_update"]
 _REQUIRED_VOLUME_FIELDS: Mapping[str, tuple[str, ...]] = {
     "secret": ("secretName",),
     "configMap": ("name",),
-    "persistentVolumeClaim": ("claimName",),
-    "nfs": ("server", "path"),
-    "azureFile": ("secretName", "shareName"),
-    "awsElasticBlockStore": ("volumeID",),
-    "gcePersistentDisk": ("pdName",),
-    "csi": ("driver",),
     "ephemeral": ("volumeClaimTemplate",),
 }
-"""The required fields of each volume source."""
+"""The required fields of volume sources that their schemas do not mark as such."""
 _MUTABLE_FIELDS_TEXT = (
     "spec.containers[*].image`,`spec.initContainers[*].image`,`spec.activeDeadlineSeconds"
 )
@@ -41,13 +37,12 @@ _UPDATE = (
 
 def check_pod_spec(faults: FieldErrors, spec: Json) -> None:
     """Validate the spec of a pod or of a pod template."""
-    _check_volumes(faults, spec)
+    volumes = _check_volumes(faults, spec)
     if not spec.get("containers"):
         faults.required("containers")
     container_names: set[str] = set()
-    check_containers(faults, "containers", spec, container_names)
-    check_containers(faults, "initContainers", spec, container_names)
-    check_containers(faults, "ephemeralContainers", spec, container_names)
+    for field in ("containers", "initContainers", "ephemeralContainers"):
+        check_containers(faults, field, spec, container_names, volumes)
     check_placement(faults, spec)
     for name in ("fsGroup", "runAsUser", "runAsGroup"):
         if not 0 <= (number := (spec.get("securityContext") or {}).get(name, 0)) <= 2147483647:
@@ -109,18 +104,18 @@ def _check_toleration(faults: FieldErrors, toleration: Json) -> None:
         faults.one_of("effect", toleration["effect"], TAINT_EFFECTS)
 
 
-def _check_volumes(faults: FieldErrors, spec: Json) -> None:
-    seen_names = set()
+def _check_volumes(faults: FieldErrors, spec: Json) -> set[str]:
+    """Validate a pod's volumes, and return the names of the valid ones."""
+    valid_names: set[str] = set()
     for position, volume in enumerate(spec.get("volumes") or ()):
         at = faults.at("volumes", position)
-        name = volume.get("name", "")
+        name, error_count = volume.get("name", ""), len(at.found)
         if not name:
             at.required("name")
         else:
             at.check_format("name", name, names.dns_label)
-            if name in seen_names:
+            if name in valid_names:
                 at.duplicate("name", name)
-            seen_names.add(name)
         kinds = [key for key in volume if key != "name"]
         if not kinds:
             at.required("", "must specify a volume type")
@@ -137,7 +132,13 @@ def _check_volumes(faults: FieldErrors, spec: Json) -> None:
             for kind, projection in source.items():
                 _check_files(source_at.at(kind), projection)
                 if kind == "serviceAccountToken":
-                    source_at.check_required_format("path", projection.get("path"), _relative_path)
+                    at.check_required_format(
+                        "projected.path", projection.get("path"), _relative_path
+                    )
+        check_field_rules(at, type_of("core.v1.Volume"), volume)
+        if len(at.found) == error_count:
+            valid_names.add(name)
+    return valid_names
 
 
 def _check_files(faults: FieldErrors, source: Json) -> None:
@@ -179,6 +180,13 @@ def check_pod_update(faults: FieldErrors, after: Json, before: Json) -> None:
             at.forbidden(
                 "name", f"only deletion is allowed, but found new scheduling gate '{name}'"
             )
+    deadline, old_deadline = (spec.get("activeDeadlineSeconds") for spec in (after, before))
+    if old_deadline is not None and deadline is None:
+        reason = "must not update from a positive integer to nil value"
+        faults.invalid("spec.activeDeadlineSeconds", None, reason)
+    elif old_deadline is not None and deadline > old_deadline:
+        reason = "must be less than or equal to previous value"
+        faults.invalid("spec.activeDeadlineSeconds", deadline, reason)
     shape_after, shape_before = _immutable_fields(after), _immutable_fields(before)
     if old_gates and _only_narrows_nodes(after, before):
         for shape in (shape_after, shape_before):

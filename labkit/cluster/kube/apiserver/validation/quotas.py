@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 
 from labkit.base.types import Json
+from labkit.cluster.kube.apiserver.validation import names
+from labkit.cluster.kube.apiserver.validation.containers import check_resource_name
 from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
 from labkit.kubeapi.quantity import exact
 
@@ -17,6 +19,7 @@ _STANDARD_RESOURCE = re.compile(
     r"|pods|replicationcontrollers|resourcequotas|secrets"
 )
 _COUNTED = ("configmaps", "persistentvolumeclaims", "pods", "secrets", "services")
+_LIMIT_TYPES = ("Container", "PersistentVolumeClaim", "Pod")
 _ORDERED_LIMITS = (
     ("min", "max", "min"),
     ("min", "defaultRequest", "defaultRequest"),
@@ -40,9 +43,8 @@ def check_quota(faults: FieldErrors, quota: Json) -> None:
     """Validate a ResourceQuota."""
     spec, at = quota.get("spec") or {}, faults.at("spec")
     for name, quantity in (spec.get("hard") or {}).items():
-        if "/" not in name and not _STANDARD_RESOURCE.fullmatch(name):
-            reason = "must be a standard resource type or fully qualified"
-            at.item("hard", name).invalid("", name, reason)
+        if not _STANDARD_RESOURCE.fullmatch(name):
+            check_resource_name(at.item("hard", name), name, "quota")
         if exact(quantity) < 0:
             at.item("hard", name).invalid("", quantity, "must be greater than or equal to 0")
         elif name in _COUNTED and exact(quantity) % 1:
@@ -67,11 +69,9 @@ def check_limit_range(faults: FieldErrors, limit_range: Json) -> None:
     seen_types = set()
     for at, limit in faults.at("spec").each("limits", limit_range.get("spec") or {}):
         limit_type = limit.get("type", "")
-        if "/" not in limit_type and limit_type not in (
-            "Container",
-            "PersistentVolumeClaim",
-            "Pod",
-        ):
+        if names.qualified(limit_type):
+            at.check_format("type", limit_type, names.qualified)
+        elif "/" not in limit_type and limit_type not in _LIMIT_TYPES:
             at.invalid("type", limit_type, "must be a standard limit type or fully qualified")
         if limit_type in seen_types:
             at.duplicate("type", limit_type)

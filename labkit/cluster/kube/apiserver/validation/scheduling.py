@@ -71,6 +71,10 @@ def check_placement(faults: FieldErrors, pod_spec: Json) -> None:
             at.required("topologyKey", "can not be empty")
         if constraint.get("minDomains", 1) < 1:
             at.invalid("minDomains", constraint["minDomains"], "must be greater than zero")
+        if "minDomains" in constraint and constraint.get("whenUnsatisfiable") != "DoNotSchedule":
+            action = constraint.get("whenUnsatisfiable", "")
+            reason = f"can only use minDomains if whenUnsatisfiable=DoNotSchedule, not {action}"
+            at.invalid("minDomains", constraint["minDomains"], reason)
         for field in ("nodeAffinityPolicy", "nodeTaintsPolicy"):
             at.one_of(field, constraint.get(field), ("Honor", "Ignore"))
         actions = ("DoNotSchedule", "ScheduleAnyway")
@@ -100,8 +104,18 @@ def _check_pod_term(faults: FieldErrors, term: Json) -> None:
     faults.check_format("topologyKey", term.get("topologyKey", ""), names.qualified)
 
 
-def check_priority_class(faults: FieldErrors, priority_class: Json) -> None:
+def check_priority_class(
+    faults: FieldErrors, priority_class: Json, old: Json | None = None
+) -> None:
     """Validate a PriorityClass."""
+    policy = priority_class.get("preemptionPolicy")
+    if old is not None:
+        if priority_class.get("value", 0) != old.get("value", 0):
+            faults.forbidden("value", "may not be changed in an update.")
+        if policy != old.get("preemptionPolicy"):
+            faults.invalid("preemptionPolicy", policy, "field is immutable")
+        return
+    faults.one_of("preemptionPolicy", policy, ("PreemptLowerPriority", "Never"))
     is_system = priority_class["metadata"].get("name", "").startswith("system-")
     if priority_class.get("value", 0) > 1_000_000_000 and not is_system:
         faults.forbidden("value", "maximum allowed value of a user defined priority is 1000000000")

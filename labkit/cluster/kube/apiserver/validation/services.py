@@ -8,7 +8,7 @@ from labkit.cluster.kube.apiserver.validation.containers import PROTOCOLS, check
 from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors, GoLiteral
 from labkit.cluster.kube.apiserver.validation.metadata import check_labels
 
-__all__ = ["check_ingress", "check_service"]
+__all__ = ["check_ingress", "check_service", "is_externally_accessible"]
 
 
 _TYPES = ("ClusterIP", "ExternalName", "LoadBalancer", "NodePort")
@@ -33,7 +33,7 @@ def check_service(faults: FieldErrors, value: Json, before: Json | None) -> None
         at.invalid("clusterIPs[0]", "None", f"may not be set to 'None' for {kind} services")
     check_labels(at, "selector", spec.get("selector"))
     at.one_of("sessionAffinity", spec.get("sessionAffinity"), ("ClientIP", "None"))
-    seen_names, numbers = set(), set()
+    seen_names, numbers, node_ports = set(), set(), set()
     for position, port in enumerate(ports):
         port_at, name = at.at("ports", position), port.get("name", "")
         if not name:
@@ -55,13 +55,34 @@ def check_service(faults: FieldErrors, value: Json, before: Json | None) -> None
                 "", GoLiteral(f'core.ServicePort{{Port:{number[0]}, Protocol:"{number[1]}"}}')
             )
         numbers.add(number)
+        if port.get("nodePort"):
+            if (node_port := (port["nodePort"], port.get("protocol"))) in node_ports:
+                port_at.duplicate("nodePort", port["nodePort"])
+            node_ports.add(node_port)
     _check_cluster_ip(at, spec, before)
     for address_at, address in at.each("externalIPs", spec):
-        address_at.check_format("", address, names.routable_ip)
-    for range_at, source_range in at.each("loadBalancerSourceRanges", spec):
+        address_at.check_format("", address, names.ip if names.ip(address) else names.routable_ip)
+    for index, source_range in enumerate(spec.get("loadBalancerSourceRanges") or ()):
+        range_at = at.at("LoadBalancerSourceRanges", index)  # the path that Kubernetes reports
         range_at.check_format("", source_range.strip(), names.cidr)
-    at.one_of("externalTrafficPolicy", spec.get("externalTrafficPolicy"), ("Cluster", "Local"))
+    if kind != "LoadBalancer":
+        for field in ("allocateLoadBalancerNodePorts", "loadBalancerClass"):
+            if field in spec:
+                at.forbidden(field, "may only be used when `type` is 'LoadBalancer'")
+    policy = spec.get("externalTrafficPolicy")
+    if is_externally_accessible(spec):
+        at.one_of("externalTrafficPolicy", policy, ("Cluster", "Local"))
+    elif policy:
+        reason = "may only be set for externally-accessible services"
+        at.invalid("externalTrafficPolicy", policy, reason)
     _check_load_balancer(faults, value)
+
+
+def is_externally_accessible(spec: Json) -> bool:
+    """Return whether a Service has node ports or external IPs."""
+    kind = spec.get("type")
+    has_external_ips = kind == "ClusterIP" and bool(spec.get("externalIPs"))
+    return has_external_ips or kind in ("NodePort", "LoadBalancer")
 
 
 def _check_load_balancer(faults: FieldErrors, value: Json) -> None:
@@ -100,6 +121,7 @@ def check_ingress(faults: FieldErrors, value: Json) -> None:
             kinds = ("Exact", "ImplementationSpecific", "Prefix")
             if path.get("pathType") is None:
                 path_at.required("pathType", "pathType must be specified")
+                continue
             path_at.one_of("pathType", path.get("pathType"), kinds)
             route = path.get("path", "")
             if path.get("pathType") in ("Exact", "Prefix") and not route.startswith("/"):

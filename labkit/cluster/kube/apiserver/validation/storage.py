@@ -85,7 +85,9 @@ def check_volume(faults: FieldErrors, value: Json) -> None:
         at.forbidden(source, "may not specify more than 1 volume type")
     if "required" in (affinity := spec.get("nodeAffinity") or {}):
         check_node_selector(at.at("nodeAffinity", "required"), affinity["required"])
-    if "local" in spec and not spec.get("nodeAffinity"):
+    elif "nodeAffinity" in spec:
+        at.required("nodeAffinity.required", "must specify required node constraints")
+    elif "local" in spec:
         at.required("nodeAffinity", "Local volume requires node affinity")
 
 

@@ -27,6 +27,19 @@ _DEPRECATED_NODE_LABELS = {
     "beta.kubernetes.io/os": 'deprecated since v1.14; use "kubernetes.io/os" instead',
     "node-role.kubernetes.io/master": 'use "node-role.kubernetes.io/control-plane" instead',
 }
+_DEPRECATED_VOLUMES = {
+    "cephfs": "deprecated in v1.28, non-functional in v1.31+",
+    "flocker": "deprecated in v1.22, non-functional in v1.25+",
+    "gitRepo": "deprecated in v1.11",
+    "glusterfs": "deprecated in v1.25, non-functional in v1.26+",
+    "photonPersistentDisk": "deprecated in v1.11, non-functional in v1.16+",
+    "quobyte": "deprecated in v1.22, non-functional in v1.25+",
+    "rbd": "deprecated in v1.28, non-functional in v1.31+",
+    "scaleIO": "deprecated in v1.16, non-functional in v1.22+",
+    "storageos": "deprecated in v1.22, non-functional in v1.25+",
+}
+_CLASS_ANNOTATION = "volume.beta.kubernetes.io/storage-class"
+_NO_SELECTOR = "labelSelector: a null labelSelector results in matching no pod"
 
 
 def warnings_for(resource: Resource, obj: Json) -> Iterator[str]:
@@ -40,9 +53,17 @@ def warnings_for(resource: Resource, obj: Json) -> Iterator[str]:
     if path := POD_SPEC_PATHS.get(resource.name):
         for field in path.split("."):
             obj = obj.get(field) or {}
-        yield from (f"{path}.{warning}" for warning in _pod_warnings(obj))
+        yield from (f"{path}.{warning}" for warning in _pod_warnings(obj, path))
     elif resource.name == "persistentvolumeclaims":
         yield from _fractional_bytes("spec", spec)
+        if _CLASS_ANNOTATION in (metadata.get("annotations") or ()):
+            advice = 'use "storageClassName" attribute instead'
+            yield f"metadata.annotations[{_CLASS_ANNOTATION}]: deprecated since v1.8; {advice}"
+    elif resource.name == "services":
+        if spec.get("type") == "ExternalName" and spec.get("externalIPs"):
+            yield 'spec.externalIPs is ignored when spec.type is "ExternalName"'
+        elif spec.get("type") != "ExternalName" and spec.get("externalName"):
+            yield 'spec.externalName is ignored when spec.type is not "ExternalName"'
     elif resource.name == "ingresses.networking.k8s.io":
         annotation = "kubernetes.io/ingress.class"
         if annotation in (metadata.get("annotations") or {}) and "ingressClassName" not in spec:
@@ -59,14 +80,22 @@ def warnings_for(resource: Resource, obj: Json) -> Iterator[str]:
                 )
 
 
-def _pod_warnings(spec: Json) -> Iterator[str]:
+def _pod_warnings(spec: Json, spec_path: str) -> Iterator[str]:
     for label in spec.get("nodeSelector") or ():
         if label in _DEPRECATED_NODE_LABELS:
             yield f"nodeSelector[{label}]: {_DEPRECATED_NODE_LABELS[label]}"
     for index, constraint in enumerate(spec.get("topologySpreadConstraints") or ()):
         if "labelSelector" not in constraint:
-            reason = "a null labelSelector results in matching no pod"
-            yield f"topologySpreadConstraints[{index}].labelSelector: {reason}"
+            yield f"topologySpreadConstraints[{index}].{_NO_SELECTOR}"
+    for kind, affinity in (spec.get("affinity") or {}).items():
+        for field, terms in affinity.items() if kind != "nodeAffinity" else ():
+            for index, term in enumerate(terms):
+                if "labelSelector" not in term.get("podAffinityTerm", term):
+                    inner = "podAffinityTerm." if "podAffinityTerm" in term else ""
+                    yield f"affinity.{kind}.{field}[{index}].{inner}{_NO_SELECTOR}"
+    for index, volume in enumerate(spec.get("volumes") or ()):
+        for source in volume.keys() & _DEPRECATED_VOLUMES:
+            yield f"volumes[{index}].{source}: {_DEPRECATED_VOLUMES[source]}"
     for field, key in (("hostAliases", "ip"), ("imagePullSecrets", "name")):
         for index, value in _duplicates(spec, field, key):
             yield f'{field}[{index}].{key}: duplicate {key} "{value}"'
@@ -87,7 +116,7 @@ def _pod_warnings(spec: Json) -> Iterator[str]:
                 port_path = f"{path}.ports[{index}]"
                 identity = tuple(map(port.get, ("containerPort", "protocol", "hostIP", "hostPort")))
                 if (first := first_ports.setdefault(identity, port_path)) != port_path:
-                    yield f"{port_path}: duplicate port definition with spec.{first}"
+                    yield f"{port_path}: duplicate port definition with {spec_path}.{first}"
 
 
 def _duplicates(parent: Json, field: str, key: str) -> Iterator[tuple[int, str]]:

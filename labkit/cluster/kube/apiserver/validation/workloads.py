@@ -7,10 +7,12 @@ from typing import Any
 
 from labkit.base.types import Json
 from labkit.cluster.kube import cron
+from labkit.cluster.kube.apiserver.validation import names
 from labkit.cluster.kube.apiserver.validation.field_errors import (
     FieldErrors,
     GoLiteral,
     format_go_selector,
+    format_go_value,
 )
 from labkit.cluster.kube.apiserver.validation.job_policies import check_job_policies
 from labkit.cluster.kube.apiserver.validation.metadata import check_labels, check_selector
@@ -28,6 +30,7 @@ __all__ = [
 
 
 _IMMUTABLE = "field is immutable"
+_JOB_NAME_LABEL = "batch.kubernetes.io/job-name"
 _MISMATCH = "`selector` does not match template `labels`"
 _NO_LABELS = GoLiteral("map[string]string(nil)")
 _MUTABLE_STATEFUL_SET_FIELDS = frozenset(
@@ -68,7 +71,8 @@ def check_set(faults: FieldErrors, value: Json, before: Json | None) -> None:
     at.check_minimum("revisionHistoryLimit", spec.get("revisionHistoryLimit"))
     selector = spec.get("selector")
     if selector is None:
-        at.required("selector")
+        if kind != "DaemonSet":
+            at.required("selector")
         labels = ((spec.get("template") or {}).get("metadata") or {}).get("labels")
         at.invalid("template.metadata.labels", labels or _NO_LABELS, _MISMATCH)
     elif not selector.get("matchLabels") and not selector.get("matchExpressions"):
@@ -123,9 +127,9 @@ def _check_update_strategy(faults: FieldErrors, kind: str, strategy: Json) -> No
         _check_int_or_percent(at, field, limit)
     if strategy["type"] not in ("RollingUpdate", "OnDelete"):
         if kind == "DaemonSet":
-            faults.unsupported("", strategy["type"], ("RollingUpdate", "OnDelete"))
+            faults.unsupported("", strategy, ("RollingUpdate", "OnDelete"))
         else:
-            faults.invalid("", strategy["type"], "must be 'RollingUpdate' or 'OnDelete'")
+            faults.invalid("", strategy, "must be 'RollingUpdate' or 'OnDelete'")
     elif kind == "StatefulSet":
         if limits and strategy["type"] == "OnDelete":
             at.invalid("", limits, "only allowed for updateStrategy 'RollingUpdate'")
@@ -134,7 +138,7 @@ def _check_update_strategy(faults: FieldErrors, kind: str, strategy: Json) -> No
         has_unavailable = not _is_zero(limits.get("maxUnavailable", 1))
         if has_surge and has_unavailable:
             reason = "may not be set when maxUnavailable is non-zero"
-            at.invalid("maxSurge", limits["maxSurge"], reason)
+            at.invalid("maxSurge", _go_int_or_string(limits["maxSurge"]), reason)
         elif not has_surge and not has_unavailable:
             at.required("maxUnavailable", "cannot be 0 when maxSurge is 0")
 
@@ -150,9 +154,11 @@ def check_replication_controller(faults: FieldErrors, value: Json) -> None:
     at.check_minimum("minReadySeconds", spec.get("minReadySeconds"))
     if not spec.get("selector"):
         at.required("selector")
-    check_labels(at, "selector", spec.get("selector"))
     if "template" in spec:
-        _check_template(at, spec, {"matchLabels": spec.get("selector")}, ("Always",))
+        _check_template(at, spec, None, ("Always",))
+        labels = (spec["template"].get("metadata") or {}).get("labels") or {}
+        if not matches({"matchLabels": spec.get("selector") or {}}, labels):
+            at.invalid("template.metadata.labels", labels or _NO_LABELS, _MISMATCH)
     else:
         at.required("template")
 
@@ -197,8 +203,9 @@ def _check_template(
 def _check_strategy(faults: FieldErrors, spec: Json) -> None:
     strategy = spec.get("strategy") or {}
     at, limits = faults.at("strategy"), strategy.get("rollingUpdate")
-    at.one_of("type", strategy.get("type"), ("Recreate", "RollingUpdate"))
-    if strategy.get("type") == "Recreate" and limits is not None:
+    if strategy.get("type") not in (None, "Recreate", "RollingUpdate"):
+        at.unsupported("", strategy, ("Recreate", "RollingUpdate"))
+    elif strategy.get("type") == "Recreate" and limits is not None:
         why = "may not be specified when strategy `type` is 'Recreate'"
         at.forbidden("rollingUpdate", why)
     elif limits is not None:
@@ -206,7 +213,9 @@ def _check_strategy(faults: FieldErrors, spec: Json) -> None:
             _check_int_or_percent(at.at("rollingUpdate"), name, limits.get(name))
         if all(_is_zero(limits.get(field)) for field in ("maxUnavailable", "maxSurge")):
             why = "may not be 0 when `maxSurge` is 0"
-            at.invalid("rollingUpdate.maxUnavailable", limits["maxUnavailable"], why)
+            at.invalid(
+                "rollingUpdate.maxUnavailable", _go_int_or_string(limits["maxUnavailable"]), why
+            )
     deadline = spec.get("progressDeadlineSeconds")
     if deadline is not None:
         faults.check_minimum("progressDeadlineSeconds", deadline)
@@ -221,15 +230,23 @@ def _check_int_or_percent(faults: FieldErrors, name: str, value: Any) -> None:
         faults.check_minimum(name, value)
     elif isinstance(value, str) and re.fullmatch("[0-9]+%", value) is None:
         why = "a valid percent string must be a numeric string followed by an ending '%' (e.g. '1%'"
-        faults.invalid(name, value, f"{why},  or '93%', regex used for validation is '[0-9]+%')")
+        why += ",  or '93%', regex used for validation is '[0-9]+%')"
+        faults.invalid(name, _go_int_or_string(value), why)
     elif isinstance(value, str) and name != "maxSurge" and float(value[:-1]) > 100:
-        faults.invalid(name, value, "must not be greater than 100%")
+        faults.invalid(name, _go_int_or_string(value), "must not be greater than 100%")
+
+
+def _go_int_or_string(value: int | str) -> GoLiteral:
+    fields = (1, 0, value) if isinstance(value, str) else (0, value, "")
+    text = "intstr.IntOrString{{Type:{}, IntVal:{}, StrVal:{}}}"
+    return GoLiteral(text.format(*map(format_go_value, fields)))
 
 
 def check_job(faults: FieldErrors, value: Json, before: Json | None) -> None:
     """Validate a Job."""
     _check_job_spec(faults.at("spec"), value.get("spec") or {})
     if before is None:
+        _check_new_job(faults, value["metadata"].get("name", ""), value.get("spec") or {})
         return
     spec, old = value.get("spec") or {}, before.get("spec") or {}
     for name in _IMMUTABLE_JOB_FIELDS:
@@ -240,6 +257,26 @@ def check_job(faults: FieldErrors, value: Json, before: Json | None) -> None:
                 format_go_selector(bad_value) if name == "selector" and bad_value else bad_value
             )
             faults.invalid(f"spec.{name}", bad_value, _IMMUTABLE)
+
+
+def _check_new_job(errors: FieldErrors, name: str, spec: Json) -> None:
+    """Validate the selector of a new Job, and the labels and hostnames that get its name."""
+    selector = spec.get("selector")
+    if not spec.get("manualSelector"):
+        errors.check_format("spec.template.labels", name, names.label_value)
+        if selector and not matches(selector, {"job-name": name, _JOB_NAME_LABEL: name}):
+            reason = "`selector` not auto-generated"
+            errors.invalid("spec.selector", format_go_selector(selector), reason)
+    else:
+        if selector is None:
+            errors.required("spec.selector")
+        labels = ((spec.get("template") or {}).get("metadata") or {}).get("labels")
+        if not matches(selector, labels):
+            errors.invalid("spec.template.metadata.labels", labels or _NO_LABELS, _MISMATCH)
+    is_indexed = spec.get("completionMode") == "Indexed" and spec.get("completions", 0) > 0
+    if is_indexed and names.dns_label(hostname := f"{name}-{spec['completions'] - 1}"):
+        reason = f"will not able to create pod with invalid DNS label: {hostname}"
+        errors.invalid("metadata.name", name, reason)
 
 
 def _check_job_spec(faults: FieldErrors, spec: Json) -> None:
