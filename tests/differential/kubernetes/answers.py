@@ -111,9 +111,9 @@ async def answer_of(session: aiohttp.ClientSession, name: str, manifest: Any) ->
         errors = {f"{cause.get('field', '')}: {cause['message']}" for cause in causes or ()}
         return {
             "status": response.status,
-            "errors": sorted(_stable([*errors] or [body["message"]])),
+            "errors": sorted(stable([*errors] or [body["message"]])),
         }
-    if "generateName" in body["metadata"]:
+    if body["metadata"].get("generateName"):
         body = json.loads(json.dumps(body).replace(body["metadata"]["name"], "NAME"))
     answer = {
         "status": response.status,
@@ -125,19 +125,24 @@ async def answer_of(session: aiohttp.ClientSession, name: str, manifest: Any) ->
             table = await response.json()
         columns = [column["name"] for column in table["columnDefinitions"]]
         answer["table"] = columns, table["rows"][0]["cells"]
-    return _stable(answer)
+    return stable(answer)
 
 
-def _stable(value: Any) -> Any:
+def stable(value: Any) -> Any:
     """Drop generated fields and zero values, which Go omits or adds by the type of the field."""
     if isinstance(value, dict):
-        children = {key: _stable(child) for key, child in value.items() if key not in _GENERATED}
+        children = {key: stable(child) for key, child in value.items() if key not in _GENERATED}
         return {key: child for key, child in children.items() if child}
     if isinstance(value, list | tuple):
-        return [_stable(child) for child in value]
+        return [stable(child) for child in value]
     for pattern, replacement in _VARYING if isinstance(value, str) else ():
         value = re.sub(pattern, replacement, value)
     return value
+
+
+def is_accepted(answer: dict[str, Any]) -> bool:
+    """Return whether a server created a manifest, or a kubectl line succeeded."""
+    return answer["status"] in (0, 201)
 
 
 def digest_of(answer: dict[str, Any]) -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import random
 import re
 from collections.abc import Iterator
 from pathlib import Path
@@ -17,12 +18,18 @@ _REMOVED = object()
 _DIALLED_GROUPS = ("admissionregistration.k8s.io", "apiregistration.k8s.io")
 """The groups whose objects name addresses that a real server would connect to."""
 _STRICTER = re.compile(
-    r"(replicas|parallelism) := 70000"  # the limit on a workload's pods
+    r"(replicas|parallelism)( := |=)70000"  # the limit on a workload's pods
     r"|volumeClaimTemplates\.0(\.metadata(\.name)?)? (removed|:= (\{\}|\"\"))"  # refused early
     r"|nodePort := (-1|70000)"  # a real dry run skips the allocation
-    r"|^LimitRange/a \.metadata(\.name)? (removed|:= (\{\}|\"\"))"  # gets a random name there
+    r"|^LimitRange/.* \.metadata(\.name)? (removed|:= (\{\}|\"\"))"  # gets a random name there
 )
 """The mutations that the lab refuses on purpose, as docs/differences.md says."""
+_SEEDED_CASES = 3000
+
+
+def is_stricter(name: str) -> bool:
+    """Return whether the lab refuses a case on purpose."""
+    return _STRICTER.search(name) is not None
 
 
 def _replacements(value: Any) -> list[Any]:
@@ -33,10 +40,10 @@ def _replacements(value: Any) -> list[Any]:
         return [0, -1, 70000, str(value)]
     if isinstance(value, str):
         return ["", "Not_valid!", value.swapcase() if value.islower() else value.lower(), 1]
-    return [[], value * 2, value[0]] if isinstance(value, list) else [{}, [value]]
+    return [[], value * 2, *value[:1]] if isinstance(value, list) else [{}, [value]]
 
 
-def _mutations(value: Any, path: str = "") -> Iterator[tuple[str, Any]]:
+def mutations(value: Any, path: str = "") -> Iterator[tuple[str, Any]]:
     """Yield a description of each mutation, and the value after it."""
     is_mapping = isinstance(value, dict)
     children = value.items() if is_mapping else enumerate(value) if isinstance(value, list) else ()
@@ -52,7 +59,7 @@ def _mutations(value: Any, path: str = "") -> Iterator[tuple[str, Any]]:
         for name, new in (
             (f"{child_path} removed", _REMOVED),
             *mutated,
-            *_mutations(child, child_path),
+            *mutations(child, child_path),
         ):
             copy = value.copy()
             if new is _REMOVED:
@@ -71,8 +78,18 @@ def own_cases() -> dict[str, Any]:
     for manifest in yaml.load(text, yaml.CSafeLoader):
         title = f"{manifest['kind']}/{manifest['metadata']['name']}"
         cases[title] = manifest
-        cases.update((f"{title} {name}", mutated) for name, mutated in _mutations(manifest))
-    return {name: manifest for name, manifest in cases.items() if not _STRICTER.search(name)}
+        cases.update((f"{title} {name}", mutated) for name, mutated in mutations(manifest))
+    return {name: manifest for name, manifest in cases.items() if not is_stricter(name)}
+
+
+def seeded_cases(cases: dict[str, Any], seed: int) -> dict[str, Any]:
+    """Return a sample of the cases, each with one more mutation at random."""
+    rng, seeded = random.Random(seed), {}
+    for title, manifest in rng.choices(list(cases.items()), k=_SEEDED_CASES):
+        if mutated := list(mutations(manifest)):
+            name, seeded_manifest = rng.choice(mutated)
+            seeded[f"{title} {name}"] = seeded_manifest
+    return {name: manifest for name, manifest in seeded.items() if not is_stricter(name)}
 
 
 def public_cases(directory: Path) -> dict[str, Any]:

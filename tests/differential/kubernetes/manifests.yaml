@@ -62,7 +62,7 @@
     schedulingGates: [{name: a.test/wait}]
     securityContext: {fsGroup: 2000, supplementalGroups: [3000], fsGroupChangePolicy: Always, sysctls: [{name: kernel.shm_rmid_forced, value: "1"}]}
     tolerations: [{key: a, operator: Equal, value: b, effect: NoExecute, tolerationSeconds: 5}]
-    topologySpreadConstraints: [{maxSkew: 1, topologyKey: zone, whenUnsatisfiable: DoNotSchedule, labelSelector: &selector {matchLabels: {app: web}}}]
+    topologySpreadConstraints: [{maxSkew: 1, topologyKey: zone, whenUnsatisfiable: DoNotSchedule, minDomains: 2, nodeTaintsPolicy: Honor, labelSelector: &selector {matchLabels: {app: web}}}]
     affinity:
       nodeAffinity:
         requiredDuringSchedulingIgnoredDuringExecution: {nodeSelectorTerms: [{matchExpressions: [{key: a, operator: In, values: [b]}]}]}
@@ -160,6 +160,8 @@
     loadBalancerSourceRanges: [192.0.2.0/24]
     ports: [{name: http, port: 80, targetPort: http, protocol: TCP, appProtocol: http}, {name: dns, port: 53, targetPort: 5353, protocol: UDP}]
 - {apiVersion: v1, kind: Service, metadata: {name: node}, spec: {type: NodePort, ipFamilyPolicy: SingleStack, ipFamilies: [IPv4], ports: [{port: 80, nodePort: 30080}]}}
+- {apiVersion: v1, kind: Service, metadata: {name: class}, spec: {type: LoadBalancer, loadBalancerClass: a.test/b, allocateLoadBalancerNodePorts: false, ports: [{port: 80}]}}
+- {apiVersion: batch/v1, kind: Job, metadata: {name: manual}, spec: {manualSelector: true, selector: *selector, template: {metadata: {labels: {app: web}}, spec: {restartPolicy: Never, containers: [*container]}}}}
 - {apiVersion: v1, kind: Service, metadata: {name: headless}, spec: {clusterIP: None, selector: {app: web}, ports: [{port: 80}]}}
 - {apiVersion: v1, kind: Service, metadata: {name: alias}, spec: {type: ExternalName, externalName: db.a.test}}
 - {apiVersion: v1, kind: Endpoints, metadata: {name: a}, subsets: [{addresses: [{ip: 192.0.2.3, hostname: h}], ports: [{name: a, port: 80, protocol: TCP}]}]}
