@@ -44,10 +44,6 @@ def put(value, path, new):
 
 
 def test_fields_that_this_version_has_switched_off_are_dropped():
-    volume = {"name": "v", "image": {"reference": "quay.io/x:1"}}
-    assert said("pods", put(POD, "spec.volumes.0", volume)) == [
-        "spec.volumes[0]: Required value: must specify a volume type"
-    ]
     policy = [{"resourceName": "cpu", "restartPolicy": "NotRequired"}]
     pods = CATALOG.get("pods")
     found = read(pods, put(POD, "spec.containers.0.resizePolicy", policy))[0]

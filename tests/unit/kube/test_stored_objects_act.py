@@ -5,10 +5,12 @@ from unittest.mock import Mock
 
 import pytest
 
+from labkit.base.errors import Unsupported
 from labkit.cluster.control import Write
 from labkit.daemon.controlplane.memory_store import MemoryStore
 from labkit.daemon.kube.apiserver.cluster import Cluster
 from labkit.daemon.kube.kubelet.mounts import PodMounts
+from labkit.daemon.kube.kubelet.volumes import Volumes
 from tests.unit.kube.control_plane import CONTAINERS, MERGE, ControlPlane, template
 
 ROLES = "clusterroles.rbac.authorization.k8s.io"
@@ -271,3 +273,9 @@ def test_a_read_only_claim_is_mounted_read_only(source, mode):
     pod = {"metadata": {"uid": "u"}, "spec": {"volumes": [volume]}}
     container = {"name": "c", "volumeMounts": [{"name": "v", "mountPath": "/v"}]}
     assert mounts.binds(pod, container, 0, {})[0] == f"/data:/v:{mode}"
+
+
+@pytest.mark.parametrize("source", ["gitRepo", "image", "nfs"])
+def test_the_kubelet_names_a_volume_type_that_it_lacks(source):
+    with pytest.raises(Unsupported, match=f"does not support {source} volumes"):
+        Volumes(Mock()).source({"metadata": {"uid": "u"}}, {"name": "v", source: {}})

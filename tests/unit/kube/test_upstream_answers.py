@@ -119,6 +119,12 @@ async def test_a_stored_version_cannot_be_removed(api):
         ("webhook", "webhooks", [], ["ValidatingWebhookConfiguration"]),
         ("pod", "spec.runtimeClassName", "gvisor", ["spec.runtimeClassName"]),
         ("pod", "spec.containers.0.securityContext.procMount", "Default", []),
+        (
+            "pod",
+            "spec.volumes",
+            [{"name": "v", "image": {"reference": "a"}}],
+            ["spec.volumes[0].image"],
+        ),
         ("daemonset", "spec.updateStrategy.rollingUpdate.maxSurge", 0, []),
         (
             "deployment",

@@ -69,7 +69,7 @@ UNIMPLEMENTED_FIELDS: Mapping[str, tuple[str, ...]] = {
         "trafficDistribution",
     ),
     "core.v1.TopologySpreadConstraint": ("matchLabelKeys",),
-    "core.v1.Volume": ("gitRepo", *UNSUPPORTED_SOURCES),
+    "core.v1.Volume": ("gitRepo", "image", *UNSUPPORTED_SOURCES),
     "core.v1.VolumeMount": ("mountPropagation", "recursiveReadOnly"),
     "core.v1.VolumeProjection": ("clusterTrustBundle",),
     "networking.v1.IngressBackend": ("resource",),
@@ -112,6 +112,10 @@ _NEUTRAL_VALUES: Mapping[str, tuple[Any, ...]] = {
     "sessionAffinityConfig": ({"clientIP": {"timeoutSeconds": 10800}},),
 }
 """The values that ask for what the lab does anyway, where that is not the zero value."""
+_TOPOLOGY_ANNOTATIONS = (
+    "service.kubernetes.io/topology-aware-hints",
+    "service.kubernetes.io/topology-mode",
+)
 _POD_SECURITY_AUDIT = "pod-security.kubernetes.io/audit"
 """The label of the audit mode. The lab has no audit log."""
 
@@ -142,6 +146,10 @@ def _unimplemented_parts(resource: Resource, obj: Json) -> Iterator[str]:
         for name in metadata.get("annotations") or ():
             option = name.removeprefix(ANNOTATION_PREFIX)
             if option != name and option not in IMPLEMENTED_ANNOTATIONS:
+                yield f"metadata.annotations[{name}]"
+    elif resource.kind == "Service":
+        for name in _TOPOLOGY_ANNOTATIONS:
+            if name in (metadata.get("annotations") or ()):
                 yield f"metadata.annotations[{name}]"
     elif resource.kind == "IngressClass" and metadata["name"] != INGRESS_CLASS:
         if obj["spec"].get("controller") == "k8s.io/ingress-nginx":

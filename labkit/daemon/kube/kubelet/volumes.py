@@ -67,7 +67,7 @@ class Volumes:
         """
         if "hostPath" in volume:
             return str(volume["hostPath"]["path"])
-        for kind in UNSUPPORTED_SOURCES:
+        for kind in ("gitRepo", "image", *UNSUPPORTED_SOURCES):
             if kind in volume:
                 raise Unsupported(
                     f"volume {volume['name']}: this lab does not support {kind} volumes"

@@ -95,7 +95,6 @@ _NON_SOURCE_FIELDS = frozenset({"name"})
 def _volume(obj: JsonDict) -> None:
     if not obj.keys() - _NON_SOURCE_FIELDS:
         obj["emptyDir"] = {}
-    obj.pop("image", None)  # which leaves the volume without a source
 
 
 def _service(obj: JsonDict) -> None:
