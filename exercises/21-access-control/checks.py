@@ -9,20 +9,6 @@ RBAC = "rbac.authorization.k8s.io"
 NEEDED = {("reports", "", "pods", "list", "*"), ("reports", "", "configmaps", "get", "settings")}
 
 
-def ready_pods(world, app, namespace):
-    return [
-        pod
-        for pod in world.objects("pods", namespace)
-        if pod["metadata"].get("labels", {}).get("app") == app
-        and pod["metadata"].get("ownerReferences")
-        and "deletionTimestamp" not in pod["metadata"]
-        and any(
-            condition["type"] == "Ready" and condition["status"] == "True"
-            for condition in pod["status"].get("conditions", ())
-        )
-    ]
-
-
 def is_bound(binding, account):
     """Return whether a binding names a ServiceAccount of `reports`, or that namespace's group."""
     for subject in binding.get("subjects") or ():
@@ -86,7 +72,7 @@ def describe(permissions):
 )
 def rbac(world):
     look = "%kubectl -n reports auth can-i --list --as system:serviceaccount:reports:"
-    pods = ready_pods(world, "reporter", "reports")
+    pods = world.ready_pods("reporter", "reports")
     accounts = {pod["spec"].get("serviceAccountName") for pod in pods}
     granted = permissions(world, "reporter")
     missing = [need for need in NEEDED if not any(covers(have, need) for have in granted)]
@@ -128,7 +114,8 @@ def rbac(world):
     ],
 )
 def confinement(world):
-    names = [pod["metadata"]["name"] for pod in ready_pods(world, "kiosk", "default")]
+    world.require_user_ids()
+    names = [pod["metadata"]["name"] for pod in world.ready_pods("kiosk", "default")]
     tests = {
         "it serves its page as a non-root user": (
             "! grep -q '^Uid:.0' /proc/1/status && wget -qO- 127.0.0.1:8080 | grep -q open"
@@ -179,9 +166,10 @@ def is_restricted(pod):
     ],
 )
 def admission(world):
+    world.require_user_ids()
     labels = world.object("namespaces", "bank", "")["metadata"].get("labels", {})
     level = labels.get("pod-security.kubernetes.io/enforce", "nothing")
-    pods = [pod for pod in ready_pods(world, "teller", "bank") if is_restricted(pod)]
+    pods = [pod for pod in world.ready_pods("teller", "bank") if is_restricted(pod)]
     return expect(
         level == "restricted" and pods,
         expected="bank enforces restricted, and a ready Pod of teller meets that standard",

@@ -6,20 +6,6 @@ from labkit.notebook.grading.checks import check, expect
 BUDGET = {"requests.cpu": "400m", "requests.memory": "128Mi"}
 
 
-def ready_pods(world, app, namespace="default"):
-    return [
-        pod
-        for pod in world.objects("pods", namespace)
-        if pod["metadata"].get("labels", {}).get("app") == app
-        and pod["metadata"].get("ownerReferences")
-        and "deletionTimestamp" not in pod["metadata"]
-        and any(
-            condition["type"] == "Ready" and condition["status"] == "True"
-            for condition in pod["status"].get("conditions", ())
-        )
-    ]
-
-
 def requests(pod, resource):
     """Return the request of each container of a Pod, with 0 for none."""
     return [
@@ -42,7 +28,7 @@ def requests(pod, resource):
 )
 def quota(world):
     is_unchanged = world.object("resourcequotas", "budget", "team")["spec"] == {"hard": BUDGET}
-    pods = ready_pods(world, "api", "team")
+    pods = world.ready_pods("api", "team")
     is_running = is_unchanged and len(pods) >= 3
     found = f"{len(pods)} ready Pods" if is_unchanged else "the quota was changed"
     yield expect(
@@ -135,7 +121,7 @@ def placement(world):
     allowed = [
         node["metadata"]["name"] for node in world.objects("nodes", "") if selects(spec, node)
     ]
-    used = [pod["spec"]["nodeName"] for pod in ready_pods(world, "batch")]
+    used = [pod["spec"]["nodeName"] for pod in world.ready_pods("batch")]
     yield expect(
         allowed == ["kube-2"] and len(used) >= 2 and set(used) == {"kube-2"},
         expected="batch selects only kube-2, and both Pods run there",
@@ -175,7 +161,7 @@ def autoscaling(world):
         found=settings or "none for the CPU of cruncher",
         look="%kubectl get hpa",
     )
-    pods = [pod for pod in ready_pods(world, "cruncher") if all(requests(pod, "cpu"))]
+    pods = [pod for pod in world.ready_pods("cruncher") if all(requests(pod, "cpu"))]
     yield expect(
         specs and len(pods) >= 2,
         expected="it runs at least two Pods, whose utilization it can compute",

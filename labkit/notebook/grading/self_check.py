@@ -31,6 +31,7 @@ from labkit.notebook.grading.submissions.notebook_file import read_notebook
 __all__ = ["SelfCheck", "describe_losses", "format_duration", "prepare_images", "run_self_check"]
 
 _LIMIT_NEEDS = frozenset({"memory", "pids", "cpu", "blkio", "cpuset", "freezer"})
+_USER_IDS_NEED = "user-ids"
 _PULL_S = 300.0
 _STORED_IMAGE = (sys.executable, "-P", "-m", "labkit.daemon.docker_host.stored_image")
 
@@ -53,6 +54,8 @@ def unmet_needs(exercise: Exercise, factory: LabFactory) -> tuple[str, ...]:
     unmet = [need for need in limits if need not in factory.controllers]
     if UPSTREAM_NEED in exercise.needs and not installed_programs():
         unmet.append(UPSTREAM_NEED)
+    if _USER_IDS_NEED in exercise.needs and factory.id_base is None:
+        unmet.append(_USER_IDS_NEED)
     return tuple(unmet)
 
 
@@ -155,6 +158,12 @@ def run_self_check(
         self_check.problems.append(
             f"{exercise.name} is not gradable here: it needs {', '.join(PROGRAMS)} on PATH or in "
             f"{DIRECTORY_VARIABLE} (conda-forge has them as kubernetes-server and etcd)"
+        )
+        return self_check
+    if _USER_IDS_NEED in self_check.unmet:
+        self_check.problems.append(
+            f"{exercise.name} is not gradable here: its containers do not all run as root, and "
+            "the sandbox has a range of user IDs only if root runs the grader"
         )
         return self_check
     if self_check.unmet:

@@ -138,6 +138,14 @@ class LabView(EngineView):
         """Return the daemon's status: mode, nodes, limits and warnings."""
         return dict(self._lab().get("/v1/status"))
 
+    def require_user_ids(self) -> None:
+        """End the check as not gradable here if the lab can run containers only as root."""
+        if any(text.startswith("one user id only") for text in self.status()["warnings"]):
+            raise NotGradableHere(
+                "this lab has only one user ID, so it runs containers only as root; "
+                "`labkit doctor` shows how to get a range"
+            )
+
     def raft(self) -> list[dict[str, Any]]:
         """Return each swarm manager's Raft state. The check fails if no swarm is up.
 
@@ -202,6 +210,20 @@ class LabView(EngineView):
         except (Conflict, NotFound):
             raise Missing("a cluster", found="none runs", look="%lab kube status") from None
         return [dict(obj) for obj in objects if obj["metadata"].get("namespace", "") == namespace]
+
+    def ready_pods(self, app: str, namespace: str = "default") -> list[dict[str, Any]]:
+        """Return the ready pods with this `app` label that have an owner and are not deleted."""
+        return [
+            pod
+            for pod in self.objects("pods", namespace)
+            if pod["metadata"].get("labels", {}).get("app") == app
+            and pod["metadata"].get("ownerReferences")
+            and "deletionTimestamp" not in pod["metadata"]
+            and any(
+                condition["type"] == "Ready" and condition["status"] == "True"
+                for condition in pod["status"].get("conditions", ())
+            )
+        ]
 
     def object(self, resource: str, name: str, namespace: str = "default") -> dict[str, Any]:
         """Return a Kubernetes object by name. The check fails if there is none."""
