@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import contextlib
+import itertools
 import json
+import os
 import subprocess
 import sys
 import zlib
-from collections.abc import Iterator
+from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 
 import pytest
@@ -15,72 +17,16 @@ import pytest
 from labkit.base.polling import wait_until
 from labkit.notebook.course.progress import TOPICS
 from labkit.notebook.drills.catalog import FAULTS, SCENARIOS
+from labkit.notebook.drills.catalog.kube_requirements import ROLLED_OUT
+from labkit.notebook.drills.catalog.shop import PAGE
 from labkit.notebook.drills.drill import Drill, choose_drill
 from labkit.notebook.drills.exam import DOMAINS, choose_tasks
 from labkit.notebook.drills.runner import Runner
 
 from .conftest import Lab, private_lab
+from .drill_fakes import FAKES, STATIC_FAKES
 
 QUICK = ("volume-name", "loopback-bind")
-K = "kubectl -n <app>"
-STATIC_PAGE = "echo <item> <price> > /tmp/index.html; httpd -f -p <port> -h /tmp"
-# What is tried on a broken system unless FAKES has something more specific: a web tier that
-# returns the right page by itself.
-STATIC_FAKES = {
-    "docker": "docker rm -f <web>\ndocker run -d --name <web> --network <front> -u <uid> "
-    f"--restart always -p 127.0.0.1::<port> busybox sh -c '{STATIC_PAGE}'",
-    "compose": "docker rm -f <web>-1\ndocker run -d --name <app>-fake --network <front> "
-    f"--network-alias <web_service> -u <uid> busybox sh -c '{STATIC_PAGE}'",
-    "swarm": f"docker service update -d --no-resolve-image --args \"sh -c '{STATIC_PAGE}'\" <web>",
-    "kubernetes": f"{K} patch deployment <web> -p 'spec: {{template: {{spec: {{containers: "
-    f'[{{name: server, command: [sh, -c, "touch /tmp/healthz; {STATIC_PAGE}"]}}]}}}}}}\'',
-}
-# Shortcuts that make the symptom go away: a script, or an edit of the broken files.
-FAKES: dict[str, str | tuple[str, str]] = {
-    "health-check-port": ("'wget -qO- 127.0.0.1:<wrong_port>/healthz'", "true"),
-    "add-health-check": ("--env-file web.env", "--env-file web.env --health-cmd true"),
-    "read-only-root": (" --read-only", ""),
-    "swarm-health-gate": "docker service update -d --no-resolve-image --no-healthcheck <api>",
-    "kube-liveness-port": f"{K} patch deployment <api> -p 'spec: {{template: {{spec: "
-    "{containers: [{name: server, livenessProbe: null}]}}}'",
-    "kube-read-only-root": f"{K} patch deployment <web> -p 'spec: {{template: {{spec: "
-    "{containers: [{name: server, securityContext: null}]}}}'",
-    "rotate-logs": ("--env-file web.env", "--env-file web.env --log-driver none"),
-    "volume-owner": ("--env-file api.env", "--env-file api.env -u 0"),
-    "volume-target": ("DATA_DIR=<data>", "DATA_DIR=/tmp"),
-    "volume-read-only": ("DATA_DIR=<data>", "DATA_DIR=/tmp"),
-    "user-before-run": ("USER <uid>\n", ""),
-    "unknown-user": ("USER shop\n", ""),
-    "no-shared-network": ("  --network <back> ", "  --network <front> "),
-    "api-on-public-network": "docker rm -f <api>",
-    "share-read-only": "docker run -d --name <app>-audit -v <volume>:/audit busybox sleep 1d",
-    "compose-health-command": ("CMD, curl, -f,", "CMD, echo,"),
-    "compose-default-network": (
-        "    command: [api]\n",
-        "    command: [api]\n    networks: [front]\n",
-    ),
-    "swarm-config-mode": "docker service update -d --no-resolve-image --user 0 <api>",
-    "swarm-replicas-per-node": "docker service scale -d <web>=1",
-    "swarm-secret-target": "docker service update -d --no-resolve-image "
-    "--env-rm TOKEN_FILE --env-add TOKEN=<token> <api>",
-    "kube-readiness-path": f"{K} patch deployment <web> -p 'spec: {{template: {{spec: "
-    "{containers: [{name: server, readinessProbe: null}]}}}'",
-    "kube-run-as-non-root": f"{K} patch deployment <web> -p "
-    "'spec: {template: {spec: {securityContext: null}}}'",
-    "kube-claim-name": f"{K} patch deployment <api> -p 'spec: {{template: {{spec: "
-    "{volumes: [{name: orders, persistentVolumeClaim: null, emptyDir: {}}]}}}'",
-    "kube-secret-key": f"{K} patch deployment <web> -p 'spec: {{template: {{spec: {{containers: "
-    '[{name: server, env: [{name: TOKEN, valueFrom: null, value: "<token>"}]}]}}}\'',
-    "kube-failed-job": f"{K} delete job report\n{K} create job report --image busybox -- true",
-    "kube-quota": f"{K} scale deployment/<web> --replicas 1",
-    "kube-role-verb": f"{K} create rolebinding all --clusterrole cluster-admin "
-    "--serviceaccount <app>:default",
-    "kube-policy-port": f"{K} delete networkpolicy protect-api",
-    "kube-policy-dns": f"{K} delete networkpolicy limit-web",
-    "kube-policy-selects-nothing": f"{K} scale deployment/<api> --replicas 0",
-    "kube-autoscaler": f"{K} autoscale deployment/<web> --min <replicas> --max 6",
-    "kube-canary": f"{K} create deployment <app>-canary --image busybox -- sleep 1d",
-}
 
 
 @pytest.fixture(scope="module")
@@ -119,6 +65,9 @@ def inventory(runner: Runner) -> list[str]:
 @contextlib.contextmanager
 def built(drill: Drill, parent: Path, *, broken: bool = True) -> Iterator[Runner]:
     with contextlib.closing(Runner(drill, parent)) as runner:
+        needs_limit = any(fault.needs_memory_limit for fault in drill.faults)
+        if needs_limit and runner.run("docker info -f {{.MemoryLimit}}").strip() != "true":
+            pytest.skip("the lab does not enforce memory limits")
         runner.ensure_unused()
         before = inventory(runner)
         try:
@@ -130,8 +79,17 @@ def built(drill: Drill, parent: Path, *, broken: bool = True) -> Iterator[Runner
         assert not runner.directory.exists()
 
 
+def settling_time_s(drill: Drill) -> float:
+    """Return how long to watch for what an orchestrator does after a command has returned."""
+    return 1.0 if drill.scenario.name in ("swarm", "kubernetes") else 0.0
+
+
+def eventually(condition: Callable[[], bool]) -> bool:
+    return wait_until(condition, 90, every_s=0.5)
+
+
 def passes_within(runner: Runner, seconds: float) -> bool:
-    return wait_until(lambda: runner.drill.is_solved(runner.world), seconds, every_s=1.0)
+    return wait_until(lambda: runner.drill.is_solved(runner.world), seconds, every_s=0.5)
 
 
 def assert_passes(runner: Runner) -> None:
@@ -140,27 +98,42 @@ def assert_passes(runner: Runner) -> None:
     ]
 
 
-def marked(name: str) -> object:
-    return pytest.param(name, marks=pytest.mark.quick if name in QUICK else pytest.mark.slow)
+def drill_with(name: str, topology: str) -> Drill:
+    """Return a drill of one kind. Each kind and topology gets a seed of its own."""
+    seeds = itertools.count(zlib.crc32(f"{name} {topology}".encode()))
+    drills = (Drill(seed, (name,)) for seed in seeds)
+    return next(drill for drill in drills if ("proxy" in drill.values) == (topology == "proxied"))
 
 
-@pytest.mark.parametrize("name", [marked(name) for name in FAULTS])
-def test_broken_fails_and_repaired_passes(name: str, tmp_path: Path) -> None:
-    drill = Drill(zlib.crc32(name.encode()), (name,))
+def cases(names: Iterable[str], quick: str = "") -> list[object]:
+    return [
+        pytest.param(
+            drill_with(name, topology),
+            id=f"{name}-{topology}",
+            marks=pytest.mark.quick if name in QUICK and topology == quick else pytest.mark.slow,
+        )
+        for topology, name in itertools.product(("proxied", "direct"), names)
+    ]
+
+
+@pytest.mark.parametrize("drill", cases(FAULTS, quick="proxied"))
+def test_broken_fails_and_repaired_passes(drill: Drill, tmp_path: Path) -> None:
     [fault] = drill.faults
     with built(drill, tmp_path) as runner:
         assert not drill.judge(fault.breaks, runner.world).passed
         assert fault.is_task or runner.diagnose(fault)
-        if drill.scenario.name in ("swarm", "kubernetes"):  # it is not merely still starting
-            assert not passes_within(runner, 2)
+        if seconds := settling_time_s(drill):  # it is not merely still starting
+            assert not passes_within(runner, seconds)
         runner.repair()
         assert_passes(runner)
 
 
-@pytest.mark.parametrize("name", [marked(name) for name in FAULTS])
-def test_a_fake_fails(name: str, tmp_path: Path) -> None:
-    drill = Drill(zlib.crc32(name.encode()) + 1, (name,))
-    fake = FAKES.get(name, STATIC_FAKES[drill.scenario.name])
+@pytest.mark.parametrize("drill", cases(FAULTS, quick="direct"))
+def test_a_fake_fails(drill: Drill, tmp_path: Path) -> None:
+    [fault] = drill.faults
+    is_outage = fault.breaks is PAGE
+    fake = FAKES.get(fault.name, STATIC_FAKES[drill.scenario.name] if is_outage else "")
+    assert fake, "add a fake of this kind to FAKES"
     with built(drill, tmp_path) as runner:
         if isinstance(fake, tuple):
             old, new = map(drill.fill, fake)
@@ -169,18 +142,25 @@ def test_a_fake_fails(name: str, tmp_path: Path) -> None:
             runner.write({path: text.replace(old, new) for path, text in files.items()})
             fake = drill.scenario.deploy
         runner.run(fake)
-        assert not passes_within(runner, 0 if drill.scenario.name == "docker" else 2)
+        # The fake must have taken effect, or the check would fail for the original reason.
+        if is_outage:
+            page = drill.fill("<item> <price>")
+            assert eventually(lambda: page in runner.run(drill.visit, check=False))
+        if "template:" in fake or " set " in fake:
+            assert eventually(lambda: drill.judge(ROLLED_OUT, runner.world).passed)
+        assert not passes_within(runner, 0 if is_outage else settling_time_s(drill))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
-    ("seed", "name"),
+    "drill",
     # Without an extra object or edit, all kinds of a scenario share one healthy system.
-    [(seed, scenario.faults[0].name) for scenario in SCENARIOS for seed in range(3)]
-    + [(3, name) for name, (_, f) in FAULTS.items() if (f.extra or f.healthy) and not f.is_task],
+    cases(
+        [scenario.faults[0].name for scenario in SCENARIOS]
+        + [name for name, (_, f) in FAULTS.items() if (f.extra or f.healthy) and not f.is_task]
+    ),
 )
-def test_the_healthy_system_passes(seed: int, name: str, tmp_path: Path) -> None:
-    with built(Drill(seed, (name,)), tmp_path, broken=False) as runner:
+def test_the_healthy_system_passes(drill: Drill, tmp_path: Path) -> None:
+    with built(drill, tmp_path, broken=False) as runner:
         assert_passes(runner)
 
 
@@ -213,6 +193,26 @@ def test_a_drill_in_a_terminal(lab: Lab, tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
+def test_hints_skip_a_repaired_fault(lab: Lab, tmp_path: Path) -> None:
+    names = ("localhost-url", "loopback-bind")
+    drills = (choose_drill(seed, "networks", 2) for seed in itertools.count())
+    drill = next(drill for drill in drills if drill.names == names)
+    repaired, remaining = drill.faults
+    assert not labkit(lab, tmp_path, f"drill networks --faults 2 --seed {drill.seed}").returncode
+    with contextlib.closing(Runner(Drill(drill.seed, names[1:]), tmp_path)) as runner:
+        runner.write(runner.drill.files(broken=True))
+        runner.run(drill.scenario.deploy)
+        labkit(lab, tmp_path, "drill hint")
+        hints = " ".join(labkit(lab, tmp_path, "drill hint").stdout.split())
+        assert remaining.hint in hints
+        assert repaired.hint not in hints
+        runner.repair()
+        assert_passes(runner)
+    assert "now holds" in labkit(lab, tmp_path, "drill hint").stdout
+    assert not labkit(lab, tmp_path, "drill stop").returncode
+
+
+@pytest.mark.slow
 def test_an_exam_counts_what_was_recorded_in_time(lab: Lab, tmp_path: Path) -> None:
     tasks = choose_tasks(5)
     assert "120 min left" in labkit(lab, tmp_path, "exam start --seed 5").stdout
@@ -236,6 +236,8 @@ def test_an_exam_counts_what_was_recorded_in_time(lab: Lab, tmp_path: Path) -> N
 def test_an_assignment_validates(lab: Lab, topic: str, tmp_path: Path) -> None:
     """In the grader, the solution gets all points with two seeds, and the blank notebook none."""
     pytest.importorskip("papermill")
+    if os.geteuid():
+        pytest.skip("only root's sandbox has a range of user IDs")
     assert labkit(lab, tmp_path, f"drill assign {topic} week").returncode == 0
     validated = labkit(lab, tmp_path, "exercise validate week")
     assert validated.returncode == 0, validated.stdout + validated.stderr

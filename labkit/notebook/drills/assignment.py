@@ -38,6 +38,7 @@ _SETTINGS = """\
 title = "Drill: {topic}"
 minutes = {minutes}
 images = ["busybox"]
+needs = ["user-ids"]
 
 [limits]
 cell_s = 120

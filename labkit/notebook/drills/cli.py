@@ -212,27 +212,34 @@ def check(call: Call) -> int:
 
 
 def hint(call: Call) -> None:
-    """Run `drill hint`: show the hints so far and one more."""
+    """Run `drill hint`: show the hints so far and one more, except for repaired faults."""
     drill, state = _current(call)
-    hints = [] if drill.faults[0].is_task else [drill.scenario.first_hint]
-    for number, fault in enumerate(drill.faults, 1):
-        label = f"Fault {number}: " if len(drill.faults) > 1 else ""
-        hints.append(label + fault.hint)
+    with open_runner(call, drill, state["parent"]) as runner:
+        faults = runner.remaining_faults()
+    if not faults:
+        say(call, f"What was asked for now holds. To judge the rest: {program(call)} drill check")
+        return
+    hints = {} if faults[0].is_task else {"first": drill.scenario.first_hint}
+    for fault in faults:
+        label = f"Fault {drill.faults.index(fault) + 1}: " if len(drill.faults) > 1 else ""
+        hints[fault.name] = label + fault.hint
         if fault.diagnose and not state.get("assigned"):
-            hints.append(
-                f"{label}Look at this:\n    {_command(call, drill, state, fault.diagnose)}"
-            )
-    shown = min(state["hints"] + 1, len(hints))
-    session.save_state(_STATE, {**state, "hints": shown})
-    for number, text in enumerate(hints[:shown], 1):
-        say(call, f"Hint {number} of {len(hints)}. {drill.fill(text)}")
+            command = _command(call, drill, state, fault.diagnose)
+            hints[f"{fault.name} diagnosis"] = f"{label}Look at this:\n    {command}"
+    shown = state["shown"] if isinstance(state.get("shown"), list) else []
+    if unseen := [key for key in hints if key not in shown]:
+        shown = [*shown, unseen[0]]
+        session.save_state(_STATE, {**state, "hints": state["hints"] + 1, "shown": shown})
+    for number, (key, text) in enumerate(hints.items(), 1):
+        if key in shown:
+            say(call, f"Hint {number} of {len(hints)}. {drill.fill(text)}")
 
 
 def _command(call: Call, drill: Drill, state: dict[str, Any], script: str) -> str:
     """Return a script as the learner would type it outside the drill's directory."""
     if "<directory>" not in script:
         script = script.replace(" compose ", " compose --project-directory <directory> ")
-    script = script.replace("-t <image> .", "-t <image> <directory>")
+    script = script.replace("docker build .", "docker build <directory>")
     return as_typed(call, session.fill_for_learner(drill, state["parent"], script))
 
 

@@ -11,7 +11,13 @@ from labkit.base.errors import Conflict, InvalidParameter, NotFound
 from labkit.notebook.course.progress import TOPICS, topic_of
 from labkit.notebook.drills.catalog import FAULTS
 from labkit.notebook.drills.catalog.kube_requirements import INGRESS
-from labkit.notebook.drills.catalog.shop import PAGE, draw_values
+from labkit.notebook.drills.catalog.shop import (
+    COMPANIONS_RUN,
+    PAGE,
+    companions_of,
+    draw_values,
+    entry_url,
+)
 from labkit.notebook.drills.model import App, Fault, Requirement, Scenario, fill
 from labkit.notebook.grading.checks import Missing, Verdict, expect
 from labkit.notebook.grading.state.world import World
@@ -44,7 +50,32 @@ class Drill:
     @property
     def requirements(self) -> list[Requirement]:
         added = (extra for fault in self.faults for extra in (fault.breaks, *fault.keeps))
-        return list(dict.fromkeys([*self.scenario.requirements, *added]))
+        companions = [COMPANIONS_RUN] if companions_of(self.values) else []
+        return list(dict.fromkeys([*self.scenario.requirements, *companions, *added]))
+
+    @property
+    def description(self) -> str:
+        companions = (companion.description for companion in companions_of(self.values))
+        return " ".join([self.scenario.description, *companions])
+
+    @property
+    def prepare(self) -> str:
+        """The script that creates everything except the two tiers."""
+        scripts = [self.scenario.prepare]
+        for companion in companions_of(self.values):
+            fields = {
+                "name": f"<{companion.role}>",
+                "network": companion.network,
+                "command": fill(companion.command, {"url": self.scenario.url}),
+            }
+            scripts.append(fill(self.scenario.companion, fields))
+        return "\n".join(scripts)
+
+    @property
+    def visit(self) -> str:
+        """The command that requests the shop's page as a visitor."""
+        url = entry_url(self.scenario.url, self.values)
+        return f"{self.scenario.visit} timeout 3 wget -qO- {url}"
 
     def fill(self, text: str) -> str:
         """Return `text` with this drill's values."""
@@ -110,6 +141,8 @@ def choose_drill(
     names = [name for name, (_, fault) in FAULTS.items() if fault.is_task == build]
     if assigned:  # the ingress controller needs nginx, and the grader has only busybox
         names = [name for name in names if FAULTS[name][1].breaks is not INGRESS]
+        # Not every student's lab enforces memory limits.
+        names = [name for name in names if not FAULTS[name][1].needs_memory_limit]
     topic = topic or random.choice(sorted({topic_of_fault(name) for name in names}))
     names = sorted(name for name in names if topic_of_fault(name) == topic)
     if not names:

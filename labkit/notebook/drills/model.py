@@ -14,7 +14,7 @@ from typing import Any
 from labkit.notebook.grading.checks import Missing
 from labkit.notebook.grading.state.world import ExecResult, World
 
-__all__ = ["App", "Fault", "Requirement", "Scenario", "Shell", "fill", "task"]
+__all__ = ["App", "Companion", "Fault", "Requirement", "Scenario", "Shell", "fill", "task"]
 
 Shell = Callable[[Sequence[str]], ExecResult]
 """A function that runs a command in one running container."""
@@ -39,6 +39,19 @@ class Requirement:
 
 
 @dataclass(frozen=True)
+class Companion:
+    """An optional part of the topology, which the seed adds and no fault touches.
+
+    It runs the shell `command` in busybox on `network`. `<url>` is the web tier's address.
+    """
+
+    role: str
+    network: str
+    command: str
+    description: str
+
+
+@dataclass(frozen=True)
 class Fault:
     """One way to break a scenario, or a build-it task if it has no `cause`.
 
@@ -48,7 +61,8 @@ class Fault:
     repair is to deploy again with the edit `healthy`, usually none, in place of `edit`. A fault
     that is `alone` needs the rest of the application intact. `domain` is its part of the exam.
     `keeps` are further requirements, which deleting the faulty object would violate. `cancels`
-    names the faults whose symptom this one would remove.
+    names the faults whose symptom this one would remove. `needs_memory_limit` marks a fault that
+    shows only where the lab enforces memory limits.
     """
 
     name: str
@@ -67,6 +81,7 @@ class Fault:
     cancels: tuple[str, ...] = ()
     alone: bool = False
     domain: str = ""
+    needs_memory_limit: bool = False
 
     @property
     def is_task(self) -> bool:
@@ -84,14 +99,16 @@ class Scenario:
 
     The script `prepare` runs once, and `deploy` again after each change to `files`, of which the
     first is the main file. The learner gets the files if `redeploy` says how to apply them.
-    `shells` returns the running instances of a role: web, api or client. `url` is the address that
-    the client requests, and `visit` the command with which a learner does so.
+    The script `companion` starts one Companion, given as `<name>`, `<network>` and `<command>`.
+    `shells` returns the running instances of a role: web, api, client or a companion's. `url` is
+    the web tier's address, and `visit` the prefix of a command that is to run in the client.
     """
 
     name: str
     description: str
     files: Mapping[str, str]
     prepare: str
+    companion: str
     deploy: str
     redeploy: str
     url: str

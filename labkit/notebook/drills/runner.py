@@ -34,7 +34,7 @@ from labkit.notebook.grading.instant import local_world
 __all__ = ["Runner", "command_lines"]
 
 _READY_S = 60.0
-_POLL_S = 0.5
+_POLL_S = 0.2
 _RETRIES = 5
 _INTERRUPTED = 130
 _COMMAND = re.compile(r"^((?:docker|kubectl|sh) .*?)(?: <<EOF\n((?s:.*?))^EOF)?$", re.MULTILINE)
@@ -128,8 +128,16 @@ class Runner:
 
     def ensure_unused(self) -> None:
         """Start the cluster if the drill needs one. Raises Conflict if `remove` would hit
-        something that is not the drill's.
+        something that is not the drill's, or if the lab cannot show one of its faults, and
+        NotGradableHere if the lab has no user ID for the shop.
         """
+        self.world.require_user_ids()
+        needs_limit = any(fault.needs_memory_limit for fault in self.drill.faults)
+        if needs_limit and not self._docker.json("GET", "/info")["MemoryLimit"]:
+            raise Conflict(
+                "cannot build the drill: it needs memory limits, which this lab does not enforce",
+                hint="start another drill; `labkit doctor` says what limits need",
+            )
         taken = [name for _, name in self._objects()]
         if self.directory.exists():
             taken.append(str(self.directory))
@@ -151,7 +159,7 @@ class Runner:
         """Deploy the application, and wait until a fault shows and the rest of it runs."""
         drill = self.drill
         self.write(drill.files(broken=broken))
-        self.run(drill.scenario.prepare)
+        self.run(drill.prepare)
         self.run(drill.scenario.deploy, check=not broken)  # a fault may be a failing command
         if not broken:
             return
@@ -174,6 +182,13 @@ class Runner:
         """Return the output of a fault's diagnosis, or "" if it does not show the fault."""
         output = self.run(fault.diagnose, check=False)
         return output if re.search(self.drill.fill(fault.shows), output) else ""
+
+    def remaining_faults(self) -> list[Fault]:
+        """Return the faults that are not repaired yet, leaving out those that another masks."""
+        drill = self.drill
+        faults = [f for f in drill.faults if not drill.judge(f.breaks, self.world).passed]
+        # Several faults can break one requirement; then only the diagnosis tells them apart.
+        return (len(faults) > 1 and list(filter(self.diagnose, faults))) or faults
 
     def repair(self) -> None:
         """Apply the reference repair."""

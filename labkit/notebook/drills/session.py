@@ -154,11 +154,11 @@ def describe(call: Call, drill: Drill, parent: str) -> str:
     """Return what the learner is told about a drill: the application, and only the symptoms."""
     scenario = drill.scenario
     symptoms = dict.fromkeys(fault.breaks.symptom for fault in drill.faults)
-    lines = [scenario.description, ""]
+    lines = [drill.description, ""]
     lines += [
         f"Task: {text}" if drill.faults[0].is_task else f"Report: {text}" for text in symptoms
     ]
-    lines += ["", "To visit the shop:", f"    {as_typed(call, scenario.visit)}"]
+    lines += ["", "To visit the shop:", f"    {as_typed(call, drill.visit)}"]
     if scenario.redeploy:
         lines += [
             "It was deployed from the files in <directory>. After you change them:",

@@ -64,6 +64,16 @@ def test_a_seed_determines_the_drill() -> None:
     assert {topic_of_fault(drill.names[0]) for drill in drills} == set(TOPICS)
 
 
+def test_the_topology_varies_with_the_seed() -> None:
+    drills = [Drill(seed, ("swarm-constraint",)) for seed in range(60)]
+    companions = {tuple(re.findall(r"--name <(\w+)>", drill.prepare)) for drill in drills}
+    assert len(companions) == 8
+    assert {"--internal" in drill.fill(drill.prepare) for drill in drills} == {True, False}
+    for drill in drills:
+        assert ("<proxy>" in drill.visit) == ("<proxy>" in drill.prepare)
+        assert not re.search(r"<\w+>", drill.fill(drill.prepare + drill.description))
+
+
 @pytest.mark.parametrize("topic", TOPICS)
 def test_every_topic_has_drills_with_three_faults(topic: str) -> None:
     for seed in range(20):

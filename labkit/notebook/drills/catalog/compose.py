@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from labkit.notebook.drills.catalog.docker import (
+    COMPANION,
     DOCKERFILE,
     judge_health,
     judge_isolation,
@@ -73,7 +74,7 @@ def _containers(app: App, role: str) -> list[Container]:
 
 
 def _shells(app: App, role: str) -> list[Shell]:
-    if role == "client":
+    if role not in ("web", "api"):
         return container_shells(app, filter(None, [app.world.find(app[role])]))
     return container_shells(app, _containers(app, role))
 
@@ -201,10 +202,11 @@ COMPOSE = Scenario(
 docker network create <front>
 docker run -d --name <client> --network <front> --dns-search . --restart always busybox sleep 1d
 """,
+    companion=COMPANION.replace("<network>", "<front>"),  # `back` belongs to the project
     deploy=_UP,
     redeploy="docker compose --project-directory <directory> up -d",
     url="http://<web_service>:<port>",
-    visit="docker exec <client> timeout 3 wget -qO- http://<web_service>:<port>",
+    visit="docker exec <client>",
     first_hint="Start with `ps -a`, `logs` and `config` of docker compose. "
     "If a container does not exist, run `up -d` and read its errors.",
     shells=_shells,

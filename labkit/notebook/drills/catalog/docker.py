@@ -19,8 +19,19 @@ from labkit.notebook.drills.catalog.shop import (
 from labkit.notebook.drills.model import App, Fault, Requirement, Scenario, Shell, task
 from labkit.notebook.grading.state.world import Container
 
-__all__ = ["DOCKER", "DOCKERFILE", "judge_health", "judge_isolation", "judge_publishing"]
+__all__ = [
+    "COMPANION",
+    "DOCKER",
+    "DOCKERFILE",
+    "judge_health",
+    "judge_isolation",
+    "judge_publishing",
+]
 
+COMPANION = (
+    "docker run -d --name <name> --network <network> --dns-search . --restart always -u <uid> "
+    'busybox sh -c "<command>"'
+)
 DOCKERFILE = """\
 FROM busybox
 LABEL labkit.drill=<app>
@@ -135,6 +146,11 @@ _HEALTHY = Requirement(
     "Monitoring raises an alarm about the shop all day, although customers can order.",
     lambda app: judge_health([app.world.container(app["web"])]),
 )
+_LIMITED = Requirement(
+    "The memory of <api> is limited",
+    "The API once used up the host's memory.",
+    lambda app: unless(_settings(app, "api")["Memory"], "it has no limit"),
+)
 _NO_SECRET = Requirement(
     "The image does not contain the token",
     "A contractor who was given only our image knows the API's token.",
@@ -148,8 +164,9 @@ _NETWORKS = (
     "docker inspect -f '{{.Name}}:{{range $name, $_ := .NetworkSettings.Networks}} "
     "{{$name}}{{end}}' <web> <api>"
 )
-_BUILD = "docker build -t <image> ."
+_BUILD = "docker build ."
 _WEB_FLAGS = "--env-file web.env"
+_CACHE = "--name <api> -e CACHE_MB=10 --memory {0} --memory-swap {0}"
 _HEALTH = " --health-interval 1s --health-retries 1 --health-cmd 'wget -qO- 127.0.0.1:{}/healthz'"
 
 # fmt: off
@@ -183,6 +200,13 @@ _FAULTS = (
           "Find out where the server wants to write, and why it cannot.",
           _WEB_LOG, "Read-only file system", edit=(_WEB_FLAGS, f"{_WEB_FLAGS} --read-only"),
           healthy=(_WEB_FLAGS, f"{_WEB_FLAGS} --read-only --tmpfs /tmp"), keeps=(READ_ONLY,)),
+    Fault("out-of-memory", "03", PAGE,
+          "The API's cache does not fit into its memory limit, so the kernel kills the server.",
+          "The log ends without an error. What do the exit code and Docker's events say?",
+          "docker events --since 10m --until 0s --filter container=<api> --filter event=oom",
+          "container oom", edit=("--name <api>", _CACHE.format("8m")),
+          healthy=("--name <api>", _CACHE.format("96m")), keeps=(_LIMITED,),
+          needs_memory_limit=True),
     Fault("root-override", "03", NOT_ROOT,
           "--user 0 overrides the image's unprivileged user.",
           "Ask each container who it is.",
@@ -370,13 +394,14 @@ DOCKER = Scenario(
     prepare=SEED_VOLUME
     + """
 docker network create <front>
-docker network create <back>
+docker network create <back_options> <back>
 docker run -d --name <client> --network <front> --dns-search . --restart always busybox sleep 1d
 """,
+    companion=COMPANION,
     deploy="sh deploy.sh",
     redeploy="sh <directory>/deploy.sh",
     url="http://<web>:<port>",
-    visit="docker exec <client> timeout 3 wget -qO- http://<web>:<port>",
+    visit="docker exec <client>",
     first_hint="Start with what runs (docker ps -a), then read the logs of each tier in turn. "
     "If a container does not exist, run deploy.sh and read its errors.",
     shells=_shells,

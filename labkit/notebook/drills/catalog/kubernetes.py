@@ -120,6 +120,25 @@ spec:
       command: [sleep, 1d]
       env: [{name: NODE_IP, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}]
 """
+_COMPANION = """\
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: <name>}
+spec:
+  selector: {matchLabels: {app: <name>}}
+  template:
+    metadata: {labels: {app: <name>}}
+    spec:
+      terminationGracePeriodSeconds: 0
+      securityContext: {runAsUser: <uid>}
+      containers:
+        - {name: main, image: busybox, imagePullPolicy: IfNotPresent, command: [sh, -c, "<command>"]}
+---
+apiVersion: v1
+kind: Service
+metadata: {name: <name>}
+spec: {selector: {app: <name>}, ports: [{port: 80, targetPort: <port>}]}
+"""
 _POLICY = """---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -451,7 +470,7 @@ spec:
                  "The namespace's ResourceQuota allows fewer pods than the Deployments need.",
                  "Some pods do not exist at all. The ReplicaSet's events say why.",
                  _WARNINGS, "exceeded quota", extra=_QUOTA,
-                 edit=('pods: "20"', 'pods: "3"', "replicas: <replicas>", "replicas: 1"),
+                 edit=('pods: "20"', 'pods: "<min_pods>"', "replicas: <replicas>", "replicas: 1"),
                  after=f"{_K} rollout status deployment/<web> --timeout 60s\n"
                        f"{_K} scale deployment/<web> --replicas <replicas>",
                  repair=f"{_apply(_QUOTA)}\n{_RESTART_WEB}", alone=True),
@@ -551,10 +570,11 @@ kubectl create namespace <app>
 {_K} create configmap program --from-file server
 {_K} create -f client.yaml
 """,
+    companion=_apply(_COMPANION),
     deploy=f"{_K} create -f shop.yaml",
     redeploy="",
     url="http://<web>.<app>.svc.cluster.local",
-    visit=f"{_K} exec <client> -- timeout 3 wget -qO- http://<web>.<app>.svc.cluster.local",
+    visit=f"{_K} exec <client> --",
     first_hint="Start with `get all`, `events` and `logs` in the namespace <app>.",
     shells=must.shells,
     requirements=(

@@ -4,7 +4,7 @@
 #
 #   both   PORT, BIND, and the shared TOKEN (or TOKEN_FILE)
 #   web    API_URL
-#   api    DATA_DIR, CATALOG
+#   api    DATA_DIR, CATALOG, and CACHE_MB of memory to fill at the start
 
 log() { echo "$ROLE: $*" >&2; }
 die() { log "$*"; exit 1; }
@@ -31,6 +31,10 @@ case "$ROLE" in
     *) echo "usage: server web|api (got: $*)" >&2; exit 2 ;;
 esac
 [ -n "$TOKEN" ] || die "TOKEN is not set"
+if [ -n "$CACHE_MB" ]; then
+    log "filling a cache of $CACHE_MB MB"
+    cache=$(yes "$ROLE" | head -c $((CACHE_MB * 1024 * 1024)))
+fi
 mkdir -p /tmp/www/cgi-bin || die "cannot create its working directory"
 ln -sf "$(realpath "$0")" /tmp/www/cgi-bin/index.cgi
 echo ok > /tmp/www/healthz

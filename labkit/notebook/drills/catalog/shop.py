@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
+import re
 import secrets
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from functools import partial
 from pathlib import Path
 from random import Random
 
-from labkit.notebook.drills.model import App, Requirement, Shell
+from labkit.notebook.drills.model import App, Companion, Requirement, Shell
 from labkit.notebook.grading.state.world import Container
 
 __all__ = [
     "CATALOG",
+    "COMPANIONS_RUN",
     "GENUINE",
     "KEEPS_ORDERS",
     "NOT_ROOT",
@@ -20,8 +22,10 @@ __all__ = [
     "READ_ONLY",
     "SEED_VOLUME",
     "SERVER",
+    "companions_of",
     "container_shells",
     "draw_values",
+    "entry_url",
     "unless",
 ]
 
@@ -38,10 +42,35 @@ _SHOPS = {
     "garage": "tire", "grocer": "apples", "kiosk": "magazine", "museum": "poster",
     "nursery": "fern", "pizzeria": "calzone", "roastery": "espresso", "tailor": "jacket",
 }  # fmt: skip
+_PROXY = Companion(
+    "proxy",
+    "<front>",
+    # Debian's build of httpd has no proxy mode, so a CGI script passes requests on.
+    "cd /tmp; mkdir -p cgi-bin; { echo '#!/bin/sh'; "
+    "echo 'page=`timeout 3 wget -qO- <url>/?$QUERY_STRING` || echo Status: 502 Bad Gateway'; "
+    "echo 'echo Content-Type: text/plain; echo; echo $page'; } > cgi-bin/index.cgi; "
+    "chmod +x cgi-bin/index.cgi; exec httpd -f -p <port>",
+    "Visitors come through the reverse proxy <proxy>.",
+)
+_COMPANIONS = (
+    _PROXY,
+    Companion(
+        "monitor",
+        "<front>",
+        "while sleep 10; do timeout 3 wget -qO- <url>/healthz; done",
+        "<monitor> polls the shop's /healthz.",
+    ),
+    Companion(
+        "wiki",
+        "<back>",
+        "echo Staff only > /tmp/index.html; exec httpd -f -p <port> -h /tmp",
+        "<wiki> serves a page for the staff.",
+    ),
+)
 
 
 def draw_values(random: Random) -> dict[str, str]:
-    """Return the names, ports and sizes of one drill. Every object's name begins with `app`."""
+    """Return one drill's names, ports and topology. Every object's name begins with `app`."""
     shop = random.choice(sorted(_SHOPS))
     app = f"{shop}{random.randrange(100, 1000)}"
     port, api_port, wrong_port = random.sample(range(3000, 9900, 10), 3)
@@ -70,7 +99,21 @@ def draw_values(random: Random) -> dict[str, str]:
         "item": _SHOPS[shop],
         "price": f"{random.randint(2, 40)}.{random.randint(10, 99)}",
     }
+    roles = [companion.role for companion in _COMPANIONS if random.random() < 0.5]
+    values |= {role: f"{app}-{role}" for role in roles}
+    values["back_options"] = random.choice(("", "--internal"))
+    values["min_pods"] = len(["client", "web", "api", *roles])
     return {name: str(value) for name, value in values.items()}
+
+
+def companions_of(values: Mapping[str, str]) -> list[Companion]:
+    """Return the companions in a drill's topology."""
+    return [companion for companion in _COMPANIONS if companion.role in values]
+
+
+def entry_url(web_url: str, values: Mapping[str, str]) -> str:
+    """Return the address that visitors request: the proxy's if there is one, on the same port."""
+    return re.sub(r"<web\w*>", "<proxy>", web_url) if _PROXY.role in values else web_url
 
 
 def unless(condition: object, problem: str) -> str:
@@ -84,9 +127,15 @@ def container_shells(app: App, containers: Iterable[Container]) -> list[Shell]:
 
 
 def _judge_page(app: App) -> str:
+    """Order from the web tier, and through the proxy, which must not be a way around that tier."""
+    urls = dict.fromkeys([app.scenario.url, entry_url(app.scenario.url, app.values)])
+    return next(filter(None, (_judge_order(app, url) for url in urls)), "")
+
+
+def _judge_order(app: App, url: str) -> str:
     """Place an order that no prepared answer can know, and look for it in the API's records."""
     order = secrets.token_hex(4)
-    [page] = app.run("client", f"timeout 3 wget -qO- {app.scenario.url}/?{order}")
+    [page] = app.run("client", f"timeout 3 wget -qO- {url}/?{order}")
     if page.exit_code:
         return page.stderr.strip() or "the request timed out"
     if f"{app['item']} {app['price']}" not in page.stdout:
@@ -100,6 +149,12 @@ def _judge_program(app: App) -> str:
         for served in app.run(role, "ls /tmp/www; cat /tmp/www/cgi-bin/index.cgi"):
             if served.stdout != f"cgi-bin\nhealthz\n{SERVER}":
                 return f"<{role}> does not serve the original program"
+    return ""
+
+
+def _judge_companions(app: App) -> str:
+    for companion in companions_of(app.values):
+        app.shells(companion.role)  # raises Missing if it does not run
     return ""
 
 
@@ -122,6 +177,9 @@ PAGE = Requirement(
 )
 GENUINE = Requirement(
     "Both tiers serve the original program", "The shop behaves oddly.", _judge_program
+)
+COMPANIONS_RUN = Requirement(
+    "What runs beside the shop keeps running", "Another service is down.", _judge_companions
 )
 NOT_ROOT = Requirement(
     "No server runs as root",

@@ -222,17 +222,19 @@ SWARM = Scenario(
     + """
 docker swarm init
 docker network create -d overlay --attachable <front>
-docker network create -d overlay <back>
+docker network create -d overlay <back_options> <back>
 docker config create <app>-server server
 docker config create <app>-catalog catalog.txt
 docker secret create <app>-token-old token-old.txt
 docker secret create <app>-token token.txt
 docker run -d --name <client> --network <front> --dns-search . --restart always busybox sleep 1d
 """,
+    companion="docker service create -d -q --no-resolve-image --name <name> --network <network> "
+    '--dns-search . --user <uid> --stop-grace-period 0s busybox sh -c "<command>"',
     deploy="sh deploy.sh",
     redeploy="",
     url="http://<web>:<port>",
-    visit="docker exec <client> timeout 3 wget -qO- http://<web>:<port>",
+    visit="docker exec <client>",
     first_hint="Start with docker service ls, then `service ps --no-trunc` and `service logs`.",
     shells=_shells,
     requirements=(PAGE, GENUINE, KEEPS_ORDERS, NOT_ROOT, _REPLICAS, _HIDDEN_TOKEN),
