@@ -14,6 +14,8 @@ from labkit.commands.kubectl.updates import STRATEGIC, dry_run_suffix, fetch_nod
 
 __all__ = ["COMMANDS", "cordon", "drain", "uncordon"]
 
+_RETRY_DELAY_S = 5
+_POLL_S = 0.3
 
 COMMANDS = (
     Command(
@@ -90,8 +92,7 @@ def drain(call: Call) -> int:
                 f'error: unable to drain node "{node}" due to error: cannot delete '
                 + ", cannot delete ".join(blockers)
             )
-        for pod in to_evict:
-            _evict(call, pod["metadata"], deadline)
+        _evict_all(call, to_evict, deadline)
         call.out(f"node/{node} drained{dry_run_suffix(call)}")
     return 0
 
@@ -126,49 +127,74 @@ def _evictable(call: Call, pods: list[JsonDict]) -> tuple[list[JsonDict], list[s
     return to_evict, blockers
 
 
-def _evict(call: Call, metadata: JsonDict, deadline: float | None) -> None:
+def _evict_all(call: Call, pods: list[JsonDict], deadline: float | None) -> None:
+    """Evict the pods together, as kubectl does: only a disruption budget makes one wait."""
+    remaining = {metadata["uid"]: metadata for metadata in (pod["metadata"] for pod in pods)}
+    request_at = dict.fromkeys(remaining, 0.0)
+    while remaining:
+        for uid, due in list(request_at.items()):
+            if time.monotonic() >= due:
+                if _request_eviction(call, remaining[uid]):
+                    del request_at[uid]
+                else:
+                    request_at[uid] = time.monotonic() + _RETRY_DELAY_S
+        if call.dry_run and not request_at:
+            return
+        for uid, metadata in list(remaining.items()):
+            if not call.dry_run and uid not in request_at and _is_gone(call, metadata):
+                del remaining[uid]
+                verb = "deleted" if call.flags["disable-eviction"] else "evicted"
+                call.out(f"pod/{metadata['name']} {verb}")
+        if remaining:
+            if deadline is not None and time.monotonic() > deadline:
+                metadata = remaining[next(iter(request_at or remaining))]
+                raise CommandError(
+                    f"error: drain did not complete: pod {metadata['namespace']}/"
+                    f"{metadata['name']} still exists"
+                )
+            time.sleep(_POLL_S)
+
+
+def _request_eviction(call: Call, metadata: JsonDict) -> bool:
+    """Ask the API server to remove a pod. Return False if a disruption budget forbids it now."""
     namespace, name = metadata["namespace"], metadata["name"]
-    path = f"/api/v1/namespaces/{namespace}/pods/{name}"
     options: JsonDict = {}
     if call.flags["grace-period"] >= 0:
         options["gracePeriodSeconds"] = call.flags["grace-period"]
     if call.dry_run:
         options["dryRun"] = ["All"]
-    body = {
-        "apiVersion": "policy/v1",
-        "kind": "Eviction",
-        "metadata": {"name": name, "namespace": namespace},
-        "deleteOptions": options,
-    }
-    is_deletion = call.flags["disable-eviction"]
-    if not is_deletion:
-        call.out(f"evicting pod {namespace}/{name}{dry_run_suffix(call)}")
-    is_requested = False
-    while True:
-        try:
-            if not is_requested:
-                if is_deletion:
-                    call.write("DELETE", path, options)
-                else:
-                    call.write("POST", f"{path}/eviction", body)
-                is_requested = True
-            if call.dry_run:
-                return
-            if call.client.get(path)["metadata"]["uid"] != metadata["uid"]:
-                break
-        except KubeError as error:
-            if error.code == 404:
-                break
-            if error.code != 429:
-                raise
+    try:
+        if call.flags["disable-eviction"]:
+            call.write("DELETE", _pod_path(metadata), options)
+        else:
+            call.out(f"evicting pod {namespace}/{name}{dry_run_suffix(call)}")
+            body = {
+                "apiVersion": "policy/v1",
+                "kind": "Eviction",
+                "metadata": {"name": name, "namespace": namespace},
+                "deleteOptions": options,
+            }
+            call.write("POST", f"{_pod_path(metadata)}/eviction", body)
+    except KubeError as error:
+        if error.code == 429:
             call.warn(
-                f'error when evicting pods/"{name}" -n "{namespace}" (will retry after 5s): '
-                f"{error.said}"
+                f'error when evicting pods/"{name}" -n "{namespace}" '
+                f"(will retry after {_RETRY_DELAY_S}s): {error.said}"
             )
-            time.sleep(4.7)  # 5 s with the sleep below
-        if deadline is not None and time.monotonic() > deadline:
-            raise CommandError(
-                f"error: drain did not complete: pod {namespace}/{name} still exists"
-            )
-        time.sleep(0.3)
-    call.out(f"pod/{name} {'deleted' if is_deletion else 'evicted'}")
+            return False
+        if error.code != 404:
+            raise
+    return True
+
+
+def _is_gone(call: Call, metadata: JsonDict) -> bool:
+    try:
+        return bool(call.client.get(_pod_path(metadata))["metadata"]["uid"] != metadata["uid"])
+    except KubeError as error:
+        if error.code != 404:
+            raise
+        return True
+
+
+def _pod_path(metadata: JsonDict) -> str:
+    return f"/api/v1/namespaces/{metadata['namespace']}/pods/{metadata['name']}"
