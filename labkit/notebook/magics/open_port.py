@@ -3,7 +3,8 @@
 The daemon forwards an unpublished port to loopback. Browsers send cookies to every port of a host,
 so each container gets its own host name, `web.localhost`; otherwise it would receive JupyterLab's
 login cookie. If JupyterLab is remote, jupyter-server-proxy serves the port under Jupyter's own
-address, and no separate name is possible.
+address, and no separate name is possible. The URL for an engine on another machine names
+that machine.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ import socket
 from html import escape
 from shlex import quote
 from typing import TYPE_CHECKING, Any
+from urllib.parse import urlsplit
 
 from labkit.base.errors import CommandError, InvalidParameter, LabkitError
 from labkit.base.polling import wait_until
@@ -28,6 +30,7 @@ if TYPE_CHECKING:
 __all__ = ["host_name", "open_port", "published_port"]
 
 _LOOPBACKS = ("127.0.0.1", "localhost", "::1")
+_ALL_ADDRESSES = ("", "0.0.0.0", "::")  # noqa: S104 - compared, not bound
 _PROBE_TIMEOUT_S = 2.0
 
 
@@ -39,20 +42,37 @@ def open_port(notebook: Notebook, words: list[str]) -> int:
     client = notebook.session.docker()
     container = client.request("GET", f"/containers/{name}/json").json()
     port = _port_of(text, container, words[0])
-    here = published_port(container, port) or _forwarded(
-        notebook, client, str(container["Id"]), port
-    )
-    answers = _answers(here)
-    url, why_not = _for_browser(here, host_name(str(container["Name"])))
-    lines = [url]
-    if why_not:
-        lines.append(why_not)
-    if not answers:
-        lines.append(
-            f"nothing listens on port {port} in {name} yet; `%docker logs {name}` may say why"
+    engine_host = urlsplit(client.address).hostname
+    if engine_host and engine_host not in _LOOPBACKS:
+        url = _remote_url(engine_host, container, port)
+        notes = [
+            "this address is on the engine's machine; your browser must be able to reach it there"
+        ]
+    else:
+        host_port = published_port(container, port) or _forwarded(
+            notebook, client, str(container["Id"]), port
         )
-    show("\n".join(lines) + "\n", _html(url, f"{name}:{port}", lines[1:]))
+        url, warning = _for_browser(host_port, host_name(str(container["Name"])))
+        notes = [warning] if warning else []
+        if not _answers(host_port):
+            notes.append(
+                f"nothing listens on port {port} in {name} yet; `%docker logs {name}` may say why"
+            )
+    show("\n".join([url, *notes]) + "\n", _html(url, f"{name}:{port}", notes))
     return 0
+
+
+def _remote_url(engine_host: str, container: dict[str, Any], port: int) -> str:
+    """Return the URL of a port that a remote engine publishes. Raises CommandError."""
+    host_port = _host_port(container, port, (*_ALL_ADDRESSES, engine_host))
+    if host_port is None:
+        raise CommandError(
+            f"cannot open port {port}: the engine runs on {engine_host}, and does not publish the "
+            "port at that address",
+            hint=f"run the container with -p {port}, without an address",
+        )
+    authority = f"[{engine_host}]" if ":" in engine_host else engine_host
+    return f"http://{authority}:{host_port}/"
 
 
 def _port_of(text: str, container: dict[str, Any], target: str) -> int:
@@ -75,8 +95,12 @@ def _port_of(text: str, container: dict[str, Any], target: str) -> int:
 
 def published_port(found: dict[str, Any], port: int) -> int | None:
     """Return the host port that publishes `port`, from an inspect document, or None."""
-    for binding in (found["NetworkSettings"].get("Ports") or {}).get(f"{port}/tcp") or ():
-        if binding.get("HostIp", "") in ("", "0.0.0.0", "::", *_LOOPBACKS):  # noqa: S104
+    return _host_port(found, port, (*_ALL_ADDRESSES, *_LOOPBACKS))
+
+
+def _host_port(container: dict[str, Any], port: int, addresses: tuple[str, ...]) -> int | None:
+    for binding in (container["NetworkSettings"].get("Ports") or {}).get(f"{port}/tcp") or ():
+        if binding.get("HostIp", "") in addresses:
             return int(binding["HostPort"])
     return None
 

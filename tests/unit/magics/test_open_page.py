@@ -7,6 +7,7 @@ from urllib.parse import urlsplit
 import pytest
 from magic_fakes import FakeClient
 
+from labkit.base.errors import CommandError
 from labkit.notebook.magics import open_port, terminal
 from labkit.notebook.magics.terminal import Server
 
@@ -15,20 +16,22 @@ from labkit.notebook.magics.terminal import Server
 def opened(monkeypatch):
     """What the cell shows for a container of that name, published on port 8080."""
 
-    def run(name: str, server: Server | None = None) -> tuple[str, str]:
+    def run(name, server=None, engine="unix:///nowhere", host_ip="0.0.0.0"):
         shown = []
         record = {
             "Id": "1" * 64,
             "Name": f"/{name}",
             "Config": {},
-            "NetworkSettings": {"Ports": {"80/tcp": [{"HostIp": "0.0.0.0", "HostPort": "8080"}]}},
+            "NetworkSettings": {"Ports": {"80/tcp": [{"HostIp": host_ip, "HostPort": "8080"}]}},
         }
 
         class Notebook:
             class session:  # noqa: N801
                 @staticmethod
                 def docker():
-                    return FakeClient({("GET", f"/containers/{name}/json"): record})
+                    client = FakeClient({("GET", f"/containers/{name}/json"): record})
+                    client.address = engine
+                    return client
 
         monkeypatch.setattr(open_port, "_answers", lambda port: True)
         monkeypatch.setattr(open_port, "show", lambda text, html: shown.append((text, html)))
@@ -50,6 +53,26 @@ def test_a_container_has_a_host_name_of_its_own(opened, name):
     assert found.hostname.endswith(".localhost")
     assert all(0 < len(label) < 64 for label in found.hostname.split("."))
     assert found.port == 8080
+
+
+@pytest.mark.parametrize(
+    ("engine", "host_ip", "url"),
+    [
+        ("ssh://ann@engine.test:2222/run/docker.sock", "0.0.0.0", "http://engine.test:8080/"),
+        ("tcp://192.0.2.7:2376", "192.0.2.7", "http://192.0.2.7:8080/"),
+        ("tcp://[2001:db8::7]:2376", "::", "http://[2001:db8::7]:8080/"),
+        ("tcp://127.0.0.1:2375", "127.0.0.1", "http://web.localhost:8080/"),
+    ],
+)
+def test_the_url_names_the_machine_of_the_engine(opened, engine, host_ip, url):
+    text, html = opened("web", engine=engine, host_ip=host_ip)
+    assert text.splitlines()[0] == url
+    assert url in html
+
+
+def test_a_port_on_the_loopback_of_a_remote_engine_is_refused(opened):
+    with pytest.raises(CommandError, match=r"runs on engine\.test, and does not publish"):
+        opened("web", engine="ssh://engine.test", host_ip="127.0.0.1")
 
 
 def test_where_there_is_no_other_name_the_reader_is_told(opened, monkeypatch):
