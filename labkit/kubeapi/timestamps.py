@@ -7,6 +7,8 @@ from functools import lru_cache
 
 __all__ = ["micro_stamp", "seconds_of", "stamp"]
 
+_ZERO_TIME = "0001-01-01T00:00:00Z"
+
 
 def stamp(at: float) -> str:
     """Format Unix seconds as RFC 3339 in UTC, truncating fractions as metav1.Time does."""
@@ -24,8 +26,11 @@ def micro_stamp(at: float) -> str:
 
 
 def seconds_of(text: str | None, otherwise: float = 0.0) -> float:
-    """Parse a timestamp to Unix seconds, or return `otherwise` if it is missing or invalid."""
-    if not text:
+    """Parse a timestamp to Unix seconds, or return `otherwise` if it is missing or invalid.
+
+    Go's zero time counts as missing: Docker reports it for a container that has never started.
+    """
+    if not text or text == _ZERO_TIME:
         return otherwise
     try:
         return datetime.fromisoformat(text).timestamp()
