@@ -7,11 +7,12 @@ from typing import TYPE_CHECKING
 
 from aiohttp import web
 
-from labkit.base.errors import InvalidParameter
+from labkit.base.errors import InvalidParameter, Unsupported
 from labkit.daemon.http.call import Call, json_response
 from labkit.daemon.http.routing import Route, get, post
 
 if TYPE_CHECKING:
+    from labkit.daemon.controlplane.members.admin import MemberAdmin
     from labkit.daemon.labkitd.lab import Lab
 
 __all__ = ["ROUTES"]
@@ -25,6 +26,19 @@ def _number(call: Call[Lab], name: str, low: int, high: int) -> int | None:
     if value is not None and not low <= value <= high:
         raise InvalidParameter(f"{name} must be a number from {low} to {high}, not {value}")
     return value
+
+
+async def _member_admin(lab: Lab) -> MemberAdmin:
+    """Return the admin interface of the lab's Raft members. Raises Conflict and Unsupported."""
+    fleet = await lab.fleet()
+    has_only_kubernetes = not fleet.has_members and "kube" in lab.controls.all
+    if has_only_kubernetes and "upstream" in await (await lab.kubernetes()).status():
+        raise Unsupported(
+            "cannot show Raft: no swarm is up, and the upstream control plane has a single etcd "
+            "member, which the lab does not trace",
+            hint="labkit view raft tour, or labkit swarm up --managers 3",
+        )
+    return fleet.steering()
 
 
 async def scenarios(call: Call[Lab]) -> web.Response:  # noqa: ARG001 - handler signature
@@ -82,18 +96,18 @@ async def elections(call: Call[Lab]) -> web.Response:
 
 async def table(call: Call[Lab]) -> web.Response:
     """GET /v1/raft: return each manager's role, term, vote, commit index and log."""
-    fleet = await call.state.fleet()
-    return json_response(await fleet.steering().table())
+    admin = await _member_admin(call.state)
+    return json_response(await admin.table())
 
 
 async def live(call: Call[Lab]) -> web.Response:
     """GET /v1/raft/trace?after=&limit=&wait_s=: return the managers' Raft events after `after`."""
-    fleet = await call.state.fleet()
+    admin = await _member_admin(call.state)
     after = call.integer("after")
     after = -1 if after is None else after
     limit = _number(call, "limit", 1, _TRACE_EVENTS_MAX) or _TRACE_EVENTS_MAX
     wait_s = _number(call, "wait_s", 0, _WAIT_S_MAX) or 0
-    return json_response(await fleet.steering().trace(after, limit, wait_s))
+    return json_response(await admin.trace(after, limit, wait_s))
 
 
 async def propose(call: Call[Lab]) -> web.Response:
@@ -106,8 +120,8 @@ async def propose(call: Call[Lab]) -> web.Response:
     value, key, node = (body.get(name, "") for name in ("value", "key", "node"))
     if not all(isinstance(field, str) for field in (value, key, node)):
         raise InvalidParameter("value, key and node must be strings")
-    fleet = await call.state.fleet()
-    return json_response(await fleet.steering().propose(node, key or "/requests", value))
+    admin = await _member_admin(call.state)
+    return json_response(await admin.propose(node, key or "/requests", value))
 
 
 ROUTES: tuple[Route, ...] = (

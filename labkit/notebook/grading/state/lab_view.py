@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from labkit.base.errors import Conflict, NotFound
+from labkit.base.errors import Conflict, NotFound, Unsupported
 from labkit.notebook.grading.state.bounded_http import BoundedHttpClient
 from labkit.notebook.grading.state.engine_view import EngineView
 from labkit.notebook.grading.state.errors import Missing, NotGradableHere
@@ -153,7 +153,7 @@ class LabView(EngineView):
         """
         try:
             return [dict(manager) for manager in self._lab().get("/v1/raft")]
-        except Conflict:
+        except (Conflict, Unsupported):
             raise Missing("a swarm", found="no swarm is up", look="%swarm status") from None
 
     def loads(self, service: str) -> list[dict[str, Any]]:
