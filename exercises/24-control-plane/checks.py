@@ -81,9 +81,9 @@ def scheduler(world):
     points=4,
     cell="level-3",
     hint=[
-        "Unpack the snapshot while etcd still runs: etcdctl is in its Pod.",
+        "Unpack the snapshot while etcd still runs: the program is in its Pod.",
         (
-            "Run etcdctl snapshot restore with --data-dir, move manifests/ away, wait until the "
+            "Run {etcdutl} snapshot restore with --data-dir, move manifests/ away, wait until the "
             "containers are gone, replace etcd/member, and move manifests/ back."
         ),
     ],

@@ -131,6 +131,12 @@ def test_options_that_need_the_built_in_control_plane_are_refused(cluster):
     assert "one node" in cluster.labkit("kube", "start", "--control-planes", "3", status=1)
 
 
+def test_the_raft_view_says_why_it_cannot_show_etcd(cluster):
+    for command in (["raft"], ["view", "raft"]):
+        assert "single etcd member" in cluster.labkit(*command, status=1)
+    assert "guided tour" in cluster.labkit("view", "raft", "tour")
+
+
 def test_without_the_scheduler_pods_stay_pending(cluster):
     logs = ("-n", "kube-system", "logs", "kube-scheduler-kube-1")
     cluster.until("Starting Kubernetes Scheduler", *logs)
@@ -198,9 +204,9 @@ def test_a_restored_snapshot_brings_back_a_pod_and_ends_a_later_one(cluster):
     cluster.pod("later", nodeName="kube-2")
     cluster.ready("later")
     later = cluster.containers("kube-2") - before
-    cluster.etcdctl(
-        "snapshot", "restore", "/var/lib/etcd/snapshot.db", "--data-dir=/var/lib/etcd/restored"
-    )
+    program = "etcdutl" if "etcdutl" in installed_programs() else "etcdctl"
+    restore = "snapshot restore /var/lib/etcd/snapshot.db --data-dir=/var/lib/etcd/restored"
+    cluster.kubectl("-n", "kube-system", "exec", "etcd-kube-1", "--", program, *restore.split())
     directory = cluster.directory
     socket = f"unix://{cluster.lab.paths.run}/nodes/kube-1/docker.sock"
     (directory / "manifests").rename(directory / "stopped")

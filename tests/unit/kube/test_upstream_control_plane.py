@@ -47,6 +47,18 @@ def test_missing_programs_are_named_with_the_command_that_installs_them(tmp_path
     assert "conda-forge kubernetes-server etcd" in raised.value.hint
 
 
+@pytest.mark.parametrize("has_etcdutl", [False, True])
+def test_etcdutl_is_in_the_pod_of_etcd_if_it_is_installed(tmp_path, has_etcdutl):
+    request = programs_in(tmp_path / "bin", "v1.34.3")
+    if has_etcdutl:
+        (tmp_path / "bin/etcdutl").touch(mode=0o755)
+    (tmp_path / "kubernetes").mkdir()
+    installation = Installation(tmp_path, "kube-1", "192.0.2.1")
+    installation.write_manifests(["etcd"], select_binaries(request, None))
+    manifest = (installation.manifests / "etcd.yaml").read_text()
+    assert ("mountPath: /usr/local/bin/etcdutl" in manifest) == has_etcdutl
+
+
 @pytest.mark.parametrize("version", ["v1.30.9", "unknown"])
 def test_an_old_or_unknown_version_is_refused(tmp_path, version):
     with pytest.raises(Unsupported, match="kube-apiserver"):

@@ -140,7 +140,8 @@ class Installation:
 
 def _program_files(component: str, binaries: Binaries) -> dict[str, str]:
     """Return a component's programs and their libraries, by path in its container."""
-    programs = {f"/usr/local/bin/{name}": binaries.paths[name] for name in COMPONENTS[component]}
+    names = [name for name in COMPONENTS[component] if name in binaries.paths]
+    programs = {f"/usr/local/bin/{name}": binaries.paths[name] for name in names}
     libraries, missing = library_closure(map(Path, programs.values()))
     if missing:
         raise Unsupported(f"cannot run {component}: it needs {', '.join(missing)}")

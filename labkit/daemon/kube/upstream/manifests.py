@@ -19,12 +19,12 @@ API_PORT = 6443
 NODE_DIR = "/var/lib/docker/kubernetes"
 """The node's counterpart of /etc/kubernetes: only /var/lib/docker is private to a lab node."""
 COMPONENTS: Mapping[str, tuple[str, ...]] = {
-    "etcd": ("etcd", "etcdctl"),
+    "etcd": ("etcd", "etcdctl", "etcdutl"),
     "kube-apiserver": ("kube-apiserver",),
     "kube-controller-manager": ("kube-controller-manager",),
     "kube-scheduler": ("kube-scheduler",),
 }
-"""The programs in the pod of each component."""
+"""The programs in the pod of each component, as far as they are installed."""
 START_TIMEOUT_S = 240
 """How long a component may take to start, as with kubeadm."""
 _CPU_REQUESTS = {
