@@ -83,3 +83,9 @@ def test_index_sets_merge_without_expanding():
     assert (str(indexes), len(indexes), 7 in indexes) == ("0-1999999999", 2_000_000_000, True)
     assert list(IndexSet.parse("1,3-4").missing(6)) == [0, 2, 5]
     assert IndexSet.parse("1,3-4").count_common(IndexSet.parse("0-3")) == 2
+
+
+async def test_negative_completions_of_an_indexed_job_are_a_field_error(plane):
+    spec = f"completionMode: Indexed, completions: -1, {template('restartPolicy: Never')}"
+    (refusal,) = await plane.create("jobs.batch/default/a", f"spec: {{{spec}}}")
+    assert "spec.completions: Invalid value: -1" in refusal

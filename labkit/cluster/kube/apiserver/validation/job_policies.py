@@ -23,7 +23,7 @@ def check_job_policies(errors: FieldErrors, spec: Json) -> None:
             if name in spec:
                 errors.invalid(name, spec[name], _NEEDS_INDEXES)
     else:
-        if spec.get("maxFailedIndexes", 0) > spec.get("completions", 2**31):
+        if spec.get("maxFailedIndexes", -(2**31)) > spec.get("completions", 2**31):
             reason = "must be less than or equal to completions"
             errors.invalid("maxFailedIndexes", spec["maxFailedIndexes"], reason)
         if "successPolicy" in spec:
