@@ -20,6 +20,13 @@ def test_a_good_day():
     assert len(tasks(world.truth)) == 3
 
 
+def test_replicas_beyond_the_limit_per_node_stay_pending():
+    limited = service(replicas=8, Placement={"MaxReplicas": 2})
+    truth = live([(0.0, begin(limited))], 1, faults=Faults.none(), seconds=5.0).truth
+    assert sorted(task.node_id for task in running(truth)) == ["n1", "n1", "n2", "n2", "n3", "n3"]
+    assert sum(task.status.state is TaskState.PENDING for task in tasks(truth)) == 2
+
+
 def test_scaling_restarts_nothing():
     """Also of a service that says nothing of its ports."""
     events = [(0.0, begin(service())), (3.0, respec(replicas=5))]

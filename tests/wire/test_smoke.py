@@ -111,6 +111,7 @@ def test_build_caches_steps_and_the_image_survives_push_and_pull(
     (context / "a").write_text("first\n")
     first_id = docker("build", "-q", "-t", image, str(context))
     assert docker("build", "-q", "-t", image, str(context)) == first_id
+    assert docker("build", "-q", "--no-cache", str(context)) != first_id
     (context / "a").write_text("other\n")
     assert docker("build", "-q", "-t", image, str(context)) != first_id
 
@@ -148,6 +149,19 @@ def test_a_network_resolves_names_publishes_ports_and_excludes_others(docker: Do
     address = docker("inspect", "-f", "{{.NetworkSettings.Networks.front.IPAddress}}", "web")
     docker("run", "--rm", "busybox", "nc", "-w", "1", address.strip(), "8080", status=1)
     assert "active endpoints" in docker("network", "rm", "front", status=1)
+
+
+def test_a_container_reaches_its_own_published_port(docker: Docker) -> None:
+    flags = ("--name", "web", "--hostname", "web-1", "-p", "8080")
+    docker("run", "-d", *flags, "busybox", "sh", "-c", SERVE_HOSTNAME)
+    port = docker("port", "web", "8080").split()[0].rpartition(":")[2]
+    gateway = docker("inspect", "-f", "{{.NetworkSettings.Networks.bridge.Gateway}}", "web").strip()
+    fetch = ("exec", "web", "timeout", "5", "wget", "-q", "-O", "-", f"http://{gateway}:{port}")
+
+    def answers() -> None:
+        assert docker(*fetch) == "web-1\n"
+
+    eventually(answers)
 
 
 def test_a_volume_outlives_its_container(docker: Docker) -> None:

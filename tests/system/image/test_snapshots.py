@@ -214,6 +214,7 @@ def test_removing_a_tree_deeper_than_a_path_can_be_named(tmp_path: Path) -> None
     assert os.listdir(tmp_path) == []
 
 
+@pytest.mark.quick
 def test_deletions_in_an_archive_become_the_overlays_marks(
     store: ImageStore, busybox: str, tmp_path: Path
 ) -> None:
@@ -234,14 +235,15 @@ def test_deletions_in_an_archive_become_the_overlays_marks(
     row = store.layers.unpack(io.BytesIO(buffer.getvalue()), None)
     layer = store.layers.path(row.diff_id)
     assert layer is not None
-    for folder in ("upper", "work"):
-        (tmp_path / folder).mkdir()
+    for folder in ("upper", "work", "middle/home/hidden"):
+        (tmp_path / folder).mkdir(parents=True)
     base = store.layer_paths(store.get(busybox))[0]
-    spec = RootSpec((layer, base), tmp_path / "upper", tmp_path / "work")
+    spec = RootSpec((layer, tmp_path / "middle", base), tmp_path / "upper", tmp_path / "work")
     listing = run_in(spec, "ls etc home; stat -c %a tmp", tmp_path / "merged")
     assert "passwd" not in listing
     assert "group" in listing
     assert "new" in listing
+    assert "hidden" not in listing
     assert listing.endswith("755\n")
 
 
