@@ -1,0 +1,29 @@
+"""An exercise whose containers are not root says so where there is only one user ID."""
+
+from pathlib import Path
+from unittest.mock import Mock
+
+import pytest
+
+from labkit.daemon.labkitd.status import one_id_warning
+from labkit.notebook.course.files import course_files
+from labkit.notebook.grading.checks import NotGradableHere
+from labkit.notebook.grading.self_check import unmet_needs
+from labkit.notebook.grading.state.world import World
+from labkit.notebook.grading.submissions.exercise import Exercise
+
+
+def test_the_grader_needs_a_range_for_exercise_21() -> None:
+    exercise = Exercise.load(course_files() / "exercises/21-access-control")
+    assert unmet_needs(exercise, Mock(id_base=None)) == ("user-ids",)
+    assert unmet_needs(exercise, Mock(id_base=100_000)) == ()
+
+
+def test_a_check_recognizes_the_warning_of_the_daemon(tmp_path: Path) -> None:
+    uid_map = tmp_path / "uid_map"
+    world = World(Mock(), Mock(get=lambda _: {"warnings": one_id_warning(uid_map)}))
+    uid_map.write_text("0 1000 1\n1 100000 65536\n")
+    world.require_user_ids()
+    uid_map.write_text("0 1000 1\n")
+    with pytest.raises(NotGradableHere, match="labkit doctor"):
+        world.require_user_ids()
