@@ -185,10 +185,13 @@ def _main(
             flags.changed.add(name)
     low, high = command.operands
     if len(args) < low or (high is not None and len(args) > high):
-        raise CommandError(
-            f"error: expected 'kubectl {path} {command.usage}'\n"
-            f"See 'kubectl {path} -h' for help and examples"
-        )
+        usage = f"kubectl {path} {command.usage}"
+        see_help = f"See 'kubectl {path} -h' for help and examples"
+        if path.startswith("create ") and command.operands == (1, 1):
+            raise CommandError(
+                f"error: exactly one NAME is required, got {len(args)}\n{see_help}", hint=usage
+            )
+        raise CommandError(f"error: expected '{usage}'\n{see_help}")
     _merge_template_into_output(flags)
     call = Call(path, flags, args, after, surface, cwd, paths, clients)
     if flags.given("dry-run"):

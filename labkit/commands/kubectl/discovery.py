@@ -196,7 +196,13 @@ class RestMapper:
             references = []
             for arg in words:
                 kind, slash, name = arg.partition("/")
-                if not slash or not name or "/" in name:
+                if slash and (not kind or not name or "/" in name):
+                    raise CommandError(
+                        "error: arguments in resource/name form must have a single resource and "
+                        "name",
+                        hint="write TYPE/NAME, such as deployment/web",
+                    )
+                if not slash:
                     raise CommandError(
                         "error: there is no need to specify a resource type as a separate argument "
                         "when passing arguments in resource/name form (e.g. 'kubectl get "
@@ -211,4 +217,6 @@ class RestMapper:
             kinds += category or [self.find(arg)]
         if len(words) == 1:
             return [ResourceRef(kind) for kind in kinds]
+        if "" in words:  # an unset shell variable must not select every object
+            raise CommandError("error: resource name may not be empty")
         return [ResourceRef(kind, name) for kind in kinds for name in words[1:]]

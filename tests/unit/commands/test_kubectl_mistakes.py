@@ -111,7 +111,7 @@ def test_control_characters_are_escaped(sandbox, line):
     ("line", "message"),
     [
         ("patch configmap -p 'data: {a: c}'", "no name was specified"),
-        ("create job new --image busybox date", "expected 'kubectl create job NAME"),
+        ("create job new --image busybox date", "exactly one NAME is required, got 2"),
         ("create clusterrole new --verb GET --non-resource-url /healthz", "invalid verb: 'GET'"),
         ("get pod web -o jsonpath=", "no template given"),
     ],

@@ -193,8 +193,10 @@ def create_job(call: Call) -> int:
             ],
         }
         spec = template["spec"]
+    elif not call.flags["image"]:
+        raise CommandError("error: either --image or --from must be specified")
     else:
-        containers = [container_spec(name, required_flag(call, "image"), call.after)]
+        containers = [container_spec(name, call.flags["image"], call.after)]
         spec = {"template": _pod_template(containers, restartPolicy="Never")}
     value = {
         "apiVersion": "batch/v1",
@@ -232,8 +234,9 @@ def _create_by_name_handler(kind: str) -> Callable[[Call], int]:
         metadata = {"creationTimestamp": None, "name": call.args[0]}
         value: JsonDict = {"apiVersion": "v1", "kind": kind, "metadata": metadata}
         if kind == "Namespace":
-            value |= {"spec": {}, "status": {}}
-        create_object(call, value, f"error: failed to create {kind.lower()}")
+            create_object(call, value | {"spec": {}, "status": {}})
+        else:
+            create_object(call, value, f"error: failed to create {kind.lower()}")
         return 0
 
     return make

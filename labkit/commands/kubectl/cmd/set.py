@@ -8,6 +8,7 @@ from typing import Any
 
 from labkit.base.errors import CommandError
 from labkit.base.types import JsonDict
+from labkit.client.kube import KubeError
 from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.discovery import Kind
@@ -185,14 +186,14 @@ def _env_from_source(call: Call) -> list[JsonDict]:
     if kind.plural not in fields:
         raise CommandError(f"error: unsupported resource specified in --from: {kind.plural}")
     source, keys = call.client.get(kind.path(call.namespace, name)), call.flags["keys"]
-    return [
-        {
-            "name": call.flags["prefix"] + re.sub("[^A-Za-z0-9_]", "_", key).upper(),
-            "valueFrom": {fields[kind.plural]: {"key": key, "name": name}},
-        }
-        for key in sorted(source.get("data") or {})
-        if not keys or key in keys
-    ]
+    env = []
+    for key in sorted(key for key in source.get("data") or {} if not keys or key in keys):
+        variable = re.sub("[^A-Za-z0-9_]", "_", key).upper()
+        if variable != key:
+            call.warn(f"Warning: key {key} transferred to {variable}")
+        reference = {fields[kind.plural]: {"key": key, "name": name}}
+        env.append({"name": call.flags["prefix"] + variable, "valueFrom": reference})
+    return env
 
 
 def _list_env(call: Call) -> int:
@@ -243,7 +244,15 @@ def change_containers(
 
 
 def _patch_pod_spec(call: Call, kind: Kind, value: JsonDict, body: JsonDict, what: str) -> None:
-    after = send_patch(call, path_of(kind, value), value, body, STRATEGIC, manager="kubectl-set")
+    path = path_of(kind, value)
+    try:
+        after = send_patch(call, path, value, body, STRATEGIC, manager="kubectl-set")
+    except KubeError as error:
+        subject = {
+            "resource requirements": "resources update to pod template",
+            "serviceaccount": "ServiceAccountName",
+        }.get(what, f"{what} update to pod template:")
+        raise CommandError(f"error: failed to patch {subject} {error.said}") from None
     if call.flags["output"] or not is_unchanged(call, value, after):
         print_write_result(call, kind, after, f"{what} updated")
 

@@ -127,7 +127,7 @@ class LiveView(View):
         try:
             fresh = dict(self._fetch())
         except NotFound as error:
-            fresh = {**self.state, "error": f"this is the last picture of it. {error}"}
+            fresh = {**self.state, "error": f"{error} (this is the last known state)"}
         except (LabkitError, OSError) as error:
             fresh = {**self.state, "error": str(error) or type(error).__name__}
         if fresh != self.state:
