@@ -57,6 +57,9 @@ def test_ready_pods_serve_at_the_port_of_that_name():
     view.put("pods/default/a", pod("a", "10.244.0.2"), 2)
     view.put("pods/default/b", pod("b", "10.244.1.2", ready=False), 3)
     view.put("pods/default/c", pod("c", "10.244.1.3", app="other"), 4)
+    terminating = pod("d", "10.244.1.4")
+    terminating["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"
+    view.put("pods/default/d", terminating, 5)
     [subset] = endpoints(view)
     assert [item["ip"] for item in subset["addresses"]] == ["10.244.0.2"]
     assert [item["ip"] for item in subset["notReadyAddresses"]] == ["10.244.1.2"]

@@ -204,9 +204,11 @@ def _hostname(service: Json, pod: Json) -> str:
 
 
 def _subsets(service: Json, pods: Sequence[Json]) -> list[Json]:
-    """Group pods into subsets by their port numbers."""
+    """Group pods into subsets by their port numbers. Only slices list terminating pods."""
     groups: dict[Any, dict[str, list[Json]]] = {}
     for pod in pods:
+        if is_terminating(pod) and not service["spec"].get("publishNotReadyAddresses"):
+            continue
         ports = _ports(service, pod)
         if not ports and service["spec"].get("ports"):  # no targetPort names a port of this pod
             continue
