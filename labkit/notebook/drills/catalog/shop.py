@@ -164,8 +164,11 @@ def _judge_user(app: App) -> str:
 
 
 def _judge_orders(app: App) -> str:
+    # A volume is on a tmpfs too if the lab's home is, but only as a subdirectory (field 4).
     script = """grep -q <first_order> "$DATA_DIR/orders" || echo the earlier orders are missing
-        df -P "$DATA_DIR/orders" | awk 'NR == 2 && ($6 == "/" || $1 == "tmpfs") { exit 1 }' ||
+        awk '$1 == "mnt_id:" { id = $2 }
+            $1 == id && ($5 == "/" || ($4 == "/" && / - tmpfs /)) { exit 1 }
+            ' /proc/self/fdinfo/0 /proc/self/mountinfo < "$DATA_DIR/orders" ||
         echo the orders would not outlive the container"""
     return next((r.stdout.splitlines()[0] for r in app.run("api", script) if r.stdout), "")
 
