@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import tarfile
 from collections.abc import Sequence
 from dataclasses import replace
@@ -36,6 +37,7 @@ _OF_REGISTRY = """.replace(
 """A patch for Yarn 1, which uses a lock file's URLs whatever registry is set (npm has an
 option).
 """
+_BUILTIN = re.compile(rb"/(usr/share/nodejs/[\w/-]+\.js)\0")
 _MANAGERS = ("npm", "npx", "pnpm", "pnpx", "yarn", "yarnpkg")
 _MODULES = "usr/local/lib/node_modules"
 _YARN = "1.22.22"
@@ -52,6 +54,15 @@ def _add_modules(root: RootBuilder, top: Path, name: str) -> None:
             path = Path(directory, entry)
             if not path.is_symlink():
                 root.copy(path, f"{_MODULES}/{name}/{path.relative_to(source)}")
+
+
+def _add_builtins(root: RootBuilder, packages: Sequence[DebianPackage]) -> None:
+    """Add the scripts that Debian's libnode names and loads at its start, from other packages."""
+    tops = [*(package.root for package in packages), Path("/")]
+    for library in sorted(path for path in root.paths() if "/libnode.so" in path):
+        for path in sorted({name.decode() for name in _BUILTIN.findall(root.read(library))}):
+            if source := next((top / path for top in tops if (top / path).is_file()), None):
+                root.copy(source.resolve(), path)
 
 
 def _from_registry(name: str, version: str) -> Path | None:
@@ -82,6 +93,7 @@ def _unpack(root: RootBuilder, tarball: Path, directory: str) -> None:
 
 def _finish(root: RootBuilder, packages: Sequence[DebianPackage]) -> None:
     top = next(package.root for package in packages if package.name == "nodejs")
+    _add_builtins(root, packages)
     _add_modules(root, top, "npm")
     if f"{_MODULES}/npm/package.json" not in root:
         # Debian's nodejs has no npm, and Debian's npm needs 400 packages.
