@@ -169,9 +169,14 @@ class Guide:
         from IPython.utils.capture import capture_output
 
         if step.question and step.outcome:
-            with capture_output():
-                happened = str(evaluate(self.shell, step.outcome))
-            _show(outcome_of(read_question(step.question), happened))
+            try:
+                with capture_output():
+                    happened = str(evaluate(self.shell, step.outcome))
+                _show(outcome_of(read_question(step.question), happened))
+            except Exception as error:  # noqa: BLE001 - the lab is not in the expected state
+                problem = f"Cannot determine the outcome ({type(error).__name__}: {error})."
+                _show(gap_note(f"{problem} Look for an error above, or start this part again."))
+                return
         if step.explanation:
             display(Markdown(step.explanation))  # type: ignore[no-untyped-call]
 
