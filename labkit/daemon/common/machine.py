@@ -54,7 +54,7 @@ def prepare_machine(paths: LabPaths, mode: str) -> Machine:
     capabilities = probe(paths)
     if mode not in ("auto", capabilities.mode, "hollow"):
         raise Unsupported(
-            f"cannot run in mode {mode}: this machine offers {capabilities.mode}",
+            f"cannot run in {mode} mode: this machine supports {capabilities.mode} mode",
             hint="`labkit doctor` shows what is missing",
         )
     if "hollow" in (mode, capabilities.mode):
