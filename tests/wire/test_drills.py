@@ -81,7 +81,7 @@ def built(drill: Drill, parent: Path, *, broken: bool = True) -> Iterator[Runner
 
 def settling_time_s(drill: Drill) -> float:
     """Return how long to watch for what an orchestrator does after a command has returned."""
-    return 1.0 if drill.scenario.name in ("swarm", "kubernetes") else 0.0
+    return 0.0 if drill.scenario.name == "docker" else 2.0
 
 
 def eventually(condition: Callable[[], bool]) -> bool:
