@@ -6,13 +6,12 @@ directory would control the Docker socket.
 
 from __future__ import annotations
 
-import hashlib
 import os
 import stat
-from dataclasses import dataclass
 from pathlib import Path
 
 from labkit.base.errors import SystemFailure
+from labkit.base.lazy_dataclasses import dataclass
 
 __all__ = ["MAX_SOCKET_PATH", "LabPaths"]
 
@@ -52,6 +51,8 @@ class LabPaths:
     @property
     def instance(self) -> str:
         """Eight hexadecimal digits that distinguish this lab's cgroups and links from others."""
+        import hashlib  # loads OpenSSL, which most commands do not need
+
         return hashlib.sha256(os.fsencode(self.home)).hexdigest()[:8]
 
     @property

@@ -2,13 +2,12 @@
 
 Sizes are binary when parsed (`64m` is 64 MiB, as in Docker's flags) but decimal when printed
 (`1.2MB`, as in Docker's tables). Durations follow Go's time.ParseDuration. Nothing here reads a
-clock.
+clock. Every command imports this module, so `decimal` is imported only where it is needed.
 """
 
 from __future__ import annotations
 
 import re
-from decimal import Decimal, InvalidOperation
 
 from labkit.base.errors import InvalidParameter
 
@@ -43,6 +42,8 @@ def parse_bytes(text: str) -> int:
 
     Raises InvalidParameter with the message of Docker's client.
     """
+    from decimal import Decimal
+
     match = _BYTES.match(text.strip())
     if match is None or match.group(1).count(".") > 1:
         raise InvalidParameter(f"invalid size: '{text}'")
@@ -55,6 +56,8 @@ def parse_bytes(text: str) -> int:
 
 def parse_cpus(text: str) -> int:
     """Parse a decimal such as `1.5` into billionths of a CPU (NanoCPUs)."""
+    from decimal import Decimal, InvalidOperation
+
     try:
         nano = Decimal(text) * 1_000_000_000
     except InvalidOperation:
@@ -76,6 +79,8 @@ def parse_duration_ns(text: str) -> int:
         return 0
     if not rest:
         raise InvalidParameter(f'time: invalid duration "{text}"')
+    from decimal import Decimal
+
     total = Decimal(0)
     position = 0
     while position < len(rest):
@@ -146,11 +151,7 @@ def format_duration(nanoseconds: int) -> str:
     if rest < 1_000_000_000:
         for unit, size in (("ms", 1_000_000), ("µs", 1_000), ("ns", 1)):
             if rest >= size:
-                return (
-                    sign + f"{Decimal(rest) / size:f}".rstrip("0").rstrip(".") + unit
-                    if (rest % size)
-                    else f"{sign}{rest // size}{unit}"
-                )
+                return sign + f"{rest / size:.6f}".rstrip("0").rstrip(".") + unit
     seconds_total, fraction = divmod(rest, 1_000_000_000)
     minutes_total, seconds = divmod(seconds_total, 60)
     hours, minutes = divmod(minutes_total, 60)

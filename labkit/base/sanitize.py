@@ -12,16 +12,17 @@ from typing import Any
 
 __all__ = ["for_terminal", "replace_surrogates"]
 
-_SURROGATE = re.compile("[\ud800-\udfff]")
+# Not compiled here, because every command imports this module and few need the patterns.
+_SURROGATE = "[\ud800-\udfff]"
 # C0, DEL and C1 except tab and newline, and the bidirectional overrides and isolates.
-_CONTROL_CHARS = re.compile("[\\x00-\\x08\\x0b-\\x1f\\x7f-\\x9f\u202a-\u202e\u2066-\u2069]")
+_CONTROL_CHARS = "[\\x00-\\x08\\x0b-\\x1f\\x7f-\\x9f\u202a-\u202e\u2066-\u2069]"
 
 
 def for_terminal(text: str) -> str:
     """Return `text` with its control characters escaped, except for newlines and tabs."""
-    if text.isascii() and text.isprintable():
+    if text.isascii() and text.replace("\n", "").isprintable():
         return text
-    return _replace_in_string(_CONTROL_CHARS.sub(_escape_match, text))
+    return _replace_in_string(re.sub(_CONTROL_CHARS, _escape_match, text))
 
 
 def _escape_match(match: re.Match[str]) -> str:
@@ -30,7 +31,7 @@ def _escape_match(match: re.Match[str]) -> str:
 
 
 def _replace_in_string(text: str) -> str:
-    return text if text.isascii() else _SURROGATE.sub("\N{REPLACEMENT CHARACTER}", text)
+    return text if text.isascii() else re.sub(_SURROGATE, "\N{REPLACEMENT CHARACTER}", text)
 
 
 def replace_surrogates(value: Any) -> Any:

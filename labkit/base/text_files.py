@@ -27,7 +27,7 @@ __all__ = [
     "read_text",
 ]
 
-_UNUSUAL_WHITESPACE = re.compile("[\u00a0\u1680\u2000-\u200d\u202f\u205f\u2060\u3000\ufeff]")
+_UNUSUAL_WHITESPACE = "[\u00a0\u1680\u2000-\u200d\u202f\u205f\u2060\u3000\ufeff]"
 # The UTF-32 little-endian BOM begins with the UTF-16 one, so it is tested first.
 _BOMS = (
     (codecs.BOM_UTF8, "utf-8-sig"),
@@ -112,7 +112,7 @@ def describe_unusual_whitespace(text: str) -> str:
 
     Text copied from web pages and chats often contains such characters.
     """
-    match = _UNUSUAL_WHITESPACE.search(text)
+    match = re.search(_UNUSUAL_WHITESPACE, text)
     if match is None:
         return ""
     line = text.count("\n", 0, match.start()) + 1

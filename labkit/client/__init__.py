@@ -2,19 +2,23 @@
 
 from __future__ import annotations
 
-from labkit.client.client import (
-    API_VERSION_MAX,
-    ApiError,
-    Client,
-    ConnectFailed,
-    HijackedStream,
-    LabClient,
-    Response,
-    StreamResponse,
-    api_error,
-)
-from labkit.client.encoding import encode_query
-from labkit.client.spawn import ensure_daemon, is_daemon_running
+from importlib import import_module
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from labkit.client.client import (
+        API_VERSION_MAX,
+        ApiError,
+        Client,
+        ConnectFailed,
+        HijackedStream,
+        LabClient,
+        Response,
+        StreamResponse,
+        api_error,
+    )
+    from labkit.client.encoding import encode_query
+    from labkit.client.spawn import ensure_daemon, is_daemon_running
 
 __all__ = [
     "API_VERSION_MAX",
@@ -30,3 +34,14 @@ __all__ = [
     "ensure_daemon",
     "is_daemon_running",
 ]
+
+_MODULES = {"encode_query": "encoding", "ensure_daemon": "spawn", "is_daemon_running": "spawn"}
+
+
+if not TYPE_CHECKING:
+
+    def __getattr__(name: str) -> Any:
+        """Import the Docker client on first use, because kubectl does not need it."""
+        if name not in __all__:
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        return getattr(import_module(f"{__name__}.{_MODULES.get(name, 'client')}"), name)

@@ -7,38 +7,20 @@ import os
 import select
 import socket
 import threading
-from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import InvalidParameter
+from labkit.client.dialed_connection import DialedConnection
 
 if TYPE_CHECKING:
     import ssl
 
     from labkit.client.ssh import SshDialer
 
-__all__ = ["ConnectionPool", "DialedConnection"]
+__all__ = ["ConnectionPool"]
 
 _IDLE_MAX = 4
-
-
-class DialedConnection(http.client.HTTPConnection):
-    """HTTP over the socket that `dial` returns for a timeout."""
-
-    def __init__(
-        self,
-        dial: Callable[[float | None], socket.socket],
-        host: str,
-        port: int | None,
-        timeout_s: float | None,
-    ) -> None:
-        super().__init__(host, port, timeout=timeout_s)
-        self._dial = dial
-
-    def connect(self) -> None:
-        """Open the socket. Raises OSError."""
-        self.sock = self._dial(self.timeout)
 
 
 def _dial_unix(path: str, timeout_s: float | None) -> socket.socket:

@@ -7,19 +7,18 @@ import json
 import socket
 import ssl
 from collections.abc import Iterator, Mapping
-from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote, urlencode, urlsplit
 
 from labkit.base.errors import CommandError
-from labkit.client.connection_pool import DialedConnection
+from labkit.client.dialed_connection import DialedConnection
 from labkit.client.kubeconfig import KubeContext
 from labkit.client.streams import StreamResponse
-from labkit.client.websocket import WebSocket, handshake
 
 if TYPE_CHECKING:
     from labkit.client.exec_credential import Credential
+    from labkit.client.websocket import WebSocket
 
 __all__ = ["DEFAULT_TIMEOUT_S", "KubeClient", "KubeError", "RepeatedHeaders"]
 
@@ -101,6 +100,8 @@ class KubeClient:
         """Switch to the plugin's current credential. As in client-go, it is sent only over TLS."""
         if self.context.plugin is None or self._tls is None:
             return
+        from dataclasses import replace
+
         credential = self.context.plugin.credential()
         if credential is not self._credential:
             self._use_credentials(
@@ -247,6 +248,8 @@ class KubeClient:
 
     def socket(self, path: str, query: Query, protocols: tuple[str, ...]) -> WebSocket:
         """Open a WebSocket to a path. Raises KubeError."""
+        from labkit.client.websocket import WebSocket, handshake
+
         connection = self._connect(self._timeout_s)
         response = self._send(connection, "GET", path, query, None, handshake(protocols))
         if response.status != 101:

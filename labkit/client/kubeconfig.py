@@ -7,12 +7,12 @@ import contextlib
 import os
 import re
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
 from labkit.base.errors import CommandError
+from labkit.base.lazy_dataclasses import dataclass, field
 from labkit.base.paths import LabPaths
 from labkit.base.shapes import shape_error
 from labkit.base.text_files import describe_yaml_error, read_text
@@ -343,6 +343,8 @@ def _resolve_context(
     # As in client-go, static credentials take precedence over a plugin.
     if not credentials.get("exec") or resolved.token or resolved.certificate:
         return resolved
+    from dataclasses import replace
+
     directory = merged.origins["users", user].parent
     return replace(resolved, plugin=_exec_plugin(credentials["exec"], directory, cluster, resolved))
 

@@ -5,9 +5,7 @@ from __future__ import annotations
 import contextlib
 import os
 import re
-import signal
 import sys
-import threading
 from collections.abc import Callable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, BinaryIO
 
@@ -21,13 +19,10 @@ if TYPE_CHECKING:
 
 __all__ = ["TerminalSurface", "print_error", "run_for_lab"]
 
-_FORWARDED = (
-    *(signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT, signal.SIGUSR1, signal.SIGUSR2),
-    *(signal.SIGALRM, signal.SIGCONT),
-)
+_FORWARDED = ("SIGTERM", "SIGHUP", "SIGQUIT", "SIGUSR1", "SIGUSR2", "SIGALRM", "SIGCONT")
 
 
-_MAGIC = re.compile(
+_MAGIC = (
     r"%lab (?=(?:capture|chaos|clock|doctor|down|kube|load|logs|nodes|raft|reset|status|up|view)\b)"
     r"|%(?=(?:compose|docker|host|kubectl|swarm)\b)"
 )
@@ -163,6 +158,8 @@ class TerminalSurface(Surface):
 
         SIGINT is not forwarded: it arrives as KeyboardInterrupt.
         """
+        import signal
+        import threading
 
         def forward(number: int, _frame: object) -> None:
             send(signal.Signals(number).name.removeprefix("SIG"))
@@ -170,7 +167,8 @@ class TerminalSurface(Surface):
         if threading.current_thread() is not threading.main_thread():
             yield
             return
-        previous_handlers = {number: signal.signal(number, forward) for number in _FORWARDED}
+        numbers = [signal.Signals[name] for name in _FORWARDED]
+        previous_handlers = {number: signal.signal(number, forward) for number in numbers}
         try:
             yield
         finally:
@@ -182,6 +180,7 @@ class TerminalSurface(Surface):
         """Put the terminal in raw mode. `resize` is called with its size now and on every
         change.
         """
+        import signal
         import termios
         import tty
 
@@ -210,7 +209,7 @@ def print_error(error: LabkitError, program: str) -> int:
     """Print an error and its hint to stderr, and return its exit code."""
     print(f"{program}: {error.message}", file=sys.stderr)
     if error.hint:
-        print(f"  next: {_MAGIC.sub('labkit ', error.hint)}", file=sys.stderr)
+        print(f"  next: {re.sub(_MAGIC, 'labkit ', error.hint)}", file=sys.stderr)
     return error.exit_code
 
 

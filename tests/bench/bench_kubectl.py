@@ -20,7 +20,7 @@ LABKIT = str(Path(sys.executable).with_name("labkit"))
 COMMANDS = {
     "kubectl": ["kubectl", "get", "pods"],
     "labkit": [LABKIT, "kubectl", "get", "pods"],
-    "floor": [sys.executable, "-c", "import dataclasses, http.client, json, pathlib, ssl, typing"],
+    "floor": [sys.executable, "-c", "import http.client, json, pathlib, ssl, typing"],
 }
 
 

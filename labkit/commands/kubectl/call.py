@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import CommandError, InvalidParameter
+from labkit.base.lazy_dataclasses import dataclass, field
 from labkit.base.quantities import parse_duration_ns
 from labkit.base.sanitize import for_terminal
 from labkit.client.kube import DEFAULT_TIMEOUT_S, KubeClient
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 __all__ = ["Call"]
 
 
-@dataclass
+@dataclass()
 class Call:
     """A command with its flags and arguments, like kubectl's Factory. It connects on first use."""
 
@@ -44,7 +44,7 @@ class Call:
     dry_run: DryRun = DryRun.NONE
     change_cause: str = ""
     """The command line that `--record` stores in every object that is written."""
-    _has_printed_object: bool = field(default=False, init=False)
+    _has_printed_object = False
 
     @cached_property
     def client(self) -> KubeClient:

@@ -3,9 +3,10 @@
 This mirrors client-go's discovery client and RESTMapper.
 """
 
-from __future__ import annotations
+# No postponed annotations: NamedTuple would start Python's compiler for them, in every command.
 
 from collections.abc import Iterable, Iterator, Mapping
+from functools import cached_property
 from typing import Any, NamedTuple
 from urllib.parse import quote
 
@@ -95,12 +96,18 @@ class RestMapper:
 
     def __init__(self, client: KubeClient) -> None:
         self._client = client
-        self._cached: list[Kind] | None = None
 
     def __iter__(self) -> Iterator[Kind]:
-        if self._cached is None:
-            self._cached = [*self._discover("/api"), *self._discover("/apis")]
-        return iter(self._cached)
+        yield from self._core_kinds
+        yield from self._group_kinds  # the larger document, which a core kind never needs
+
+    @cached_property
+    def _core_kinds(self) -> list[Kind]:
+        return list(self._discover("/api"))
+
+    @cached_property
+    def _group_kinds(self) -> list[Kind]:
+        return list(self._discover("/apis"))
 
     def _discover(self, path: str) -> Iterator[Kind]:
         discovery = self._client.request("GET", path, accept=_ACCEPT)[0]
@@ -213,7 +220,8 @@ class RestMapper:
             return references
         kinds: list[Kind] = []
         for arg in words[0].split(","):
-            category = [served for served in self if arg in served.categories]
+            is_core = any(arg in (core.plural, core.singular) for core in self._core_kinds)
+            category = [] if is_core else [served for served in self if arg in served.categories]
             kinds += category or [self.find(arg)]
         if len(words) == 1:
             return [ResourceRef(kind) for kind in kinds]

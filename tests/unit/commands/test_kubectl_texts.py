@@ -111,7 +111,7 @@ def test_every_unknown_field_gets_its_right_name(monkeypatch, unknown, hint):
 
 def test_a_kind_in_other_letters_is_told_with_the_right_ones():
     kinds = RestMapper(SimpleNamespace())
-    kinds._cached = [Kind("pods", "Pod", "", "v1", True)]
+    kinds._core_kinds, kinds._group_kinds = [Kind("pods", "Pod", "", "v1", True)], []
     with pytest.raises(CommandError, match='no matches for kind "POD"') as refused:
         kinds.of({"apiVersion": "v1", "kind": "POD"})
     assert refused.value.hint == "did you mean kind: Pod with apiVersion: v1?"
