@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
+import time
 from collections.abc import AsyncGenerator, Callable
 from concurrent.futures import ThreadPoolExecutor
 from itertools import chain, islice
@@ -34,8 +35,13 @@ T = TypeVar("T")
 _LOG = logging.getLogger("labkit.store")
 _GROUP_BYTES = 4_000_000
 _HEAD_BYTES = 100
+_WAL_PAGES = 100
 _MIN_COMPACTION_BYTES = 16_000_000
 """The log is compacted once it exceeds both this size and that of the last snapshot."""
+_INLINE_BYTES_MAX = 32_000
+_INLINE_SAVE_S_MAX = 0.002
+"""While saves average less than this, the event loop performs the small ones itself: waking a
+thread and being woken by it takes longer than a sync on an SSD. One stall ends that for a while."""
 
 
 _PLAIN, _SEALED = "store.sqlite", "sealed.sqlite"
@@ -73,6 +79,7 @@ class LocalStore:
         self._task: asyncio.Task[None] | None = None
         self._is_running = False
         self._journal_bytes = 0
+        self._average_save_s = 2 * _INLINE_SAVE_S_MAX  # a disk is slow until it has shown otherwise
         self._compact_at_bytes = _MIN_COMPACTION_BYTES
 
     async def __aenter__(self) -> Self:
@@ -157,8 +164,12 @@ class LocalStore:
                 break
             count += 1
         group, self._waiting = self._waiting[:count], self._waiting[count:]
+        batches = [batch for batch, _ in group]
         try:
-            await self._in_thread(self._save, [batch for batch, _ in group])
+            if size <= _INLINE_BYTES_MAX and self._average_save_s < _INLINE_SAVE_S_MAX:
+                self._save(batches)
+            else:
+                await self._in_thread(self._save, batches)
         except DiskFull as error:
             _LOG.error("%s", error)
             for _, future in group:
@@ -199,7 +210,7 @@ class LocalStore:
         self._journal_bytes = 0
         self._compact_at_bytes = max(_MIN_COMPACTION_BYTES, sum(map(len, records)))
 
-    # -- the disk, in its own thread ----------------------------------
+    # -- the disk -----------------------------------------------------
 
     async def _in_thread(self, work: Callable[..., T], *arguments: Any) -> T:
         loop = asyncio.get_running_loop()
@@ -209,7 +220,8 @@ class LocalStore:
         self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         if self._cipher is not None:
             _encrypt_legacy_log(self._folder, self._cipher)
-        self._disk = SqliteDisk(self._folder / (_PLAIN if self._cipher is None else _SEALED))
+        path = self._folder / (_PLAIN if self._cipher is None else _SEALED)
+        self._disk = SqliteDisk(path, wal_pages=_WAL_PAGES)
         records = iter(self._disk.records())
         for record in records:
             plain = self._open(record)
@@ -225,8 +237,10 @@ class LocalStore:
     def _save(self, batches: list[Batch]) -> None:
         assert self._disk is not None
         record = self._seal(pack_group(Group(tuple(batches))))
+        started_at = time.monotonic()
         self._disk.write(record)
         self._disk.sync()
+        self._average_save_s += (time.monotonic() - started_at - self._average_save_s) / 8
         self._journal_bytes += len(record)
 
     def _seal(self, plain: bytes) -> bytes:

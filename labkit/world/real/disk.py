@@ -15,6 +15,8 @@ from labkit.base.errors import SystemFailure
 
 __all__ = ["DiskFull", "SqliteDisk"]
 
+_INSERT = "INSERT INTO journal (record) VALUES (?)"
+
 
 class DiskFull(SystemFailure):
     """The disk is full; nothing was written."""
@@ -25,8 +27,12 @@ class SqliteDisk:
 
     __slots__ = ("_connection", "_pending", "path", "syncs")
 
-    def __init__(self, path: Path) -> None:
-        """Open or create the file with mode 0600. Raises SystemFailure."""
+    def __init__(self, path: Path, *, wal_pages: int = 1000) -> None:
+        """Open or create the file with mode 0600. Raises SystemFailure.
+
+        After `wal_pages` pages, SQLite overwrites its log in place. Such a sync is faster, because
+        the file's size stays the same, but each restart of the log costs two more.
+        """
         self.path = path
         self._pending: list[bytes] = []
         self.syncs = 0
@@ -39,6 +45,7 @@ class SqliteDisk:
         try:
             self._connection.execute("PRAGMA journal_mode=WAL")
             self._connection.execute("PRAGMA synchronous=FULL")
+            self._connection.execute(f"PRAGMA wal_autocheckpoint={wal_pages:d}")
             self._connection.execute("PRAGMA locking_mode=EXCLUSIVE")
             self._connection.execute(
                 "CREATE TABLE IF NOT EXISTS journal (seq INTEGER PRIMARY KEY, record BLOB NOT NULL)"
@@ -67,13 +74,15 @@ class SqliteDisk:
     def _commit(self, records: Sequence[bytes], *, anew: bool) -> None:
         execute = self._connection.execute
         try:
+            if len(records) == 1 and not anew:  # one statement is a transaction by itself
+                execute(_INSERT, records)
+                self.syncs += 1
+                return
             execute("BEGIN IMMEDIATE")
             try:
                 if anew:
                     execute("DELETE FROM journal")
-                self._connection.executemany(
-                    "INSERT INTO journal (record) VALUES (?)", [(record,) for record in records]
-                )
+                self._connection.executemany(_INSERT, [(record,) for record in records])
                 execute("COMMIT")
             except BaseException:
                 if self._connection.in_transaction:  # a full disk has already rolled it back

@@ -1,7 +1,9 @@
 """The Store port, as a store in memory, one on a disk and a replicated one keep it."""
 
 import asyncio
+import threading
 import time
+from types import SimpleNamespace
 
 import pytest
 
@@ -9,12 +11,14 @@ from labkit.base.errors import InvalidParameter, Unavailable
 from labkit.cluster.store.errors import Compacted, FutureRevision
 from labkit.cluster.store.interface import BATCH_BYTES_MAX, VALUE_BYTES_MAX, Batch, Op
 from labkit.cluster.store.keyspace import Keyspace
+from labkit.daemon.controlplane import local_store
 from labkit.daemon.controlplane.local_store import LocalStore
 from labkit.daemon.controlplane.members import persistence, settings
 from labkit.daemon.controlplane.members.group import Members
 from labkit.daemon.controlplane.members.store import MemberStore
 from labkit.daemon.controlplane.memory_store import MemoryStore
 from labkit.world.real.cipher import AesGcm
+from labkit.world.real.disk import SqliteDisk
 
 
 def put(key, value=b"", based_on=None):
@@ -169,6 +173,32 @@ async def test_writes_of_many_clients_share_their_syncs(tmp_path):
     async with LocalStore(tmp_path) as store:
         await asyncio.gather(*(store.write(put(f"k/{n}", b"x" * 2000)) for n in range(500)))
         assert store._disk.syncs < 20
+
+
+async def test_only_small_writes_to_a_fast_disk_are_synced_on_the_event_loop(tmp_path, monkeypatch):
+    disk = SimpleNamespace(now=0.0, sync_s=0.0, thread=None)
+    real_sync = SqliteDisk.sync
+
+    def sync(self):
+        real_sync(self)
+        disk.now += disk.sync_s
+        disk.thread = threading.current_thread()
+
+    monkeypatch.setattr(SqliteDisk, "sync", sync)
+    monkeypatch.setattr(local_store, "time", SimpleNamespace(monotonic=lambda: disk.now))
+
+    async def blocks_the_loop(sync_s, size=100):
+        disk.sync_s = sync_s
+        await store.write(put(f"k/{store.keyspace.revision}", b"x" * size))
+        return disk.thread is threading.current_thread()
+
+    async with LocalStore(tmp_path) as store:
+        assert not any([await blocks_the_loop(0.01) for _ in range(5)])
+        assert [await blocks_the_loop(0.0003) for _ in range(20)][-1]
+        assert not await blocks_the_loop(0.0003, size=100_000)
+        assert [await blocks_the_loop(0.1) for _ in range(3)] == [True, False, False]
+    async with LocalStore(tmp_path) as store:
+        assert len((await store.read("")).items) == 29
 
 
 async def test_several_members_go_on_with_what_one_store_held(tmp_path, short_tmp):

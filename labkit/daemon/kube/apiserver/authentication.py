@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ssl
 import time
+from functools import lru_cache
 
 from aiohttp import web
 
@@ -27,6 +28,7 @@ _VERBS = {
     "PATCH": "patch",
     "DELETE": "delete",
 }
+_expiry_time = lru_cache(maxsize=64)(ssl.cert_time_to_seconds)  # strptime is slow
 
 
 class Authenticator:
@@ -69,7 +71,7 @@ class Authenticator:
         certificate = transport.get_extra_info("peercert")
         if not certificate:
             return ANONYMOUS
-        if ssl.cert_time_to_seconds(certificate["notAfter"]) < time.time():
+        if _expiry_time(certificate["notAfter"]) < time.time():
             raise StatusError("Unauthorized", "Unauthorized")
         attributes = [pair for rdn in certificate.get("subject", ()) for pair in rdn]
         name = next((value for field, value in attributes if field == "commonName"), "")

@@ -80,6 +80,7 @@ class Credentials:
         context = tls_context(issued, self.authority.certificate, server=True)
         context.verify_mode = ssl.CERT_OPTIONAL
         context.verify_flags |= _NO_CHECK_TIME
+        context.num_tickets = 0  # kubectl never resumes a session, and tickets delay its request
         return context
 
 

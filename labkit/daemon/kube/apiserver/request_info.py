@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import lru_cache
 from math import isfinite
 from typing import Any, NamedTuple
 
@@ -96,6 +97,7 @@ def parse_request_info(catalog: Catalog, path: str) -> RequestInfo:
     return RequestInfo(resource, version, namespace, rest[1], rest[2], "/".join(rest[3:]))
 
 
+@lru_cache(maxsize=32)
 def negotiate_response_format(accept: str) -> ResponseFormat:
     """Return the first supported format in an Accept header. Raises NotAcceptable."""
     for media_range in accept.split(",") if accept else ("*/*",):

@@ -79,11 +79,13 @@ class ApiServer:
         driver = WorkQueue(cluster.view, selected, UNWATCHED_RESOURCES)
         runner = Runner(driver, cluster.commit, cluster.record, cluster.now)
 
+        loop = asyncio.get_running_loop()
+
         def on_update(update: Update) -> None:
             if update.now is None and update.key.startswith("persistentvolumes/"):
                 remove_volume_directory(update, volumes_dir)
             driver.on_update(update)
-            runner.wake()
+            loop.call_soon(runner.wake)  # the writer's response goes out first
 
         stops = [cluster.subscribe(on_update)]
         if chosen("certificate-controller"):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Callable, Iterable, Mapping
+from functools import lru_cache
 from typing import Any, TypeAlias
 
 from labkit.base.types import JsonDict
@@ -122,14 +123,17 @@ def _apply_service_account(get_latest: GetLatest, value: JsonDict, spec: JsonDic
         _mount_token(spec, name)
 
 
-def _mount_token(spec: JsonDict, account: str) -> None:
-    """Mount the token, the cluster's CA certificate and the namespace at the standard path."""
+@lru_cache(maxsize=64)
+def _token_volume_name(account: str) -> str:
     # Kubernetes uses a random suffix. Deriving it from the account keeps a template's pods
     # identical.
     digest = hashlib.sha256(account.encode()).digest()
-    volume = "kube-api-access-" + "".join(
-        SUFFIX_LETTERS[b % len(SUFFIX_LETTERS)] for b in digest[:5]
-    )
+    return "kube-api-access-" + "".join(SUFFIX_LETTERS[b % len(SUFFIX_LETTERS)] for b in digest[:5])
+
+
+def _mount_token(spec: JsonDict, account: str) -> None:
+    """Mount the token, the cluster's CA certificate and the namespace at the standard path."""
+    volume = _token_volume_name(account)
     mount = {"name": volume, "readOnly": True, "mountPath": TOKEN_MOUNT_PATH}
     is_mounted = False
     for field in ("initContainers", "containers"):

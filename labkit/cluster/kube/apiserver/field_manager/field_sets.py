@@ -34,6 +34,7 @@ _UNMANAGED = frozenset(
     }
 )
 _UNTYPED = SchemaField(ANY)
+_SCALARS = (str, int)
 
 
 def fields_of(value: Mapping[str, Any], type_: SchemaType) -> FieldSet:
@@ -46,6 +47,9 @@ def _of_mapping(value: Mapping[str, Any], type_: SchemaType, path: str, *, holds
     for name, inner in value.items():
         field_path = f"{path}{name}"
         if field_path in _UNMANAGED:
+            continue
+        if isinstance(inner, _SCALARS):  # most fields, and they need no schema
+            fields[f"f:{name}"] = {}
             continue
         child_fields = _of(inner, field_of(type_, name), f"{field_path}.", holds=holds)
         if (

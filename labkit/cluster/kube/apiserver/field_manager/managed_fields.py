@@ -80,7 +80,7 @@ def track_update(
     modified = changed_fields(before, after, type_)
     if not modified and not changed_fields(after, before, type_):
         return with_entries(after, entries)
-    present = fields_of(after, type_)
+    present = fields_of(after, type_) if entries else {}
     new_entries: dict[FieldManager, Entry] = {}
     for owner, entry in entries.items():
         remaining = _present(entry["fieldsV1"], present)
