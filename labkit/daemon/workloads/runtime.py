@@ -8,6 +8,7 @@ from an earlier process, is ignored.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import json
 import logging
 import os
@@ -34,6 +35,10 @@ __all__ = ["Workloads"]
 
 _LOG = logging.getLogger("labkit.agents")
 _VERSION_BYTES = 128
+_BURST_ACTIONS = 8
+_BURST_DELAY_S = 0.1
+"""While so many actions run, reports are collected for up to this long, as SwarmKit's dispatcher
+always does. Each batch costs the control plane a commit, and the CPU time delays the actions."""
 
 W = TypeVar("W")
 R = TypeVar("R")
@@ -75,6 +80,8 @@ class Workloads(Generic[W, R]):
         self._adopted: dict[str, Any] = {}
         self._pending_reports: dict[str, R] = {}
         self._reports_ready = asyncio.Event()
+        self._action_count = 0
+        self._burst_over = asyncio.Event()
         self._closed = False
         self.version = _read(file)
         self.is_told = False
@@ -176,6 +183,7 @@ class Workloads(Generic[W, R]):
 
     async def _do(self, name: str, entry: _Workload, action: Any) -> None:
         event: Done | Failed
+        self._action_count += 1
         try:
             event = Done(action, await self._perform(name, action))
         except LabkitError as error:
@@ -185,6 +193,9 @@ class Workloads(Generic[W, R]):
         except Exception as error:  # noqa: BLE001  one workload's trouble must not stop the others
             _LOG.exception("%s: %s", name, type(action).__name__)
             event = Failed(action, f"{type(error).__name__}: {error}")
+        self._action_count -= 1
+        if not self._action_count:
+            self._burst_over.set()
         if not self._closed and self._workloads.get(name) is entry:
             self._dispatch(name, event)
 
@@ -194,6 +205,11 @@ class Workloads(Generic[W, R]):
         """Yield the latest report of each workload that changed since the previous batch."""
         while True:
             await self._reports_ready.wait()
+            if self._action_count >= _BURST_ACTIONS:
+                self._burst_over.clear()
+                with contextlib.suppress(TimeoutError):
+                    async with asyncio.timeout(_BURST_DELAY_S):
+                        await self._burst_over.wait()
             self._reports_ready.clear()
             batch, self._pending_reports = self._pending_reports, {}
             if batch:

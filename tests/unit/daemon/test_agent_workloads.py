@@ -15,6 +15,7 @@ from labkit.cluster.control.executor import (
     SetVersion,
     Unassigned,
 )
+from labkit.daemon.workloads import runtime
 from labkit.daemon.workloads.runtime import Workloads
 
 
@@ -120,6 +121,22 @@ async def test_reports_are_the_newest_of_each(make):
     assert await anext(reports) == {"a": "Done", "b": "Done"}
     agent.report_again()
     assert await anext(reports) == {"a": "Done", "b": "Done"}
+
+
+@pytest.mark.parametrize(
+    ("count", "delay_s", "reported"), [(7, 60, "Assigned"), (8, 60, "Done"), (8, 0.01, "Assigned")]
+)
+async def test_reports_wait_for_a_burst_of_actions_up_to_a_limit(
+    make, monkeypatch, count, delay_s, reported
+):
+    monkeypatch.setattr(runtime, "_BURST_DELAY_S", delay_s)
+    gate = asyncio.Event()
+    agent = make(Script(Assigned=("act",)), lambda *_: gate.wait())
+    agent.assign(version(1), dict.fromkeys(map(str, range(count)), 1))
+    batch = asyncio.ensure_future(anext(agent.reports()))
+    await asyncio.wait([batch], timeout=0.05 if reported == "Done" else 30)
+    gate.set()
+    assert list((await batch).values()) == [reported] * count
 
 
 async def test_an_answer_to_what_is_gone_wakes_nothing(make):
