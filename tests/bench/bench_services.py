@@ -89,7 +89,7 @@ class Swarm:
     def clear(self) -> None:
         for service in self.ask("GET", "/services") or ():
             self.ask("DELETE", f"/services/{service['ID']}")
-        while self.ask("GET", "/containers/json"):
+        while self.ask("GET", "/containers/json?all=1"):  # removals would delay the next round
             time.sleep(0.1)
 
 
