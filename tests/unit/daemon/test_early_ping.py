@@ -1,15 +1,17 @@
 from __future__ import annotations
 
+import contextlib
 import queue
 import socket
 import time
 from collections.abc import Iterator
+from email.utils import parsedate_to_datetime
 from pathlib import Path
 
 import pytest
 
 from labkit.daemon.common.sockets import listen_unix
-from labkit.daemon.labkitd.early_ping import EarlyPing
+from labkit.daemon.labkitd.early_ping import EarlyPing, ping_response
 
 
 def _connect(path: Path) -> socket.socket:
@@ -84,6 +86,56 @@ def test_a_client_that_leaves_or_closes_is_forgotten(listener: socket.socket) ->
         assert _answer(client, b"OK")
         assert client.recv(10) == b""
     assert early_ping.hand_over() == {listener: []}
+
+
+def test_the_response_has_the_current_date(listener, monkeypatch) -> None:
+    with monkeypatch.context() as patch:
+        patch.setattr(time, "time", lambda: 0)
+        early_ping = EarlyPing([listener])
+        template = ping_response(head_only=False).split(b"\r\n")
+    with _connect_to(listener) as client:
+        client.sendall(b"GET /_ping?a=%s HTTP/1.1\r\nconnection: CLOSE\r\n\r\n")
+        *head, date, closing, _, _ = _answer(client, b"\r\n\r\nOK").split(b"\r\n")
+        assert client.recv(10) == b""
+    assert (head, closing) == (template[:-3], b"Connection: close")
+    assert parsedate_to_datetime(date.decode()[6:]).timestamp() == pytest.approx(
+        time.time(), abs=60
+    )
+    early_ping.hand_over()
+
+
+@pytest.mark.parametrize(
+    "request_bytes",
+    [
+        b"GET /_ping HTTP/1.0\r\n\r\n",
+        b"GET /_pings HTTP/1.1\r\n\r\n",
+        b"POST /_ping HTTP/1.1\r\n\r\n",
+        b"GET /_ping?\r\n\r\n HTTP/1.1\r\n\r\n",
+        b"GET /_ping HTTP/1.1\r\nA: \0\r\n\r\n",
+        b"GET /_ping HTTP/1.1\r\nA: " + b"a" * 20_000 + b"\r\n\r\n",
+    ],
+    ids=range(6),
+)
+def test_what_only_resembles_a_ping_goes_to_the_server(listener, request_bytes) -> None:
+    early_ping = EarlyPing([listener])
+    received = queue.Queue()
+    early_ping.forward_to(lambda _, connection: received.put(connection))
+    with _connect_to(listener) as client:
+        client.sendall(request_bytes)
+        with received.get(timeout=5) as connection:
+            assert connection.recv(1 << 16) == request_bytes
+    early_ping.hand_over()
+
+
+def test_many_idle_connections_are_kept_and_do_not_block_a_ping(listener) -> None:
+    early_ping = EarlyPing([listener])
+    with contextlib.ExitStack() as stack:
+        for _ in range(200):
+            client = stack.enter_context(_connect_to(listener))
+            client.sendall(b"GET /_ping HTTP/1.1\r\n\r\n")
+            _answer(client, b"\r\n\r\nOK")
+        connections = early_ping.hand_over()[listener]
+        assert len({stack.enter_context(sock).fileno() for sock in connections}) == 200
 
 
 def _connect_to(listener: socket.socket) -> socket.socket:
