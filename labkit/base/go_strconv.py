@@ -19,7 +19,7 @@ _ESCAPES = {
 }
 _TRUE = frozenset({"1", "t", "T", "TRUE", "true", "True"})
 _FALSE = frozenset({"0", "f", "F", "FALSE", "false", "False"})
-_INTEGER = re.compile(
+_INTEGER = (
     r"[+-]?(?:0[xX](?:_?[0-9a-fA-F])+|0[bB](?:_?[01])+|0[oO]?(?:_?[0-7])+|0|[1-9](?:_?[0-9])*)\Z"
 )
 
@@ -67,7 +67,7 @@ def parse_bool(text: str) -> bool:
 
 
 def _parse_integer(text: str, function: str, low: int, high: int) -> int:
-    if not _INTEGER.match(text) or (low == 0 and text[:1] in "+-"):
+    if not re.match(_INTEGER, text) or (low == 0 and text[:1] in "+-"):
         raise ValueError(f"strconv.{function}: parsing {go_quote(text)}: invalid syntax")
     digits = text.replace("_", "")
     sign = digits[:1] if digits[:1] in "+-" else ""

@@ -2,7 +2,7 @@
 
 Sizes are binary when parsed (`64m` is 64 MiB, as in Docker's flags) but decimal when printed
 (`1.2MB`, as in Docker's tables). Durations follow Go's time.ParseDuration. Nothing here reads a
-clock. Every command imports this module, so `decimal` is imported only where it is needed.
+clock. Every command imports this module, so `decimal` and the patterns are loaded on first use.
 """
 
 from __future__ import annotations
@@ -21,9 +21,9 @@ __all__ = [
     "parse_duration_ns",
 ]
 
-_BYTES = re.compile(r"(\d+(?:\.\d+)*) ?(?:([kmgtp])i?b?|b)?\Z", re.IGNORECASE)
+_BYTES = r"(?i)(\d+(?:\.\d+)*) ?(?:([kmgtp])i?b?|b)?\Z"
 _BINARY = {"k": 1 << 10, "m": 1 << 20, "g": 1 << 30, "t": 1 << 40, "p": 1 << 50}
-_DURATION_PART = re.compile(r"(\d+(?:\.\d*)?|\.\d+)(ns|us|µs|μs|ms|s|m|h)")
+_DURATION_PART = r"(\d+(?:\.\d*)?|\.\d+)(ns|us|µs|μs|ms|s|m|h)"
 _UNIT_NS = {
     "ns": 1,
     "us": 1_000,
@@ -44,7 +44,7 @@ def parse_bytes(text: str) -> int:
     """
     from decimal import Decimal
 
-    match = _BYTES.match(text.strip())
+    match = re.match(_BYTES, text.strip())
     if match is None or match.group(1).count(".") > 1:
         raise InvalidParameter(f"invalid size: '{text}'")
     factor = _BINARY.get((match.group(2) or "").lower(), 1)
@@ -84,7 +84,7 @@ def parse_duration_ns(text: str) -> int:
     total = Decimal(0)
     position = 0
     while position < len(rest):
-        match = _DURATION_PART.match(rest, position)
+        match = re.compile(_DURATION_PART).match(rest, position)
         if match is None:
             problem = "missing unit in" if re.fullmatch(r"[\d.]*\d[\d.]*", rest) else "invalid"
             raise InvalidParameter(f'time: {problem} duration "{text}"')

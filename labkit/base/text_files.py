@@ -10,7 +10,6 @@ from __future__ import annotations
 import codecs
 import json
 import re
-import unicodedata
 from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
@@ -116,6 +115,8 @@ def describe_unusual_whitespace(text: str) -> str:
     if match is None:
         return ""
     line = text.count("\n", 0, match.start()) + 1
+    import unicodedata
+
     name = unicodedata.name(match[0], "a character without a name").lower()
     return f"line {line} has a {name} (U+{ord(match[0]):04X}), which only looks like a space"
 

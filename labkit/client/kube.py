@@ -13,7 +13,7 @@ from urllib.parse import quote, urlencode, urlsplit
 
 from labkit.base.errors import CommandError
 from labkit.client.dialed_connection import DialedConnection
-from labkit.client.kubeconfig import KubeContext
+from labkit.client.kubeconfig import KubeContext, encode_host
 from labkit.client.streams import StreamResponse
 
 if TYPE_CHECKING:
@@ -129,12 +129,14 @@ class KubeClient:
 
             sock = connect_through(self.context.proxy_url, host, port, timeout_s)
         else:
-            sock = socket.create_connection((host, port), timeout_s)
+            address: Any = encode_host(host), port  # bytes are valid, although typeshed omits them
+            sock = socket.create_connection(address, timeout_s)
         if sock.family != socket.AF_UNIX:
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if self._tls is None:
             return sock
-        return self._tls.wrap_socket(sock, server_hostname=self.context.tls_server_name or host)
+        server_name = encode_host(self.context.tls_server_name or host)
+        return self._tls.wrap_socket(sock, server_hostname=server_name)
 
     def _send(
         self,

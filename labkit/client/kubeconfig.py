@@ -27,6 +27,7 @@ __all__ = [
     "KubeContext",
     "MergedConfig",
     "config_files",
+    "encode_host",
     "merge_configs",
     "read_config",
     "read_context",
@@ -395,11 +396,20 @@ def _proxy_url(cluster: Mapping[str, Any], name: str) -> str:
     return proxy
 
 
+def encode_host(host: str) -> bytes:
+    """Return a host name as DNS and TLS need it. Raises ValueError.
+
+    An IPv4 address, as the lab's own cluster has, spares the import of the IDNA codec.
+    """
+    is_ipv4 = all(part.isdecimal() and len(part) <= 3 for part in host.split("."))
+    return host.encode("ascii" if is_ipv4 else "idna")
+
+
 def _server_url(cluster: Mapping[str, Any], name: str) -> str:
     server: str = (cluster.get("server") or "").rstrip("/")
     try:
         url = urlsplit(server)
-        host = (url.hostname or "").encode("idna")
+        host = encode_host(url.hostname or "")
         is_valid = url.scheme in ("http", "https") and bool(host) and url.port != 0
     except ValueError:
         is_valid = False

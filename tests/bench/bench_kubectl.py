@@ -15,7 +15,7 @@ from pathlib import Path
 
 from tests.wire.conftest import private_lab
 
-ROUNDS = 30
+ROUNDS = 60
 LABKIT = str(Path(sys.executable).with_name("labkit"))
 COMMANDS = {
     "kubectl": ["kubectl", "get", "pods"],
@@ -40,9 +40,11 @@ def main() -> None:
         run_ms("kubectl", "create", "deployment", "web", "--image=nginx", "--replicas=3")
         run_ms("kubectl", "rollout", "status", "deployment/web")
         rounds = [[run_ms(*command) for command in COMMANDS.values()] for _ in range(ROUNDS)]
-    medians = [statistics.median(times) for times in zip(*rounds, strict=True)]
-    for name, median in zip(COMMANDS, medians, strict=True):
-        print(f"{name:<8} {median:6.1f} ms  {median / medians[0]:.2f} of kubectl's time")
+    for index, name in enumerate(COMMANDS):
+        median = statistics.median(times[index] for times in rounds)
+        # The machine's speed drifts, so each time is compared with kubectl's in the same round.
+        ratio = statistics.median(times[index] / times[0] for times in rounds)
+        print(f"{name:<8} {median:6.1f} ms  {ratio:.2f} of kubectl's time")
 
 
 if __name__ == "__main__":

@@ -11,7 +11,7 @@ from labkit.base.errors import CommandError
 
 __all__ = ["evaluate", "relaxed", "select"]
 
-_FILTER = re.compile(r"@?(?P<path>[^=!<>]*?)\s*(?:(?P<sign>==|!=|<=|>=|<|>)\s*(?P<value>.+))?\Z")
+_FILTER = r"@?(?P<path>[^=!<>]*?)\s*(?:(?P<sign>==|!=|<=|>=|<|>)\s*(?P<value>.+))?\Z"
 
 
 def relaxed(text: str) -> str:
@@ -180,7 +180,7 @@ def _subscript(value: Any, subscript: str) -> Iterator[Any]:
 
 
 def _matches_filter(condition: str, value: Any) -> bool:
-    match = _FILTER.match(condition.strip())
+    match = re.match(_FILTER, condition.strip())
     if match is None:
         raise CommandError(f"error: error parsing jsonpath filter {condition}")
     values = select(match["path"].strip(), value)
