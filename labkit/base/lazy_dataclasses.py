@@ -8,6 +8,7 @@ usual. Base classes, `__post_init__`, `ClassVar` and other options are not suppo
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable
 from functools import cache
 from typing import TYPE_CHECKING, Any
@@ -83,6 +84,7 @@ def _dataclass(*, frozen: bool = False, slots: bool = False) -> Callable[[type],
             return hash(tuple(getattr(self, name) for name in fields))
 
         deferred = [*_DEFERRED]
+        deferred += ["__replace__"] if sys.version_info >= (3, 13) else []
         deferred += _DEFERRED_IF_FROZEN if frozen else ()
         deferred += _DEFERRED_IF_FROZEN_SLOTS if frozen and slots else ()
         members |= {name: _Deferred(name, standard_class) for name in deferred}

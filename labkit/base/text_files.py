@@ -114,9 +114,9 @@ def describe_unusual_whitespace(text: str) -> str:
     match = re.search(_UNUSUAL_WHITESPACE, text)
     if match is None:
         return ""
-    line = text.count("\n", 0, match.start()) + 1
     import unicodedata
 
+    line = text.count("\n", 0, match.start()) + 1
     name = unicodedata.name(match[0], "a character without a name").lower()
     return f"line {line} has a {name} (U+{ord(match[0]):04X}), which only looks like a space"
 

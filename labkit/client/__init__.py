@@ -36,12 +36,16 @@ __all__ = [
 ]
 
 _MODULES = {"encode_query": "encoding", "ensure_daemon": "spawn", "is_daemon_running": "spawn"}
+_SUBMODULES = ("client", "encoding", "errors", "spawn", "streams")
+"""Earlier releases imported these with the package, so programs may use them as attributes."""
 
 
 if not TYPE_CHECKING:
 
     def __getattr__(name: str) -> Any:
         """Import the Docker client on first use, because kubectl does not need it."""
+        if name in _SUBMODULES:
+            return import_module(f"{__name__}.{name}")
         if name not in __all__:
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
         return getattr(import_module(f"{__name__}.{_MODULES.get(name, 'client')}"), name)

@@ -21,7 +21,9 @@ CONTEXT = KubeContext("https://127.0.0.1:1", token="hunter2", key=b"hunter2")
 
 def test_the_functions_of_dataclasses_accept_it():
     assert dataclasses.replace(CONTEXT, namespace="shop").namespace == "shop"
-    assert dataclasses.replace(CONTEXT, namespace="shop").token == "hunter2"
+    assert (
+        getattr(copy, "replace", dataclasses.replace)(CONTEXT, namespace="shop").token == "hunter2"
+    )
     assert dataclasses.asdict(Flags({"a": 1})) == {
         "values": {"a": 1},
         "changed": set(),
@@ -67,5 +69,6 @@ def test_kubectl_get_starts_without_the_slow_imports():
 import sys
 import labkit.cli, labkit.commands.entry_points, labkit.commands.kubectl.cmd.get
 print(*{"dataclasses", "inspect", "decimal", "yaml", "labkit.client.client"} & {*sys.modules})
+assert labkit.client.spawn.ensure_daemon is labkit.client.ensure_daemon
 """
     assert subprocess.check_output([sys.executable, "-c", script], text=True).split() == []
