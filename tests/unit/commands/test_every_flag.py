@@ -77,7 +77,7 @@ def isolated(monkeypatch, tmp_path, short_tmp):
     lookup = socket.getaddrinfo
 
     def loopback_only(host, *args, **kwargs):
-        if host != "127.0.0.1":
+        if host not in ("127.0.0.1", b"127.0.0.1"):
             pytest.fail(f"a command looked up {host}")
         return lookup(host, *args, **kwargs)
 
