@@ -91,7 +91,7 @@ int lk_answer_pings(int stop, struct lk_sockets *sockets, const char *const resp
         watched[count] = (struct pollfd){stop, POLLIN, 0};
         if (poll(watched, count + 1, -1) < 0) {
             if (errno != EINTR)
-                poll(NULL, 0, ACCEPT_RETRY_MS); /* out of memory; nobody else would accept */
+                poll(NULL, 0, ACCEPT_RETRY_MS); /* out of memory: retry */
             continue;
         }
         if (watched[count].revents != 0)

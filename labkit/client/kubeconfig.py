@@ -399,7 +399,7 @@ def _proxy_url(cluster: Mapping[str, Any], name: str) -> str:
 def encode_host(host: str) -> bytes:
     """Return a host name as DNS and TLS need it. Raises ValueError.
 
-    An IPv4 address, as the lab's own cluster has, spares the import of the IDNA codec.
+    An IPv4 address is encoded as ASCII, because importing the IDNA codec is slow.
     """
     is_ipv4 = all(part.isdecimal() and len(part) <= 3 for part in host.split("."))
     return host.encode("ascii" if is_ipv4 else "idna")

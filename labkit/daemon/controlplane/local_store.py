@@ -36,12 +36,13 @@ _LOG = logging.getLogger("labkit.store")
 _GROUP_BYTES = 4_000_000
 _HEAD_BYTES = 100
 _WAL_PAGES = 100
+"""A short SQLite log makes the sync of a small write faster; see SqliteDisk."""
 _MIN_COMPACTION_BYTES = 16_000_000
 """The log is compacted once it exceeds both this size and that of the last snapshot."""
 _INLINE_BYTES_MAX = 32_000
 _INLINE_SAVE_S_MAX = 0.002
-"""While saves average less than this, the event loop performs the small ones itself: waking a
-thread and being woken by it takes longer than a sync on an SSD. One stall ends that for a while."""
+"""While saves average less than this, small ones run on the event loop: the switch to a thread and
+back costs as much as a sync on an SSD. A stall raises the average, so the thread takes over."""
 
 
 _PLAIN, _SEALED = "store.sqlite", "sealed.sqlite"
@@ -79,7 +80,7 @@ class LocalStore:
         self._task: asyncio.Task[None] | None = None
         self._is_running = False
         self._journal_bytes = 0
-        self._average_save_s = 2 * _INLINE_SAVE_S_MAX  # a disk is slow until it has shown otherwise
+        self._average_save_s = 2 * _INLINE_SAVE_S_MAX  # start in the thread
         self._compact_at_bytes = _MIN_COMPACTION_BYTES
 
     async def __aenter__(self) -> Self:

@@ -37,8 +37,8 @@ _LOG = logging.getLogger("labkit.agents")
 _VERSION_BYTES = 128
 _BURST_ACTIONS = 8
 _BURST_DELAY_S = 0.1
-"""While so many actions run, reports are collected for up to this long, as SwarmKit's dispatcher
-always does. Each batch costs the control plane a commit, and the CPU time delays the actions."""
+"""The longest delay of a status report while at least _BURST_ACTIONS actions run. Each batch of
+reports costs the control plane a commit, whose CPU time delays the actions."""
 
 W = TypeVar("W")
 R = TypeVar("R")

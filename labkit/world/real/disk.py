@@ -64,23 +64,23 @@ class SqliteDisk:
         """Make all written records durable. Raises SystemFailure, in which case none was added."""
         if self._pending:
             pending, self._pending = self._pending, []
-            self._commit(pending, anew=False)
+            self._commit(pending, truncate=False)
 
     def replace(self, records: Sequence[bytes]) -> None:
         """Replace the whole journal in one transaction."""
-        self._commit(records, anew=True)
+        self._commit(records, truncate=True)
         self._pending = []
 
-    def _commit(self, records: Sequence[bytes], *, anew: bool) -> None:
+    def _commit(self, records: Sequence[bytes], *, truncate: bool) -> None:
         execute = self._connection.execute
         try:
-            if len(records) == 1 and not anew:  # one statement is a transaction by itself
+            if len(records) == 1 and not truncate:  # one statement is a transaction by itself
                 execute(_INSERT, records)
                 self.syncs += 1
                 return
             execute("BEGIN IMMEDIATE")
             try:
-                if anew:
+                if truncate:
                     execute("DELETE FROM journal")
                 self._connection.executemany(_INSERT, [(record,) for record in records])
                 execute("COMMIT")
