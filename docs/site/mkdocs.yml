@@ -42,6 +42,7 @@ nav:
       - docs/chapters.md
   - Guides:
       - docs/installing.md
+      - docs/upgrading.md
       - docs/machines.md
       - docs/views.md
       - docs/images.md

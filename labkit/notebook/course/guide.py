@@ -20,8 +20,8 @@ from labkit.notebook.course.banner import answer_note, gap_note, part_banner
 from labkit.notebook.course.files import chapter_document
 from labkit.notebook.course.learner_copy import refresh_start_page
 from labkit.notebook.course.lesson import BLANK, Gap, Lesson, Step, read_lesson
-from labkit.notebook.course.progress import finished, record_step, steps_done
-from labkit.notebook.course.questions import evaluate, outcome_of, read_question
+from labkit.notebook.course.progress import complete_step, steps_done
+from labkit.notebook.course.questions import evaluate, outcome_of, question_of
 from labkit.notebook.widgets.common.display import has_frontend
 
 __all__ = ["Guide", "UnfilledGap", "start_part", "track_progress"]
@@ -128,12 +128,7 @@ class Guide:
 
     def _record_step(self, step: Step) -> None:
         self.ran.add(step.id)
-        before = steps_done(self.lesson.number)
-        record_step(self.lesson.number, step.id)
-        if any(
-            finished(self.lesson, part, [*before, step.id]) != finished(self.lesson, part, before)
-            for part in self.lesson.parts
-        ):
+        if complete_step(self.lesson, step):
             refresh_start_page(self._course_copy)
 
     def _check_gap(self, step: Step, gap: Gap, source: str, ran: bool) -> bool:
@@ -172,7 +167,7 @@ class Guide:
             try:
                 with capture_output():
                     happened = str(evaluate(self.shell, step.outcome))
-                _show(outcome_of(read_question(step.question), happened))
+                _show(outcome_of(question_of(self.lesson, step), happened))
             except Exception as error:  # noqa: BLE001 - the lab is not in the expected state
                 problem = f"Cannot determine the outcome ({type(error).__name__}: {error})."
                 _show(gap_note(f"{problem} Look for an error above, or start this part again."))

@@ -15,6 +15,8 @@ bottom and can be read anywhere. Marks on its cells say what a learner gets to s
     tag "keep"                    what later parts need of this cell when they begin on their own
     labkit.part("01.2")           here a part begins; metadata labkit.minutes says how long it takes
 
+A step, a question and a part are identified by the ID of their cell, which never changes.
+
 Pure: nothing in here touches a kernel or a disk.
 """
 
@@ -72,6 +74,7 @@ class Step:
     expected: str = ""
     exit_status: Mapping[str, int | list[int]] = field(default_factory=dict, hash=False)
     needs: str = ""
+    question_id: str = ""
 
     @property
     def shown(self) -> str:
@@ -124,6 +127,7 @@ class Part:
     number: int
     title: str
     minutes: int
+    id: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -145,6 +149,10 @@ class Lesson:
         # A wrong answer may make a cell resemble another step, whose explanation would be shown.
         around = [step for step in self.steps if step.is_around(text)]
         return _most_similar(around, text) or _most_similar(self.steps, text)
+
+    def question_key(self, step: Step) -> str:
+        """Return the key under which the prediction for `step` is stored."""
+        return f"{self.number}/{step.question_id}"
 
     def kept_before(self, part: int) -> list[Step]:
         """Return the steps of earlier parts that `part` depends on."""
@@ -180,7 +188,7 @@ def read_lesson(number: str, document: Mapping[str, Any]) -> Lesson:
     cells: list[Mapping[str, Any]] = list(document.get("cells", ()))
     parts: list[Part] = []
     steps: list[Step] = []
-    title = heading = question = ""
+    title = heading = question = question_id = ""
     for index, cell in enumerate(cells):
         source = source_of(cell)
         if cell.get("cell_type") != "code":
@@ -190,22 +198,25 @@ def read_lesson(number: str, document: Mapping[str, Any]) -> Lesson:
             heading = headings[-1] if headings else heading
             continue
         if source.startswith("%%ask"):
-            question = source
+            question, question_id = source, str(cell.get("id", ""))
             continue
         if _is_outcome(cell) or "parameters" in _tags(cell):
             continue
         if part_match := _PART.search(source):
-            parts.append(
-                Part(int(part_match[2]), heading, int(_labkit_metadata(cell).get("minutes", 15)))
-            )
+            minutes = int(_labkit_metadata(cell).get("minutes", 15))
+            parts.append(Part(int(part_match[2]), heading, minutes, str(cell.get("id", ""))))
             continue
-        steps.append(_step(cell, cells[index + 1 :], len(parts), question))
-        question = ""
+        steps.append(_step(cell, cells[index + 1 :], len(parts), question, question_id))
+        question = question_id = ""
     return Lesson(number, title, tuple(parts), tuple(steps))
 
 
 def _step(
-    cell: Mapping[str, Any], following: Iterable[Mapping[str, Any]], part: int, question: str
+    cell: Mapping[str, Any],
+    following: Iterable[Mapping[str, Any]],
+    part: int,
+    question: str,
+    question_id: str,
 ) -> Step:
     outcome, expected, explanation = "", "", []
     for later in following:
@@ -232,6 +243,7 @@ def _step(
         expected,
         _labkit_metadata(cell).get("exit_status", {}),
         _labkit_metadata(cell).get("needs", ""),
+        question_id,
     )
 
 

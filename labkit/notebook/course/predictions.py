@@ -7,6 +7,7 @@ from typing import Any, TypeVar
 
 from labkit.notebook.common.answers import answers_file, read_answers, record
 from labkit.notebook.common.style import as_code
+from labkit.notebook.course.released import current_choice, current_key
 
 __all__ = ["Outcome", "Question", "expected_for", "outcome", "predict", "stored_predictions"]
 
@@ -50,7 +51,7 @@ class Question:
         return {kind: value for kind, value in data.items() if kind != "text/plain"}
 
     def _stored(self) -> str:
-        answer = read_answers(answers_file()).get(_PREFIX + self.key)
+        answer = expected_for(self.key) or ""
         return answer if answer in self.choices else ""
 
     def _store_answer(self, change: Any) -> None:
@@ -108,14 +109,24 @@ def outcome(key: str, happened: str) -> Outcome | None:
 
 def expected_for(key: str) -> str | None:
     """Return the prediction stored under `key`, or None."""
-    answer = read_answers(answers_file()).get(_PREFIX + key)
+    answer = _predictions(read_answers(answers_file())).get(key)
     return answer if isinstance(answer, str) and answer else None
 
 
 def stored_predictions() -> dict[str, object]:
     """Return the predictions that were made in the chapters, by key."""
-    answers = read_answers(answers_file("notebook"))
-    return {key.removeprefix(_PREFIX): answers[key] for key in answers if key.startswith(_PREFIX)}
+    return _predictions(read_answers(answers_file("notebook")))
+
+
+def _predictions(answers: dict[str, Any]) -> dict[str, object]:
+    """Return the predictions by key. Those of earlier releases also appear under today's key."""
+    stored = {key.removeprefix(_PREFIX): answers[key] for key in answers if key.startswith(_PREFIX)}
+    translated = {
+        current_key(key): current_choice(current_key(key), choice)
+        for key, choice in stored.items()
+        if isinstance(choice, str)
+    }
+    return translated | stored
 
 
 def _display_or_return(displayable: _Displayable) -> _Displayable | None:

@@ -1,6 +1,7 @@
-"""A learner's progress: the steps of each chapter that ran at least once.
+"""A learner's progress: the steps that ran at least once, and the parts that are finished.
 
-It is stored with the answers, in answers/course.json under LABKIT_HOME.
+It is stored with the answers, in answers/course.json under LABKIT_HOME: `ran:NN` and `parts:NN`
+hold the IDs. `steps:NN` is what releases up to 0.2.0 stored, and is only read.
 """
 
 from __future__ import annotations
@@ -8,9 +9,20 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from labkit.notebook.common.answers import answers_file, read_answers, record
-from labkit.notebook.course.lesson import Lesson, Part
+from labkit.notebook.course.lesson import Lesson, Part, Step
+from labkit.notebook.course.released import finished_parts
 
-__all__ = ["TOPICS", "finished", "part_progress", "record_step", "steps_done", "topic_of"]
+__all__ = [
+    "TOPICS",
+    "complete_step",
+    "finished",
+    "part_progress",
+    "parts_done",
+    "record_part",
+    "record_step",
+    "steps_done",
+    "topic_of",
+]
 
 _FILE = "course"
 
@@ -31,17 +43,54 @@ def topic_of(number: str) -> str:
     return next((topic for topic, numbers in TOPICS.items() if number in numbers), "kubernetes")
 
 
+def _stored_ids(key: str) -> list[str]:
+    stored = read_answers(answers_file(_FILE)).get(key)
+    return [str(cell_id) for cell_id in stored] if isinstance(stored, list) else []
+
+
+def _add_id(key: str, cell_id: str) -> None:
+    if cell_id not in (stored := _stored_ids(key)):
+        record(key, [*stored, cell_id], exercise=_FILE)
+
+
 def steps_done(number: str) -> list[str]:
     """Return the IDs of the steps of a chapter that have run."""
-    stored = read_answers(answers_file(_FILE)).get(f"steps:{number}")
-    return [str(step_id) for step_id in stored] if isinstance(stored, list) else []
+    return list(dict.fromkeys(_stored_ids(f"steps:{number}") + _stored_ids(f"ran:{number}")))
 
 
 def record_step(number: str, step: str) -> None:
     """Record that a step has run."""
-    done = steps_done(number)
-    if step not in done:
-        record(f"steps:{number}", [*done, step], exercise=_FILE)
+    _add_id(f"ran:{number}", step)
+
+
+def parts_done(number: str) -> set[str]:
+    """Return the IDs of the finished parts of a chapter."""
+    return {
+        *_stored_ids(f"parts:{number}"),
+        *finished_parts(number, _stored_ids(f"steps:{number}")),
+    }
+
+
+def record_part(number: str, part: str) -> None:
+    """Record that a part is finished. It stays finished when its cells change."""
+    _add_id(f"parts:{number}", part)
+
+
+def complete_step(lesson: Lesson, step: Step) -> bool:
+    """Record a step that succeeded, and return whether that finished its part.
+
+    A part is finished when its tasks are solved; one without a task, when its last step has run.
+    """
+    record_step(lesson.number, step.id)
+    part = next((part for part in lesson.parts if part.number == step.part), None)
+    if part is None or part.id in parts_done(lesson.number):
+        return False
+    steps = [other for other in lesson.steps if other.part == step.part]
+    required = {other.id for other in steps if other.task} or {steps[-1].id}
+    if step.id not in required or not required <= set(steps_done(lesson.number)):
+        return False
+    record_part(lesson.number, part.id)
+    return True
 
 
 def part_progress(lesson: Lesson, part: Part, done: Iterable[str]) -> float:
@@ -51,5 +100,5 @@ def part_progress(lesson: Lesson, part: Part, done: Iterable[str]) -> float:
 
 
 def finished(lesson: Lesson, part: Part, done: Iterable[str]) -> bool:
-    """Return whether a part is complete, allowing for a few skipped cells."""
-    return part_progress(lesson, part, done) >= 0.8
+    """Return whether a part is recorded as finished, or all of its steps are in `done`."""
+    return part.id in parts_done(lesson.number) or part_progress(lesson, part, done) == 1

@@ -11,18 +11,22 @@ After the experiment, the learner's prediction is shown beside the outcome.
 from __future__ import annotations
 
 import ast
+import os
 from typing import Any
 
-from labkit.base.errors import InvalidParameter
+from labkit.base.errors import CommandError, InvalidParameter
+from labkit.notebook.common.cell_rerun import CHAPTER_VARIABLE
+from labkit.notebook.course.files import chapter_document
+from labkit.notebook.course.lesson import Lesson, Step, read_lesson
 from labkit.notebook.course.predictions import Outcome, Question, expected_for
 
-__all__ = ["ask", "evaluate", "outcome_of", "read_question", "run_outcome"]
+__all__ = ["ask", "evaluate", "outcome_of", "question_of", "read_question", "run_outcome"]
 
 _last: list[Question] = []
 
 
-def read_question(text: str) -> Question:
-    """Read a question and its choices, one `- choice` a line."""
+def read_question(text: str, key: str = "") -> Question:
+    """Read a question and its choices, one `- choice` a line. `key` defaults to its wording."""
     lines = [line.strip() for line in text.splitlines() if line.strip()]
     if lines and lines[0].startswith("%%ask"):
         lines = lines[1:]
@@ -34,12 +38,29 @@ def read_question(text: str) -> Question:
             hint="write the question, then one line '- choice' for each",
         )
     question = " ".join(question_lines)
-    return Question(question, question, choices)
+    return Question(key or question, question, choices)
+
+
+def question_of(lesson: Lesson, step: Step) -> Question:
+    """Return the question that precedes a step, under the key that outlasts its wording."""
+    return read_question(step.question, lesson.question_key(step))
+
+
+def _key_in_chapter(question: Question) -> str:
+    """Return the key of the current chapter's question with this wording, or ""."""
+    number = os.environ.get(CHAPTER_VARIABLE, "")
+    try:
+        lesson = read_lesson(number, chapter_document(number))
+    except CommandError:
+        return ""
+    asked = (question_of(lesson, step) for step in lesson.steps if step.question)
+    return next((other.key for other in asked if other.question == question.question), "")
 
 
 def ask(text: str) -> Question:
     """Parse a question and store it for the next `%%outcome` cell."""
     question = read_question(text)
+    question.key = _key_in_chapter(question) or question.key
     _last[:] = [question]
     return question
 

@@ -17,7 +17,8 @@ from labkit.notebook.course.index import chapters
 from labkit.notebook.course.lesson import Step, read_lesson
 from labkit.notebook.course.predictions import stored_predictions
 from labkit.notebook.course.progress import TOPICS, topic_of
-from labkit.notebook.course.questions import read_question
+from labkit.notebook.course.questions import question_of
+from labkit.notebook.course.released import current_key, was_expected
 
 __all__ = [
     "DAY_S",
@@ -59,7 +60,8 @@ def _stored_cards() -> dict[str, Card]:
         match value:
             case {"topic": str(topic), "streak": int(streak), "due": int() | float() | None as due}:
                 if key.startswith(_PREFIX) and streak >= 0 and (due is None or 0 <= due < 1e11):
-                    name = key.removeprefix(_PREFIX)
+                    # Entries are in order of creation, so one under today's key comes last.
+                    name = current_key(key.removeprefix(_PREFIX))
                     stored[name] = Card(name, topic, streak, due)
     return stored
 
@@ -68,12 +70,15 @@ def _prediction_cards(course: Path) -> Iterator[Card]:
     predictions = stored_predictions()
     for chapter in chapters(course) if predictions else ():
         document = json.loads(chapter.notebook.read_text(encoding="utf-8"))
-        for step in read_lesson(chapter.number, document).steps:
+        lesson = read_lesson(chapter.number, document)
+        for step in lesson.steps:
             # With `needs`, the outcome depends on the machine.
             if step.question and step.expected and not step.needs:
-                question = read_question(step.question)
-                if (answer := predictions.get(question.key)) in question.choices:
-                    is_right = answer == step.expected
+                question = question_of(lesson, step)
+                if isinstance(answer := predictions.get(question.key), str) and answer:
+                    is_right = answer == step.expected or (
+                        answer not in question.choices and was_expected(question.key, answer)
+                    )
                     due = None if is_right else 0.0
                     topic = topic_of(chapter.number)
                     yield Card(question.key, topic, int(is_right), due, chapter.number, step)

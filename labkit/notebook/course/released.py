@@ -1,0 +1,81 @@
+"""What earlier releases stored about a learner, translated to the IDs of parts and questions.
+
+Up to 0.2.0, a prediction was stored under its question's wording, and a part counted as finished
+when 80% of its steps had run. released.json describes the chapters of those releases, by
+`CHAPTER/ID`:
+
+    parts       the IDs of the part's steps, one string for each release in which they differ
+    questions   `wordings`: hashes of the question's text; `expected`: the choice that was right;
+                `renamed`: the later text of choices that were reworded
+
+Stored entries are translated when they are read and are never rewritten, so an entry that has no
+translation is not lost.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Iterable
+from functools import cache
+from pathlib import Path
+from typing import Any
+
+__all__ = ["current_choice", "current_key", "finished_parts", "released_ids", "was_expected"]
+
+_FINISHED_SHARE = 0.8
+
+
+@cache
+def _table() -> dict[str, dict[str, Any]]:
+    text = Path(__file__).with_suffix(".json").read_text(encoding="utf-8")
+    return dict(json.loads(text))
+
+
+@cache
+def _keys_by_wording() -> dict[str, str]:
+    questions = _table()["questions"]
+    return {wording: key for key in questions for wording in questions[key]["wordings"]}
+
+
+def _in_chapter(section: str, number: str) -> dict[str, Any]:
+    prefix = f"{number}/"
+    entries = _table()[section].items()
+    return {key.removeprefix(prefix): value for key, value in entries if key.startswith(prefix)}
+
+
+def current_key(key: str) -> str:
+    """Return `CHAPTER/ID` if `key` is the wording of a released question, or else `key`."""
+    wording = hashlib.sha256(key.encode("utf-8", "replace")).hexdigest()[:12]
+    return _keys_by_wording().get(wording, key)
+
+
+def current_choice(key: str, choice: str) -> str:
+    """Return the latest known wording of a choice of the question `key`."""
+    return str(_table()["questions"].get(key, {}).get("renamed", {}).get(choice, choice))
+
+
+def was_expected(key: str, choice: str) -> bool:
+    """Return whether `choice` was the right answer to the question `key` when it was released."""
+    return bool(_table()["questions"].get(key, {}).get("expected") == choice)
+
+
+def finished_parts(number: str, done: Iterable[str]) -> set[str]:
+    """Return the IDs of the parts that an earlier release showed as finished after `done`."""
+    ran = set(done)
+    return {
+        part
+        for part, releases in _in_chapter("parts", number).items()
+        for steps in map(str.split, releases)
+        if len(ran.intersection(steps)) / len(steps) >= _FINISHED_SHARE
+    }
+
+
+def released_ids(number: str) -> dict[str, str]:
+    """Return the kind (`part`, `step` or `question`) of each ID in a chapter's last release."""
+    parts = _in_chapter("parts", number)
+    return {
+        **{step: "step" for releases in parts.values() for step in releases[-1].split()},
+        **dict.fromkeys(parts, "part"),
+        **dict.fromkeys(_in_chapter("questions", number), "question"),
+    }
