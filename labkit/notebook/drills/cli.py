@@ -150,26 +150,54 @@ def _requested(call: Call) -> Drill:
 def start(call: Call) -> None:
     """Run `drill start`."""
     drill = _requested(call)
-    if _stored():
-        stop(call)
-    parent = str(session.working_directory())
-    with open_runner(call, drill, parent) as runner:
-        runner.ensure_unused()
-        # Stored first, so that `stop` can clean up even if this process is killed.
+    with session.build_lock():
+        if _stored():
+            stop(call)
+        parent = str(session.working_directory())
         state = {"seed": drill.seed, "names": drill.names, "parent": parent, "hints": 0}
-        session.save_state(_STATE, {**state, "assigned": call.flags["assigned"]})
-        try:
-            runner.build()
-        except BaseException:
+        with open_runner(call, drill, parent) as runner:
+            _build(runner, {**state, "assigned": call.flags["assigned"]})
+    _describe(call, drill, state)
+
+
+def _build(runner: Runner, state: dict[str, Any]) -> None:
+    runner.ensure_unused()
+    # Stored first, so that the next command can clean up or resume if this process is killed.
+    session.save_state(_STATE, {**state, "building": True})
+    try:
+        runner.build()
+    except BaseException:
+        runner.remove()
+        session.save_state(_STATE, None)
+        raise
+    session.save_state(_STATE, {**state, "building": False})
+
+
+def _resume(call: Call) -> tuple[Drill, dict[str, Any]]:
+    """Return the current drill, built again if its build was interrupted or it was deleted."""
+    drill, state = _current(call)
+    if not state.get("building") and drill.scenario.name != "kubernetes":
+        return drill, state
+    with session.build_lock():
+        drill, state = _current(call)
+        with open_runner(call, drill, state["parent"]) as runner:
+            if state.get("building"):
+                say(call, "The drill's build did not finish, so it starts again.", "")
+            elif session.is_gone(call, runner):
+                say(call, "The drill was deleted from the cluster, so it is built again.", "")
+            else:
+                return drill, state
             runner.remove()
-            session.save_state(_STATE, None)
-            raise
-    show(call)
+            _build(runner, state)
+    return _current(call)
 
 
 def show(call: Call) -> None:
     """Run `drill show`."""
-    drill, state = _current(call)
+    _describe(call, *_resume(call))
+
+
+def _describe(call: Call, drill: Drill, state: dict[str, Any]) -> None:
     count = len(drill.names)
     size = "a build-it task" if drill.faults[0].is_task else f"{count} fault{'s' * (count > 1)}"
     say(call, f"Drill {drill.seed} ({drill.scenario.name}, {size})", "")
@@ -191,7 +219,7 @@ def _lesson(drill: Drill, fault: Fault) -> str:
 
 def check(call: Call) -> int:
     """Run `drill check`. Return 1 unless every requirement is met."""
-    drill, state = _current(call)
+    drill, state = _resume(call)
     with open_runner(call, drill, state["parent"]) as runner:
         session.becomes_solved(runner)
         verdicts = drill.verdicts(runner.world)
@@ -213,7 +241,7 @@ def check(call: Call) -> int:
 
 def hint(call: Call) -> None:
     """Run `drill hint`: show the hints so far and one more, except for repaired faults."""
-    drill, state = _current(call)
+    drill, state = _resume(call)
     with open_runner(call, drill, state["parent"]) as runner:
         faults = runner.remaining_faults()
     if not faults:

@@ -122,9 +122,15 @@ def _stored() -> dict[str, Any]:
 
 
 def _current(call: Call) -> tuple[dict[int, Drill], dict[str, Any]]:
-    """Return the tasks by number, and the state. `results` has an entry for each opened task."""
+    """Return the tasks by number, and the state.
+
+    `results` has an entry for each opened task. `building` lists the tasks whose build has begun
+    but not ended, and `kept` those that were recorded as solved before they were built again.
+    """
     if not (state := _stored()):
         raise NotFound("no exam is in progress", hint=f"{program(call)} exam start")
+    for name in ("building", "kept"):
+        state[name] = state[name] if isinstance(state.get(name), list) else []
     pairs = enumerate(zip(state["seeds"], state["names"], strict=True), 1)
     return {number: Drill(seed, (name,)) for number, (seed, name) in pairs}, state
 
@@ -139,10 +145,37 @@ def _ensure_time(call: Call, state: dict[str, Any]) -> None:
         raise Conflict("the time is up", hint=f"{program(call)} exam finish")
 
 
-def _judge(call: Call, drill: Drill, number: int, state: dict[str, Any]) -> None:
+def _judge(call: Call, drill: Drill, number: int, state: dict[str, Any]) -> bool:
+    """Record a task's result. If the task is not there, keep the earlier one and return False."""
     with open_runner(call, drill, "") as runner:
-        state["results"][str(number)] = session.becomes_solved(runner)
+        if number in state["building"] or session.is_gone(call, runner):
+            return False
+        state["results"][str(number)] = number in state["kept"] or session.becomes_solved(runner)
     session.save_state(_STATE, state)
+    return True
+
+
+def _ensure_built(call: Call, drill: Drill, number: int, state: dict[str, Any]) -> None:
+    """Build a task that is new, whose build was interrupted, or that has been deleted."""
+    was_opened = str(number) in state["results"]
+    with open_runner(call, drill, "") as runner:
+        if number in state["building"]:
+            say(call, f"The build of task {number} did not finish, so it starts again.", "")
+            runner.remove()
+        elif was_opened:
+            if not session.is_gone(call, runner):
+                return
+            say(call, f"Task {number} was deleted from the cluster, so it is built again.", "")
+            runner.remove()
+        others = [other for other in state["building"] if other != number]
+        runner.ensure_unused()
+        if state["results"].get(str(number)):
+            state["kept"] = [*state["kept"], number]
+        session.save_state(_STATE, {**state, "building": [*others, number]})
+        with session.removed_on_failure(runner):
+            runner.build()
+    state["building"] = others
+    state["results"].setdefault(str(number), False)
 
 
 def _show_table(call: Call, columns: tuple[str, ...], rows: list[tuple[str, ...]]) -> None:
@@ -187,20 +220,16 @@ def status(call: Call) -> None:
 
 def task(call: Call) -> None:
     """Run `exam task`. A task is built when it is first opened, and stays until the exam ends."""
-    tasks, state = _current(call)
-    number = next((number for number in tasks if str(number) == call.args[0]), 0)
-    if not number:
-        raise InvalidParameter(f"there is no task '{call.args[0]}'", hint=f"1 to {len(tasks)}")
-    _ensure_time(call, state)
-    if state["open"] in tasks and state["open"] != number:
-        _judge(call, tasks[state["open"]], state["open"], state)
-    if str(number) not in state["results"]:
-        with open_runner(call, tasks[number], "") as runner:
-            runner.ensure_unused()
-            with session.removed_on_failure(runner):
-                runner.build()
-        state["results"][str(number)] = False
-    session.save_state(_STATE, {**state, "open": number})
+    with session.build_lock():
+        tasks, state = _current(call)
+        number = next((number for number in tasks if str(number) == call.args[0]), 0)
+        if not number:
+            raise InvalidParameter(f"there is no task '{call.args[0]}'", hint=f"1 to {len(tasks)}")
+        _ensure_time(call, state)
+        if state["open"] in tasks and state["open"] != number:
+            _judge(call, tasks[state["open"]], state["open"], state)
+        _ensure_built(call, tasks[number], number, state)
+        session.save_state(_STATE, {**state, "open": number})
     say(call, f"Task {number} of {len(tasks)} ({_time_left(state)})", "")
     say(call, session.describe(call, tasks[number], ""))
 
@@ -211,7 +240,11 @@ def submit(call: Call) -> None:
     _ensure_time(call, state)
     if state["open"] not in tasks:
         raise Conflict("no task is open", hint=f"{program(call)} exam task 1")
-    _judge(call, tasks[state["open"]], state["open"], state)
+    if not _judge(call, tasks[state["open"]], state["open"], state):
+        raise Conflict(
+            f"cannot record task {state['open']}: it is no longer in the cluster",
+            hint=f"{program(call)} exam task {state['open']} builds it again",
+        )
     say(call, f"Task {state['open']} is recorded ({_time_left(state)}).")
 
 
@@ -238,9 +271,10 @@ def finish(call: Call) -> None:
     for number, drill in missed:
         again = f"{program(call)} drill --kind {drill.names[0]} --seed {drill.seed}"
         say(call, f"  task {number}: {again}")
-    for drill in opened.values():
-        with open_runner(call, drill, "") as runner:
-            runner.remove()
+    for number, drill in tasks.items():
+        if number in opened or number in state["building"]:
+            with open_runner(call, drill, "") as runner:
+                runner.remove()
     for number, drill in opened.items():
         session.record_drill(drill, is_right=number in solved)
     session.save_state(_STATE, None)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import fcntl
 import re
 import secrets
 import shlex
@@ -13,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import Conflict
+from labkit.base.paths import LabPaths
 from labkit.base.polling import wait_until
 from labkit.base.sanitize import for_terminal
 from labkit.client import Client
@@ -30,9 +32,11 @@ __all__ = [
     "DRILL_KEY",
     "as_typed",
     "becomes_solved",
+    "build_lock",
     "chapter_title",
     "describe",
     "fill_for_learner",
+    "is_gone",
     "is_known",
     "load_state",
     "open_runner",
@@ -49,6 +53,7 @@ __all__ = [
 DRILL_KEY = "drill:"
 """The prefix of a fault's name in the key of its review card."""
 _SETTLE_S = 5.0
+_RESTART_S = 20.0
 
 
 def load_state(name: str, **fields: type) -> dict[str, Any]:
@@ -128,6 +133,43 @@ def removed_on_failure(runner: Runner) -> Iterator[None]:
     except BaseException:
         runner.remove()
         raise
+
+
+@contextmanager
+def build_lock() -> Iterator[None]:
+    """Hold the right to build, so that a build in progress is not taken for an interrupted one.
+
+    The kernel releases the lock of a killed process. Raises Conflict if another process holds it.
+    """
+    home = LabPaths.from_environment().home
+    home.mkdir(mode=0o700, parents=True, exist_ok=True)
+    with (home / "drills.lock").open("a") as file:
+        try:
+            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            raise Conflict(
+                "another command is building a drill or an exam task",
+                hint="wait until it ends, and run this command again",
+            ) from None
+        yield
+
+
+def is_gone(call: Call, runner: Runner) -> bool:
+    """Return whether a Kubernetes drill's namespace or cluster was deleted.
+
+    A stopped cluster is started, and the drill's pods get time to run again.
+    """
+    if runner.drill.scenario.name != "kubernetes":
+        return False
+    state = call.client.json("GET", "/v1/kube")["state"]
+    if state == "absent":
+        return True
+    if state == "stopped":
+        call.client.json("POST", "/v1/kube", {"nodes": 0, "hollow": 0})
+    phase = runner.run("kubectl get namespace <app> --ignore-not-found -o jsonpath={.status.phase}")
+    if phase == "Active" and state == "stopped":
+        wait_until(lambda: runner.drill.is_solved(runner.world), _RESTART_S, every_s=1.0)
+    return phase != "Active"
 
 
 def becomes_solved(runner: Runner) -> bool:
