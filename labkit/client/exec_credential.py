@@ -5,14 +5,19 @@ from __future__ import annotations
 import json
 import os
 import re
+import sys
 import threading
 import time
 from dataclasses import dataclass, field
 from datetime import datetime
+from typing import TYPE_CHECKING
 
 from labkit.base.errors import CommandError
 from labkit.base.sanitize import for_terminal
 from labkit.base.shapes import shape_error
+
+if TYPE_CHECKING:
+    import subprocess
 
 __all__ = ["Credential", "ExecPlugin"]
 
@@ -20,6 +25,8 @@ _API_VERSIONS = ("client.authentication.k8s.io/v1", "client.authentication.k8s.i
 _TIMEOUT_S = 300.0
 _EXPIRY_MARGIN_S = 10.0
 _STDERR_MAX = 2000
+_STDOUT_MAX = 1 << 20
+_POLL_S = 0.02
 _STATUS_FIELDS = ("token", "clientCertificateData", "clientKeyData", "expirationTimestamp")
 _SHAPE = {"apiVersion!": str, "kind!": str, "status!": dict.fromkeys(_STATUS_FIELDS, str)}
 
@@ -91,15 +98,17 @@ class ExecPlugin:
         spec |= {"cluster": json.loads(self.cluster_json)} if self.cluster_json else {}
         info = {"apiVersion": self.api_version, "kind": "ExecCredential", "spec": spec}
         try:
-            process = subprocess.run(
+            with subprocess.Popen(
                 [self.command, *self.args],
                 env={**os.environ, **dict(self.env), "KUBERNETES_EXEC_INFO": json.dumps(info)},
                 stdin=None if is_interactive else subprocess.DEVNULL,
                 stdout=subprocess.PIPE,
                 stderr=None if os.isatty(2) and is_interactive else subprocess.PIPE,
-                timeout=_TIMEOUT_S,
-                check=False,
-            )
+            ) as process:
+                try:
+                    stdout, stderr = self._communicate(process)
+                finally:
+                    process.kill()
         except FileNotFoundError:
             raise self._error(
                 f"executable {self.command} not found",
@@ -108,16 +117,46 @@ class ExecPlugin:
         except (OSError, ValueError) as error:
             reason = getattr(error, "strerror", error)
             raise self._error(f"cannot run {self.command}: {reason}") from None
-        except subprocess.TimeoutExpired:
-            raise self._error(
-                f"{self.command} did not finish within {_TIMEOUT_S:.0f} s",
-                "if it waits for a login, log in from a terminal first",
-            ) from None
         if process.returncode:
-            stderr = (process.stderr or b"")[-_STDERR_MAX:].decode(errors="replace").strip()
             failure = f"executable {self.command} failed with exit code {process.returncode}"
             raise self._error(f"{failure}\n{stderr}".strip())
-        return process.stdout
+        return stdout
+
+    def _communicate(self, process: subprocess.Popen[bytes]) -> tuple[bytes, str]:
+        """Return a plugin's stdout and the end of its stderr, which is also shown as it arrives.
+
+        It may hold a login code. It goes to `sys.stderr`, because a kernel's descriptor 2 need not
+        lead to the notebook.
+        """
+        import codecs
+        import selectors
+
+        stdout, stderr = b"", ""
+        decode = codecs.getincrementaldecoder("utf-8")("replace").decode
+        deadline = time.monotonic() + _TIMEOUT_S
+        with selectors.DefaultSelector() as selector:
+            for pipe in filter(None, (process.stdout, process.stderr)):
+                selector.register(pipe, selectors.EVENT_READ)
+            while time.monotonic() < deadline and len(stdout) <= _STDOUT_MAX:
+                has_exited = process.poll() is not None
+                ready = selector.select(0 if has_exited else _POLL_S)
+                if has_exited and not ready:  # a browser that it opened may keep the pipes open
+                    return stdout, stderr
+                for key, _ in ready:
+                    if not (data := os.read(key.fd, _STDOUT_MAX)):
+                        selector.unregister(key.fileobj)
+                    elif key.fileobj is process.stdout:
+                        stdout += data
+                    else:
+                        text = decode(data)
+                        print(for_terminal(text), end="", file=sys.stderr, flush=True)
+                        stderr = (stderr + text)[-_STDERR_MAX:]
+        if len(stdout) > _STDOUT_MAX:
+            raise self._error(f"{self.command} printed more than {_STDOUT_MAX} bytes")
+        raise self._error(
+            f"{self.command} did not finish within {_TIMEOUT_S:.0f} s",
+            "if it waits for a login, run the command again and complete the login",
+        )
 
     def _parse(self, output: bytes) -> Credential:
         """Return the credential in a plugin's output. Errors never quote that output."""
@@ -133,7 +172,8 @@ class ExecPlugin:
         token, certificate, key, expiry = (
             response["status"].get(name) or "" for name in _STATUS_FIELDS
         )
-        if not (token or (certificate and key)) or not re.fullmatch("[ -~]*", token):
+        is_complete = (token or certificate) and bool(certificate) == bool(key)
+        if not is_complete or not re.fullmatch("[ -~]*", token):
             raise self._error(f"{invalid}: it needs a one-line token, or a certificate and a key")
         try:
             expires_at = datetime.fromisoformat(expiry).timestamp() if expiry else float("inf")

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import contextlib
 import http.client
 import json
 import socket
 import ssl
 from collections.abc import Iterator, Mapping
 from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote, urlencode, urlsplit
 
@@ -80,7 +82,11 @@ class KubeClient:
         self._timeout_s = patience_s
         self.context = context
         self._url = urlsplit(context.server)
-        self._headers = {"User-Agent": "kubectl-labkit", **(headers or {})}
+        self._headers = {
+            "User-Agent": "kubectl-labkit",
+            **dict(context.impersonation),
+            **(headers or {}),
+        }
         self._tls: ssl.SSLContext | None = None
         self._credential: Credential | None = None
         self._use_credentials(context)
@@ -97,7 +103,12 @@ class KubeClient:
         self._tls = context.tls_context() if self._url.scheme == "https" else None
 
     def _refresh_credential(self) -> None:
-        """Switch to the plugin's current credential. As in client-go, it is sent only over TLS."""
+        """Switch to the current token of the tokenFile, or the plugin's current credential."""
+        if self.context.token_file:
+            # As in client-go, the last token stays in use while the file is being replaced.
+            with contextlib.suppress(OSError, ValueError):
+                text = Path(self.context.token_file).read_text("utf-8-sig")
+                self._token = text.strip() or self._token
         if self.context.plugin is None or self._tls is None:
             return
         from dataclasses import replace
@@ -155,6 +166,8 @@ class KubeClient:
         target += f"?{query_string}" if query_string else ""
         data = body if isinstance(body, bytes) or body is None else json.dumps(body).encode()
         authorization = {"Authorization": f"Bearer {self._token}"} if self._token else {}
+        if self.context.basic_auth:
+            authorization = {"Authorization": f"Basic {self.context.basic_auth}"}
         all_headers = RepeatedHeaders({**self._headers, **authorization, **headers})
         try:
             connection.request(method, target, data, all_headers)

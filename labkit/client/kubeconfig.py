@@ -9,7 +9,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
-from urllib.parse import urlsplit
+from urllib.parse import quote, urlsplit
 
 from labkit.base.errors import CommandError
 from labkit.base.lazy_dataclasses import dataclass, field
@@ -38,7 +38,7 @@ _FILE_NAME_MAX = 64
 _CLUSTER_SHAPE = {
     **dict.fromkeys(("server", "certificate-authority", "certificate-authority-data"), str),
     **dict.fromkeys(("proxy-url", "tls-server-name"), str),
-    "insecure-skip-tls-verify": bool,
+    **dict.fromkeys(("insecure-skip-tls-verify", "disable-compression"), bool),
     "extensions": [{"name!": str}],
 }
 _EXEC_SHAPE = {
@@ -48,11 +48,15 @@ _EXEC_SHAPE = {
     "provideClusterInfo": bool,
 }
 _EXEC_EXTENSION = "client.authentication.k8s.io/exec"
-_USER_SHAPE = {
+_IMPERSONATION_SHAPE = {"as": str, "as-uid": str, "as-groups": [str], "as-user-extra": {"*": [str]}}
+_CREDENTIAL_SHAPE = {
     **dict.fromkeys(("token", "tokenFile", "client-key", "client-key-data"), str),
     **dict.fromkeys(("client-certificate", "client-certificate-data"), str),
+    **dict.fromkeys(("username", "password"), str),
     "exec": _EXEC_SHAPE,
 }
+_USER_SHAPE = _CREDENTIAL_SHAPE | _IMPERSONATION_SHAPE
+_INTERACTIVE_MODES = ("Never", "IfAvailable", "Always")
 _CONTEXT_SHAPE = dict.fromkeys(("cluster", "user", "namespace"), str)
 _SHAPE = {
     "current-context": str,
@@ -77,6 +81,12 @@ class KubeContext:
     tls_server_name: str = ""
     proxy_url: str = field(default="", repr=False)
     plugin: ExecPlugin | None = None
+    impersonation: tuple[tuple[str, tuple[str, ...]], ...] = ()
+    """The Impersonate-* headers of every request, each with its values."""
+    basic_auth: str = field(default="", repr=False)
+    """The base64 of USERNAME:PASSWORD."""
+    token_file: str = ""
+    """The file that `token` was read from. A client reads it again, because tokens are rotated."""
 
     def tls_context(self) -> ssl.SSLContext:
         """Return a TLS context with the cluster's CA and the user's certificate.
@@ -101,7 +111,7 @@ class KubeContext:
             try:
                 with _pipe_path(self.certificate) as chain_path, _pipe_path(key) as key_path:
                     tls.load_cert_chain(chain_path, key_path, password="")
-            except ssl.SSLError:
+            except OSError:  # an SSLError, or a failed seek in search of a key
                 raise CommandError(
                     f'error: unable to load the client certificate of context "{self.name}": '
                     "client-certificate and client-key must be a matching, unencrypted PEM pair"
@@ -152,6 +162,11 @@ class MergedConfig:
         entry = self.entry(section, name)
         if not entry.get(f"{setting}-data"):
             return self.read_file(section, name, setting) if entry.get(setting) else b""
+        if entry.get(setting):
+            raise CommandError(
+                f"error: {setting}-data and {setting} are both specified for {name}",
+                hint=f"remove one of them from {self.origins[section, name]}",
+            )
         try:
             return base64.b64decode("".join(entry[f"{setting}-data"].split()), validate=True)
         except ValueError:
@@ -285,7 +300,7 @@ def _apply_overrides(
     if "server" in overrides:
         cluster_settings["tls-server-name"] = None
     merged.update("clusters", cluster, cluster_settings)
-    credentials = {key: value for key, value in overrides.items() if key in _USER_SHAPE}
+    credentials = {key: value for key, value in overrides.items() if key in _CREDENTIAL_SHAPE}
     is_plain_http = _server_url(merged.entry("clusters", cluster), cluster).startswith("http:")
     if credentials and is_plain_http:
         raise CommandError(
@@ -294,7 +309,7 @@ def _apply_overrides(
         )
     if credentials or is_plain_http:
         # A server prefers a certificate to a token, so the kubeconfig's must not be sent as well.
-        stored = merged.entry("users", user)
+        stored = merged.entry("users", user).keys() & {*_CREDENTIAL_SHAPE, "auth-provider"}
         unused = [key for key in stored if is_plain_http or not _is_other_half(key, credentials)]
         merged.update("users", user, dict.fromkeys(unused) | credentials)
 
@@ -320,15 +335,24 @@ def _resolve_context(
         )
     if user_override and ("users", user) not in merged.origins:
         raise CommandError(f'error: auth info "{user}" does not exist')
-    if overrides.keys() - {"cluster"}:
+    if overrides.keys() - {"cluster", *_IMPERSONATION_SHAPE}:
         _apply_overrides(merged, cluster_name, user, overrides)
     cluster, credentials = merged.entry("clusters", cluster_name), merged.entry("users", user)
-    if credentials.get("auth-provider"):
+    if refusal := _refusal(credentials, cluster):
+        reason, hint = refusal
         raise CommandError(
-            f"error: user {user} of {merged.origins['users', user]} uses auth-provider, which is "
-            "not supported",
-            hint="use an exec credential plugin: kubelogin, or gke-gcloud-auth-plugin",
+            f"error: user {user} of {merged.origins['users', user]} {reason}", hint=hint
         )
+    has_authority = cluster.get("certificate-authority") or cluster.get(
+        "certificate-authority-data"
+    )
+    if has_authority and cluster.get("insecure-skip-tls-verify"):
+        raise CommandError(
+            "error: specifying a root certificates file with the insecure flag is not allowed",
+            hint=f'remove insecure-skip-tls-verify or the authority from cluster "{cluster_name}"',
+        )
+    login = f"{credentials.get('username') or ''}:{credentials.get('password') or ''}"
+    token_file = credentials.get("tokenFile")
     resolved = KubeContext(
         _server_url(cluster, cluster_name),
         context.get("namespace") or "default",
@@ -340,14 +364,72 @@ def _resolve_context(
         name,
         cluster.get("tls-server-name") or "",
         _proxy_url(cluster, cluster_name),
+        impersonation=_impersonation_headers({**credentials, **overrides}),
+        basic_auth=""
+        if login == ":"
+        else base64.b64encode(login.encode(errors="replace")).decode(),
+        token_file=str(merged.origins["users", user].parent.absolute() / token_file)
+        if token_file
+        else "",
     )
+    if resolved.key and not resolved.certificate:
+        raise CommandError(
+            f'error: user "{user}" has a client-key but no client-certificate',
+            hint="add the certificate, or remove the key",
+        )
     # As in client-go, static credentials take precedence over a plugin.
-    if not credentials.get("exec") or resolved.token or resolved.certificate:
+    if not credentials.get("exec") or resolved.token or resolved.certificate or login != ":":
         return resolved
     from dataclasses import replace
 
     directory = merged.origins["users", user].parent
     return replace(resolved, plugin=_exec_plugin(credentials["exec"], directory, cluster, resolved))
+
+
+def _refusal(user: Mapping[str, Any], cluster: Mapping[str, Any]) -> tuple[str, str] | None:
+    """Return why one of a user's settings could not take effect, and what to do about it."""
+    given = {str(key).removesuffix("-data") for key, value in user.items() if value}
+    plugin = user.get("exec") or {}
+    if "auth-provider" in given:
+        return (
+            "uses auth-provider, which is not supported",
+            "use an exec credential plugin: kubelogin, or gke-gcloud-auth-plugin",
+        )
+    # client-go skips unknown fields, but with a misspelled `as` a command has too many rights.
+    for settings, shape in ((user, {**_USER_SHAPE, "extensions": list}), (plugin, _EXEC_SHAPE)):
+        known = sorted(key.removesuffix("!") for key in shape)
+        for key, value in settings.items():
+            if value and key not in known:
+                return f'has the unknown field "{key}"', f"the fields there are {', '.join(known)}"
+    if (plugin.get("interactiveMode") or "Never") not in _INTERACTIVE_MODES:
+        return "has an invalid interactiveMode", f"use one of {', '.join(_INTERACTIVE_MODES)}"
+    if given & {"token", "tokenFile"} and given & {"username", "password"}:
+        return "has both a token and basic authentication", "only one method is allowed"
+    credentials = given & _CREDENTIAL_SHAPE.keys()
+    if credentials and (cluster.get("server") or "").lower().startswith("http:"):
+        return (
+            f"has the setting {min(credentials)}, which is not sent to a server without TLS",
+            "use a server of the form https://HOST:PORT, or a context without a user",
+        )
+    return None
+
+
+def _impersonation_headers(user: Mapping[str, Any]) -> tuple[tuple[str, tuple[str, ...]], ...]:
+    extra = user.get("as-user-extra") or {}
+    if not user.get("as"):
+        if user.get("as-uid") or user.get("as-groups") or extra:
+            raise CommandError(
+                "error: requesting uid, groups or user-extra without impersonating a user",
+                hint="add --as NAME, or `as` in the kubeconfig",
+            )
+        return ()
+    headers = {
+        "User": [user["as"]],
+        "Uid": [user["as-uid"]] if user.get("as-uid") else [],
+        "Group": user.get("as-groups"),
+        **{f"Extra-{quote(str(key), safe='')}": values for key, values in extra.items()},
+    }
+    return tuple((f"Impersonate-{key}", tuple(values)) for key, values in headers.items() if values)
 
 
 def _exec_plugin(
@@ -366,6 +448,7 @@ def _exec_plugin(
         "insecure-skip-tls-verify": not context.verify,
         "certificate-authority-data": base64.b64encode(context.authority).decode(),
         "proxy-url": context.proxy_url,
+        "disable-compression": cluster.get("disable-compression"),
         "config": extensions.get(_EXEC_EXTENSION),
     }
     cluster_json = json.dumps({k: v for k, v in cluster_info.items() if v}, default=str)
@@ -427,6 +510,8 @@ def _bearer_token(merged: MergedConfig, user: str) -> str:
     if credentials.get("tokenFile"):
         token = merged.read_file("users", user, "tokenFile").decode("utf-8-sig", "replace")
     # http.client would refuse it too, with an exception that quotes the token.
+    if credentials.get("tokenFile") and not token.strip():
+        raise CommandError(f'error: the tokenFile of user "{user}" is empty')
     if not re.fullmatch("[ -~]*", token.strip()):
         raise CommandError(
             f'error: the token of user "{user}" contains a line break or a character that is '

@@ -56,37 +56,38 @@ class Call:
         kube_context = read_context(
             self.paths, config=config, context=context, user=user, overrides=self._overrides()
         )
-        headers: dict[str, str | tuple[str, ...]] = {}
-        if self.flags["as"]:
-            headers["Impersonate-User"] = self.flags["as"]
-            headers["Impersonate-Group"] = tuple(self.flags["as-group"])
-        elif self.flags["as-group"]:
-            raise CommandError(
-                "error: requesting groups without impersonating a user", hint="add --as NAME"
-            )
         timeout_s = _request_timeout_s(self.flags["request-timeout"])
         if self.flags["v"]:
             from labkit.commands.kubectl.request_log import URL_LEVEL, LoggingClient
 
             if self.flags["v"] >= URL_LEVEL:
-                logging_client = LoggingClient(kube_context, headers, timeout_s)
+                logging_client = LoggingClient(kube_context, None, timeout_s)
                 logging_client.level, logging_client.print_line = self.flags["v"], self.warn
                 if previous := self.known.get(LoggingClient):
                     previous.close()
                 self.known[LoggingClient] = logging_client
                 return logging_client
-        key = kube_context, tuple(headers.items()), timeout_s
+        key = kube_context, timeout_s
         if key not in self.known:
-            self.known[key] = KubeClient(kube_context, headers, timeout_s)
+            self.known[key] = KubeClient(kube_context, None, timeout_s)
         client: KubeClient = self.known[key]
         return client
 
     def _overrides(self) -> dict[str, Any]:
         """Return the kubeconfig settings that flags replace, with absolute file names."""
         files = ("certificate-authority", "client-certificate", "client-key")
-        return {
+        groups = {"as-groups": list(self.flags["as-group"])} if self.flags["as-group"] else {}
+        return groups | {
             name: str((self.cwd / value).absolute()) if name in files else value
-            for name in ("cluster", "server", "insecure-skip-tls-verify", "token", *files)
+            for name in (
+                "cluster",
+                "server",
+                "insecure-skip-tls-verify",
+                "token",
+                "as",
+                "as-uid",
+                *files,
+            )
             if (value := self.flags[name])
         }
 

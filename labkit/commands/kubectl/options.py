@@ -20,6 +20,7 @@ __all__ = [
 OPTIONS = """\
     --as string                    | Impersonate this user for the operation
     --as-group list                | Impersonate this group too; requires --as, and can be repeated
+    --as-uid string                | Impersonate this UID too; requires --as
     --certificate-authority string | The path of the CA certificate that signed the server's
     --client-certificate string    | The path of a client certificate to authenticate with
     --client-key string            | The path of the client certificate's private key

@@ -60,7 +60,7 @@ class LoggingClient(KubeClient):
             self._log("Request Headers:")
             for name, value in RepeatedHeaders({**self._headers, **headers}).items():
                 self._log(f"    {name}: {value}")
-            if self._token:
+            if self._token or self.context.basic_auth:
                 self._log("    Authorization: <masked>")
         started = time.monotonic()
         response = super()._send(connection, method, path, query, body, headers)

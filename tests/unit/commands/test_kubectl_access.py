@@ -93,6 +93,25 @@ def test_groups_are_impersonated(sandbox):
     assert (code, "without impersonating a user" in surface.stderr) == (1, True)
 
 
+def test_a_kubeconfig_that_impersonates_has_only_that_users_rights(sandbox):
+    context = sandbox.client.context
+    user = {"as": "viewer", "as-uid": "7", "as-user-extra": {"acme.com/project": ["shop"]}}
+    config = {
+        "current-context": "c",
+        "contexts": [{"name": "c", "context": {"cluster": "c", "user": "u"}}],
+        "clusters": [{"name": "c", "cluster": {"server": context.server}}],
+        "users": [{"name": "u", "user": user}],
+    }
+    path = sandbox.folder / "viewer"
+    path.write_text(json.dumps(config))
+    sandbox.run("create configmap keep")
+    code, surface = sandbox.run(f"--kubeconfig {path} delete configmap keep")
+    assert (code, 'User "viewer" cannot' in surface.stderr) == (1, True)
+    _, surface = sandbox.run(f"--kubeconfig {path} auth whoami")
+    rows = [" ".join(line.split()) for line in surface.stdout.splitlines()]
+    assert {"Username viewer", "UID 7", "Extra: acme.com/project [shop]"} <= set(rows)
+
+
 def reconcile(sandbox, kind, name, fields, flags="", **metadata):
     """Reconcile one object, and return it with what was printed on stderr."""
     manifest = {"apiVersion": f"{RBAC}/v1", "kind": kind, "metadata": {"name": name, **metadata}}

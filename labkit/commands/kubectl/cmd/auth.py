@@ -90,5 +90,7 @@ def whoami(call: Call) -> int:
     rows = [["ATTRIBUTE", "VALUE"], ["Username", user["username"]]]
     rows += [["UID", user["uid"]]] if user.get("uid") else []
     rows.append(["Groups", _bracketed(user, "groups")])
+    extra = user.get("extra") or {}
+    rows += [[f"Extra: {key}", _bracketed(extra, key)] for key in sorted(extra)]
     call.surface.out(columns(rows))
     return 0

@@ -420,7 +420,7 @@ _PROPERTIES = {
     "contexts": ("cluster", "user", "namespace"),
     "users": (
         "token", "tokenFile", "username", "password", "client-certificate",
-        "client-certificate-data", "client-key", "client-key-data",
+        "client-certificate-data", "client-key", "client-key-data", "as", "as-uid",
     ),
 }  # fmt: skip
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import ssl
 import time
 from functools import lru_cache
+from urllib.parse import unquote
 
 from aiohttp import web
 
@@ -20,6 +21,8 @@ __all__ = ["STREAMS", "Authenticator", "action_of"]
 
 STREAMS = ("attach", "exec", "portforward")
 """The subresources of a pod that upgrade the connection."""
+_AUTHENTICATION = "authentication.k8s.io"
+_EXTRA = "impersonate-extra-"
 _VERBS = {
     "GET": "get",
     "HEAD": "get",
@@ -42,9 +45,19 @@ class Authenticator:
         """Return the authenticated or impersonated user. Raises Unauthorized and Forbidden."""
         user = self._authenticate(request)
         impersonated = request.headers.get("Impersonate-User")
-        if not impersonated:
-            return user
         groups = tuple(request.headers.getall("Impersonate-Group", ()))
+        uid = request.headers.get("Impersonate-Uid", "")
+        extra = tuple(
+            (unquote(header.lower().removeprefix(_EXTRA)), value)
+            for header, value in request.headers.items()
+            if header.lower().startswith(_EXTRA)
+        )
+        if not impersonated:
+            if groups or uid or extra:
+                raise StatusError(
+                    "BadRequest", "requested uid, groups or user-extra without impersonating a user"
+                )
+            return user
         kind, name, namespace = "users", impersonated, ""
         if impersonated.startswith("system:serviceaccount:") and impersonated.count(":") == 3:
             kind, namespace, name = "serviceaccounts", *impersonated.split(":")[2:]
@@ -52,9 +65,13 @@ class Authenticator:
         check(self._view, user, AccessAttributes("impersonate", "", kind, "", namespace, name))
         for group in request.headers.getall("Impersonate-Group", ()):
             check(self._view, user, AccessAttributes("impersonate", "", "groups", "", "", group))
+        attributes = [("uids", "", uid)] if uid else []
+        for resource, key, value in attributes + [("userextras", *pair) for pair in extra]:
+            action = AccessAttributes("impersonate", _AUTHENTICATION, resource, key, "", value)
+            check(self._view, user, action)
         if impersonated == ANONYMOUS.name:
-            return User(impersonated, (*groups, *ANONYMOUS.groups))
-        return User(impersonated, groups).authenticated()
+            return User(impersonated, (*groups, *ANONYMOUS.groups), uid, extra)
+        return User(impersonated, groups, uid, extra).authenticated()
 
     def _authenticate(self, request: web.Request) -> User:
         transport = request.transport

@@ -17,6 +17,8 @@ class User(NamedTuple):
     name: str
     groups: tuple[str, ...] = ()
     uid: str = ""
+    extra: tuple[tuple[str, str], ...] = ()
+    """Further attributes as (key, value). A key can occur several times."""
 
     @property
     def info(self) -> dict[str, Any]:
@@ -24,7 +26,10 @@ class User(NamedTuple):
         user_info: dict[str, Any] = {"username": self.name}
         if self.uid:
             user_info["uid"] = self.uid
-        return {**user_info, "groups": list(self.groups)}
+        user_info["groups"] = list(self.groups)
+        for key, value in self.extra:
+            user_info.setdefault("extra", {}).setdefault(key, []).append(value)
+        return user_info
 
     def authenticated(self) -> User:
         """Return this user as a member of `system:authenticated`."""
