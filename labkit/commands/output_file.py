@@ -2,6 +2,7 @@
 
 Data goes to a temporary file next to the target, which is renamed when complete. Only a regular
 file may be replaced: otherwise `-o /dev/null`, run as root, would destroy the null device.
+`output_file` refuses anything else, as Docker does, and `write_output` writes to it, as `>` does.
 """
 
 from __future__ import annotations
@@ -15,8 +16,9 @@ from pathlib import Path
 from typing import IO
 
 from labkit.base.errors import CommandError
+from labkit.base.stored_file import replace_file
 
-__all__ = ["output_file", "validate_output_path"]
+__all__ = ["output_file", "validate_output_path", "write_output"]
 
 _KINDS = (
     (stat.S_ISDIR, "a directory"),
@@ -64,3 +66,20 @@ def output_file(target: Path) -> Iterator[IO[bytes]]:
         raise CommandError(f"open {target}: {(error.strerror or '').lower()}") from None
     finally:
         temporary.unlink(missing_ok=True)
+
+
+def write_output(target: Path, content: str | bytes, *, mode: int = 0o600) -> None:
+    """Write the file that `--output` names; a new one gets `mode`. Raises CommandError.
+
+    A symbolic link is written through, because it may lead to a file that is open, as /dev/stdout
+    does when the output is redirected.
+    """
+    data = content.encode(errors="replace") if isinstance(content, str) else content
+    try:
+        if target.is_symlink():
+            with open(target, "wb", opener=partial(os.open, mode=mode)) as file:
+                file.write(data)
+        else:
+            replace_file(target, data, mode=mode)
+    except OSError as error:
+        raise CommandError(f"cannot write {target}: {(error.strerror or '').lower()}") from None

@@ -18,6 +18,7 @@ from urllib.parse import urlsplit
 
 from labkit.base.errors import Conflict, NotFound
 from labkit.base.paths import LabPaths
+from labkit.base.stored_file import locked, replace_file
 from labkit.base.types import JsonDict
 from labkit.client import Client
 from labkit.client.kube import KubeClient
@@ -134,11 +135,9 @@ class _LoadRuns:
     def stop(self, query: Query) -> JsonDict:
         load = self._running.pop(query["id"])
         _run(load.stop())
-        timelines = [*self.stored({}), load.timeline()][-LOADS_MAX:]
-        self._file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        temporary = self._file.with_suffix(f".{load.id}")
-        temporary.write_text(json.dumps(timelines))
-        temporary.replace(self._file)
+        with locked(self._file):
+            timelines = [*self.stored({}), load.timeline()][-LOADS_MAX:]
+            replace_file(self._file, json.dumps(timelines))
         return load.summary()
 
     def stored(self, _query: Query) -> list[JsonDict]:

@@ -10,18 +10,21 @@ from __future__ import annotations
 import json
 import os
 import stat
-import tempfile
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from labkit.base.errors import InvalidParameter
+from labkit.base.errors import InvalidParameter, SystemFailure
 from labkit.base.paths import LabPaths
 from labkit.base.sanitize import replace_surrogates
+from labkit.base.stored_file import locked, replace_file
 from labkit.notebook.common.course_location import exercise_files
 
-__all__ = ["answers_file", "answers_for", "parse_answers", "read_answers", "record"]
+__all__ = ["answers_file", "answers_for", "parse_answers", "read_answers", "record", "update"]
 
 MAX_BYTES = 1 << 20
+"""The size of an answers file that the grader accepts, and that recording does not exceed."""
+_READ_MAX_BYTES = 64 << 20  # releases up to 0.2.0 wrote files of any size
 
 
 def answers_file(exercise: str = "") -> Path:
@@ -54,45 +57,79 @@ def _current_exercise() -> str:
 def record(key: str, value: Any, *, exercise: str = "") -> None:
     """Store an answer, replacing any earlier one with the same key.
 
-    Raises InvalidParameter for a value that JSON cannot carry.
+    Raises InvalidParameter for a value that JSON cannot carry or that is too large, and
+    SystemFailure if it cannot be written. The stored answers are then unchanged.
+    """
+    update(key, lambda _: value, exercise=exercise)
+
+
+def update(key: str, change: Callable[[Any], Any], *, exercise: str = "") -> None:
+    """Store `change(stored value or None)` under `key`, with no other update in between.
+
+    Raises as `record` does.
     """
     path = answers_file(exercise)
-    answers = read_answers(path)
-    answers[key] = value
+    try:
+        with locked(path):
+            stored = _load(path)
+            answers = stored or {}
+            text = _serialize({**answers, key: change(answers.get(key))}, key)
+            if stored is None:  # it may still hold answers that can be recovered by hand
+                path.rename(path.with_name(f"{path.name}.damaged-{os.urandom(3).hex()}"))
+            replace_file(path, text)
+    except OSError as error:
+        raise SystemFailure(
+            f"cannot record {key!r} in {path}: {error.strerror}",
+            hint="earlier answers are unchanged; check the disk's free space and the permissions",
+        ) from error
+
+
+def _serialize(answers: dict[str, Any], key: str) -> str:
     try:
         text = json.dumps(answers, indent=1)
-    except (TypeError, ValueError) as error:
+    except (TypeError, ValueError, RecursionError) as error:
         raise InvalidParameter(
             f"cannot record the answer {key!r}: {error}", hint="use numbers, text, lists or dicts"
         ) from error
-    path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-    # A half-written file would lose every earlier answer.
-    descriptor, name = tempfile.mkstemp(dir=path.parent, prefix=".answers")
-    with os.fdopen(descriptor, "w", encoding="utf-8") as file:
-        file.write(text)
-    os.replace(name, path)
+    if len(text) > MAX_BYTES:
+        largest = max(answers, key=lambda name: len(json.dumps(answers[name])))
+        raise InvalidParameter(
+            f"cannot record the answer {key!r}: all answers together may take 1 MiB",
+            hint=f"earlier answers are unchanged; record a shorter value for {largest!r}",
+        )
+    return text
 
 
 def read_answers(path: Path) -> dict[str, Any]:
     """Return the recorded answers, or an empty dict if the file is missing or invalid."""
     try:
-        descriptor = os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC)
+        return _load(path) or {}
     except OSError:
         return {}
+
+
+def _load(path: Path) -> dict[str, Any] | None:
+    """Return the answers in `path`, or None if it is not an answers file. Raises OSError."""
+    try:
+        if not stat.S_ISREG(path.lstat().st_mode):
+            return None
+        descriptor = os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC)
+    except FileNotFoundError:
+        return {}
     with os.fdopen(descriptor, "rb") as file:
-        if not stat.S_ISREG(os.fstat(file.fileno()).st_mode):
-            return {}
-        return parse_answers(file.read(MAX_BYTES + 1))
+        return _parse(file.read(_READ_MAX_BYTES) or b"{}")
 
 
 def parse_answers(data: bytes) -> dict[str, Any]:
     """Parse the content of an answers file. Return an empty dict if it is not a JSON object."""
-    if len(data) > MAX_BYTES:
-        return {}
+    return (_parse(data) or {}) if len(data) <= MAX_BYTES else {}
+
+
+def _parse(data: bytes) -> dict[str, Any] | None:
     try:
         document = replace_surrogates(json.loads(data))
     except (ValueError, RecursionError):
-        return {}
-    return (
-        {str(key): value for key, value in document.items()} if isinstance(document, dict) else {}
-    )
+        return None
+    if not isinstance(document, dict):
+        return None
+    return {str(key): value for key, value in document.items()}

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from labkit.notebook.common.answers import answers_file, read_answers, record
+from labkit.notebook.common.answers import answers_file, read_answers, update
 from labkit.notebook.course.lesson import Lesson, Part, Step
 from labkit.notebook.course.released import finished_parts
 
@@ -49,8 +49,12 @@ def _stored_ids(key: str) -> list[str]:
 
 
 def _add_id(key: str, cell_id: str) -> None:
-    if cell_id not in (stored := _stored_ids(key)):
-        record(key, [*stored, cell_id], exercise=_FILE)
+    def add(stored: object) -> list[object]:
+        ids = stored if isinstance(stored, list) else []
+        return ids if cell_id in ids else [*ids, cell_id]
+
+    if cell_id not in _stored_ids(key):
+        update(key, add, exercise=_FILE)
 
 
 def steps_done(number: str) -> list[str]:

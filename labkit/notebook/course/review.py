@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from labkit.notebook.common.answers import answers_file, read_answers, record
+from labkit.notebook.common.answers import answers_file, read_answers, update
 from labkit.notebook.course.files import course_files
 from labkit.notebook.course.index import chapters
 from labkit.notebook.course.lesson import Step, read_lesson
@@ -54,16 +54,22 @@ class Card:
     step: Step | None = None
 
 
+def _read_card(key: str, value: object) -> Card | None:
+    match value:
+        case {"topic": str(topic), "streak": int(streak), "due": int() | float() | None as due}:
+            if streak >= 0 and (due is None or 0 <= due < 1e11):
+                return Card(key, topic, streak, due)
+    return None
+
+
 def _stored_cards() -> dict[str, Card]:
-    stored = {}
-    for key, value in read_answers(answers_file(FILE)).items():
-        match value:
-            case {"topic": str(topic), "streak": int(streak), "due": int() | float() | None as due}:
-                if key.startswith(_PREFIX) and streak >= 0 and (due is None or 0 <= due < 1e11):
-                    # Entries are in order of creation, so one under today's key comes last.
-                    name = current_key(key.removeprefix(_PREFIX))
-                    stored[name] = Card(name, topic, streak, due)
-    return stored
+    # Entries are in order of creation, so one under today's key replaces one under a wording.
+    stored = (
+        _read_card(current_key(key.removeprefix(_PREFIX)), value)
+        for key, value in read_answers(answers_file(FILE)).items()
+        if key.startswith(_PREFIX)
+    )
+    return {card.key: card for card in stored if card}
 
 
 def _prediction_cards(course: Path) -> Iterator[Card]:
@@ -101,13 +107,22 @@ def due_cards(now: float) -> list[Card]:
 
 def record_result(card: Card, *, is_right: bool, now: float) -> Card:
     """Store one result, and return the card with the time of its next review."""
-    card = _stored_cards().get(card.key, card)
+
+    def change(_: object) -> dict[str, object]:
+        nonlocal card
+        card = _after_result(_stored_cards().get(card.key, card), is_right, now)
+        return {"topic": card.topic, "streak": card.streak, "due": card.due}
+
+    update(_PREFIX + card.key, change, exercise=FILE)
+    return card
+
+
+def _after_result(card: Card, is_right: bool, now: float) -> Card:
     if is_right and card.due is not None and card.due > now:
         return card  # a repetition before its time says little about long-term memory
     streak = card.streak + 1 if is_right else 0
     is_learned = is_right and (card.due is None or streak >= len(INTERVALS_DAYS))
     due = None if is_learned else now + INTERVALS_DAYS[streak] * DAY_S
-    record(_PREFIX + card.key, {"topic": card.topic, "streak": streak, "due": due}, exercise=FILE)
     return replace(card, streak=streak, due=due)
 
 

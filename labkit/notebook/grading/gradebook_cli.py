@@ -5,6 +5,7 @@ from __future__ import annotations
 import importlib.util
 import json
 import math
+import os
 import unicodedata
 from collections.abc import Sequence
 from difflib import get_close_matches
@@ -13,6 +14,7 @@ from pathlib import Path
 from labkit.base.errors import Conflict, InvalidParameter, NotFound
 from labkit.base.sanitize import for_terminal
 from labkit.commands.grammar.tree import Call, Command, Tree
+from labkit.commands.output_file import write_output
 from labkit.notebook.grading.command_line import run_subcommand
 from labkit.notebook.grading.exports.feedback import feedback_zip
 from labkit.notebook.grading.exports.grade_sheet import fill_sheet
@@ -23,7 +25,7 @@ from labkit.notebook.grading.reports.grade_directory import GradeDirectory
 from labkit.notebook.grading.reports.gradebook import csv_text
 from labkit.notebook.grading.reports.marks import Mark, read_marks, write_marks
 from labkit.notebook.grading.reports.report import format_points
-from labkit.notebook.grading.reports.result import Result, write_atomically
+from labkit.notebook.grading.reports.result import Result
 from labkit.notebook.grading.reports.term import GradedExercise, term_table
 
 __all__ = ["TABLE", "feedback", "fill", "gradescope", "main", "mark", "report"]
@@ -182,8 +184,10 @@ def report(call: Call) -> None:
     term = list(exercises.values())
     output = Path(call.flags["output"])
     table = output.with_name(f"{output.stem}.term.csv")
-    write_atomically(output, render_class_report(term))
-    write_atomically(table, csv_text(*term_table(term)))
+    if output.is_symlink() or (output.exists() and not output.is_file()):
+        table = Path(table.name)  # the directory of a pipe or a device is no place for files
+    write_output(output, render_class_report(term))
+    write_output(table, csv_text(*term_table(term)))
     _print(call, f"{output}\n{table}")
 
 
@@ -234,12 +238,17 @@ def _points(text: str, maximum: float) -> float:
 
 def _write(call: Call, default: Path, content: str | bytes) -> Path:
     path = Path(call.flags["output"] or default)
-    write_atomically(path, content)
+    write_output(path, content)
     return path
 
 
 def _print(call: Call, text: str) -> None:
-    call.surface.out(f"{for_terminal(text)}\n")
+    """Print a message, on stderr if it would otherwise end up in the output file."""
+    try:
+        is_output = os.path.samestat(os.stat(call.flags["output"]), os.fstat(1))
+    except (KeyError, OSError):
+        is_output = False
+    (call.surface.err if is_output else call.surface.out)(f"{for_terminal(text)}\n")
 
 
 def _print_names(call: Call, label: str, names: Sequence[str]) -> None:

@@ -19,6 +19,7 @@ from labkit.base.kube_programs import (
     installed_programs,
 )
 from labkit.base.paths import LabPaths
+from labkit.base.stored_file import replace_file
 from labkit.client import Client
 from labkit.notebook.grading.reports.report import format_points
 from labkit.notebook.grading.reports.result import Result
@@ -98,7 +99,7 @@ def _fill_store(exercise: Exercise, factory: LabFactory, say: Callable[[str], No
                 why = problem or "it could not be copied from your lab"
                 return [f"the image {name} is not available: {why}"]
             taken[name] = own_id
-            factory.taken.write_text(json.dumps(taken))
+            replace_file(factory.taken, json.dumps(taken))
         lab.shut_down()
     except LabkitError as error:
         return [f"the images could not be prepared: {error.message}"]

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import os
+import stat
 from pathlib import Path
 
 import pytest
 
 from labkit.base.errors import CommandError
-from labkit.commands.output_file import output_file
+from labkit.commands.output_file import output_file, write_output
 
 
 def _written(target: Path, text: bytes = b"new") -> None:
@@ -42,10 +43,45 @@ def test_what_is_no_regular_file_is_left_alone(tmp_path: Path) -> None:
         (pipe, "a named pipe"),
         (link, "a symbolic link"),
         (tmp_path, "a directory"),
-        (Path("/dev/null"), "a character device file"),
     ):
         with pytest.raises(CommandError, match=f"cannot write to {words}"):
             _written(target)
     assert pipe.is_fifo()
     with pytest.raises(CommandError, match=r"invalid output path: stat .*no such file"):
         _written(tmp_path / "nowhere" / "out.tar")
+
+
+def test_a_device_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The device is imitated, so that a fault in the check cannot destroy a real one."""
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "lstat", lambda path: os.stat_result((stat.S_IFCHR, *[0] * 9)))
+        with pytest.raises(CommandError, match="cannot write to a character device file"):
+            _written(tmp_path / "null")
+
+
+def test_output_goes_through_a_link_into_the_file_that_is_open(tmp_path: Path) -> None:
+    link, target = tmp_path / "link", tmp_path / "target"
+    link.symlink_to(target.name)
+    write_output(link, "a longer first version")
+    with target.open() as opened:
+        write_output(link, "second")
+        assert opened.read() == "second"
+    assert link.is_symlink()
+
+
+@pytest.mark.parametrize("name", ["pipe", "link"])
+def test_output_goes_into_a_pipe(tmp_path: Path, name: str) -> None:
+    os.mkfifo(tmp_path / "pipe")
+    (tmp_path / "link").symlink_to("pipe")
+    with open(os.open(tmp_path / "pipe", os.O_RDONLY | os.O_NONBLOCK), "rb") as reader:
+        write_output(tmp_path / name, b"data")
+        assert reader.read() == b"data"
+    assert (tmp_path / "pipe").is_fifo()
+    assert (tmp_path / "link").is_symlink()
+
+
+def test_an_unwritable_output_is_named(tmp_path: Path) -> None:
+    with pytest.raises(CommandError, match=r"cannot write .*nowhere/out: no such file"):
+        write_output(tmp_path / "nowhere/out", "")
+    with pytest.raises(CommandError, match="is a directory"):
+        write_output(tmp_path, "")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import zipfile
 from dataclasses import replace
 
@@ -257,3 +258,19 @@ def test_renamed_code_is_similar_and_the_common_solution_is_not():
     results = [replace(result(), student=str(n), code=code) for n, code in enumerate(codes)]
     (pair,) = similar_pairs(results)
     assert ([r.student for r in pair.results], pair.lines[0]) == (["0", "1"], {0, 1, 2})
+
+
+def test_output_goes_through_a_link_and_holds_no_message(directory, tmp_path, capfd):
+    link, target = tmp_path / "link", tmp_path / "target"
+    link.symlink_to(target.name)
+    stdout = os.dup(1)
+    with target.open("wb") as redirected:
+        os.dup2(redirected.fileno(), 1)
+        try:
+            assert run("feedback", directory, "-o", str(link)) == 0
+        finally:
+            os.dup2(stdout, 1)
+            os.close(stdout)
+    assert link.is_symlink()
+    assert zipfile.is_zipfile(target)
+    assert f"{link}: " in capfd.readouterr().err

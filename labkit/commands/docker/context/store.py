@@ -19,8 +19,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import CommandError
+from labkit.base.stored_file import locked, replace_file
 from labkit.client.endpoint import docker_config_dir, load_config, read_config, read_contexts
-from labkit.commands.docker.registry.credentials import write_config
+from labkit.commands.docker.registry.credentials import config_lock, write_config
 
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
@@ -124,15 +125,18 @@ def _write(name: str, meta: Mapping[str, Any], certificates: Mapping[str, bytes]
     meta_dir, tls_dir = context_dirs(name)
     try:
         meta_dir.mkdir(parents=True, exist_ok=True)
-        temporary = meta_dir / f".meta.json.{os.getpid()}"
-        temporary.write_text(json.dumps(meta, separators=(",", ":"), ensure_ascii=False))
-        temporary.replace(meta_dir / "meta.json")
-        shutil.rmtree(tls_dir, ignore_errors=True)
-        for file, content in certificates.items():
-            (tls_dir / "docker").mkdir(mode=0o700, parents=True, exist_ok=True)
-            descriptor = os.open(tls_dir / "docker" / file, os.O_WRONLY | os.O_CREAT, 0o600)
-            with open(descriptor, "wb") as target:
-                target.write(content)
+        with locked(meta_dir / "meta.json"):
+            text = json.dumps(meta, separators=(",", ":"), ensure_ascii=False)
+            replace_file(meta_dir / "meta.json", text, mode=0o644)
+            # Keys are replaced before the others are removed, so a full disk loses none.
+            for file, content in certificates.items():
+                (tls_dir / "docker").mkdir(mode=0o700, parents=True, exist_ok=True)
+                replace_file(tls_dir / "docker" / file, content)
+            for path in tls_dir.glob("docker/*"):
+                if path.name not in certificates:
+                    path.unlink()
+            if not certificates:
+                shutil.rmtree(tls_dir, ignore_errors=True)
     except OSError as error:
         raise CommandError(f"cannot write {meta_dir}: {error.strerror}") from None
 
@@ -234,12 +238,14 @@ def _remove(call: Call, name: str, current: str) -> None:
 
 def set_current(name: str) -> None:
     """Write the current context into Docker's configuration file. Raises CommandError."""
-    config = read_config()
-    if name == "default":
-        config.pop("currentContext", None)
-    else:
-        config["currentContext"] = name
-    if config or (docker_config_dir() / "config.json").exists():
+    if name == "default" and not (docker_config_dir() / "config.json").exists():
+        return
+    with config_lock():
+        config = read_config()
+        if name == "default":
+            config.pop("currentContext", None)
+        else:
+            config["currentContext"] = name
         write_config(config)
 
 

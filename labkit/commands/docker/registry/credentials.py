@@ -10,16 +10,15 @@ from __future__ import annotations
 import base64
 import binascii
 import json
-import os
 import subprocess
-import tempfile
-from collections.abc import Mapping
-from contextlib import suppress
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import CommandError
+from labkit.base.stored_file import locked, replace_file
 from labkit.client.endpoint import docker_config_dir, load_config, read_config
 
 __all__ = [
@@ -28,6 +27,7 @@ __all__ = [
     "all_credentials",
     "auth_header",
     "auth_headers",
+    "config_lock",
     "credentials_for",
     "encode_header",
     "erase",
@@ -246,9 +246,10 @@ def store(found: Credentials) -> None:
         entry = {"auth": base64.b64encode(text.encode()).decode()}
         if found.token:
             entry["identitytoken"] = found.token
-    auths = config.get("auths") if isinstance(config.get("auths"), dict) else {}
-    assert isinstance(auths, dict)
-    write_config({**config, "auths": dict(sorted({**auths, found.server: entry}.items()))})
+    with config_lock():
+        config = read_config()  # a helper may have waited for the user meanwhile
+        auths = config["auths"] if isinstance(config.get("auths"), dict) else {}
+        write_config({**config, "auths": dict(sorted({**auths, found.server: entry}.items()))})
 
 
 def erase(server: str) -> None:
@@ -266,32 +267,33 @@ def erase(server: str) -> None:
         except CommandError as error:
             if _MISSING not in error.message:
                 raise CommandError(f"error erasing credentials - err: {error.message}") from None
-    auths = config.get("auths")
-    if not isinstance(auths, dict) or not set(spellings) & set(auths):
+    if not (docker_config_dir() / "config.json").exists():
         return
-    write_config(
-        {**config, "auths": {name: entry for name, entry in auths.items() if name not in spellings}}
-    )
+    with config_lock():
+        config = read_config()
+        auths = config.get("auths")
+        if isinstance(auths, dict) and set(spellings) & set(auths):
+            kept = {name: entry for name, entry in auths.items() if name not in spellings}
+            write_config({**config, "auths": kept})
+
+
+@contextmanager
+def config_lock() -> Iterator[None]:
+    """Exclude other labkit commands that change config.json. Raises CommandError."""
+    path = docker_config_dir() / "config.json"
+    try:
+        with locked(path):
+            yield
+    except OSError as error:
+        raise CommandError(f"open {path}: {(error.strerror or '').lower()}") from None
 
 
 def write_config(config: Mapping[str, Any]) -> None:
     """Replace config.json atomically, keeping its mode; a new file gets mode 0600."""
-    directory = docker_config_dir()
-    # If it is a symbolic link, replace the link's target.
-    path = Path(os.path.realpath(directory / "config.json"))
+    path = docker_config_dir() / "config.json"
     pruned = {key: value for key, value in config.items() if value != {} or key == "auths"}
-    text = json.dumps(pruned, indent="\t", ensure_ascii=False)
     try:
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        mode = path.stat().st_mode & 0o777 if path.exists() else 0o600
-        fd, name = tempfile.mkstemp(prefix="config.json", dir=path.parent)
-        try:
-            with open(fd, "w", encoding="utf-8") as file:
-                file.write(text)
-                os.fchmod(file.fileno(), mode)
-            os.replace(name, path)
-        except BaseException:
-            Path(name).unlink(missing_ok=True)
-            raise
+        replace_file(path, json.dumps(pruned, indent="\t", ensure_ascii=False))
     except OSError as error:
         raise CommandError(f"open {path}: {(error.strerror or '').lower()}") from None

@@ -5,11 +5,13 @@ from __future__ import annotations
 import base64
 import json
 import os
-import tempfile
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from copy import deepcopy
 from pathlib import Path
 
 from labkit.base.errors import CommandError
+from labkit.base.stored_file import locked, replace_file
 from labkit.base.text_files import read_text
 from labkit.base.types import JsonDict
 from labkit.client.kubeconfig import (
@@ -206,26 +208,25 @@ def _read_file(path: Path) -> JsonDict:
     return {**config, **{section: config[section] or [] for section in SECTIONS}}
 
 
-def _write(path: Path, config: JsonDict) -> None:
-    """Replace one kubeconfig file atomically, readable only by its owner."""
-    temporary = None
+@contextmanager
+def _editing(path: Path) -> Iterator[JsonDict]:
+    """Yield one kubeconfig file's content under its lock, and store it if the block changed it."""
     try:
-        path.parent.mkdir(parents=True, exist_ok=True)
-        is_json = path.exists() and read_text(path).lstrip().startswith("{")
-        text = json.dumps(config, indent=2) + "\n" if is_json else as_yaml(config)
-        handle, temporary = tempfile.mkstemp(dir=path.parent, prefix=f".{path.name}.")
-        with os.fdopen(handle, "w", encoding="utf-8") as file:
-            file.write(text)
-        Path(temporary).replace(path)
+        with locked(path):
+            before = _read_file(path)
+            config = deepcopy(before)
+            yield config
+            if config != before or not path.exists():
+                is_json = path.exists() and read_text(path).lstrip().startswith("{")
+                text = json.dumps(config, indent=2) + "\n" if is_json else as_yaml(config)
+                replace_file(path, text)
     except OSError as error:
-        if temporary is not None:
-            Path(temporary).unlink(missing_ok=True)
         raise CommandError(f"error: cannot write {path}: {error.strerror}") from None
 
 
 def _set_current_context(call: Call, name: str) -> None:
-    path = _defining_file(call)
-    _write(path, {**_read_file(path), "current-context": name})
+    with _editing(_defining_file(call)) as config:
+        config["current-context"] = name
 
 
 def _entry(config: JsonDict, field: str, name: str) -> JsonDict | None:
@@ -343,12 +344,11 @@ def use_context(call: Call) -> int:
 
 def _upsert_entry(call: Call, field: str, inner: str, name: str, changes: JsonDict) -> str:
     """Update or create a kubeconfig entry, and return "modified" or "created"."""
-    path = _defining_file(call, field, name)
-    config = _read_file(path)
-    existing = _entry(config, field, name)
-    after = {"name": name, inner: {**((existing or {}).get(inner) or {}), **changes}}
-    entries = [after if entry is existing else entry for entry in config[field] or ()]
-    _write(path, {**config, field: entries if existing is not None else [*entries, after]})
+    with _editing(_defining_file(call, field, name)) as config:
+        existing = _entry(config, field, name)
+        after = {"name": name, inner: {**((existing or {}).get(inner) or {}), **changes}}
+        entries = [after if entry is existing else entry for entry in config[field]]
+        config[field] = entries if existing is not None else [*entries, after]
     return "modified" if existing is not None else "created"
 
 
@@ -461,17 +461,14 @@ def unset_property(call: Call) -> int:
         _set_current_context(call, "")
     else:
         section, name, field = _parse_property(call.args[0])
-        path = _defining_file(call, section, name)
-        config = _read_file(path)
-        entry = _entry(config, section, name)
-        if entry is not None:
-            if field:
+        with _editing(_defining_file(call, section, name)) as config:
+            entry = _entry(config, section, name)
+            if entry is not None and field:
                 (entry.get(section[:-1]) or {}).pop(field, None)
-            else:
+            elif entry is not None:
                 config[section].remove(entry)
-            _write(path, config)
-        elif field or "." in name:  # as in kubectl, removing an absent entry is no error
-            raise CommandError(f"error: current map key `{name}` is invalid")
+            elif field or "." in name:  # as in kubectl, removing an absent entry is no error
+                raise CommandError(f"error: current map key `{name}` is invalid")
     call.out(f'Property "{call.args[0]}" unset.')
     return 0
 
@@ -480,11 +477,11 @@ def _delete_entry_handler(field: str, noun: str) -> Callable[[Call], int]:
     def delete(call: Call) -> int:
         name, current = call.args[0], _read(call)["current-context"]
         path = _defining_file(call, field, name)
-        config = _read_file(path)
-        existing = _entry(config, field, name)
-        if existing is None:
-            raise CommandError(f"error: cannot delete {noun} {name}, not in {path}")
-        _write(path, {**config, field: [entry for entry in config[field] if entry is not existing]})
+        with _editing(path) as config:
+            existing = _entry(config, field, name)
+            if existing is None:
+                raise CommandError(f"error: cannot delete {noun} {name}, not in {path}")
+            config[field].remove(existing)
         call.out(f"deleted {noun} {name} from {path}")
         if field == "contexts" and name == current:
             call.warn("warning: this removed your active context, use \"kubectl config "
@@ -512,12 +509,10 @@ def rename_context(call: Call) -> int:
             f'error: cannot rename the context "{old}", the context "{new}" already exists in '
             f"{_defining_file(call)}"
         )
-    path = _defining_file(call, "contexts", old)
-    stored = _read_file(path)
-    for entry in stored["contexts"]:
-        if entry["name"] == old:
-            entry["name"] = new
-    _write(path, stored)
+    with _editing(_defining_file(call, "contexts", old)) as stored:
+        for entry in stored["contexts"]:
+            if entry["name"] == old:
+                entry["name"] = new
     if config["current-context"] == old:
         _set_current_context(call, new)
     call.out(f'Context "{old}" renamed to "{new}".')

@@ -9,12 +9,12 @@ import hashlib
 import json
 import os
 import re
-import tempfile
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Any
 
+from labkit.base.stored_file import replace_file
 from labkit.notebook.grading.lms.origin import Origin
 from labkit.notebook.grading.reports.status import NEVER_ZERO
 from labkit.notebook.grading.submissions.discovery import Submission
@@ -175,13 +175,4 @@ def private_opener(path: str, flags: int) -> int:
 
 def write_atomically(path: Path, content: str | bytes) -> None:
     """Write a whole file or nothing: an interrupted run must not leave half a report."""
-    if isinstance(content, str):
-        content = content.encode(errors="replace")
-    descriptor, name = tempfile.mkstemp(dir=path.parent, prefix=".writing-")
-    try:
-        with os.fdopen(descriptor, "wb") as file:
-            file.write(content)
-        os.replace(name, path)
-    except BaseException:
-        os.unlink(name)
-        raise
+    replace_file(path, content)

@@ -1,0 +1,110 @@
+"""Small stores lose nothing to concurrent writers, oversized values, damage or a full disk."""
+
+import errno
+import json
+import os
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from labkit.base.errors import InvalidParameter, SystemFailure
+from labkit.base.stored_file import replace_file
+from labkit.client.kubeconfig import read_config
+from labkit.commands import kubectl
+from labkit.commands.docker.registry import credentials
+from labkit.commands.surface import BufferSurface
+from labkit.notebook.common.answers import MAX_BYTES, read_answers, record
+from labkit.notebook.course.progress import record_step, steps_done
+
+
+@pytest.fixture
+def answers(tmp_path, monkeypatch):
+    monkeypatch.setenv("LABKIT_ANSWERS", str(tmp_path / "answers.json"))
+    return tmp_path / "answers.json"
+
+
+def concurrently(function, count=24):
+    with ThreadPoolExecutor(8) as pool:
+        return list(pool.map(function, map(str, range(count))))
+
+
+def test_processes_keep_each_others_answers(answers):
+    code = "import labkit, sys\nfor n in range(60): labkit.answer(f'{sys.argv[1]}{n}', n)"
+    writers = [subprocess.Popen([sys.executable, "-c", code, name]) for name in "ab"]
+    assert [writer.wait() for writer in writers] == [0, 0]
+    assert len(read_answers(answers)) == 120
+    assert os.listdir(answers.parent) == [answers.name]
+
+
+@pytest.mark.usefixtures("answers")
+def test_concurrent_steps_are_all_recorded():
+    concurrently(lambda step: record_step("01", step))
+    assert len(steps_done("01")) == 24
+
+
+def test_concurrent_logins_are_all_stored(tmp_path, monkeypatch):
+    monkeypatch.setenv("DOCKER_CONFIG", str(tmp_path))
+    concurrently(lambda n: credentials.store(credentials.Credentials(f"r{n}.invalid", "u", "p")))
+    assert len(json.loads((tmp_path / "config.json").read_text())["auths"]) == 24
+
+
+def test_concurrent_changes_reach_a_linked_kubeconfig(tmp_path, lab_paths, monkeypatch):
+    link = tmp_path / "config"
+    link.symlink_to("in-dotfiles")
+    monkeypatch.setenv("KUBECONFIG", str(link))
+    statuses = concurrently(
+        lambda name: kubectl.main(
+            ["config", "set-context", name], surface=BufferSurface(), cwd=tmp_path, paths=lab_paths
+        )
+    )
+    assert set(statuses) == {0}
+    assert len(read_config(link)["contexts"]) == 24
+    assert link.is_symlink()
+
+
+def test_an_oversized_answer_is_refused_and_loses_nothing(answers):
+    record("first", 1)
+    with pytest.raises(InvalidParameter, match="1 MiB"):
+        record("log", "x" * MAX_BYTES)
+    record("third", 3)
+    assert read_answers(answers) == {"first": 1, "third": 3}
+
+
+def test_an_oversized_file_of_an_earlier_release_is_read_and_can_be_shortened(answers):
+    answers.write_text(json.dumps({"first": 1, "log": "x" * MAX_BYTES}))
+    assert read_answers(answers)["first"] == 1
+    with pytest.raises(InvalidParameter) as refusal:
+        record("third", 3)
+    assert "'log'" in refusal.value.hint
+    record("log", "short")
+    assert read_answers(answers) == {"first": 1, "log": "short"}
+
+
+def test_a_damaged_file_is_set_aside(answers):
+    answers.write_text('{"first": 1,')
+    record("second", 2)
+    assert read_answers(answers) == {"second": 2}
+    assert [path.read_text() for path in answers.parent.glob("*.damaged-*")] == ['{"first": 1,']
+
+
+def test_a_full_disk_is_named_and_loses_nothing(answers, monkeypatch):
+    def fail(descriptor):
+        raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+
+    record("first", 1)
+    monkeypatch.setattr(os, "fsync", fail)
+    with pytest.raises(SystemFailure, match="No space left"):
+        record("second", 2)
+    assert read_answers(answers) == {"first": 1}
+    assert os.listdir(answers.parent) == [answers.name]
+
+
+def test_a_replaced_file_keeps_its_permissions(tmp_path):
+    path = tmp_path / "file"
+    replace_file(path, "one")
+    assert path.stat().st_mode & 0o777 == 0o600
+    path.chmod(0o640)
+    replace_file(path, "two")
+    assert (path.read_text(), path.stat().st_mode & 0o777) == ("two", 0o640)
