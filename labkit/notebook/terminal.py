@@ -11,6 +11,7 @@ from labkit.base.paths import LabPaths
 from labkit.base.sanitize import for_terminal
 from labkit.commands.grammar.dispatch import CommandLineError, dispatch
 from labkit.commands.grammar.tree import Call, Command, Tree
+from labkit.commands.output_file import write_output
 from labkit.commands.terminal import TerminalSurface
 
 if TYPE_CHECKING:
@@ -92,7 +93,7 @@ def view(call: Call) -> None:
         svg, text = render_static(name, lab, view_args)
         rendered = svg if output and not output.endswith(".txt") else text
     if output:
-        Path(output).write_text(rendered, encoding="utf-8")
+        write_output(Path(output), rendered, mode=0o644)
     else:
         call.surface.out(f"{rendered}\n")
 
@@ -132,6 +133,8 @@ def _copy(folder: Path, call: Call) -> int:
     summary = copy_course(folder)
     counts = f"{len(summary.new)} notebooks new, {len(summary.updated)} brought up to date"
     call.surface.out(f"{folder}: {counts}; your own work was kept.\n")
+    for notice in summary.kept_notices():
+        call.surface.out(f"{notice}.\n")
     for broken in summary.unreadable:
         call.surface.err(f"{folder / broken} is not a valid notebook; it was left unchanged.\n")
     return 1 if summary.unreadable else 0

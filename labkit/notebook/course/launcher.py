@@ -37,6 +37,8 @@ def _update_learner_copy() -> Path:
     result = copy_course(folder)
     for name in result.unreadable:
         print(f"labkit: {folder / name} is not a valid notebook; it was left unchanged")
+    for notice in result.kept_notices():
+        print(f"labkit: {notice}")
     print(f"labkit: your copy of the course is in {folder}")
     return folder
 

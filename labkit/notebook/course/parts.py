@@ -12,8 +12,13 @@ def part(place: str) -> None:
     start_part(place, tells=False)
 
 
-def learn(place: str) -> None:
-    """Begin a part in a learner's copy; answers and explanations appear after each cell has run."""
+def learn(place: str, *, earlier: bool = False) -> None:
+    """Begin a part in a learner's copy; answers and explanations appear after each cell has run.
+
+    `earlier` marks a notebook that an update kept. Its cells run, but nothing checks them.
+    """
+    from labkit.notebook.course.earlier_version import start_if_earlier
     from labkit.notebook.course.guide import start_part
 
-    start_part(place, tells=True)
+    if not start_if_earlier(place.partition(".")[0], is_kept=earlier):
+        start_part(place, tells=True)

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import groupby
 from pathlib import Path
+from urllib.parse import quote
 
 from labkit.notebook.course.index import Chapter, chapters
 from labkit.notebook.course.lesson import Lesson, read_lesson
@@ -67,8 +68,8 @@ def _plain_title(chapter: Chapter) -> str:
     return chapter.title.partition(" · ")[2] or chapter.title
 
 
-def start_page(course: Path) -> str:
-    """Return the map of the course as Markdown, for a learner's copy."""
+def start_page(course: Path, copy: Path | None = None) -> str:
+    """Return the map of the course as Markdown, for the learner's copy in `copy`."""
     contents = entries(course)
     lines = ["# labkit: learn Docker, Swarm and Kubernetes", ""]
     if upcoming := next((entry for entry in contents if entry.next), None):
@@ -88,6 +89,7 @@ def start_page(course: Path) -> str:
         lines += ["", f"## {name}", "", f"About {hours:.0f} hours. {prerequisites}", ""]
         lines += ["| Chapter | Parts | Minutes | Practice |", "|:--|:--|--:|:--|"]
         lines += [_row(list(parts)) for _, parts in groupby(track, lambda entry: entry.chapter)]
+    lines += _versions_section(copy) if copy else []
     return "\n".join([*lines, *_practice_section(course)]) + "\n"
 
 
@@ -107,6 +109,20 @@ def _practice_section(course: Path) -> list[str]:
         bar = ("●" * round(5 * right / total)).ljust(5, "○")
         lines.append(f"| {topic.title()} | {bar} | {right} of {total} | `%lab drill {topic}` |")
     return lines
+
+
+def _versions_section(copy: Path) -> list[str]:
+    """Return links to the notebooks that an update kept beside another version."""
+    patterns = {
+        "notebooks/*.earlier*.ipynb": "your work in an earlier version of the chapter",
+        "exercises/*/*.new.ipynb": "the new version of an exercise that you had started",
+    }
+    links = [
+        f"- [{path.name}]({quote(path.relative_to(copy).as_posix())}): {description}"
+        for pattern, description in patterns.items()
+        for path in sorted(copy.glob(pattern))
+    ]
+    return ["", "## Kept by an update", "", *links] if links else []
 
 
 def _track_of(entry: Entry) -> str:
