@@ -12,6 +12,7 @@ from collections.abc import Awaitable, Callable, Sequence
 
 from labkit.base.errors import LabkitError
 from labkit.base.tasks import describe_error
+from labkit.base.wall_clock import wait_for_event
 from labkit.cluster.control.controller import Event, Write
 from labkit.cluster.control.workqueue import Decision, WorkQueue
 
@@ -55,15 +56,10 @@ class Runner:
                 self._wakeup.clear()
                 self._decide()
                 at = self._driver.next_at()
-                pause = None if at is None else max(0.0, at - self._clock())
-                if pause == 0.0:
+                if at is not None and at <= self._clock():
                     await asyncio.sleep(0)  # yield to other tasks between slices
                     continue
-                try:
-                    async with asyncio.timeout(pause):
-                        await self._wakeup.wait()
-                except TimeoutError:
-                    pass
+                await wait_for_event(self._wakeup, at, self._clock)
         finally:
             for task in self._writing:
                 task.cancel()

@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Any, Generic, TypeVar
 
 from labkit.base.errors import LabkitError
+from labkit.base.wall_clock import WallTimer
 from labkit.cluster.control.executor import (
     Assigned,
     CancelActions,
@@ -52,7 +53,7 @@ class _Workload:
     def __init__(self) -> None:
         self.state: Any = None
         self.doing: set[asyncio.Task[None]] = set()
-        self.alarm: asyncio.TimerHandle | None = None
+        self.alarm: WallTimer | None = None
         self.told: Any = None
 
 
@@ -165,9 +166,7 @@ class Workloads(Generic[W, R]):
         if isinstance(action, SetTimer):
             if entry.alarm is not None:
                 entry.alarm.cancel()
-            delay = max(0.0, action.at - self._clock())
-            loop = asyncio.get_running_loop()
-            entry.alarm = loop.call_later(delay, self._wake, name, entry)
+            entry.alarm = WallTimer(action.at, lambda: self._wake(name, entry), self._clock)
         elif isinstance(action, CancelActions):
             for task in entry.doing:
                 task.cancel()

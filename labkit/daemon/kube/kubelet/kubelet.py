@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 from labkit.base.errors import LabkitError
 from labkit.base.tasks import describe_error, supervise
 from labkit.base.types import Json
+from labkit.base.wall_clock import sleep_until
 from labkit.cluster.control.executor import SetVersion
 from labkit.cluster.kube.kubelet.actions import Evicted, RecordEvent
 from labkit.cluster.kube.kubelet.pod_worker import PodLifecycle
@@ -52,6 +53,7 @@ _METER_S = 10.0
 _METER_FIRST_S = 2.0
 """The delay after a container's first reading, which gives no rate."""
 _SERVICE_PREFIXES = ("services/", "endpoints/")
+_TOKEN_CHECK_S = 60.0
 _TOKEN_S = 2400.0
 """The interval for renewing pod tokens, which expire after an hour."""
 _RETRY_DELAY_S = 0.2
@@ -352,8 +354,8 @@ class Kubelet:
             if referenced & changed and is_mounted:
                 await self._remount(pod)
 
-    async def _remount(self, pod: Json) -> None:
-        """Update the files of a pod's volumes; a failure leaves them as they are."""
+    async def _remount(self, pod: Json) -> bool:
+        """Update the files of a pod's volumes. A failure leaves them, and returns False."""
         assert self._runner is not None
         try:
             await self._runner.mount(pod)
@@ -362,6 +364,9 @@ class Kubelet:
         except Exception as error:  # noqa: BLE001  the other pods are still updated
             _LOG.exception("cannot update the volumes of %s", _key(pod))
             self._record_warning(_key(pod), "FailedMount", describe_error(error))
+        else:
+            return True
+        return False
 
     # -- reports to the API server -----------------------------------------------------------------
 
@@ -440,12 +445,17 @@ class Kubelet:
     async def _renew_tokens(self) -> None:
         assert self._workloads is not None
         assert self._runner is not None
+        renewed_at: dict[str, float] = {}
         while True:
-            await asyncio.sleep(_TOKEN_S)
+            # A pod that is new here is due at once: an earlier kubelet may have issued its token.
+            await sleep_until(time.time() + _TOKEN_CHECK_S)
+            renewed_at = {uid: at for uid, at in renewed_at.items() if uid in self._desired_pods}
             for uid, pod in list(self._desired_pods.items()):
-                state = self._workloads.state(uid)
-                if state is not None and state.is_mounted and not state.is_resting:
-                    await self._remount(pod)
+                state, now = self._workloads.state(uid), time.time()
+                is_running = state is not None and state.is_mounted and not state.is_resting
+                is_due = not 0 <= now - renewed_at.get(uid, 0.0) < _TOKEN_S
+                if is_running and is_due and await self._remount(pod):
+                    renewed_at[uid] = now
 
     async def _renew_lease_loop(self) -> None:
         while True:

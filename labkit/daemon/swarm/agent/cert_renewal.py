@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import logging
 import random
 from collections.abc import Awaitable, Callable
-from datetime import UTC, datetime
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import LabkitError, NotFound
+from labkit.base.wall_clock import wait_for_event
 from labkit.daemon.swarm.ca.certificates import renewal_at
 from labkit.daemon.swarm.ca.client import renew_expired
 from labkit.daemon.swarm.ca.root_rotation import roots_fingerprint
@@ -23,8 +22,6 @@ if TYPE_CHECKING:
 __all__ = ["Renewal", "ensure_manager"]
 
 _LOG = logging.getLogger("labkit.agents")
-_CHECK_INTERVAL_S = 3600.0
-"""How often the expiry is checked, in case the wall clock has jumped."""
 _RETRY_DELAY_S = 2.0
 
 Control = Callable[..., Awaitable[Any]]
@@ -79,13 +76,9 @@ class Renewal:
             await self._retry(partial(ensure_manager, self._control, self._node))
         while True:
             due = renewal_at(self._credentials().certificate, jitter)
-            pause_s = min((due - datetime.now(UTC)).total_seconds(), _CHECK_INTERVAL_S)
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(max(pause_s, 0)):
-                    await self._is_due.wait()
-            if self._is_due.is_set() or datetime.now(UTC) >= due:
-                self._is_due.clear()
-                await self._retry(self._renew)
+            await wait_for_event(self._is_due, due.timestamp())
+            self._is_due.clear()
+            await self._retry(self._renew)
 
     async def _retry(self, work: Callable[[], Awaitable[None]]) -> None:
         while True:

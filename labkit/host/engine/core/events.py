@@ -15,6 +15,7 @@ from collections.abc import AsyncIterator, Callable, Mapping
 from typing import Self
 
 from labkit.base.types import JsonDict
+from labkit.base.wall_clock import WallTimer
 from labkit.host.engine.core.records import EVENTS_KEPT, Records, Write
 from labkit.host.engine.model.container import Container
 from labkit.host.engine.model.filters import Filters, matches_labels
@@ -177,10 +178,13 @@ class _EventStream(AsyncIterator[JsonDict]):
             return self._past.popleft()
         if self._until_ns is None:
             return await self._queue.get()
-        remaining_s = (self._until_ns - time.time_ns()) / 1e9
         try:
-            async with asyncio.timeout(max(remaining_s, 0)):
-                return await self._queue.get()
+            async with asyncio.timeout(None) as timeout:
+                timer = WallTimer(self._until_ns / 1e9, lambda: timeout.reschedule(0))
+                try:
+                    return await self._queue.get()
+                finally:
+                    timer.cancel()
         except TimeoutError:
             return None
 

@@ -76,7 +76,7 @@ class Authorizer:
         if self._options.registry_token:
             return f"Bearer {self._options.registry_token}"
         token, expires_at = self._tokens.get(scopes, ("", 0.0))
-        if token and time.monotonic() < expires_at:
+        if token and time.time() < expires_at:
             return f"Bearer {token}"
         return self._basic or None
 
@@ -106,7 +106,7 @@ class Authorizer:
     async def _fetch_token(
         self, session: aiohttp.ClientSession, challenge: Challenge, scopes: tuple[str, ...]
     ) -> tuple[str, float]:
-        """Request a token, and return it with its expiry time in monotonic seconds."""
+        """Request a token, and return it with its expiry time in seconds since the epoch."""
         realm = challenge.parameters["realm"]
         # Add the challenge's scopes: the registry may use another name for the repository.
         scopes = tuple(dict.fromkeys((*scopes, *challenge.parameters.get("scope", "").split())))
@@ -170,4 +170,4 @@ async def _read_token(response: aiohttp.ClientResponse, realm: str) -> tuple[str
     seconds = fields.get("expires_in")
     if not isinstance(seconds, int | float) or seconds < _TOKEN_SECONDS_MIN:
         seconds = _TOKEN_SECONDS_MIN
-    return token, time.monotonic() + seconds - _TOKEN_MARGIN_SECONDS
+    return token, time.time() + seconds - _TOKEN_MARGIN_SECONDS

@@ -85,18 +85,18 @@ class DebianIndex:
         is stale.
         """
         with self._lock:
-            now = time.monotonic()
+            now = time.time()
             if now < self._release_until:
                 return self._release
             if now >= self._retry_at and has_route() and not is_fully_offline():
                 try:
                     self._apt.update()
                     self._release = self._upstream_release(self._apt.indexes())
-                    self._release_until = time.monotonic() + _RELEASE_TTL_S
+                    self._release_until = time.time() + _RELEASE_TTL_S
                     return self._release
                 except Unavailable as error:
                     _LOG.info("packages: %s", error)
-                    self._retry_at = time.monotonic() + _RETRY_DELAY_S
+                    self._retry_at = time.time() + _RETRY_DELAY_S
             return self._publish(write_list(self._offline_packages(), self._served))
 
     def package_list(self, digest: str) -> Path:

@@ -62,7 +62,7 @@ class NodeIndex:
                 del document
         except (Unavailable, ValueError, KeyError, TypeError, AttributeError):
             return json.dumps(self._cached_packument(name, base)).encode()
-        now = time.monotonic()
+        now = time.time()
         self._tarballs = {key: entry for key, entry in self._tarballs.items() if entry[0] > now}
         self._tarballs[name] = (now + _TARBALL_URL_TTL_S, tarballs)
         return body

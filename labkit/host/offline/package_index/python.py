@@ -115,7 +115,7 @@ class PythonIndex:
         """Return a project's files by name. Raises NotFound if no source has the project."""
         name = _validate_name(project)
         cached = self._pages.get(name)
-        if cached is not None and time.monotonic() < cached[0]:
+        if cached is not None and time.time() < cached[0]:
             return cached[1]
         files, is_complete = self._query_sources(name)
         if not is_complete:
@@ -134,7 +134,7 @@ class PythonIndex:
         if len(self._pages) >= _PAGES_MAX:
             self._pages.pop(next(iter(self._pages)))
         if is_complete:
-            self._pages[name] = (time.monotonic() + _PAGE_TTL_S, files)
+            self._pages[name] = (time.time() + _PAGE_TTL_S, files)
         return files
 
     def release(self, project: str, version: str) -> list[DistributionFile]:
