@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import time
 import traceback
@@ -23,6 +24,11 @@ def report_unexpected(error: Exception) -> CommandError:
     Exception messages, arguments and source lines can quote a token or a password, so neither the
     sentence nor the log holds them.
     """
+    if isinstance(error, OSError) and error.errno in (errno.ENOSPC, errno.EDQUOT):
+        return CommandError(
+            f"the disk is full: {describe_os_error(error)}",
+            hint="free some space (`df -h` shows which disk), and run the command again",
+        )
     reason = f"internal error ({type(error).__name__})"
     if isinstance(error, OSError) and error.errno:
         reason = describe_os_error(error)

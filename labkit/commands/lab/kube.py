@@ -145,10 +145,10 @@ def _binaries_request(directory: str) -> dict[str, str]:
 
 
 def status(call: Call) -> int:
-    """Run `kube status`. Return 1 unless the cluster is running."""
-    cluster = call.client.json("GET", "/v1/kube")
+    """Run `kube status`. Return 1 unless the cluster runs and its control plane works."""
+    cluster = call.client.json("GET", "/v1/kube", query={"health": "1"})
     _show(cluster, call.surface)
-    return 0 if cluster["state"] == "running" else 1
+    return 0 if cluster["state"] == "running" and not cluster.get("problems") else 1
 
 
 def ip(call: Call) -> None:
@@ -221,16 +221,22 @@ def _show(cluster: dict[str, Any], surface: Surface) -> None:
         surface.out("The cluster is stopped. Start it with: labkit kube start\n")
         return
     ready = sum(node["ready"] for node in cluster["nodes"])
-    lines = [
-        f"The cluster runs: {ready} of {len(cluster['nodes'])} nodes ready, {cluster['pods']} pods."
-    ]
+    if problems := cluster.get("problems"):
+        lines = [f"The control plane is not working: {'; '.join(problems)}."]
+        lines += ["The nodes, as last recorded:"] if cluster["nodes"] else []
+    else:
+        nodes = f"{ready} of {len(cluster['nodes'])} nodes ready"
+        lines = [f"The cluster runs: {nodes}, {cluster['pods']} pods."]
     for node in cluster["nodes"]:
         state = "ready" if node["ready"] else "not ready"
         lines.append(f"  {node['name']:<12} {node['address']:<15}  {state}, {node['pods']} pods")
     if upstream := cluster.get("upstream"):
         lines.append(f"Control plane: upstream {upstream['version']}, in {upstream['directory']}")
-        if not cluster["api_ready"]:
-            lines.append("Its API server is not ready, so the nodes above are as last seen.")
+    if stopped := cluster.get("stopped_control_planes"):
+        lines.append(f"Control-plane nodes that do not run: {', '.join(stopped)}")
+    if problems:
+        start = "labkit kube start" + " --upstream" * bool(upstream)
+        lines.append(f"To start what is missing: {start}. For the cause: labkit logs")
     if cluster["hollow"]:
         lines.append(f"  and {cluster['hollow']} hollow nodes")
     if cluster["entrances"]:

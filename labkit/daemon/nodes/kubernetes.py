@@ -8,6 +8,7 @@ code is imported on first use, so that it costs a built-in cluster nothing.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import json
 import socket
 import time
@@ -17,7 +18,7 @@ from shlex import quote
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlencode
 
-from labkit.base.errors import Conflict, InvalidParameter, NotFound, Unavailable
+from labkit.base.errors import Conflict, InvalidParameter, LabkitError, NotFound, Unavailable
 from labkit.base.paths import LabPaths
 from labkit.base.types import JsonDict
 from labkit.daemon.controlplane.supervisor import ControlProcess, ControlProcesses
@@ -43,6 +44,7 @@ _SERVE = "labkit.daemon.kube.controlplane.process:serve"
 _SERVE_UPSTREAM = "labkit.daemon.kube.upstream.process:serve"
 _CONTROL_PLANE = {"node-role.kubernetes.io/control-plane": ""}
 _READY_TIMEOUT_S = 60.0
+_HEALTH_TIMEOUT_S = 20.0
 _CONTROL_PLANES_MAX = 7
 _MAX_CONCURRENT_STARTS = 2
 """The number of containers that start in parallel; more would only wait for a CPU."""
@@ -402,6 +404,36 @@ class KubernetesManager:
             **status,
             **self._upstream_status(record),
         }
+
+    async def health(self) -> JsonDict:
+        """Return `status` with `problems`: what is wrong with the control plane, in sentences.
+
+        It asks the store for a quorum, which takes seconds if there is none.
+        """
+        if NAME not in self._controls.all:
+            return {**await self.status(), "problems": []}
+        record = await asyncio.to_thread(self._read_record)
+        planes = record["nodes"][: record["control_planes"]]
+        down = [
+            name
+            for name in planes
+            if name not in self._nodes.all or self._nodes.all[name].status != "running"
+        ]
+        problems = []
+        if planes and down == planes:
+            problems.append(f"no control-plane node runs ({', '.join(down)})")
+        try:
+            async with asyncio.timeout(_HEALTH_TIMEOUT_S):
+                status = await self.status()
+                with contextlib.suppress(NotFound):  # a control process of an earlier release
+                    problems += (await self._control().ask("kubelets", "GET", "/health"))[
+                        "problems"
+                    ]
+        except (LabkitError, TimeoutError) as error:
+            problems.append(str(error) or "it does not respond")
+            status = {"state": "running", "nodes": [], "kubeconfig": "", "entrances": []}
+            status |= _node_counts(record)
+        return {**status, "problems": problems, "stopped_control_planes": down}
 
     def _upstream_status(self, record: JsonDict) -> JsonDict:
         if "upstream" not in record:

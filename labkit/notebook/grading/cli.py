@@ -9,6 +9,7 @@ import re
 import signal
 import subprocess
 import sys
+import tempfile
 import threading
 import time
 from collections import Counter
@@ -22,7 +23,9 @@ from pathlib import Path
 from shlex import quote
 from types import FrameType
 
+from labkit.base.disk_space import require_free_space
 from labkit.base.errors import InvalidParameter, LabkitError, SystemFailure
+from labkit.base.paths import LabPaths
 from labkit.base.syscalls import die_with_parent
 from labkit.commands.grammar.dispatch import (
     CommandLineError,
@@ -208,6 +211,7 @@ def _grade(options: Options) -> int:
         )
     if options.jobs < 1:
         raise InvalidParameter("--jobs must be at least 1")
+    _check_disks(out)
     submissions = find_submissions(submissions_dir, exercise)
     roster = _read_roster(options.roster, submissions) if options.roster else None
     directory = GradeDirectory(out)
@@ -251,6 +255,11 @@ def _grade(options: Options) -> int:
             return _INTERRUPTED
 
 
+def _check_disks(out: Path) -> None:
+    """Raise SystemFailure for a full disk, which would look like a notebook's own failure."""
+    require_free_space("grade", out, Path(tempfile.gettempdir()), LabPaths.from_environment().home)
+
+
 def _read_roster(path: Path, submissions: Sequence[Submission]) -> Roster:
     roster = read_roster(path)
     index = RosterIndex(roster)
@@ -272,6 +281,8 @@ def _self_check(grader: Grader, options: Options, count: int) -> bool:
         print(f"✔ {text}")
     for text in self_check.problems:
         print(f"✘ {text}", file=sys.stderr)
+    if self_check.problems:
+        _check_disks(options.out)
     grader.images = self_check.images
     if self_check.unmet:
         grader.unmet_needs = self_check.unmet
@@ -466,6 +477,7 @@ class _GradingRun:
             result = future.result()
         except Cancelled:
             return
+        _check_disks(self._options.out)
         try:
             self._record(result, submission)
         except OSError:  # a disk error would affect every submission

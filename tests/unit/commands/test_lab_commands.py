@@ -31,7 +31,7 @@ class Lab:
         self.answer = answer
         self.asked = []
 
-    def json(self, method, path, body=None):
+    def json(self, method, path, body=None, query=None):
         self.asked.append((method, path, body))
         return self.answer
 

@@ -31,6 +31,7 @@ from labkit.daemon.http.routing import build_app, get, post
 from labkit.daemon.kube.apiserver.cluster import Cluster
 from labkit.daemon.kube.controlplane.kubelet_endpoints import json_handler
 from labkit.daemon.kube.controlplane.node_updates import address_of
+from labkit.kubeapi.errors import StoreTimeoutError
 from labkit.kubeapi.timestamps import stamp
 
 __all__ = ["Certify", "ControlApi", "cluster_status", "history_response", "scheduling_response"]
@@ -57,6 +58,7 @@ class ControlApi:
             post("/certificates/{name}", json_handler(self._certify)),
             post("/hollow", json_handler(self._hollow)),
             get("/status", json_handler(self._status)),
+            get("/health", json_handler(self._health)),
             get("/objects/{name}", json_handler(self._objects)),
             get("/past", self._workload_history),
             get("/considered", self._explain_scheduling),
@@ -79,6 +81,13 @@ class ControlApi:
 
     async def _status(self, _: str, __: Json) -> Json:
         return cluster_status(self._cluster().view)
+
+    async def _health(self, _: str, __: Json) -> Json:
+        try:
+            await self._cluster().read_barrier()
+        except StoreTimeoutError:
+            return {"problems": ["its store has no quorum"]}
+        return {"problems": []}
 
     async def _objects(self, resource: str, _: Json) -> Json:
         view = self._cluster().view

@@ -4,6 +4,7 @@ manifests/    the static pods, which the kubelet runs
 pki/          certificates, keys, and the configuration that encrypts Secrets in etcd
 *.conf        the kubeconfigs of the controller manager and the scheduler
 etcd/         etcd's data
+incomplete    exists while a start has yet to write some of the manifests
 """
 
 from __future__ import annotations
@@ -28,6 +29,7 @@ from labkit.daemon.kube.apiserver.credentials import (
 )
 from labkit.daemon.kube.upstream.binaries import Binaries
 from labkit.daemon.kube.upstream.manifests import API_PORT, COMPONENTS, NODE_DIR, control_plane_pod
+from labkit.daemon.kube.upstream.static_pods import ManifestDirectory
 from labkit.host.offline.host_files.elf import library_closure
 
 __all__ = ["KUBELET_CLIENT", "Installation", "kubernetes_dir"]
@@ -57,6 +59,7 @@ class Installation:
         self._dir = kubernetes_dir(node_data)
         self._pki = self._dir / "pki"
         self.manifests = self._dir / "manifests"
+        self.incomplete = self._dir / "incomplete"
         self._node = node
         self._address = address
 
@@ -127,6 +130,13 @@ class Installation:
                 files = _program_files(component, binaries)
                 pod = control_plane_pod(component, self._node, self._address, files)
                 write_private(path, yaml.dump(pod, Dumper=_PlainDumper, width=200))
+
+    def missing_manifests(self, components: Iterable[str]) -> list[str]:
+        """Return those of the components that no valid manifest describes."""
+        directory = ManifestDirectory(self.manifests, self._node)
+        directory.reload()
+        names = {pod["metadata"]["name"] for pod in directory.pods.values()}
+        return [component for component in components if f"{component}-{self._node}" not in names]
 
     def retire_manifests(self) -> None:
         """Move the control plane's manifests, which a user may have edited, to manifests.old/."""

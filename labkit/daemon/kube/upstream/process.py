@@ -179,6 +179,7 @@ class _UpstreamProcess:
         """Build the application for labkitd."""
         routes = [
             get("/status", json_handler(self._status)),
+            get("/health", json_handler(self._health)),
             get("/pending", json_handler(self._pending)),
             get("/objects/{name}", json_handler(self._objects)),
             get("/past", self._workload_history),
@@ -196,6 +197,17 @@ class _UpstreamProcess:
 
     async def _status(self, _: str, __: Json) -> Json:
         return {**cluster_status(self._view), "api_ready": await self._is_api_server_ready()}
+
+    async def _health(self, _: str, __: Json) -> Json:
+        if not await self._is_api_server_ready():
+            return {"problems": ["kube-apiserver is not ready"]}
+        problems = []
+        for component in ("kube-controller-manager", "kube-scheduler"):
+            pod = await self._get(f"pods/kube-system/{component}-{self._node}")
+            containers = pod["status"].get("containerStatuses") if pod else None
+            if not any("running" in container["state"] for container in containers or ()):
+                problems.append(f"{component} does not run")
+        return {"problems": problems}
 
     async def _pending(self, _: str, __: Json) -> Json:
         """Return what a starting cluster still lacks before it can run a user's pods, or ""."""

@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
+from labkit.base.disk_space import require_free_space
 from labkit.base.errors import SystemFailure, Unavailable
 from labkit.daemon.controlplane.supervisor import ControlProcess
 from labkit.daemon.kube.apiserver.credentials import Credentials
@@ -17,6 +18,8 @@ from labkit.daemon.kube.upstream.manifests import START_TIMEOUT_S
 __all__ = ["UpstreamStartup"]
 
 _POLL_S = 0.25
+_ETCD_MIB = 128
+"""etcd preallocates the current and the next segment of its write-ahead log, 64 MB each."""
 
 
 class UpstreamStartup:
@@ -25,7 +28,8 @@ class UpstreamStartup:
     def __init__(self, installation: Installation, binaries: Binaries, *, restores: bool) -> None:
         self._installation = installation
         self._binaries = binaries
-        self._restores = restores or not installation.manifests.exists()
+        is_installed = installation.manifests.exists() and not installation.incomplete.exists()
+        self._restores = restores or not is_installed
 
     async def prepare(self, home: Path, *, is_running: bool, is_upgrade: bool) -> None:
         """Write the certificates, and the manifests of etcd and the API server.
@@ -41,6 +45,10 @@ class UpstreamStartup:
                 self._installation.retire_manifests()
 
         if not is_running:
+            await self._check_space(_ETCD_MIB)
+        if self._restores:
+            await self._write(self._mark_incomplete)
+        if not is_running:
             await self._write(write)
         await self._restore_manifests("etcd", "kube-apiserver")
 
@@ -52,6 +60,7 @@ class UpstreamStartup:
         deadline = time.monotonic() + START_TIMEOUT_S
 
         async def pause(waiting_for: str) -> None:
+            await self._check_space(1)
             if time.monotonic() > deadline:
                 raise Unavailable(
                     f"cannot start the cluster: waited {START_TIMEOUT_S} s for {waiting_for}",
@@ -61,12 +70,34 @@ class UpstreamStartup:
             await asyncio.sleep(_POLL_S)
 
         while not (await control.ask("kubelets", "GET", "/status"))["api_ready"]:
+            await self._require_manifests("etcd", "kube-apiserver")
             await pause("kube-apiserver")
         await self._restore_manifests("kube-controller-manager", "kube-scheduler")
+        await self._write(lambda: self._installation.incomplete.unlink(missing_ok=True))
         while not has_kubelets():
             await pause("a kubelet")
         while waiting_for := (await control.ask("kubelets", "GET", "/pending"))["waiting_for"]:
+            if waiting_for == "kube-controller-manager":
+                await self._require_manifests(waiting_for)
             await pause(waiting_for)
+
+    def _mark_incomplete(self) -> None:
+        """Record that missing manifests are this start's doing, in case it is interrupted."""
+        self._installation.incomplete.parent.mkdir(mode=0o700, exist_ok=True)
+        self._installation.incomplete.touch()
+
+    async def _require_manifests(self, *components: str) -> None:
+        if missing := await asyncio.to_thread(self._installation.missing_manifests, components):
+            raise Unavailable(
+                f"cannot start the cluster: {self._installation.manifests} has no valid manifest "
+                f"of {missing[0]}",
+                hint="correct it; or remove it, and labkit kube start --upstream writes it again",
+            )
+
+    async def _check_space(self, needed_mib: int) -> None:
+        """Raise SystemFailure for a full disk, on which etcd would only crash again and again."""
+        directory = self._installation.manifests.parent
+        await asyncio.to_thread(require_free_space, "start etcd", directory, needed_mib=needed_mib)
 
     async def _restore_manifests(self, *components: str) -> None:
         if self._restores:

@@ -43,8 +43,13 @@ def _binaries_request(body: dict[str, Any]) -> BinariesRequest | None:
 
 
 async def status(call: Call[Lab]) -> web.Response:
-    """GET /v1/kube: return the cluster's state (running, stopped or absent) and its nodes."""
-    return json_response(await (await call.state.kubernetes()).status())
+    """GET /v1/kube: return the cluster's state (running, stopped or absent) and its nodes.
+
+    With `?health=1`, `problems` lists what is wrong with a running cluster's control plane.
+    """
+    cluster = await call.state.kubernetes()
+    wants_health = call.request.query.get("health") == "1"
+    return json_response(await (cluster.health() if wants_health else cluster.status()))
 
 
 async def pods(call: Call[Lab]) -> web.Response:
