@@ -14,15 +14,17 @@ import pytest
 from labkit import __version__
 from labkit.base.errors import Unsupported
 from labkit.base.paths import LabPaths
+from labkit.base.source_identity import lab_identity
 from labkit.client import Client, ensure_daemon, spawn, version_skew
 
 ROOT = Path(__file__).parents[2]
 
 
-def test_every_file_has_the_same_version() -> None:
-    project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
-    extension = json.loads((ROOT / "labkit/notebook/jupyter/labextension/package.json").read_text())
-    assert project["version"] == extension["version"] == __version__
+def test_the_version_is_stated_in_one_file() -> None:
+    settings = tomllib.loads((ROOT / "pyproject.toml").read_text())
+    assert "version" not in settings["project"]
+    source = ROOT / settings["tool"]["scikit-build"]["metadata"]["version"]["input"]
+    assert f'__version__ = "{__version__}"' in source.read_text()
 
 
 def test_nothing_advises_installing_labkit_from_pypi() -> None:
@@ -38,7 +40,8 @@ def test_nothing_advises_installing_labkit_from_pypi() -> None:
     [
         ({"pid": 1}, "(0.1.0) is older. Restart it with `labkit down && labkit up`"),
         ({"version": "10.0.0"}, "(10.0.0) is newer. Restart this notebook's kernel"),
-        ({"version": __version__}, ""),
+        ({"version": __version__, "source": "other"}, "before an update, or by another labkit"),
+        ({"version": __version__, "source": lab_identity()}, ""),
         ([], ""),
     ],
 )

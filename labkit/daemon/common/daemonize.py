@@ -18,6 +18,7 @@ from pathlib import Path
 
 from labkit.base.errors import LabkitError, SystemFailure
 from labkit.base.paths import LabPaths
+from labkit.base.source_identity import lab_identity
 from labkit.base.version import __version__
 from labkit.daemon.common.sockets import is_listening
 
@@ -90,12 +91,13 @@ def take_lock(paths: LabPaths) -> int:
 
 
 def write_pid(paths: LabPaths) -> None:
-    """Write the pid file atomically: `{"pid", "start_ticks", "started_at", "version"}`."""
+    """Write the pid file atomically: the process, its start, and the code that it runs."""
     record = {
         "pid": os.getpid(),
         "start_ticks": process_start_ticks(os.getpid()),
         "started_at": time.time(),
         "version": __version__,
+        "source": lab_identity(),
     }
     temp_path = paths.pid_file.with_name(f".{paths.pid_file.name}.new")
     temp_path.write_text(json.dumps(record) + "\n")

@@ -21,8 +21,8 @@ from typing import NamedTuple
 from labkit.base.errors import Conflict, SystemFailure
 from labkit.base.paths import LabPaths
 from labkit.base.polling import wait_until
+from labkit.base.source_identity import lab_identity
 from labkit.base.types import JsonDict
-from labkit.base.version import __version__
 
 __all__ = ["CONTROL", "ClusterDirectory", "Holder"]
 
@@ -34,7 +34,7 @@ _PAUSE_S = 0.02
 
 
 class Holder(NamedTuple):
-    """The process that has the lock."""
+    """The process that has the lock. `version` is the identity of the source that it runs."""
 
     pid: int
     version: str
@@ -114,7 +114,7 @@ class ClusterDirectory:
             os.close(lock)
             raise Conflict(f"another process controls the {self.name} cluster already")
         os.ftruncate(lock, 0)
-        os.pwrite(lock, json.dumps([os.getpid(), __version__]).encode(), 0)
+        os.pwrite(lock, json.dumps([os.getpid(), lab_identity()]).encode(), 0)
         return lock
 
     def has_lock_file(self, lock: int) -> bool:

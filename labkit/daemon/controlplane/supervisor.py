@@ -17,10 +17,10 @@ from typing import IO, TYPE_CHECKING, Any
 
 from labkit.base.errors import Conflict, LabkitError, NotFound, SystemFailure, Unavailable
 from labkit.base.paths import LabPaths
+from labkit.base.source_identity import lab_identity
 from labkit.base.syscalls import pidfd_open
 from labkit.base.tasks import TaskFailure, supervise
 from labkit.base.types import JsonDict
-from labkit.base.version import __version__
 from labkit.daemon.controlplane.client import ask
 from labkit.daemon.controlplane.context import PULSE_S
 from labkit.daemon.controlplane.directory import ClusterDirectory
@@ -102,7 +102,8 @@ class ControlProcess:
         await asyncio.to_thread(self.folder.prepare)
         holder = await asyncio.to_thread(self.folder.holder)
         if holder is not None and (
-            holder.version != __version__ or not shares_user_namespace(holder.pid)
+            holder.version != await asyncio.to_thread(lab_identity)
+            or not shares_user_namespace(holder.pid)
         ):
             _LOG.info("%s: process %d is of another lab or release", self.name, holder.pid)
             await asyncio.to_thread(end_process, self.folder)

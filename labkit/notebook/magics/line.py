@@ -17,12 +17,13 @@ from collections.abc import Callable, Iterator, Mapping
 from types import FrameType
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from labkit.base.errors import LabkitError
+from labkit.base.errors import CommandError, LabkitError
 from labkit.commands.lab.shell import run_shell
 from labkit.commands.surface import BufferSurface, Surface
 from labkit.notebook.common.style import note_html
 from labkit.notebook.magics.assignment import caller_locals
 from labkit.notebook.magics.grammar import MagicLine, parse, substitute_text
+from labkit.notebook.magics.outdated_kernel import RESTART_ADVICE, is_outdated
 from labkit.notebook.magics.results import Lines, Rows
 from labkit.notebook.magics.session import Session
 from labkit.notebook.magics.surface import NotebookSurface, show
@@ -190,6 +191,8 @@ def _run_with_last_handler(work: Callable[[NotebookSurface], int], surface: Note
         frames = traceback.walk_tb(error.__traceback__)
         if any(frame.f_globals.get("__name__") == "__main__" for frame, _ in frames):
             raise  # the learner needs the traceback of their own Python
+        if is_outdated():
+            raise CommandError(RESTART_ADVICE) from None
         from labkit.commands.unexpected import report_unexpected
 
         raise report_unexpected(error) from None

@@ -1,0 +1,67 @@
+"""Detection of an update of labkit under an open kernel.
+
+Modules are imported on first use, so the kernel would then mix old modules with new ones.
+"""
+
+from __future__ import annotations
+
+import sys
+import threading
+import time
+import traceback
+from typing import Any
+
+from labkit.base.source_identity import source_identity
+
+__all__ = ["RESTART_ADVICE", "UpdateWatcher", "is_outdated"]
+
+RESTART_ADVICE = (
+    "labkit was updated after this kernel had loaded it. Restart the kernel (Kernel > Restart "
+    "Kernel); your containers and answers stay."
+)
+_INTERVAL_S = 2.0  # a check takes milliseconds, which would add up in Run All
+_loaded_identity: list[str] = []
+
+
+def is_outdated() -> bool:
+    """Return whether the source has changed since the extension was first loaded."""
+    return bool(_loaded_identity) and source_identity() != _loaded_identity[0]
+
+
+class UpdateWatcher:
+    """The hooks that ask for a restart: before a cell, and in place of an ImportError."""
+
+    def __init__(self, shell: Any) -> None:
+        self._shell = shell
+        self._next_check = time.monotonic() + _INTERVAL_S
+
+    def install(self) -> None:
+        """Register the hooks. An exception handler of the user's is left in place."""
+        if not _loaded_identity:
+            threading.Thread(
+                target=lambda: _loaded_identity.append(source_identity()), name="labkit-source"
+            ).start()
+        self._shell.events.register("pre_run_cell", self._before_cell)
+        if not self._shell.custom_exceptions:
+            self._shell.set_custom_exc((ImportError,), _show_import_error)
+
+    def uninstall(self) -> None:
+        """Unregister the hook that runs before each cell."""
+        self._shell.events.unregister("pre_run_cell", self._before_cell)
+
+    def _before_cell(self, _info: object) -> None:
+        if time.monotonic() >= self._next_check:
+            self._next_check = time.monotonic() + _INTERVAL_S
+            if is_outdated():
+                self._next_check = float("inf")
+                print(RESTART_ADVICE, file=sys.stderr)
+
+
+def _show_import_error(shell: Any, _type: type, error: ImportError, stack: Any, **_: Any) -> None:
+    modules = [str(frame.f_globals.get("__name__")) for frame, _ in traceback.walk_tb(stack)]
+    if (
+        any(name.split(".")[0] == "labkit" for name in (*modules, str(error.name)))
+        and is_outdated()
+    ):
+        vars(error)["_render_traceback_"] = lambda: [RESTART_ADVICE]
+    shell.showtraceback((type(error), error, stack), running_compiled_code=True)
