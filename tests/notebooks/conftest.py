@@ -23,7 +23,14 @@ ROOT = Path(__file__).resolve().parents[2]
 
 @pytest.fixture(scope="package")
 def private_lab() -> Iterator[LabPaths]:
-    """A running lab; LABKIT_HOME and LABKIT_RUN point at it while the tests of this folder run."""
+    """The lab for the tests of this folder."""
+    with temporary_lab() as paths:
+        yield paths
+
+
+@contextmanager
+def temporary_lab() -> Iterator[LabPaths]:
+    """A running lab; LABKIT_HOME and LABKIT_RUN point at it until the block ends."""
     folder = Path(tempfile.mkdtemp(prefix="lknb", dir="/tmp"))
     paths = LabPaths(folder / "home", folder / "run")
     kept = {name: os.environ.get(name) for name in ("LABKIT_HOME", "LABKIT_RUN", "DOCKER_HOST")}
@@ -32,8 +39,10 @@ def private_lab() -> Iterator[LabPaths]:
     try:
         paths.prepare()
         ensure_daemon(paths, wait_s=20)
-        yield paths
-        subprocess.run([sys.executable, "-m", "labkit.cli", "down"], check=True, cwd=ROOT)
+        try:
+            yield paths
+        finally:
+            subprocess.run([sys.executable, "-m", "labkit.cli", "down"], check=True, cwd=ROOT)
         assert not paths.docker_socket.exists()
     finally:
         for name, value in kept.items():

@@ -11,7 +11,7 @@ import pytest
 from labkit.notebook.grading.nbgrader import temporary_lab
 
 from .conftest import ROOT, remove_everything
-from .test_learners_copy import Kernel
+from .kernel import Kernel
 
 pytestmark = pytest.mark.namespaces
 
@@ -31,9 +31,10 @@ def test_the_cells_of_a_page_run(page, private_lab, tmp_path):
     kernel = Kernel(tmp_path)
     try:
         for cell in code_blocks(page, "ipython"):
-            output = kernel.run(cell)
-            assert not kernel.exceptions, f"{cell}\n{output}"
-            assert [line for line, status in kernel.exit_statuses() if status] == [], output
+            shown = kernel.run(cell)
+            assert not shown.errors, f"{cell}\n{shown.text}"
+            assert kernel.run("globals().pop('_exit_code', 0)").text.strip() == "0", shown.text
+            assert not re.search(r"(?m)^exit code \d", shown.text), shown.text
     finally:
         kernel.close()
         remove_everything(private_lab)

@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable
 from html import escape
 
-from labkit.notebook.common.style import OKABE_ITO, with_style
+from labkit.notebook.common.requirements import Report
+from labkit.notebook.common.style import OKABE_ITO, as_code, with_style
 from labkit.notebook.course.lesson import Lesson, Part
 from labkit.notebook.course.progress import finished, part_progress
 
-__all__ = ["Note", "answer_note", "gap_note", "part_banner"]
+__all__ = ["Note", "answer_note", "gap_note", "notice", "part_banner"]
 
 
 class Note:
@@ -33,18 +34,28 @@ def _callout_html(colour: str, mark: str, inner: str) -> str:
     )
 
 
-def gap_note(text: str, *, good: bool = False) -> Note:
-    """Return the feedback on a gap: a confirmation or a hint."""
+def gap_note(text: str, *, good: bool = False, report: Report | None = None) -> Note:
+    """Return the feedback on a gap: a confirmation or a hint, and a report on requirements."""
     colour, mark = (OKABE_ITO["green"], "✓") if good else (OKABE_ITO["orange"], "…")
-    return Note(f"{mark} {text}", _callout_html(colour, mark, escape(text)))
+    if report is None:
+        return Note(f"{mark} {text}", _callout_html(colour, mark, as_code(text)))
+    html = _callout_html(colour, mark, as_code(text) + report.html)
+    return Note(f"{mark} {text}\n{report.text}", html)
 
 
-def answer_note(answer: str) -> Note:
-    """Return the note that reveals the answer after the third failed attempt."""
-    code = f'<code style="white-space:pre-wrap">{escape(answer)}</code>'
-    inner = f"The answer is {code}. The cell has been run with it."
-    text = f"→ The answer is {answer}. The cell has been run with it."
-    return Note(text, _callout_html(OKABE_ITO["blue"], "→", inner))
+def notice(text: str) -> Note:
+    """Return a remark that is no verdict on an answer."""
+    return Note(f"→ {text}", _callout_html(OKABE_ITO["blue"], "→", as_code(text)))
+
+
+def answer_note(answer: str, *, title: str = "Show a solution") -> Note:
+    """Return a note that offers code to copy. In a browser it stays folded until it is opened."""
+    html = (
+        f'<details style="border-left:4px solid {OKABE_ITO["blue"]};padding:.4em 1em">'
+        f'<summary style="cursor:pointer;display:list-item">{escape(title)}</summary>'
+        f'<pre class="lk-paste" style="margin:.4em 0">{escape(answer)}</pre></details>'
+    )
+    return Note(f"→ {title}:\n{answer}", html)
 
 
 def part_banner(lesson: Lesson, part: Part, done: Iterable[str], *, restored: bool) -> Note:

@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING, Any, Self
 
 from labkit.base.errors import Conflict, LabkitError, NotFound, SystemFailure
 from labkit.base.quantities import parse_bytes
+from labkit.notebook.common.statuses import report_status
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
@@ -202,6 +203,7 @@ class Box:
         argv = shlex.split(command) if isinstance(command, str) else list(command)
         environment = {"PATH": DEFAULT_PATH, "TERM": "dumb", **(env or {})}
         result = self._call("run", argv=argv, env=environment, stdin=stdin, timeout_s=timeout_s)
+        report_status(command if isinstance(command, str) else " ".join(argv), result["exit_code"])
         return Output(result["stdout"], result["stderr"], result["exit_code"])
 
     def spawn(self, command: str | Sequence[str]) -> int:

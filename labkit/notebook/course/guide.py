@@ -1,33 +1,44 @@
-"""IPython hooks that reveal a chapter's outcomes and explanations after each cell runs.
+"""IPython hooks that follow a learner through a chapter.
 
-Each part of a learner's copy starts with `labkit.learn("01.2")`. From then on, every executed cell
-is matched to a step of the chapter: a gap is checked against the system's state, a question gets
-its measured answer, and the explanation follows. The original chapter already shows all of that, so
-it uses `labkit.part("01.2")`, which only restores state.
+Each part of a learner's copy starts with `labkit.learn("01.2")`. From then on, each of the
+chapter's cells is recorded as it runs: a gap is checked against the system's state, a question
+gets its answer from the output, and the explanation follows. The original chapter already shows all
+of that, so it uses `labkit.part("01.2")`, which only prepares the lab. A cell that the learner
+added is left alone.
 """
 
 from __future__ import annotations
 
+import ast
 import contextlib
 import io
-import os
+from collections.abc import Callable
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from labkit.base.errors import CommandError, InvalidParameter
-from labkit.notebook.common.cell_rerun import CHAPTER_VARIABLE, begin_step
-from labkit.notebook.course.banner import answer_note, gap_note, part_banner
+from IPython.core.error import InputRejected
+
+from labkit.base.errors import CommandError, InvalidParameter, LabkitError
+from labkit.notebook.course.banner import answer_note, gap_note, notice, part_banner
+from labkit.notebook.course.cells import Cell, CellMatcher
+from labkit.notebook.course.chapter_state import ChapterState, describe_failure
+from labkit.notebook.course.execution import Recording, evaluate, extension_of, hidden, record
 from labkit.notebook.course.files import chapter_document
+from labkit.notebook.course.gaps import check_gap
 from labkit.notebook.course.learner_copy import refresh_start_page
-from labkit.notebook.course.lesson import BLANK, Gap, Lesson, Step, read_lesson
+from labkit.notebook.course.lesson import BLANK, Gap, Lesson, Step, read_lesson, without_task_label
+from labkit.notebook.course.needs import missing_need
 from labkit.notebook.course.progress import complete_step, steps_done
-from labkit.notebook.course.questions import evaluate, outcome_of, question_of
+from labkit.notebook.course.questions import outcome_of, question_of
+from labkit.notebook.course.waits import WaitTimeoutError, run_wait, run_waits, with_waits
 from labkit.notebook.widgets.common.display import has_frontend
 
-__all__ = ["Guide", "UnfilledGap", "start_part", "track_progress"]
+__all__ = ["Guide", "UnfilledGap", "guide_of", "start_part", "track_progress"]
 
 _MISSES = 3
 _ATTRIBUTE = "_labkit_guide"
+_REPAIR = "To repair the lab, run the first cell of this part again and continue from there."
 
 
 class UnfilledGap(Exception):
@@ -35,6 +46,24 @@ class UnfilledGap(Exception):
 
     def _render_traceback_(self) -> list[str]:
         return [f"This cell was not run: it still contains {BLANK}."]
+
+
+class _NotRunError(InputRejected):
+    def _render_traceback_(self) -> list[str]:
+        return [f"This cell was not run: {self}."]
+
+
+@dataclass
+class _Run:
+    """One execution of a cell. It has a `recording` unless the cell is held back."""
+
+    source: str
+    cell: Cell | None
+    exit_stack: contextlib.ExitStack = field(default_factory=contextlib.ExitStack)
+    recording: Recording | None = None
+    failure: str = ""
+    instead: Callable[[], None] | None = None
+    """What happens in place of the cell's code."""
 
 
 class Guide:
@@ -45,9 +74,13 @@ class Guide:
         self.lesson = lesson
         self.tells = tells
         self.ran: set[str] = set()
+        self.cells = CellMatcher(lesson)
+        self.state = ChapterState(shell, lesson)
+        self._run: _Run | None = None
         self._misses: dict[str, int] = {}
-        self._busy = False
-        self._is_restoring = False
+        self._hints: dict[str, list[str]] = {}
+        self._hints_shown: dict[str, int] = {}
+        self._evidence: dict[str, dict[str, Any]] = {}
         self._course_copy = Path.cwd().parent  # a chapter may change the directory later
 
     def install(self) -> None:
@@ -55,138 +88,272 @@ class Guide:
         self.shell.events.register("pre_run_cell", self.before)
         self.shell.events.register("post_run_cell", self.after)
         self.shell.input_transformers_cleanup.append(self.skip_unfilled_cell)
+        self.shell.ast_transformers.append(self)
 
     def uninstall(self) -> None:
         """Unregister the hooks."""
         self.shell.events.unregister("pre_run_cell", self.before)
         self.shell.events.unregister("post_run_cell", self.after)
         self.shell.input_transformers_cleanup.remove(self.skip_unfilled_cell)
-
-    def before(self, info: Any) -> None:
-        """Label the objects that the cell creates with its step, so that a rerun can
-        replace them.
-        """
-        step = self.lesson.step_like(info.raw_cell)
-        step_label = None if step is None else f"{self.lesson.number}-{step.id}"
-        begin_step(step_label, renews=not self._is_restoring)
-
-    def skip_unfilled_cell(self, lines: list[str]) -> list[str]:
-        """Stop Run All at an unfilled gap; without a front end, run the reference answer."""
-        text = "".join(lines)
-        if self.tells and not self._busy and BLANK in text:
-            step = self.lesson.step_like(text)
-            if step is not None and step.gap is not None:
-                if not has_frontend():
-                    return step.source.splitlines(keepends=True)
-                return [f"from {__name__} import UnfilledGap\n", "raise UnfilledGap\n"]
-        return lines
+        self.shell.ast_transformers.remove(self)
+        if self._run is not None:
+            self._run.exit_stack.close()
 
     def restore(self, part: int) -> list[Step]:
-        """Rerun the earlier steps that `part` needs, unless this kernel has already run them.
+        """Bring the lab to the state in which `part` starts; return the steps that were rerun.
 
-        Raises CommandError if one of them raises.
+        Raises CommandError if one of them fails.
         """
-        needed = self.lesson.kept_before(part)
-        if all(step.id in self.ran for step in needed):
-            return []
-        self._is_restoring = True
+        self.cells.note(_cell_id(self.shell), None)
+        self.cells.position = sum(step.part < part for step in self.lesson.steps) - 1
+        self.ran -= {step.id for step in self.lesson.steps if step.part >= part}
+        if self._run is not None:  # the call may stand in any cell, which is not judged
+            self._run.exit_stack.close()
+            self._run.cell = None
+        return self.state.start_part(part)
+
+    # -- before a cell runs --------------------------------------------------------------------
+
+    def skip_unfilled_cell(self, lines: list[str]) -> list[str]:
+        """Rewrite a step's source: stop at an unfilled gap, and add the waits within the cell.
+
+        Without a front end, an unfilled gap gets the reference answer.
+        """
+        text = "".join(lines)
+        is_nested = self._run is not None or self.state.is_restoring
+        cell = None if is_nested else self.cells.match(_cell_id(self.shell), text)
+        if cell is not None and cell.role == "step":
+            if self._is_unfilled(cell.step, text):
+                return [f"from {__name__} import UnfilledGap\n", "raise UnfilledGap\n"]
+            text = cell.step.source if cell.step.gap and BLANK in text else text
+            text = with_waits(text, cell.step)
+        return without_task_label(text).splitlines(keepends=True)
+
+    def _is_unfilled(self, step: Step, source: str) -> bool:
+        return step.gap is not None and BLANK in source and has_frontend()
+
+    def before(self, info: Any) -> None:
+        """Identify the cell, and prepare the lab for it if it is one of the chapter's."""
+        if self._run is not None:
+            return  # a cell that runs another, as %%capture does
+        cell_id = getattr(info, "cell_id", None)
+        cell = self.cells.match(cell_id, info.raw_cell)
+        self.cells.note(cell_id, cell)
+        run = self._run = _Run(info.raw_cell, cell)
         try:
-            for step in needed:
-                if (error := self._run_silently(step.source)) and not step.may_fail:
-                    raise CommandError(
-                        f"cannot restore the state of part {step.part}: "
-                        f"{type(error).__name__}: {error}",
-                        hint=f"run the cells of part {step.part} to see which one fails",
-                    )
-                self.ran.add(step.id)
-        finally:
-            self._is_restoring = False
-        return needed
+            if cell is not None:
+                self._prepare(run, cell)
+            elif cell_id or has_frontend():
+                run.exit_stack.enter_context(self.state.watching_own_cell())
+            else:
+                run.exit_stack.enter_context(self.state.acting(""))
+        except (KeyboardInterrupt, LabkitError, WaitTimeoutError) as error:
+            run.failure = describe_failure(error)
+
+    def _prepare(self, run: _Run, cell: Cell) -> None:
+        step = cell.step
+        if need := missing_need(extension_of(self.shell).session, step.needs):
+            run.instead = lambda: self._skip(cell, need)
+        elif cell.role == "question":
+            run.instead = lambda: _show(question_of(self.lesson, step))
+        elif cell.role == "outcome":
+            run.instead = lambda: self._run_outcome(step, run.source.partition("\n")[2])
+        elif not self._is_unfilled(step, run.source):
+            self._evidence.pop(step.id, None)
+            self.state.prepare_step(step)
+            run.exit_stack.enter_context(self.state.acting(step.id))
+            run_waits(self.shell, step, "before")
+            run.recording = run.exit_stack.enter_context(record(self.shell))
+
+    def visit(self, tree: ast.Module) -> ast.Module:
+        """Hold back the cell's code if `before` decided so. IPython calls this after `before`."""
+        if self._run is not None and self._run.failure:
+            raise _NotRunError(self._run.failure)
+        return ast.Module([], []) if self._run is not None and self._run.instead else tree
+
+    def wait_in_cell(self, step_id: str, index: int) -> None:
+        """Run a wait that stands within a cell, unless a command before it has failed."""
+        step = next(step for step in self.lesson.steps if step.id == step_id)
+        recording = self._run and self._run.recording
+        if not (recording and step.unexpected(recording.statuses)):
+            run_wait(self.shell, step.waits[index])
+
+    # -- after it has run ----------------------------------------------------------------------
 
     def after(self, result: Any) -> None:
         """Check the executed cell's gap, then show its outcome and explanation."""
-        begin_step(None)
-        source = result.info.raw_cell if result.info is not None else ""
-        if self._busy or not source or source.lstrip().startswith("%%ask"):
+        run = self._run
+        if run is None or (result and result.info and result.info.raw_cell != run.source):
             return
-        step = self.lesson.step_like(source)
-        if step is None:
-            return
-        if not self.tells:
-            self._record_step(step)
-            return
-        self._busy = True
         try:
-            if step.gap is not None and not self._check_gap(step, step.gap, source, result.success):
-                return
-            if step.gap is None and not result.success and not step.may_fail:
-                return
-            self._show_explanation(step)
+            run.exit_stack.close()
+            self.state.note_kernel_changes(by_chapter=run.cell is not None)
+            if run.cell is None:
+                self._point_out_copy(run.source)
+            elif run.instead is not None:
+                run.instead()
+            elif run.failure:
+                self._report_broken(run.cell.step, run.failure)
+            elif run.recording is None:
+                _show(gap_note(f"Replace {BLANK} with your answer, then run the cell again."))
+            else:
+                error = result and (result.error_before_exec or result.error_in_exec)
+                self._finish_step(run.cell.step, run.source, run.recording, error)
+        except (KeyboardInterrupt, LabkitError) as error:
+            self.state.mark_disturbed()
+            _show(notice(f"The cell was not checked: {describe_failure(error)}. Run it again."))
         finally:
-            self._busy = False
-        self._record_step(step)
+            self._run = None
 
-    def _record_step(self, step: Step) -> None:
+    def _point_out_copy(self, source: str) -> None:
+        if self.tells and any(step.is_task(source) for step in self.lesson.steps):
+            _show(notice("This cell is your own. Only the task's original cell is checked."))
+
+    def _skip(self, cell: Cell, need: str) -> None:
+        if cell.role == "step":
+            self.state.advance(cell.step)
+        if cell.role != "outcome":
+            subject = "question" if cell.role == "question" else "cell"
+            _show(notice(f"Skipped: this {subject} needs {need}."))
+
+    def _finish_step(
+        self, step: Step, source: str, recording: Recording, error: BaseException | None
+    ) -> None:
+        if isinstance(error, KeyboardInterrupt):
+            raise error
+        if step.gap is None and step.is_changed(source):
+            self._report_changed(step)
+            return
+        if error is not None:
+            recording.add_text(f"{type(error).__name__}: {error}\n")
+        evidence = {"output": recording.output, "statuses": recording.statuses}
+        # An answer whose command should have failed is for the requirements to explain.
+        failed = [
+            entry for entry in step.unexpected(recording.statuses) if entry[1] or not step.gap
+        ]
+        is_allowed = step.may_fail and not isinstance(error, SyntaxError | WaitTimeoutError)
+        failure = describe_failure(failed[0] if failed else None if is_allowed else error)
+        timeout = ""
+        with self.state.acting(f"{step.id}/check"):
+            try:
+                if not failure:
+                    run_waits(self.shell, step, "after")
+            except WaitTimeoutError as late:
+                timeout = str(late)
+            if step.gap is not None and self.tells:
+                typed = step.gap.text if BLANK in source else step.typed_in(source)
+                evidence["typed"] = typed
+                if not self._check_gap(step, step.gap, evidence, failure):
+                    return
+            elif step.gap is not None and step.gap.requires and not failure:
+                check_gap(self.shell, step.gap, {**evidence, "typed": step.gap.text})  # it waits
+        if failure or timeout:
+            self._report_broken(step, failure or timeout)
+            return
+        self._evidence[step.id] = evidence
+        self.state.advance(step)
+        if self.tells:
+            self._show_explanation(step)
         self.ran.add(step.id)
         if complete_step(self.lesson, step):
             refresh_start_page(self._course_copy)
 
-    def _check_gap(self, step: Step, gap: Gap, source: str, ran: bool) -> bool:
-        """Return whether the gap is filled correctly. The third failure runs the solution."""
-        if BLANK in source and has_frontend():
-            _show(gap_note(f"Replace {BLANK} with your answer, then run the cell again."))
-            return False
-        if ran and self._is_gap_satisfied(gap):
-            _show(gap_note("Correct.", good=True))
+    def _report_changed(self, step: Step) -> None:
+        self.state.mark_disturbed()
+        if self.tells:
+            _show(
+                notice(
+                    "This cell differs from the chapter's, so no result or explanation follows. "
+                    "The chapter removes what it creates; use a new cell to keep something."
+                )
+            )
+            _show(answer_note(step.source, title="Show the chapter's cell"))
+
+    def _report_broken(self, step: Step, reason: str) -> None:
+        self.state.mark_disturbed()
+        verdict = " Your prediction was not judged." if step.question else ""
+        _show(notice(f"This step did not go as planned: {reason}.{verdict} {_REPAIR}"))
+
+    def _check_gap(self, step: Step, gap: Gap, evidence: dict[str, Any], failure: str) -> bool:
+        """Show whether the gap is filled correctly, and return it. A wrong answer is undone."""
+        report = None if failure else check_gap(self.shell, gap, evidence)
+        unmet = report.first_unmet if report else None
+        shown = report if gap.requires else None
+        if report and not unmet:
+            _show(gap_note("Correct.", good=True, report=shown))
             return True
-        if gap.undo:
-            self._run_silently(gap.undo)
-        misses = self._misses[step.id] = self._misses.get(step.id, 0) + 1
-        if misses < _MISSES:
-            _show(gap_note(f"Not yet. {gap.feedback(step.typed_in(source))}"))
-            return False
-        self.shell.set_next_input(step.source, replace=True)
-        _show(answer_note(gap.text))
-        self.shell.run_cell(step.source, store_history=False)
-        return True
+        self.ran.discard(step.id)
+        hint = gap.feedback(evidence["typed"], unmet.symptom if unmet else "")
+        self._hints[step.id] = [unmet.symptom] if unmet else []
+        reason = f"Not yet: {failure}." if failure else "Not yet."
+        _show(gap_note(f"{reason} {hint}", report=shown))
+        self._misses[step.id] = self._misses.get(step.id, 0) + 1
+        if self._misses[step.id] >= _MISSES:
+            _show(answer_note(step.source))
+            _show(notice(f"If the solution is refused too, an earlier cell is missing. {_REPAIR}"))
+        self.state.undo(step)
+        return False
 
-    def _is_gap_satisfied(self, gap: Gap) -> bool:
-        from IPython.utils.capture import capture_output
+    def _run_outcome(self, step: Step, code: str) -> None:
+        if step.id in self._evidence:
+            self._show_outcome(step, code)
+        else:
+            _show(notice("There is no result: the experiment above has not run successfully."))
 
+    def _show_outcome(self, step: Step, code: str) -> bool:
+        """Show the verdict on the prediction; return whether the explanation describes it."""
+        question = question_of(self.lesson, step)
+        names = {**self.shell.user_ns, **self._evidence.get(step.id, {})}
         try:
-            with capture_output():  # the check's own errors would confuse the learner
-                return bool(evaluate(self.shell, gap.holds))
-        except Exception:  # noqa: BLE001 - a name that is not there yet is a gap that is not closed
+            with hidden(self.shell):
+                happened = evaluate(self.shell, code, names)
+        except Exception:  # noqa: BLE001 - the output is not what the code was written for
+            happened = None
+        if happened is None or str(happened) not in question.choices:
+            self._report_broken(step, "its output shows none of the possible results")
             return False
+        is_expected = step.expected in ("", str(happened))
+        if not is_expected and self.state.is_disturbed:
+            self._report_broken(step, "the lab was not in the state that the question assumes")
+            return False
+        _show(outcome_of(question, str(happened)))
+        if not is_expected:
+            _show(notice(f"The usual result is: {step.expected}. The explanation does not apply."))
+        return is_expected
 
     def _show_explanation(self, step: Step) -> None:
-        from IPython.display import Markdown, display
-        from IPython.utils.capture import capture_output
+        from IPython.display import Markdown
 
-        if step.question and step.outcome:
-            try:
-                with capture_output():
-                    happened = str(evaluate(self.shell, step.outcome))
-                _show(outcome_of(question_of(self.lesson, step), happened))
-            except Exception as error:  # noqa: BLE001 - the lab is not in the expected state
-                problem = f"Cannot determine the outcome ({type(error).__name__}: {error})."
-                _show(gap_note(f"{problem} Look for an error above, or start this part again."))
-                return
+        if step.question and step.outcome and not self._show_outcome(step, step.outcome):
+            return
         if step.explanation:
-            display(Markdown(step.explanation))  # type: ignore[no-untyped-call]
+            _show(Markdown(step.explanation))  # type: ignore[no-untyped-call]
 
-    def _run_silently(self, code: str) -> BaseException | None:
-        """Run `code`, discard its output, and return the exception that it raised."""
-        from IPython.utils.capture import capture_output
+    def show_hint(self) -> None:
+        """Show the next hint for the gap that the learner is at, and finally a solution."""
+        steps = self.lesson.steps[max(self.cells.position, 0) :]
+        gaps = ((s, s.gap) for s in steps if s.gap and s.id not in self.ran)
+        step, gap = next(gaps, (None, None))
+        if step is None or gap is None:
+            _show(notice("There is no unanswered gap or task below the cell that ran last."))
+            return
+        hints = list(filter(None, dict.fromkeys([*self._hints.get(step.id, []), gap.nudge])))
+        number = self._hints_shown[step.id] = self._hints_shown.get(step.id, 0) + 1
+        line = next(line.strip() for line in step.shown.splitlines() if BLANK in line)
+        subject = step.task.removeprefix("# ").lower() or f"`{line}`"
+        for hint in hints[:number]:
+            _show(notice(f"Hint for {subject}: {hint}"))
+        _show(
+            answer_note(step.source) if number > len(hints) else notice("For more: `%hint` again.")
+        )
 
-        busy, self._busy = self._busy, True
-        try:
-            with capture_output():
-                result = self.shell.run_cell(code, store_history=False)
-        finally:
-            self._busy = busy
-        error: BaseException | None = result.error_before_exec or result.error_in_exec
-        return error
+
+def _cell_id(shell: Any) -> str | None:
+    """Return the ID that the front end sent with the request that the kernel is handling."""
+    kernel = getattr(shell, "kernel", None)
+    request = kernel.get_parent() if hasattr(kernel, "get_parent") else {}  # type: ignore[union-attr]
+    cell_id = (request.get("metadata") or {}).get("cellId")
+    return cell_id if isinstance(cell_id, str) else None
 
 
 def _show(displayable: Any) -> None:
@@ -212,24 +379,37 @@ def start_part(place: str, *, tells: bool) -> None:
         raise InvalidParameter("a part begins in a notebook", hint="labkit lab opens the course")
     with contextlib.redirect_stdout(io.StringIO()):  # the banner replaces this output
         shell.extension_manager.load_extension("labkit")
-    guide = _ensure_guide(shell, lesson, tells=tells)
-    if os.environ.get(CHAPTER_VARIABLE) != number:
-        shell.run_line_magic("lab", f"chapter {number}")
-    restored = guide.restore(part.number)
+    try:
+        restored = _ensure_guide(shell, lesson, tells=tells).restore(part.number)
+        need = missing_need(extension_of(shell).session, part.needs)
+    except LabkitError as error:
+        lines = [error.message, *([f"try next: {error.hint}"] if error.hint else [])]
+        vars(error)["_render_traceback_"] = lambda: lines  # IPython shows these instead
+        raise
+    except KeyboardInterrupt:
+        raise _NotRunError("it was interrupted. Run it again before you continue") from None
     _show(part_banner(lesson, part, steps_done(number), restored=bool(restored)))
+    if need:
+        _show(notice(f"Skipped: this part needs {need}."))
+
+
+def guide_of(shell: Any) -> Guide | None:
+    """Return the guide of the chapter that was started last in this kernel."""
+    guide: Guide | None = getattr(shell, _ATTRIBUTE, None)
+    return guide
 
 
 def track_progress(shell: Any, number: str) -> None:
     """Record the learner's progress through a chapter that already includes its answers."""
-    guide = getattr(shell, _ATTRIBUTE, None)
+    guide = guide_of(shell)
     if shell is not None and (guide is None or guide.lesson.number != number):
         with contextlib.suppress(CommandError):
             _ensure_guide(shell, read_lesson(number, chapter_document(number)), tells=False)
 
 
 def _ensure_guide(shell: Any, lesson: Lesson, *, tells: bool) -> Guide:
-    guide: Guide | None = getattr(shell, _ATTRIBUTE, None)
-    if guide is None or (guide.lesson.number, guide.tells) != (lesson.number, tells):
+    guide = guide_of(shell)
+    if guide is None or (guide.lesson, guide.tells) != (lesson, tells):
         if guide is not None:
             guide.uninstall()
         guide = Guide(shell, lesson, tells=tells)

@@ -209,7 +209,9 @@ def _can_merge(theirs: Sequence[_Cell], ours: Sequence[_Cell], given: _Cells) ->
     position = 0
     for cell in theirs:
         position = positions.get(_id(cell), position)
-        has_run = cell.get("outputs") or cell.get("execution_count")
+        # A question comes with an output, which shows it before its cell has run.
+        has_output = cell.get("outputs") and not source_of(cell).startswith("%%ask")
+        has_run = has_output or cell.get("execution_count")
         if has_run or given.get(_id(cell)) != _hash(cell):
             reached = max(reached, position, 1)
     new = list(_hashes(_code(ours)).items())

@@ -11,7 +11,8 @@ bottom and can be read anywhere. Marks on its cells say what a learner gets to s
     # Task 01.2                   with a gap: the learner types everything below this line
     metadata labkit.expected      on %%outcome: the choice that the explanation describes
     metadata labkit.exit_status   the commands of this cell that are meant to fail, and their status
-    metadata labkit.needs         the field of `docker info` without which those two do not hold
+    metadata labkit.needs         what the machine must have, or else the cell is skipped
+    metadata labkit.wait          what to wait for before, within or after the cell
     tag "keep"                    what later parts need of this cell when they begin on their own
     labkit.part("01.2")           here a part begins; metadata labkit.minutes says how long it takes
 
@@ -22,45 +23,78 @@ Pure: nothing in here touches a kernel or a disk.
 
 from __future__ import annotations
 
+import hashlib
 import re
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
-from difflib import SequenceMatcher
+from dataclasses import dataclass, field, replace
 from typing import Any
 
-__all__ = ["BLANK", "Gap", "Lesson", "Part", "Step", "learners_form", "read_lesson", "source_of"]
+__all__ = [
+    "BLANK",
+    "Gap",
+    "Lesson",
+    "Part",
+    "Step",
+    "Wait",
+    "learners_form",
+    "read_lesson",
+    "source_of",
+    "without_task_label",
+]
 
 BLANK = "____"
 _PART = re.compile(r"""labkit\.(?:part|learn)\(["'](\d\d)\.(\d+)["']\)""")
 _TASK = re.compile(r"^(# Task \d\d\.\w+).*\n?", re.MULTILINE)
 _MARKUP = str.maketrans("", "", "`*")  # a title is shown as plain text in many places
 _HEADING = re.compile(r"#{1,3} (?:\d+\. )?(.+)")
-# A cell that is less similar than this is the learner's own, not one of the chapter's.
-_SIMILAR = 0.72
 
 
 @dataclass(frozen=True, slots=True)
 class Gap:
-    """A blank that the learner fills in. `holds` is a Python expression that verifies it.
+    """A blank that the learner fills in.
 
-    `mistakes` maps regular expressions for likely wrong answers to their explanations.
+    `requires` lists what a right answer achieves, each with a `title`, Python code `holds`, and
+    optionally a `hint` and seconds to `wait`; `setup` runs before them. `holds` alone is one
+    requirement without a title. `mistakes` maps regular expressions for likely wrong answers to
+    their explanations.
     """
 
     text: str
-    holds: str
-    nudge: str
+    holds: str = ""
+    nudge: str = ""
     undo: str = ""
     mistakes: Mapping[str, str] = field(default_factory=dict, hash=False)
+    setup: str = ""
+    requires: Sequence[Mapping[str, Any]] = field(default=(), hash=False)
 
-    def feedback(self, typed: str) -> str:
-        """Return the explanation of the wrong answer `typed`, or else the general hint."""
+    def feedback(self, typed: str, hint: str = "") -> str:
+        """Return the explanation of the wrong answer `typed`, or else `hint` or the general one."""
         known = (text for pattern, text in self.mistakes.items() if re.search(pattern, typed))
-        return next(known, self.nudge)
+        return next(known, hint or self.nudge)
+
+
+@dataclass(frozen=True, slots=True)
+class Wait:
+    """A wait for `subject`: until a line of `command`'s output matches, or `count` lines do.
+
+    `when` is `before` or `after` the cell, or `line`: before its first line that contains `line`.
+    """
+
+    subject: str
+    command: str
+    until: str
+    count: int | None = None
+    timeout_s: float = 60
+    when: str = "before"
+    line: str = ""
 
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """One code cell that a learner runs, with what is shown after it."""
+    """One code cell that a learner runs, with what is shown after it.
+
+    `needs` is separated by spaces, and includes the needs of the step's part.
+    """
 
     id: str
     part: int
@@ -75,6 +109,8 @@ class Step:
     exit_status: Mapping[str, int | list[int]] = field(default_factory=dict, hash=False)
     needs: str = ""
     question_id: str = ""
+    outcome_id: str = ""
+    waits: tuple[Wait, ...] = ()
 
     @property
     def shown(self) -> str:
@@ -89,6 +125,28 @@ class Step:
     def task(self) -> str:
         """The comment that identifies a task's cell, such as `# Task 15.2`, or ""."""
         return _task_label(self.source)
+
+    @property
+    def ends_chapter(self) -> bool:
+        """Whether this is the cell that removes the chapter's objects."""
+        return re.search(r"(?m)^%lab leave\b", self.source) is not None
+
+    def is_task(self, text: str) -> bool:
+        """Return whether `text` has this task's label."""
+        return bool(self.task) and _task_label(text) == self.task
+
+    def is_changed(self, text: str) -> bool:
+        """Return whether `text` differs from this cell by more than comments and blank lines."""
+        return _code_lines(text) != _code_lines(self.source)
+
+    def unexpected(self, statuses: Iterable[tuple[str, int]]) -> list[tuple[str, int]]:
+        """Return the commands whose exit status is not 0, or not the one that is marked."""
+
+        def allowed(command: str) -> list[int]:
+            marked = next((v for text, v in self.exit_status.items() if text in command), 0)
+            return marked if isinstance(marked, list) else [marked]
+
+        return [(command, status) for command, status in statuses if status not in allowed(command)]
 
     def typed_in(self, text: str) -> str:
         """Return what the learner wrote in the gap, or all of `text` if the rest changed too."""
@@ -107,17 +165,18 @@ def _task_label(source: str) -> str:
     return match[1] if match else ""
 
 
-def _most_similar(steps: Iterable[Step], text: str) -> Step | None:
-    best, best_ratio = None, _SIMILAR
-    match = SequenceMatcher(None, autojunk=False)
-    match.set_seq2(text)
-    for step in steps:
-        match.set_seq1(step.source.strip())
-        if match.real_quick_ratio() <= best_ratio or match.quick_ratio() <= best_ratio:
-            continue
-        if (ratio := match.ratio()) > best_ratio:
-            best, best_ratio = step, ratio
-    return best
+def _code_lines(source: str) -> list[str]:
+    lines = (line.rstrip() for line in source.strip().splitlines())
+    return [line for line in lines if line and not line.lstrip().startswith("# ")]
+
+
+def without_task_label(source: str) -> str:
+    """Remove a task's label from above a cell magic or a lone command, which must come first."""
+    if label := _TASK.match(source):
+        answer = re.sub(r"\A(\s*#.*\n)*\s*", "", source[label.end() :])
+        if answer.startswith("%%") or len(answer.strip().splitlines()) == 1:
+            return answer
+    return source
 
 
 @dataclass(frozen=True, slots=True)
@@ -128,6 +187,10 @@ class Part:
     title: str
     minutes: int
     id: str = ""
+    needs: str = ""
+    preamble: str = ""
+    """The other code in the part's first cell, such as imports."""
+    names: Mapping[str, Any] = field(default_factory=dict, hash=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -140,15 +203,13 @@ class Lesson:
     steps: tuple[Step, ...]
 
     def step_like(self, source: str) -> Step | None:
-        """Return the step that matches a cell's source, allowing for small edits."""
+        """Return the step that has this text, apart from what was typed in its gap."""
         text = source.strip()
-        task = _task_label(text)
         for step in self.steps:
-            if (task and task == step.task) or text in (step.source.strip(), step.shown.strip()):
+            if step.is_task(text) or text in (step.source.strip(), step.shown.strip()):
                 return step
-        # A wrong answer may make a cell resemble another step, whose explanation would be shown.
-        around = [step for step in self.steps if step.is_around(text)]
-        return _most_similar(around, text) or _most_similar(self.steps, text)
+        around = (step for step in self.steps if step.is_around(text))
+        return max(around, key=lambda step: len(step.shown), default=None)
 
     def question_key(self, step: Step) -> str:
         """Return the key under which the prediction for `step` is stored."""
@@ -188,7 +249,7 @@ def read_lesson(number: str, document: Mapping[str, Any]) -> Lesson:
     cells: list[Mapping[str, Any]] = list(document.get("cells", ()))
     parts: list[Part] = []
     steps: list[Step] = []
-    title = heading = question = question_id = ""
+    title = heading = question = question_id = question_needs = ""
     for index, cell in enumerate(cells):
         source = source_of(cell)
         if cell.get("cell_type") != "code":
@@ -198,17 +259,61 @@ def read_lesson(number: str, document: Mapping[str, Any]) -> Lesson:
             heading = headings[-1] if headings else heading
             continue
         if source.startswith("%%ask"):
-            question, question_id = source, str(cell.get("id", ""))
+            question_id = str(cell.get("id", ""))
+            is_ordered = _labkit_metadata(cell).get("ordered")
+            question = source if is_ordered else _shuffled(source, question_id)
+            question_needs = _needs(cell)
             continue
         if _is_outcome(cell) or "parameters" in _tags(cell):
             continue
         if part_match := _PART.search(source):
-            minutes = int(_labkit_metadata(cell).get("minutes", 15))
-            parts.append(Part(int(part_match[2]), heading, minutes, str(cell.get("id", ""))))
+            metadata = _labkit_metadata(cell)
+            parts.append(
+                Part(
+                    int(part_match[2]),
+                    heading,
+                    int(metadata.get("minutes", 15)),
+                    str(cell.get("id", "")),
+                    _needs(cell),
+                    _PART.sub("None", source),
+                    metadata.get("names", {}),
+                )
+            )
             continue
-        steps.append(_step(cell, cells[index + 1 :], len(parts), question, question_id))
-        question = question_id = ""
+        step = _step(cell, cells[index + 1 :], len(parts), question, question_id)
+        part_needs = parts[-1].needs if parts and not step.ends_chapter else ""
+        steps.append(replace(step, needs=f"{part_needs} {question_needs} {step.needs}".strip()))
+        question = question_id = question_needs = ""
     return Lesson(number, title, tuple(parts), tuple(steps))
+
+
+def _shuffled(question: str, question_id: str) -> str:
+    """Return a question with its choices in an order that depends on its ID, not on its author."""
+    lines = question.strip().splitlines()
+    choices = [line for line in lines if line.startswith("- ")]
+    choices.sort(key=lambda choice: hashlib.sha256(f"{question_id}{choice}".encode()).digest())
+    return "\n".join([*(line for line in lines if line not in choices), *choices])
+
+
+def _needs(cell: Mapping[str, Any]) -> str:
+    needs = _labkit_metadata(cell).get("needs", "")
+    return needs if isinstance(needs, str) else " ".join(needs)
+
+
+def _waits(cell: Mapping[str, Any]) -> tuple[Wait, ...]:
+    entries = _labkit_metadata(cell).get("wait", [])
+    return tuple(
+        Wait(
+            entry["for"],
+            entry["command"],
+            entry["until"],
+            entry.get("count"),
+            entry.get("timeout", 60),
+            "line" if "line" in entry else entry.get("when", "before"),
+            entry.get("line", ""),
+        )
+        for entry in (entries if isinstance(entries, list) else [entries])
+    )
 
 
 def _step(
@@ -218,12 +323,13 @@ def _step(
     question: str,
     question_id: str,
 ) -> Step:
-    outcome, expected, explanation = "", "", []
+    outcome, outcome_id, expected, explanation = "", "", "", []
     for later in following:
         if not _is_revealed_later(later):
             break
         if _is_outcome(later):
             outcome = source_of(later).partition("\n")[2]
+            outcome_id = str(later.get("id", ""))
             expected = _labkit_metadata(later).get("expected", "")
         else:
             explanation.append(source_of(later))
@@ -242,9 +348,21 @@ def _step(
         "raises-exception" in _tags(cell),
         expected,
         _labkit_metadata(cell).get("exit_status", {}),
-        _labkit_metadata(cell).get("needs", ""),
+        _needs(cell),
         question_id,
+        outcome_id,
+        _waits(cell),
     )
+
+
+def _question_preview(question: str) -> dict[str, Any]:
+    """Return the output that shows a question until its cell, whose source is hidden, has run."""
+    lines = question.strip().splitlines()[1:]
+    choices = [line for line in lines if line.startswith("- ")]
+    wording = " ".join(line for line in lines if line not in choices)
+    text = "\n".join([f"**Predict:** {wording}", "", *choices, "", "*Run this cell to answer.*"])
+    data = {"text/markdown": text, "text/plain": text}
+    return {"output_type": "display_data", "data": data, "metadata": {}}
 
 
 def learners_form(document: Mapping[str, Any]) -> dict[str, Any]:
@@ -252,6 +370,7 @@ def learners_form(document: Mapping[str, Any]) -> dict[str, Any]:
     lesson = read_lesson("", document)
     uses_seed = any("seed" in step.source for step in lesson.steps)
     by_id = {step.id: step for step in lesson.steps}
+    questions = {step.question_id: step.question for step in lesson.steps if step.question}
     cells = []
     for cell in document["cells"]:
         original_metadata = cell.get("metadata", {})
@@ -268,11 +387,13 @@ def learners_form(document: Mapping[str, Any]) -> dict[str, Any]:
         changed = {**cell, "metadata": metadata}
         if cell.get("cell_type") == "code":
             source = source_of(cell)
-            if source.startswith("%%ask"):  # the widget shows the question
-                metadata["jupyter"] = {"source_hidden": True}
             step = by_id.get(str(cell.get("id")))
             changed["source"] = (
                 step.shown if step else source.replace("labkit.part(", "labkit.learn(")
             )
+            if source.startswith("%%ask"):
+                metadata["jupyter"] = {"source_hidden": True}
+                changed["source"] = questions.get(str(cell.get("id")), source)
+                changed["outputs"] = [_question_preview(changed["source"])]
         cells.append(changed)
     return {**document, "cells": cells}

@@ -77,9 +77,9 @@ class Outcome:
     @property
     def text(self) -> str:
         if self.expected is None:
-            return f"It happened: {self.happened}. (No prediction was made.)"
+            return f"Result: {self.happened}. (You made no prediction.)"
         verdict = "as you predicted" if self.expected == self.happened else "not what you predicted"
-        return f"You predicted: {self.expected}. It happened: {self.happened} — {verdict}."
+        return f"You predicted: {self.expected}. Result: {self.happened} — {verdict}."
 
     def __repr__(self) -> str:
         return self.text

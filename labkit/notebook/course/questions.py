@@ -10,14 +10,11 @@ After the experiment, the learner's prediction is shown beside the outcome.
 
 from __future__ import annotations
 
-import ast
-import os
 from typing import Any
 
-from labkit.base.errors import CommandError, InvalidParameter
-from labkit.notebook.common.cell_rerun import CHAPTER_VARIABLE
-from labkit.notebook.course.files import chapter_document
-from labkit.notebook.course.lesson import Lesson, Step, read_lesson
+from labkit.base.errors import InvalidParameter
+from labkit.notebook.course.execution import evaluate
+from labkit.notebook.course.lesson import Lesson, Step
 from labkit.notebook.course.predictions import Outcome, Question, expected_for
 
 __all__ = ["ask", "evaluate", "outcome_of", "question_of", "read_question", "run_outcome"]
@@ -46,37 +43,11 @@ def question_of(lesson: Lesson, step: Step) -> Question:
     return read_question(step.question, lesson.question_key(step))
 
 
-def _key_in_chapter(question: Question) -> str:
-    """Return the key of the current chapter's question with this wording, or ""."""
-    number = os.environ.get(CHAPTER_VARIABLE, "")
-    try:
-        lesson = read_lesson(number, chapter_document(number))
-    except CommandError:
-        return ""
-    asked = (question_of(lesson, step) for step in lesson.steps if step.question)
-    return next((other.key for other in asked if other.question == question.question), "")
-
-
 def ask(text: str) -> Question:
     """Parse a question and store it for the next `%%outcome` cell."""
     question = read_question(text)
-    question.key = _key_in_chapter(question) or question.key
     _last[:] = [question]
     return question
-
-
-def evaluate(shell: Any, code: str) -> Any:
-    """Evaluate `code` in a copy of the notebook's namespace and return its last expression.
-
-    `code` may hold magics.
-    """
-    names = dict(shell.user_ns)
-    tree = ast.parse(shell.transform_cell(code))
-    last = tree.body.pop() if tree.body else None
-    exec(compile(tree, "<outcome>", "exec"), names)  # noqa: S102 - the chapter's own code
-    if not isinstance(last, ast.Expr):
-        raise InvalidParameter("the last line must be an expression: which choice came true")
-    return eval(compile(ast.Expression(last.value), "<outcome>", "eval"), names)  # noqa: S307
 
 
 def outcome_of(question: Question, happened: str) -> Outcome:
@@ -91,6 +62,6 @@ def run_outcome(shell: Any, code: str) -> Outcome:
     """Evaluate the cell to determine which choice of the last question is correct."""
     if not _last:
         raise InvalidParameter(
-            "%%outcome: nothing was asked", hint="%%outcome: no question has been asked"
+            "%%outcome: no question has been asked", hint="run the %%ask cell above first"
         )
     return outcome_of(_last[0], str(evaluate(shell, code)))

@@ -17,6 +17,7 @@ from typing import Any, cast
 from labkit.base.errors import InvalidParameter
 from labkit.base.paths import LabPaths
 from labkit.notebook.common.answers import answers_for
+from labkit.notebook.common.style import as_code, with_style
 from labkit.notebook.course.files import exercise_files
 from labkit.notebook.grading.checks import load_checks
 from labkit.notebook.grading.reports.report import Report, run_all
@@ -47,6 +48,9 @@ class Hint:
 
     def __repr__(self) -> str:
         return f"hint {self.number} of {self.of} for “{self.check}”: {self.text}"
+
+    def _repr_html_(self) -> str:
+        return with_style(as_code(repr(self)))
 
 
 def check(exercise: str | None = None, *, seed: int | None = None) -> Report:

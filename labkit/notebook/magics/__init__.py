@@ -7,10 +7,14 @@ they need when they run, and the daemon starts in a thread meanwhile.
 from __future__ import annotations
 
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
+    import re
+
     from labkit.notebook.magics.line import Notebook
 
 __all__ = ["documented", "load_ipython_extension", "unload_ipython_extension"]
@@ -43,6 +47,24 @@ class _Loaded:
 
             self._notebook = Notebook(self._shell, self.session)
         return self._notebook
+
+    def poll(
+        self, command: str, pattern: re.Pattern[str], count: int | None, timeout_s: float
+    ) -> bool:
+        """Wait as `%lab until` does, without output; return whether the wait was successful."""
+        from labkit.notebook.magics.until import poll_output
+
+        return poll_output(self.notebook(), command, pattern, count, timeout_s).is_met
+
+    @contextmanager
+    def escapes_for(self, code: str) -> Iterator[None]:
+        """Point `!docker` at the lab while `code` runs outside a cell."""
+        escapes = type(self.shell_escapes)()
+        escapes.before_cell(SimpleNamespace(raw_cell=code))
+        try:
+            yield
+        finally:
+            escapes.after_cell()
 
 
 def load_ipython_extension(ipython: Any) -> None:

@@ -53,19 +53,23 @@ def _points(reports: list[Any]) -> float:
 
 
 def run_hint(notebook: Notebook, text: str, *, keep: bool) -> Any:
-    """Show the next hint for the named check, or for the first failing one."""
+    """Show the next hint: for a chapter's gap, the named check, or the first failing check."""
     hints: list[Any] = []
 
     def work(surface: NotebookSurface) -> int:
+        from labkit.notebook.course.guide import guide_of
         from labkit.notebook.grading import instant
 
         words = notebook.parse(text).words
+        if not words and (guide := guide_of(notebook.shell)):
+            guide.show_hint()
+            return 0
         _start_lab_if_selected(notebook)
         exercise = words[0] if words and _is_exercise(words[0]) else None
         check = " ".join(words[1:] if exercise else words) or None
         hint = instant.next_hint(exercise, check)
         if hint is None:
-            surface.out("No hint is left: every check holds, or has none.\n")
+            surface.out("There are no more hints: every check passes, or has no hint.\n")
         else:
             hints.append(hint)
         return 0

@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 from labkit.base.errors import CommandError, LabkitError
 from labkit.commands.lab.shell import run_shell
 from labkit.commands.surface import BufferSurface, Surface
+from labkit.notebook.common.statuses import report_status, running_magic
 from labkit.notebook.common.style import note_html
 from labkit.notebook.magics.assignment import caller_locals
 from labkit.notebook.magics.grammar import MagicLine, parse, substitute_text
@@ -177,6 +178,7 @@ class Notebook:
         return names
 
     def _remember(self, code: int) -> None:
+        report_status(running_magic(), code)
         if self.shell is not None:
             self.shell.user_ns["_exit_code"] = code
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import time
+from typing import NamedTuple
 
 from labkit.base.errors import CommandError, InvalidParameter
 from labkit.commands.lab.shell import run_shell
@@ -12,10 +13,19 @@ from labkit.notebook.magics.grammar import substitute_text
 from labkit.notebook.magics.line import Notebook, docker_main
 from labkit.notebook.magics.surface import NotebookSurface
 
-__all__ = ["run_until"]
+__all__ = ["Poll", "poll_output", "run_until"]
 
 _USAGE = "until [--count N] [--timeout S] PATTERN -- COMMAND"
 _POLL_S = 0.25
+_INTERRUPTED = 130
+
+
+class Poll(NamedTuple):
+    """The last run of a polled command."""
+
+    is_met: bool
+    matches: int
+    output: str
 
 
 def run_until(notebook: Notebook, text: str, surface: NotebookSurface) -> int:
@@ -39,14 +49,7 @@ def run_until(notebook: Notebook, text: str, surface: NotebookSurface) -> int:
     except re.error as error:
         raise InvalidParameter(f"%lab until: invalid regular expression: {error}") from None
     count, timeout_s = options.get("--count"), options.get("--timeout", 60)
-    deadline = time.monotonic() + timeout_s
-    while True:
-        status, output = _run(notebook, command.strip())
-        matches = sum(bool(pattern.search(line)) for line in output.splitlines())
-        is_met = matches > 0 if count is None else matches == count and (count > 0 or status == 0)
-        if is_met or time.monotonic() >= deadline:
-            break
-        time.sleep(_POLL_S)
+    is_met, matches, output = poll_output(notebook, command.strip(), pattern, count, timeout_s)
     surface.out(output)
     if not is_met:
         raise CommandError(
@@ -54,6 +57,22 @@ def run_until(notebook: Notebook, text: str, surface: NotebookSurface) -> int:
             hint="the last output is above; to wait longer, add --timeout SECONDS",
         )
     return 0
+
+
+def poll_output(
+    notebook: Notebook, command: str, pattern: re.Pattern[str], count: int | None, timeout_s: float
+) -> Poll:
+    """Rerun a shell command until a line of its output matches, or exactly `count` lines do."""
+    deadline = time.monotonic() + timeout_s
+    while True:
+        status, output = _run(notebook, command)
+        if status == _INTERRUPTED:  # the clients turn Ctrl-C into an exit status
+            raise KeyboardInterrupt
+        matches = sum(bool(pattern.search(line)) for line in output.splitlines())
+        is_met = matches > 0 if count is None else matches == count and (count > 0 or status == 0)
+        if is_met or time.monotonic() >= deadline:
+            return Poll(is_met, matches, output)
+        time.sleep(_POLL_S)
 
 
 def _run(notebook: Notebook, command: str) -> tuple[int, str]:

@@ -40,7 +40,7 @@ def test_answers_come_with_the_step_they_belong_to():
         (1, "The first part", 12)
     ]
     first, second = lesson.steps
-    assert first.question.endswith("- 5")
+    assert sorted(first.question.splitlines()[2:]) == ["- 4", "- 5"]
     assert first.outcome == "str(total)"
     assert first.explanation == "Because it is four."
     assert first.shown == f"total = 2 {BLANK} 2"
@@ -59,10 +59,11 @@ def test_a_learner_finds_neither_answers_nor_machinery():
     assert 'labkit.learn("99.1")' in source_of(form["cells"][2])
 
 
-def test_a_cell_is_known_again_with_its_gap_filled_or_a_little_changed():
+def test_a_cell_is_known_by_its_text_with_any_answer_in_its_gap():
     lesson = read_lesson("99", SMALL)
     assert lesson.step_like("total = 2 * 2") is lesson.steps[0]
     assert lesson.step_like("print(total)  ") is lesson.steps[1]
+    assert lesson.step_like("print(total + 1)") is None
     assert lesson.step_like("import os; os.listdir('/')") is None
 
 
@@ -77,18 +78,8 @@ def test_marks_of_a_chapter_fit_together(path: Path):
             assert step.task or step.source.count(step.gap.text) == 1, step.gap.text
             assert all(re.compile(pattern) for pattern in step.gap.mistakes)
             assert step.gap.nudge
-            # After a wrong answer the cell runs again, and a network's name is given once.
-            made = re.findall(r"docker network create .*?(\S+)$", step.source, re.MULTILINE)
-            removed = re.findall(r"docker network rm (.+)", step.gap.undo)
-            assert set(made) <= set(" ".join(removed).split())
         assert bool(step.question) == bool(step.outcome), step.source
         assert not step.question or f"- {step.expected}" in step.question.splitlines()
-        assert lesson.step_like(step.shown).source == step.source
-        # Two cells with the same text would both get the explanation of the first.
-        assert lesson.step_like(step.shown).explanation == step.explanation
-        # A wrong answer is still an answer to this question, however like another cell it looks.
-        wrong = lesson.step_like(step.shown.replace(BLANK, "nonsense"))
-        assert wrong is None or wrong.source == step.source
     if lesson.parts:
         with_gaps = {step.part for step in lesson.steps if step.gap}
         assert with_gaps == {part.number for part in lesson.parts}

@@ -29,7 +29,7 @@ def _own_answers(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_without_a_prediction_the_outcome_stands_alone() -> None:
-    assert "No prediction was made" in outcome("k", "yes").text
+    assert "You made no prediction" in outcome("k", "yes").text
 
 
 @pytest.mark.parametrize(
@@ -72,4 +72,4 @@ def test_in_a_notebook_it_shows_itself_wherever_it_stands() -> None:
             shell.run_cell("outcome('k', 'yes')\nother = 1")
     finally:
         InteractiveShell.clear_instance()
-    assert "It happened: yes" in str(captured.outputs[0].data["text/plain"])
+    assert "Result: yes" in str(captured.outputs[0].data["text/plain"])

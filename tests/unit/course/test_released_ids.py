@@ -2,12 +2,11 @@
 
 import pytest
 
-from labkit.notebook.common.cell_rerun import CHAPTER_VARIABLE
 from labkit.notebook.course.files import chapter_document, course_files
 from labkit.notebook.course.index import chapters
 from labkit.notebook.course.lesson import read_lesson
 from labkit.notebook.course.progress import complete_step, finished, parts_done
-from labkit.notebook.course.questions import ask, read_question
+from labkit.notebook.course.questions import ask, question_of, read_question
 from labkit.notebook.course.released import released_ids
 
 NUMBERS = [chapter.number for chapter in chapters(course_files())]
@@ -33,11 +32,11 @@ def test_a_released_id_keeps_its_kind_or_is_retired(number):
 
 
 @pytest.mark.parametrize("number", NUMBERS)
-def test_a_question_is_stored_under_its_id(number, monkeypatch):
-    monkeypatch.setenv(CHAPTER_VARIABLE, number)
-    steps = [step for step in read_lesson(number, chapter_document(number)).steps if step.question]
+def test_a_question_is_stored_under_its_id(number):
+    lesson = read_lesson(number, chapter_document(number))
+    steps = [step for step in lesson.steps if step.question]
     assert len({read_question(step.question).question for step in steps}) == len(steps)
-    assert ask(steps[-1].question).key == f"{number}/{steps[-1].question_id}"
+    assert question_of(lesson, steps[-1]).key == f"{number}/{steps[-1].question_id}"
     assert ask("Mine?\n- yes\n- no").key == "Mine?"
 
 

@@ -9,7 +9,7 @@ from aiohttp import web
 
 from labkit.base.errors import Conflict, InvalidParameter, NotFound
 from labkit.daemon.http.call import Call, json_response, run_shielded
-from labkit.daemon.http.routing import Route, post
+from labkit.daemon.http.routing import Route, get, post
 
 if TYPE_CHECKING:
     from labkit.daemon.labkitd.lab import Lab
@@ -59,4 +59,17 @@ async def call_netlink(call: Call[Lab]) -> web.Response:
     return json_response({"ok": True, "answer": result})
 
 
-ROUTES: tuple[Route, ...] = (post("/v1/netlink", call_netlink),)
+async def list_features(call: Call[Lab]) -> web.Response:
+    """GET /v1/netlink/features: list the optional network features that the lab's kernel has."""
+    from labkit.host.network.features import probe_features
+    from labkit.host.network.namespaces import NamespaceWorker
+
+    namespaces = await _namespaces(call.state, "default")
+    probe = asyncio.to_thread(NamespaceWorker.run_nowait, namespaces.net, probe_features)
+    return json_response(await run_shielded(probe))
+
+
+ROUTES: tuple[Route, ...] = (
+    post("/v1/netlink", call_netlink),
+    get("/v1/netlink/features", list_features),
+)

@@ -56,7 +56,7 @@ function render({ model, el }) {
   const update = () => {
     const chosen = model.get("chosen");
     for (const input of inputs) input.checked = input.value === chosen;
-    note.textContent = chosen ? "Kept. Now run the next cell and compare." : "Choose before you run the next cell.";
+    note.textContent = chosen ? "Saved. Now run the next cell and compare." : "Choose before you run the next cell.";
   };
   model.on("change:chosen", update);
   update();

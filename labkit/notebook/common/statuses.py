@@ -1,0 +1,43 @@
+"""The exit statuses of a cell's commands.
+
+A magic reports a failure and returns, so a cell succeeds whatever its commands do. They report
+their status here, for whoever needs to know.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from types import FrameType
+
+__all__ = ["collect_statuses", "report_status", "running_magic"]
+
+_collections: list[list[tuple[str, int]]] = []
+
+
+@contextmanager
+def collect_statuses() -> Iterator[list[tuple[str, int]]]:
+    """Yield a list that receives each (command, status). An inner block hides its commands."""
+    _collections.append([])
+    try:
+        yield _collections[-1]
+    finally:
+        _collections.pop()
+
+
+def report_status(command: str, status: int) -> None:
+    """Report that a command has ended."""
+    if _collections:
+        _collections[-1].append((command, status))
+
+
+def running_magic() -> str:
+    """Return the innermost magic's line as it is written in the cell, without the `%`."""
+    frame: FrameType | None = sys._getframe()
+    while frame is not None:
+        is_call = frame.f_code.co_name in ("run_line_magic", "run_cell_magic")
+        if is_call and "magic_name" in frame.f_locals:
+            return f"{frame.f_locals['magic_name']} {frame.f_locals['line']}"
+        frame = frame.f_back
+    return ""

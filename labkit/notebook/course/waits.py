@@ -1,0 +1,66 @@
+"""Waiting for the lab before, within or after a chapter's cell, without a command in the cell."""
+
+from __future__ import annotations
+
+import re
+import uuid
+from typing import Any
+
+from labkit.notebook.common.output import show
+from labkit.notebook.common.style import as_code, note_html
+from labkit.notebook.course.execution import extension_of
+from labkit.notebook.course.lesson import Step, Wait
+
+__all__ = ["WaitTimeoutError", "run_wait", "run_waits", "with_waits"]
+
+
+class WaitTimeoutError(Exception):
+    """What a cell waited for did not happen."""
+
+    def _render_traceback_(self) -> list[str]:
+        return [f"The cell was stopped: {self}."]
+
+
+def with_waits(source: str, step: Step) -> str:
+    """Return `source` with a call before each line that one of the step's waits names."""
+    lines = source.splitlines(keepends=True)
+    calls = [""] * len(lines)
+    for index, wait in enumerate(step.waits):
+        at = next((n for n, line in enumerate(lines) if wait.line and wait.line in line), None)
+        if at is None:
+            continue
+        while at and lines[at - 1].rstrip().endswith("\\"):
+            at -= 1
+        margin = lines[at][: -len(lines[at].lstrip())]
+        calls[at] += f"{margin}get_ipython()._labkit_guide.wait_in_cell({step.id!r}, {index})\n"
+    return "".join(call + line for call, line in zip(calls, lines, strict=True))
+
+
+def run_waits(shell: Any, step: Step, when: str) -> None:
+    """Run a step's waits for `before` or `after` its cell. Raises WaitTimeoutError."""
+    for wait in step.waits:
+        if wait.when == when:
+            run_wait(shell, wait)
+
+
+def run_wait(shell: Any, wait: Wait) -> None:
+    """Wait, and say for what while it lasts. Raises WaitTimeoutError."""
+    names = shell.user_ns
+
+    def expand(field: re.Match[str]) -> str:
+        return re.escape(str(names[field[1]])) if field[1] in names else field[0]
+
+    pattern = re.compile(re.sub(r"\{([A-Za-z_]\w*)\}", expand, wait.until))
+
+    def is_over(timeout_s: float) -> bool:
+        return extension_of(shell).poll(wait.command, pattern, wait.count, timeout_s)
+
+    if is_over(0):
+        return
+    name, text = f"labkit-{uuid.uuid4().hex}", f"Waiting for {wait.subject}…"
+    show(text, note_html(as_code(text)), name=name)
+    try:
+        if not is_over(wait.timeout_s):
+            raise WaitTimeoutError(f"it waited {wait.timeout_s:g} s for {wait.subject}")
+    finally:
+        show("", "", name=name, update=True)

@@ -1,0 +1,85 @@
+"""A real kernel, driven as a notebook's front end drives it."""
+
+import os
+import queue
+import re
+import tempfile
+import time
+from dataclasses import dataclass, field
+from pathlib import Path
+
+CELL_TIMEOUT_S = 400
+_COLOUR = re.compile(r"\x1b\[[0-9;]*m")
+
+
+@dataclass
+class Shown:
+    """What a cell showed. `errors` has the name and the displayed lines of each exception."""
+
+    text: str = ""
+    html: str = ""
+    errors: list[tuple[str, str]] = field(default_factory=list)
+    payloads: list[dict] = field(default_factory=list)
+
+
+class Kernel:
+    """A kernel whose working directory is `folder`."""
+
+    def __init__(self, folder: Path) -> None:
+        from jupyter_client.manager import KernelManager
+
+        self.sockets = tempfile.TemporaryDirectory(prefix="lkk")
+        self.manager = KernelManager(transport="ipc", ip=f"{self.sockets.name}/kernel")
+        self.manager.start_kernel(cwd=str(folder), env={**os.environ})
+        self.client = self.manager.client()
+        self.client.start_channels()
+        self.client.wait_for_ready(timeout=120)
+
+    def run(self, source, cell_id=None, *, frontend=True, interrupt_after_s=None) -> Shown:
+        """Run a cell. papermill sends no `cell_id` and is no `frontend`."""
+        self.client.session.metadata = {"cellId": cell_id} if cell_id else {}
+        request = self.client.execute(source, allow_stdin=frontend, stop_on_error=False)
+        shown, pieces = Shown(), {}
+        for kind, content in self._messages(request, interrupt_after_s):
+            data = content.get("data", {})
+            name = (content.get("transient") or {}).get("display_id") or len(pieces)
+            if kind == "stream":
+                pieces[name] = content["text"]
+            elif kind == "error":
+                lines = _COLOUR.sub("", "\n".join(content["traceback"]))
+                shown.errors.append((content["ename"], lines))
+                pieces[name] = f"{lines}\n"
+            elif kind in ("display_data", "update_display_data", "execute_result"):
+                pieces[name] = f"{data.get('text/markdown') or data.get('text/plain', '')}\n"
+                shown.html += data.get("text/html", "")
+        shown.text = "".join(pieces.values())
+        while (reply := self.client.get_shell_msg(timeout=60))["parent_header"][
+            "msg_id"
+        ] != request:
+            pass
+        shown.payloads = reply["content"].get("payload", [])
+        return shown
+
+    def _messages(self, request, interrupt_after_s):
+        started, interrupt_at = time.monotonic(), None
+        while time.monotonic() < started + CELL_TIMEOUT_S:
+            if interrupt_at and time.monotonic() > interrupt_at:
+                self.manager.interrupt_kernel()
+                interrupt_at = time.monotonic() + 5  # a command may ignore the first signal
+            try:
+                message = self.client.get_iopub_msg(timeout=0.05)
+            except queue.Empty:
+                continue
+            if message["parent_header"].get("msg_id") != request:
+                continue
+            if message["msg_type"] == "execute_input" and interrupt_after_s is not None:
+                interrupt_at = time.monotonic() + interrupt_after_s
+            if message["content"].get("execution_state") == "idle":
+                return
+            yield message["msg_type"], message["content"]
+        raise TimeoutError(f"the cell still runs after {CELL_TIMEOUT_S} s")
+
+    def close(self) -> None:
+        self.client.stop_channels()
+        self.manager.shutdown_kernel(now=False)
+        self.sockets.cleanup()

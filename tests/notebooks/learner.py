@@ -1,0 +1,307 @@
+"""A simulated learner, who works through a copy of a chapter in a real kernel as people do.
+
+    python -m tests.notebooks.learner NN [--seed N] [--part P] [--plain] [--verbose]
+
+The answers come from attempts/NN.toml. A seed decides which of them are given, and when the learner
+adds a cell, reruns or skips one, interrupts, restarts the kernel or stops the lab. With --plain,
+every listed answer is given in order and nothing else happens.
+"""
+
+import argparse
+import json
+import random
+import re
+import subprocess
+import sys
+import tempfile
+import time
+import tomllib
+import uuid
+from pathlib import Path
+
+from labkit.client import ensure_daemon
+from labkit.notebook.course.files import chapter_document
+from labkit.notebook.course.learner_copy import copy_course
+from labkit.notebook.course.lesson import BLANK, read_lesson, source_of
+from labkit.notebook.course.progress import parts_done
+
+from .conftest import ROOT, clients, temporary_lab
+from .kernel import Kernel
+
+ATTEMPTS = Path(__file__).with_name("attempts")
+OWN_NAME = "learners-own"
+BROKEN = ("did not go as planned", "was not checked", "was not run", "differs from the chapter's")
+SKIPPED = "→ Skipped:"
+CORRECT, NOT_YET = "✓ Correct.", "… Not yet"
+RESULT = re.compile(r"Result: (.*?)(?:\. \(You made no prediction| — (?:as|not what) you pred)")
+
+
+def read_attempts(number):
+    path = ATTEMPTS / f"{number}.toml"
+    return tomllib.loads(path.read_text("utf-8")) if path.exists() else {}
+
+
+def fill(step, typed):
+    """Return a step's cell with an answer in its gap."""
+    return step.shown.replace(BLANK, typed, 1)
+
+
+class Learner:
+    """One walk through a chapter. `problems` collects everything that the tutor did wrong."""
+
+    def __init__(self, paths, folder, number, seed=0, *, plain=False, thorough=True, log=None):
+        """Unless `thorough`, one wrong answer per chapter is given, and there is one accident."""
+        self.paths, self.folder, self.seed = paths, folder, seed
+        self.plain, self.thorough = plain, thorough
+        self.lesson = read_lesson(number, chapter_document(number))
+        self.attempts = read_attempts(number)
+        self.random = random.Random(f"{number} {seed}")
+        [path] = folder.glob(f"{number}-*.ipynb")
+        cells = json.loads(path.read_text("utf-8"))["cells"]
+        self.sources = {c["id"]: source_of(c) for c in cells if c["cell_type"] == "code"}
+        self.log = log or (lambda text: None)
+        self.actions, self.problems = [], []
+        self.answers = 0
+        self.kernel = None
+
+    def walk(self, only_part=None):
+        """Work through the chapter or one part, and return the problems."""
+        parts = [part for part in self.lesson.parts if only_part in (None, part.number)]
+        eventful = parts if self.thorough else [self.random.choice(parts)]
+        self.kernel = Kernel(self.folder)
+        try:
+            own = self.create_own_volume()
+            for cell_id, source in self.sources.items():
+                if cell_id == self.lesson.parts[0].id:
+                    break
+                self.run(source, cell_id, "before the first part")
+            for part in parts:
+                self.walk_part(part, is_eventful=part in eventful, is_first=part is parts[0])
+        finally:
+            self.run(f"%lab leave {self.lesson.number}", self.new_id(), "leave")
+            self.kernel.close()
+        self.remove_own_volume(own)
+        return self.problems
+
+    def report(self):
+        """Describe the problems, with the seed and the steps that led to them."""
+        options = "--plain" if self.plain else f"--seed {self.seed}"
+        options += "" if self.thorough else " --brief"
+        return "\n\n".join(
+            [
+                *self.problems,
+                f"steps: {'; '.join(self.actions)}",
+                f"to repeat: python -m tests.notebooks.learner {self.lesson.number} {options}",
+            ]
+        )
+
+    # -- the learner's own objects ---------------------------------------------------------------
+
+    def create_own_volume(self):
+        with clients(self.paths) as (docker, _):
+            return docker.json("POST", "/volumes/create", {"Name": OWN_NAME})
+
+    def remove_own_volume(self, own):
+        with clients(self.paths) as (docker, _):
+            volumes = docker.json("GET", "/volumes")["Volumes"] or []
+            if (own["Name"], own["CreatedAt"]) in [(v["Name"], v["CreatedAt"]) for v in volumes]:
+                docker.request("DELETE", f"/volumes/{OWN_NAME}")
+            else:
+                self.problems.append("the learner's own volume was removed")
+
+    # -- parts -----------------------------------------------------------------------------------
+
+    def walk_part(self, part, *, is_eventful, is_first):
+        steps = [step for step in self.lesson.steps if step.part == part.number]
+        has_accidents = is_eventful and not self.plain
+        if has_accidents and self.thorough and not is_first:
+            self.take_a_break()
+        if not self.start(part):
+            return
+        if has_accidents:
+            self.stumble(steps[: self.random.randint(1, min(len(steps) - 1, 4) or 1)])
+            if not self.start(part):
+                return
+        skipped = False
+        for step in steps:
+            skipped |= self.do_step(step, with_mistakes=is_eventful) == SKIPPED and bool(step.task)
+        if not skipped and part.id not in parts_done(self.lesson.number):
+            self.problems.append(f"part {part.number} is not recorded as finished")
+
+    def start(self, part):
+        shown = self.run(self.sources[part.id], part.id, f"start part {part.number}")
+        if shown.errors:
+            self.complain(f"part {part.number} does not start", shown)
+        return not shown.errors
+
+    def take_a_break(self):
+        kind = self.random.choice(["none", "restart", "down", "down and restart"])
+        if "down" in kind:
+            self.note("labkit down")
+            command = [sys.executable, "-m", "labkit.cli", "down"]
+            subprocess.run(command, check=True, cwd=ROOT, capture_output=True)
+        if "restart" in kind:
+            self.note("restart the kernel")
+            self.kernel.close()
+            self.kernel = Kernel(self.folder)
+
+    def stumble(self, steps):
+        """Run the first steps of a part, with an accident at the last, and one step after it."""
+        *earlier, last = steps
+        for step in earlier:
+            self.do_step(step, with_mistakes=False)
+        kind = self.random.choice(["rerun", "skip", "interrupt"])
+        if kind == "rerun":
+            self.do_step(last, with_mistakes=False)
+            self.run_off_the_path(last, "rerun")
+        elif kind == "interrupt":
+            self.run_off_the_path(last, kind, interrupt_after_s=self.random.uniform(0.1, 1))
+        else:
+            self.note(f"skip {last.id}")
+            following = self.lesson.steps[self.lesson.steps.index(last) + 1]
+            if following.part == last.part:
+                # It may wait for what the skipped cell creates, and people do not sit that out.
+                self.run_off_the_path(following, "run", interrupt_after_s=10)
+
+    def run_off_the_path(self, step, action, **options):
+        """Run a step that may fail. Whatever happens, the tutor must not teach a falsehood."""
+        shown = self.run(step.source, step.id, f"{action} {step.id}", **options)
+        result = RESULT.search(shown.text)
+        if result and result[1] != step.expected:
+            self.complain(f"{step.id}: the right prediction is marked wrong", shown)
+        is_explained = step.explanation and step.explanation in shown.text
+        if is_explained and ((step.question and not result) or self.is_broken(shown)):
+            self.complain(f"{step.id}: a broken experiment is explained", shown)
+
+    # -- steps -----------------------------------------------------------------------------------
+
+    def do_step(self, step, *, with_mistakes):
+        if step.question:
+            shown = self.run(self.sources[step.question_id], step.question_id, "")
+            if SKIPPED not in shown.text and step.expected not in shown.text:
+                self.complain(f"{step.question_id}: the question is not shown", shown)
+        if step.gap is None:
+            return self.expect_success(step, self.run(step.source, step.id, f"run {step.id}"))
+        shown = self.run(step.shown, step.id, "")
+        if SKIPPED in shown.text:
+            return self.expect_success(step, shown)
+        if "with your answer" not in shown.text:
+            self.complain(f"{step.id}: the unfilled gap is not pointed out", shown)
+        attempts = self.attempts.get(step.id, {})
+        wrong, right = attempts.get("wrong", []), attempts.get("right") or [step.gap.text]
+        if not self.plain:
+            right = [self.random.choice([step.gap.text, *right])]
+            wrong = self.random.sample(wrong, len(wrong) if self.thorough else min(len(wrong), 1))
+            self.add_own_cell(step)
+        for attempt in wrong if with_mistakes else ():
+            self.answer_wrongly(step, attempt)
+        for typed in right:
+            self.answers += 1
+            shown = self.run(fill(step, typed), step.id, f"answer {step.id} with {typed[:60]!r}")
+            self.expect_success(step, shown, typed)
+        return None
+
+    def answer_wrongly(self, step, attempt):
+        typed = attempt["typed"]
+        self.answers += 1
+        shown = self.run(fill(step, typed), step.id, f"mistake {typed[:60]!r} in {step.id}")
+        unmet = re.search(r"(?m)^  ✗ (.*)$", shown.text.rpartition(NOT_YET)[2])
+        if NOT_YET not in shown.text or CORRECT in shown.text:
+            self.complain(f"{step.id}: the wrong answer {typed!r} is not refused", shown)
+        elif (unmet and unmet[1]) != attempt.get("unmet"):
+            expected = attempt.get("unmet") or "a failed command"
+            self.complain(f"{step.id}: {typed!r} is refused, but not for: {expected}", shown)
+        if RESULT.search(shown.text) or (step.explanation and step.explanation in shown.text):
+            self.complain(f"{step.id}: the wrong answer {typed!r} is explained", shown)
+
+    def add_own_cell(self, step):
+        """Run a cell of the learner's that resembles a gap but does nothing, three times."""
+        label = f"{step.task}\n" if step.task else ""
+        source = f"{label}_ = {step.source!r}"
+        cell_id = self.new_id()
+        for _ in range(3):
+            shown = self.run(source, cell_id, "")
+            if shown.errors or any(text in shown.text for text in (CORRECT, NOT_YET, "solution")):
+                self.complain(f"a cell of the learner's is taken for {step.id}", shown)
+
+    def expect_success(self, step, shown, typed=None):
+        if SKIPPED in shown.text:
+            if not step.needs or len(shown.text.strip().splitlines()) != 1:
+                self.complain(f"{step.id}: skipped, but not with one sentence", shown)
+            return SKIPPED
+        result = RESULT.search(shown.text)
+        if step.gap is not None and CORRECT not in shown.text:
+            self.complain(f"{step.id}: the right answer {typed!r} is refused", shown)
+        elif self.is_broken(shown) or (shown.errors and not step.may_fail):
+            self.complain(f"{step.id}: the step fails", shown)
+        elif step.outcome and (not result or result[1] != step.expected):
+            self.complain(f"{step.id}: the result is not {step.expected!r}", shown)
+        elif step.explanation not in shown.text:
+            self.complain(f"{step.id}: the explanation is missing", shown)
+        return None
+
+    # -- the kernel ------------------------------------------------------------------------------
+
+    def run(self, source, cell_id, action, **options):
+        if action:
+            self.note(action)
+        started = time.monotonic()
+        shown = self.kernel.run(source, cell_id, **options)
+        if action:
+            self.log(f"{shown.text.rstrip()}\n[{time.monotonic() - started:.1f} s]")
+        # A learner's own Python error has a traceback, but labkit's code has no place in it.
+        for name, lines in shown.errors:
+            if re.search(r"(?m)^File .*/labkit/", lines) and name != "KeyboardInterrupt":
+                self.complain(f"{cell_id}: a traceback through labkit", shown)
+        if "Error in callback" in shown.text or "internal error" in shown.text:
+            self.complain(f"{cell_id}: an internal error", shown)
+        if shown.payloads and any(entry["source"] == "set_next_input" for entry in shown.payloads):
+            self.complain(f"{cell_id}: the cell is overwritten", shown)
+        return shown
+
+    def is_broken(self, shown):
+        return any(text in shown.text for text in BROKEN)
+
+    def new_id(self):
+        return str(uuid.UUID(int=self.random.getrandbits(128)))
+
+    def note(self, action):
+        self.actions.append(action)
+        self.log(f"--- {action}")
+
+    def complain(self, problem, shown):
+        self.problems.append(f"PROBLEM {problem}\n{shown.text.rstrip()[-1500:]}")
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    parser.add_argument("chapter")
+    parser.add_argument("--seed", type=int, default=0)
+    parser.add_argument("--part", type=int)
+    parser.add_argument("--plain", action="store_true", help="every answer, and no accidents")
+    parser.add_argument("--brief", action="store_true", help="mistakes in one part only")
+    parser.add_argument("--verbose", "-v", action="store_true", help="print every cell's output")
+    args = parser.parse_args()
+    with temporary_lab() as paths, tempfile.TemporaryDirectory() as directory:
+        folder = copy_course(Path(directory)).folder / "notebooks"
+        learner = Learner(
+            paths,
+            folder,
+            args.chapter.zfill(2),
+            args.seed,
+            plain=args.plain,
+            thorough=not args.brief,
+            log=(lambda text: print(text, flush=True)) if args.verbose else None,
+        )
+        try:
+            learner.walk(args.part)
+        finally:
+            if learner.problems:
+                print(learner.report())
+            ensure_daemon(paths)
+    print(f"{len(learner.problems)} problems, {learner.answers} answers")
+    return 1 if learner.problems else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
