@@ -242,7 +242,7 @@ def test_the_cluster_survives_the_loss_of_its_node_and_a_move_of_the_home(cluste
     cluster.pod("writer", command, volume, nodeSelector={"kubernetes.io/hostname": "kube-1"})
     cluster.until("started\n", "exec", "writer", "--", "cat", "/data/log")
     cluster.labkit("chaos", "kill", "kube-1")
-    assert "API server is not ready" in cluster.labkit("kube", "status")
+    assert "kube-apiserver is not ready" in cluster.labkit("kube", "status", status=1)
     cluster.labkit("chaos", "restart", "kube-1")
     cluster.until("started\n" * 2, "exec", "writer", "--", "cat", "/data/log")
 

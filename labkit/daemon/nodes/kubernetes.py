@@ -432,7 +432,7 @@ class KubernetesManager:
         except (LabkitError, TimeoutError) as error:
             problems.append(str(error) or "it does not respond")
             status = {"state": "running", "nodes": [], "kubeconfig": "", "entrances": []}
-            status |= _node_counts(record)
+            status |= _node_counts(record) | self._upstream_status(record)
         return {**status, "problems": problems, "stopped_control_planes": down}
 
     def _upstream_status(self, record: JsonDict) -> JsonDict:

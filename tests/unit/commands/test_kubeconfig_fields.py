@@ -3,6 +3,7 @@
 import base64
 import contextlib
 import json
+import os
 import ssl
 import sys
 from datetime import UTC, datetime, timedelta
@@ -27,6 +28,7 @@ FIELDS = {
     "exec": "command args env apiVersion installHint provideClusterInfo interactiveMode",
     "status": "expirationTimestamp token clientCertificateData clientKeyData",
 }
+AWAIT_LOGIN = "for _ in $(seq 600); do [ -e logged-in ] && exec cat out; sleep 0.05; done; exit 1"
 NO_CA = {"cluster.certificate-authority": None}
 INFO = {"exec.provideClusterInfo": True}
 CERTIFICATE = {"user.client-certificate": "ann.crt", "user.client-key": "ann.key"}
@@ -214,8 +216,26 @@ def test_a_login_code_is_shown_while_the_plugin_waits(connect, tmp_path, monkeyp
             pass
 
     client = connect({"status.token": "issued"})
-    wait = "for _ in $(seq 600); do [ -e logged-in ] && exec cat out; sleep 0.05; done; exit 1"
-    script(tmp_path / "plugin", f"cd {tmp_path}; echo Enter WDJB-MJHT >&2; {wait}")
+    script(tmp_path / "plugin", f"cd {tmp_path}; echo Enter WDJB-MJHT >&2; {AWAIT_LOGIN}")
     monkeypatch.setattr(sys, "stderr", Learner())
     client.get("/api")
+    assert "Bearer issued" in (tmp_path / "received").read_text()
+
+
+@pytest.mark.slow
+def test_a_login_code_reaches_a_notebook_while_the_cell_runs(connect, tmp_path):
+    manager = pytest.importorskip("jupyter_client.manager")
+    connect({"status.token": "issued"})
+    script(tmp_path / "plugin", f"cd {tmp_path}; echo Enter WDJB-MJHT >&2; {AWAIT_LOGIN}")
+
+    def log_in(message):
+        if "WDJB-MJHT" in message["content"].get("text", ""):
+            (tmp_path / "logged-in").touch()
+
+    env = {**os.environ, "KUBECONFIG": f"{tmp_path}/config", "IPYTHONDIR": f"{tmp_path}/ipython"}
+    env |= {"LABKIT_HOME": f"{tmp_path}/home", "LABKIT_RUN": f"{tmp_path}/run"}
+    env["LABKIT_START"] = "on-demand"
+    with manager.run_kernel(env=env, cwd=tmp_path) as kernel:
+        cell = "%load_ext labkit\nversions = %kubectl get --raw /api"
+        kernel.execute_interactive(cell, output_hook=log_in, timeout=120)
     assert "Bearer issued" in (tmp_path / "received").read_text()
