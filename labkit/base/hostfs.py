@@ -24,7 +24,13 @@ from labkit.base.syscalls import (
     unshare,
 )
 
-__all__ = ["ensure_host_path_writable", "is_on_hostfs", "mount_hostfs", "sync_to_host"]
+__all__ = [
+    "ensure_host_path_writable",
+    "is_on_hostfs",
+    "is_read_only_hostfs",
+    "mount_hostfs",
+    "sync_to_host",
+]
 
 _ROOT = Path("/")
 
@@ -46,6 +52,11 @@ def is_on_hostfs(path: Path) -> bool:
     )
 
 
+def is_read_only_hostfs(path: Path) -> bool:
+    """Return whether `path` is a host file that the lab's own kernel has mounted read-only."""
+    return is_on_hostfs(path) and bool(os.statvfs(path).f_flag & os.ST_RDONLY)
+
+
 def ensure_host_path_writable(
     path: str, namespace: int | None = None, *, make: bool = False
 ) -> None:
@@ -62,7 +73,8 @@ def ensure_host_path_writable(
         if namespace is not None:
             unshare(CLONE_FS)
             setns(namespace, CLONE_NEWNS)
-        _remount_writable(Path(os.path.realpath(path)), make=make)
+        if os.statvfs(_ROOT).f_flag & os.ST_RDONLY:  # a node's own root is not on hostfs
+            _remount_writable(Path(os.path.realpath(path)), make=make)
 
     with ThreadPoolExecutor(1, "let-write") as executor:  # the thread changes namespace
         executor.submit(act).result()
@@ -70,7 +82,7 @@ def ensure_host_path_writable(
 
 def _remount_writable(path: Path, *, make: bool) -> None:
     directory = next(ancestor for ancestor in (path, *path.parents) if ancestor.is_dir())
-    if not is_on_hostfs(directory) or not os.statvfs(directory).f_flag & os.ST_RDONLY:
+    if not is_read_only_hostfs(directory):
         return
     if make and not os.path.lexists(path):
         with clone_mount_writable(str(directory)) as tree:

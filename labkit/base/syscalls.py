@@ -39,8 +39,10 @@ __all__ = [
     "MS_REC",
     "MS_REMOUNT",
     "MS_SHARED",
+    "MS_SLAVE",
     "attach_mounts",
     "clone_mount_writable",
+    "clone_mounts",
     "copy_file_range",
     "die_with_parent",
     "disable_aslr",
@@ -80,6 +82,7 @@ MS_REMOUNT: Final = 0x20
 MS_BIND: Final = 0x1000
 MS_REC: Final = 0x4000
 MS_PRIVATE: Final = 0x40000
+MS_SLAVE: Final = 0x80000
 MS_SHARED: Final = 0x100000
 MNT_DETACH: Final = 2
 
@@ -180,13 +183,35 @@ def clone_mount_writable(folder: str) -> Iterator[int]:
     opened = _libc.syscall(_SYS_OPEN_TREE, _AT_FDCWD, os.fsencode(folder), flags)
     tree = _checked(opened, f"open_tree {folder}")
     try:
-        mount_attr = struct.pack("4Q", 0, _MOUNT_ATTR_RDONLY, 0, 0)
-        size = ctypes.c_size_t(len(mount_attr))
-        result = _libc.syscall(_SYS_MOUNT_SETATTR, tree, b"", _AT_EMPTY_PATH, mount_attr, size)
-        _checked(result, f"mount_setattr {folder}")
+        _mount_setattr(tree, 0, 0, _MOUNT_ATTR_RDONLY)
         yield tree
     finally:
         os.close(tree)
+
+
+@contextlib.contextmanager
+def clone_mounts(path: str, *, read_only: bool | None = None) -> Iterator[int]:
+    """Yield a detached, recursive clone of the mount at `path` that propagates no mount back.
+
+    `read_only` makes all its mounts read-only or its top mount writable; None changes neither.
+    """
+    flags = _OPEN_TREE_CLONE | _AT_RECURSIVE | os.O_CLOEXEC
+    opened = _libc.syscall(_SYS_OPEN_TREE, _AT_FDCWD, os.fsencode(path), flags)
+    tree = _checked(opened, f"open_tree {path}")
+    try:
+        _mount_setattr(tree, _AT_RECURSIVE, _MOUNT_ATTR_RDONLY if read_only else 0, 0, MS_SLAVE)
+        if read_only is False:
+            _mount_setattr(tree, 0, 0, _MOUNT_ATTR_RDONLY)
+        yield tree
+    finally:
+        os.close(tree)
+
+
+def _mount_setattr(tree: int, flags: int, to_set: int, to_clear: int, propagation: int = 0) -> None:
+    mount_attr = struct.pack("4Q", to_set, to_clear, propagation, 0)
+    size = ctypes.c_size_t(len(mount_attr))
+    result = _libc.syscall(_SYS_MOUNT_SETATTR, tree, b"", _AT_EMPTY_PATH | flags, mount_attr, size)
+    _checked(result, "mount_setattr")
 
 
 def attach_mounts(tree: int, target: str) -> None:

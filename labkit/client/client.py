@@ -409,6 +409,22 @@ class LabClient(Client):
     def _path(self, path: str, query: Mapping[str, Any] | None) -> str:
         return f"{escape_path(path)}{encode_query(query)}"
 
+    def _write(
+        self,
+        connection: http.client.HTTPConnection,
+        method: str,
+        target: str,
+        data: Any,
+        headers: Mapping[str, str],
+    ) -> None:
+        if method == "POST" and target in ("/v1/nodes", "/v1/swarm", "/v1/kube"):
+            import json
+
+            from labkit.base.user_directories import USER_DIRECTORIES_HEADER, user_directories
+
+            headers = {**headers, USER_DIRECTORIES_HEADER: json.dumps(user_directories())}
+        super()._write(connection, method, target, data, headers)
+
 
 def _is_transport_error(error: Exception) -> bool:
     import ssl

@@ -9,6 +9,7 @@ import threading
 from collections.abc import Sequence
 from typing import IO, TYPE_CHECKING
 
+from labkit.base.errors import InvalidParameter
 from labkit.base.paths import LabPaths
 from labkit.commands.surface import Surface
 
@@ -16,7 +17,7 @@ if TYPE_CHECKING:
     from labkit.client import LabClient
     from labkit.client.streams import HijackedStream
 
-__all__ = ["execute", "main", "run_in_terminal", "run_on_host"]
+__all__ = ["execute", "main", "run_in_terminal", "run_on_host", "split_node"]
 
 _RESULT = 3  # the stream number of the last frame, which holds the exit status
 _PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -28,8 +29,10 @@ def execute(
 ) -> int:
     """Run `argv` on the lab host, streaming its output, and return its exit code.
 
-    Closing the connection stops the command, so an interrupt does too.
+    If `argv` begins with `--node NAME`, the rest runs on that node. Closing the connection stops
+    the command, so an interrupt does too.
     """
+    node, argv = split_node(argv)
     environment = {"PATH": _PATH, "TERM": "dumb", "LANG": os.environ.get("LANG", "C.UTF-8")}
     body = {
         "argv": list(argv),
@@ -37,6 +40,7 @@ def execute(
         "cwd": "/",
         "tty": False,
         "stdin": stdin is not None,
+        **({"node": node} if node else {}),
     }
     code = 1
     with lab.hijack("/v1/host/exec", json=body) as stream:
@@ -53,6 +57,19 @@ def execute(
             else:
                 surface.out_bytes(data)
     return code
+
+
+def split_node(argv: Sequence[str]) -> tuple[str, Sequence[str]]:
+    """Return the name in a leading `--node NAME`, or "", and the remaining arguments."""
+    flag, _, name = "".join(argv[:1]).partition("=")
+    if flag != "--node":
+        return "", argv
+    rest = argv[1:]
+    if not name:
+        name, rest = "".join(rest[:1]), rest[1:]
+    if not name:
+        raise InvalidParameter("--node needs the name of a node", hint="labkit nodes ls")
+    return name, rest
 
 
 def _feed(source: IO[bytes], stream: HijackedStream) -> None:
@@ -79,7 +96,10 @@ def main(argv: Sequence[str]) -> int:
     from labkit.commands.terminal import TerminalSurface
 
     if not argv or argv[0] in ("-h", "--help"):  # any other arguments belong to the command
-        usage = "Usage:  labkit host COMMAND [ARG...]\n\nRun a command on the lab host.\n"
+        usage = (
+            "Usage:  labkit host [--node NAME] COMMAND [ARG...]\n\n"
+            "Run a command on the lab host, or on a node.\n"
+        )
         TerminalSurface().out(usage)
         return 0 if argv else 1
     return run_on_host(LabPaths.from_environment(), argv)

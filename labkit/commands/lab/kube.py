@@ -13,6 +13,7 @@ from labkit.base.kube_programs import DIRECTORY_VARIABLE
 from labkit.commands.grammar.dispatch import dispatch, whole_number
 from labkit.commands.grammar.flags import Validators
 from labkit.commands.grammar.tree import Call, Command, Tree
+from labkit.commands.swarm.nodes import mounts_option
 
 if TYPE_CHECKING:
     from labkit.client import Client, LabClient
@@ -47,6 +48,7 @@ TABLE = Tree(
 --binaries string    | Directory of the --upstream programs; otherwise $LABKIT_KUBE_BINARIES or PATH
 --control-planes int | Nodes with an API server and a store replica; 3 survive the loss of one
 --hollow int         | Number of additional hollow nodes, which run no processes (default 0)
+--mount list         | Share a directory of this machine with the nodes: DIRECTORY[:TARGET]
 --nodes int          | Minimum number of nodes; one by default
 --upstream           | Run the real etcd, API server, controller manager and scheduler
 """,
@@ -129,6 +131,7 @@ def start(call: Call) -> None:
     """Run `kube start`: create or restart the cluster."""
     counts = ("control-planes", "hollow", "nodes")
     body = {name.replace("-", "_"): call.flags[name] for name in counts}
+    body |= mounts_option(call.flags["mount"])
     if call.flags["upstream"]:
         body["upstream"] = _binaries_request(call.flags["binaries"])
     elif call.flags["binaries"]:

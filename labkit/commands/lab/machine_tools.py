@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import sys
 from collections.abc import Callable, Sequence
 
@@ -15,10 +16,11 @@ _INSTEAD = {
     "minikube addons": "the ingress controller, metrics and storage need no add-on; "
     "labkit kube dashboard starts the dashboard",
     "minikube node": "labkit kube start --nodes COUNT",
-    "minikube ssh": "kubectl debug node/kube-1 -it --image busybox",
+    "minikube ssh": "minikube ssh COMMAND; for a shell, "
+    "kubectl debug node/kube-1 -it --image busybox",
     "minikube tunnel": "no tunnel is needed: labkit kube service NAME prints a Service's URL",
     "minikube": "labkit kube --help",
-    "docker-machine ssh": 'eval "$(docker-machine env NAME)", then docker …',
+    "docker-machine ssh": "docker-machine ssh NAME COMMAND",
     "docker-machine": "labkit nodes --help (%lab nodes in a notebook)",
 }
 _START_FLAGS = read_table("""\
@@ -34,7 +36,10 @@ _START_FLAGS = read_table("""\
     --cni string |
     --addons strings |
     --force |
+    --mount |
+    --mount-string string |
 """)
+_SSH_FLAGS = read_table("-n, --node string |\n")
 _CREATE_FLAGS = read_table("-d, --driver string |\n")
 
 
@@ -50,7 +55,17 @@ def translate(program: str, args: Sequence[str]) -> tuple[list[str], list[str]]:
                 flags, _ = parse_flags(_START_FLAGS, rest)
                 options = ["--nodes", flags["nodes"]] if flags["nodes"] else []
                 options += ["--control-planes", "3"] if flags["ha"] else []
-                return ["kube", "start", *options], sorted(flags.changed - {"nodes", "ha"})
+                options += ["--mount", flags["mount-string"]] if flags["mount-string"] else []
+                ignored = flags.changed - {"nodes", "ha", "mount", "mount-string"}
+                return ["kube", "start", *options], sorted(ignored)
+            case "minikube", "mount":
+                return ["nodes", "mount", *rest], []
+            case "minikube", "ssh":
+                flags, script = parse_flags(_SSH_FLAGS, rest, interspersed=False)
+                if script:
+                    return _ssh(_cluster_node(flags["node"]), script), []
+            case "docker-machine", "ssh" if script := rest[1 + (rest[1:2] == ["--"]) :]:
+                return _ssh(rest[0], script), []
             case "minikube", "image" | "cache" if rest[:1] in (["load"], ["add"]):
                 return ["kube", "load", *rest[1:]], []
             case "minikube", "kubectl":
@@ -64,10 +79,23 @@ def translate(program: str, args: Sequence[str]) -> tuple[list[str], list[str]]:
                 return ["nodes", command, *(arg for arg in rest if arg not in ("-f", "-y"))], []
             case "docker-machine", "env":
                 return ["env", *(["--node", *rest] if rest not in ([], ["default"]) else [])], []
-        problem = f"{program} {command}".strip() + " has no equivalent in the lab"
+        reason = "needs a command" if command == "ssh" else "has no equivalent"
+        problem = f"{program} {command}".strip() + f" {reason} in the lab"
     except (FlagError, FlagHelp) as error:
         problem = f"{program} {command}: {error}"
     raise CommandError(problem, hint=_INSTEAD.get(f"{program} {command}", _INSTEAD[program]))
+
+
+def _ssh(node: str, script: Sequence[str]) -> list[str]:
+    """Return the arguments that run a command on a node. As with ssh, a shell parses it."""
+    return ["host", f"--node={node}", "sh", "-c", " ".join(script)]
+
+
+def _cluster_node(name: str) -> str:
+    """Return the lab's name for a node of minikube: `minikube`, `minikube-m02` or `m02`."""
+    if match := re.fullmatch(r"(?:minikube-)?m0*(\d+)", name):
+        return f"kube-{match[1]}"
+    return "kube-1" if name in ("", "minikube") else name
 
 
 def main(program: str, args: Sequence[str], run: Callable[[Sequence[str]], int]) -> int:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
@@ -16,7 +17,18 @@ if TYPE_CHECKING:
     from labkit.client import LabClient
     from labkit.commands.surface import Surface
 
-__all__ = ["TABLE", "add", "change", "remove", "run", "show"]
+__all__ = [
+    "TABLE",
+    "add",
+    "change",
+    "mount",
+    "mounts_option",
+    "remove",
+    "run",
+    "show",
+    "show_mounts",
+    "unmount",
+]
 
 _MAX_LISTED = 40
 
@@ -33,6 +45,7 @@ TABLE = Tree(
             operands=(0, None),
             flags=f"""
 --hollow          | Add hollow nodes, which run no processes; a thousand cost almost nothing
+--mount list      | Share a directory of this machine with the nodes: DIRECTORY[:TARGET]
 --platform string | Platform of the node; non-Linux ones are hollow (default "{DEFAULT_PLATFORM}")
 """,
         ),
@@ -52,6 +65,22 @@ TABLE = Tree(
                 ("unpause", "Resume paused nodes"),
             )
         ),
+        Command(
+            "mount",
+            "DIRECTORY[:TARGET] [NAME...]",
+            "Share a directory of this machine with nodes (all by default)\n\n"
+            "Containers that start afterwards see it.",
+            "nodes:mount",
+            operands=(1, None),
+        ),
+        Command(
+            "unmount",
+            "TARGET [NAME...]",
+            "Stop sharing a directory with nodes (all by default)",
+            "nodes:unmount",
+            operands=(1, None),
+        ),
+        Command("mounts", "", "List the shared directories", "nodes:show_mounts", operands=(0, 0)),
         Command(
             "ls",
             "[OPTIONS]",
@@ -97,6 +126,7 @@ def add(call: Call) -> None:
         "count": count,
         "hollow": call.flags["hollow"],
         "platform": call.flags["platform"],
+        **mounts_option(call.flags["mount"]),
     }
     created = call.client.json("POST", "/v1/nodes", body)
     for node in created[:_MAX_LISTED]:
@@ -106,6 +136,46 @@ def add(call: Call) -> None:
     hollow = sum(node["kind"] == "hollow" for node in created)
     if hollow and not call.flags["hollow"]:
         surface.err("note: this lab has no namespaces, so these nodes are hollow\n")
+
+
+def mounts_option(mounts: Sequence[str]) -> dict[str, list[str]]:
+    """Return the request field for `DIRECTORY[:TARGET]` arguments, with absolute directories."""
+    absolute = []
+    for text in mounts:
+        source, colon, target = text.partition(":")
+        absolute.append(f"{source and os.path.abspath(os.path.expanduser(source))}{colon}{target}")
+    return {"mounts": absolute} if absolute else {}
+
+
+def mount(call: Call) -> None:
+    """Run `nodes mount`: share a directory, and print the nodes' names."""
+    body = {**mounts_option(call.args[:1]), "names": call.args[1:]}
+    names = call.client.json("POST", "/v1/node-mounts", body)["nodes"]
+    call.surface.out("".join(f"{name}\n" for name in names))
+
+
+def unmount(call: Call) -> None:
+    """Run `nodes unmount`: stop sharing a directory, and print the nodes' names."""
+    body = {"target": os.path.abspath(os.path.expanduser(call.args[0])), "names": call.args[1:]}
+    names = call.client.json("DELETE", "/v1/node-mounts", body)["nodes"]
+    call.surface.out("".join(f"{name}\n" for name in names))
+
+
+def show_mounts(call: Call) -> None:
+    """Run `nodes mounts`: list the directories that each node shares with this machine."""
+    everything = {"source": "/", "target": "/", "read_only": False}
+    mounts = [
+        {"node": node["name"], **shared}
+        for node in call.client.json("GET", "/v1/nodes")
+        for shared in (
+            [everything] if node.get("file_system") == "machine" else node.get("mounts", ())
+        )
+    ]
+    rows = [
+        (shared["node"], shared["source"], shared["target"], "ro" if shared["read_only"] else "rw")
+        for shared in mounts
+    ]
+    call.surface.table(Table.aligned(("NODE", "SOURCE", "TARGET", "MODE"), rows, list(mounts)))
 
 
 def show(call: Call) -> None:
@@ -127,3 +197,8 @@ def show(call: Call) -> None:
     call.surface.table(Table.aligned(columns, rows, list(listed)))
     if len(nodes) > len(listed):
         call.surface.out(f"… and {len(nodes) - len(listed)} more (nodes ls --all)\n")
+    if old := [node["name"] for node in nodes if node.get("file_system") == "machine"]:
+        call.surface.err(
+            f"note: an earlier release created {', '.join(old)}, whose file system is this "
+            "machine's; a node that you create again gets its own\n"
+        )

@@ -11,6 +11,7 @@ from labkit.commands.grammar.dispatch import dispatch, one_of, whole_number
 from labkit.commands.grammar.flags import Validators
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.surface import Table
+from labkit.commands.swarm.nodes import mounts_option
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
@@ -34,6 +35,7 @@ TABLE = Tree(
 --workers int  | Number of workers (default 0)
 --clock string | Raft timing: docker, or fast for lessons (default "docker")
 --hollow       | Use hollow nodes, which run no processes
+--mount list   | Share a directory of this machine with the nodes: DIRECTORY[:TARGET]
 """,
         ),
         Command(
@@ -63,6 +65,7 @@ def run(words: Sequence[str], lab: LabClient, surface: Surface, prog: str) -> in
 def up(call: Call) -> None:
     """Run `swarm up`: create the nodes and form a swarm."""
     body = {name: call.flags[name] for name in ("managers", "workers", "clock", "hollow")}
+    body |= mounts_option(call.flags["mount"])
     if chapter := os.environ.get("LABKIT_CHAPTER"):  # `%lab chapter` sets it
         body["chapter"] = chapter
     _show(call.client.json("POST", "/v1/swarm", body), call.surface)

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from labkit.host.isolation.runtime import Runtime
     from labkit.host.isolation.spec import HostNamespaces
 
-__all__ = ["Host", "open_host"]
+__all__ = ["Host", "open_host", "shared_images"]
 
 
 _DEFAULT = "default"
@@ -73,7 +73,7 @@ async def open_host(
 
     data = paths.host_data(node)
     data.mkdir(mode=0o711, parents=True, exist_ok=True)
-    images = await asyncio.to_thread(ImageStore, data, shared=_shared_images(), lender=lender)
+    images = await asyncio.to_thread(ImageStore, data, shared=shared_images(), lender=lender)
     instance = paths.instance if node == _DEFAULT else f"{paths.instance}.{node}"
     if groups is None:
         groups = CgroupDriver(instance, probe)
@@ -118,6 +118,6 @@ def _publish_on() -> tuple[str, ...]:
     return tuple(dict.fromkeys((*addresses, *loopbacks)))
 
 
-def _shared_images() -> list[Path]:
+def shared_images() -> list[Path]:
     """Return the additional read-only image stores (LABKIT_SHARED_IMAGES, separated like PATH)."""
     return [Path(path) for path in os.environ.get("LABKIT_SHARED_IMAGES", "").split(":") if path]

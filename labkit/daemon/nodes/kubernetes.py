@@ -12,7 +12,7 @@ import contextlib
 import json
 import socket
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from functools import partial
 from shlex import quote
 from typing import TYPE_CHECKING, Any
@@ -30,6 +30,7 @@ from labkit.daemon.kube.upstream.binaries import Binaries, BinariesRequest, sele
 from labkit.daemon.nodes.node import Node
 from labkit.daemon.nodes.registry import HOLLOW_MAX, REAL_MAX, Nodes
 from labkit.daemon.workloads.images import Images, SharedImageCache
+from labkit.host.isolation.node_root import NodeMount
 
 if TYPE_CHECKING:
     from labkit.daemon.docker_host.host import Host
@@ -204,6 +205,7 @@ class KubernetesManager:
         hollow: int = 0,
         control_planes: int = 0,
         upstream: BinariesRequest | None = None,
+        mounts: Sequence[NodeMount] = (),
     ) -> JsonDict:
         """Create or restart the cluster with at least this many nodes; 0 keeps the current number.
 
@@ -265,11 +267,13 @@ class KubernetesManager:
             self._nodes.check_capacity(len(new_nodes), hollow=False)
             is_new = not await asyncio.to_thread(self._file.parent.exists)
             startup = None
+            await self._nodes.share(names, mounts)  # before stopped nodes start their pods again
             try:
                 if binaries is not None:
                     startup = await self._start_upstream(record, binaries, upstream is not None)
                 else:
                     await self._start_components(record, grows=grows)
+                await self._nodes.share(new_nodes, mounts)
             except Exception:
                 if is_new:
                     await self._remove(new_nodes)
@@ -315,11 +319,13 @@ class KubernetesManager:
         self, record: JsonDict, binaries: Binaries, restores: bool
     ) -> UpstreamStartup:
         """Start the nodes and the control process, and put the control plane on the first node."""
-        from labkit.daemon.kube.upstream.installation import Installation
+        from labkit.daemon.kube.upstream.installation import Installation, program_paths
         from labkit.daemon.kube.upstream.startup import UpstreamStartup
 
         await self._start_nodes(record["nodes"])
         node = self._nodes.all[record["nodes"][0]]
+        programs = await asyncio.to_thread(program_paths, binaries)
+        await self._nodes.share([node.name], [NodeMount(path, path, True) for path in programs])
         installation = Installation(self._paths.host_data(node.name), node.name, node.address)
         if NAME in self._controls.all and not installation.manifests.exists():  # a new first node
             await self.close()

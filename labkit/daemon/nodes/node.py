@@ -15,6 +15,7 @@ from aiohttp import web
 from labkit.base.errors import Conflict
 from labkit.base.paths import LabPaths
 from labkit.base.types import JsonDict
+from labkit.daemon.nodes.file_system import NodeFileSystem
 from labkit.host.network.overlay.underlay import address_of
 
 if TYPE_CHECKING:
@@ -96,6 +97,11 @@ class Node:
         return self._paths.run / "nodes" / self.name / "docker.sock"
 
     @property
+    def file_system(self) -> NodeFileSystem:
+        """The file system of a node that is not hollow."""
+        return NodeFileSystem(self._paths, self.name, self.socket_path)
+
+    @property
     def namespaces(self) -> HostNamespaces | None:
         """The node's namespaces while it runs; None for a hollow node."""
         return self.host.namespaces if self.host is not None else None
@@ -119,6 +125,7 @@ class Node:
             "platform": record.platform,
             "docker_socket": "" if record.hollow else str(self.socket_path),
             "anchor_pid": self.namespaces.anchor_pid if self.namespaces is not None else 0,
+            **({} if record.hollow else self.file_system.to_json()),
         }
 
     # -- lifecycle ---------------------------------------------------------------------------------
@@ -156,15 +163,10 @@ class Node:
         from labkit.daemon.docker_host.host import open_host
         from labkit.daemon.http.routing import make_runner
         from labkit.daemon.swarm.agent.membership import Membership
-        from labkit.host.isolation import anchor
 
         assert self._underlay is not None
         await asyncio.to_thread(_make_directory, self.socket_path.parent)
-        # Without a probe: an ordinary user's daemon is root of its lab already, and all nodes
-        # share that user namespace.
-        namespaces = await asyncio.to_thread(
-            anchor.start_anchor, self._paths, self.name, None, hostname=self.name
-        )
+        namespaces = await asyncio.to_thread(self.file_system.start_host)
         await self._underlay.open()
         await self._underlay.plug(self.record.number, namespaces.net)
         commons = self._commons

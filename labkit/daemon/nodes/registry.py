@@ -21,6 +21,7 @@ from labkit.daemon.nodes.node import Node, NodeRecord
 
 if TYPE_CHECKING:
     from labkit.daemon.swarm.agent.shared_state import SharedAgentState
+    from labkit.host.isolation.node_root import NodeMount
     from labkit.host.isolation.probe import Probe
     from labkit.host.isolation.spec import HostNamespaces
     from labkit.host.network.overlay.underlay import Underlay
@@ -127,6 +128,7 @@ class Nodes:
         *,
         hollow: bool = False,
         platform: str = DEFAULT_PLATFORM,
+        mounts: Sequence[NodeMount] = (),
     ) -> list[Node]:
         """Create nodes with these names, or `count` nodes named node-N. If one fails, none is kept.
 
@@ -143,7 +145,10 @@ class Nodes:
                     record = NodeRecord(name, number, hollow, platform, "running")
                     node = self.all[name] = self._make(record)
                     created.append(node)
+                    if not hollow:
+                        await asyncio.to_thread(node.file_system.create)
                 await _gather_all(node.start() for node in created)
+                await self._share(new_names, mounts)
             except BaseException:
                 await _gather_all(node.kill() for node in created)
                 await _gather_all(self._delete(node) for node in created)
@@ -228,6 +233,27 @@ class Nodes:
             node.record = replace(node.record, state=state)
             self._save()
             return node
+
+    async def share(self, names: Iterable[str], mounts: Sequence[NodeMount]) -> None:
+        """Share directories of the machine with those of these nodes that have a file system."""
+        async with self._lock:
+            await self._share(names, mounts)
+
+    async def _share(self, names: Iterable[str], mounts: Sequence[NodeMount]) -> None:
+        await _gather_all(
+            asyncio.to_thread(node.file_system.share, node.namespaces, mounts)
+            for node in map(self.all.get, names)
+            if mounts and node is not None and not node.record.hollow
+        )
+
+    async def unshare(self, names: Iterable[str], target: str) -> list[str]:
+        """Stop sharing the directory at `target`, and return the nodes that had it."""
+        async with self._lock:
+            return [
+                node.name
+                for node in map(self.get, names)
+                if await asyncio.to_thread(node.file_system.unshare, node.namespaces, target)
+            ]
 
     def to_json(self) -> list[JsonDict]:
         """Return all nodes in the format of GET /v1/nodes, with the default host first."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import os
 from pathlib import Path
@@ -10,6 +11,7 @@ from typing import Any
 from labkit.base.errors import LabkitError, SystemFailure
 from labkit.host.image.confined_fs import path_in_process_root
 from labkit.host.isolation.box.box import BoxProcess
+from labkit.host.isolation.node_root import NodeMount, attach
 from labkit.host.isolation.spec import HostNamespaces
 
 __all__ = ["bind_directory", "ensure_tmpfs", "path_on_node", "unmount_tmpfs"]
@@ -53,11 +55,13 @@ async def bind_directory(host: HostNamespaces, source: Path, path: str) -> None:
 
     Raises SystemFailure.
     """
+    await asyncio.to_thread(source.mkdir, mode=0o755, parents=True, exist_ok=True)
     target = path_on_node(host, path)
-    for directory in (source, target):
-        directory.mkdir(mode=0o755, parents=True, exist_ok=True)
-    if not target.samefile(source):
-        await _on_node(host, "mount", target=path, source=str(source), flags=["bind"])
+    if target.exists() and target.samefile(source):
+        return
+    errors = await asyncio.to_thread(attach, host, [NodeMount(str(source), path)])
+    for error in errors.values():
+        raise SystemFailure(f"cannot mount {source} at {path}: {error.strerror}")
 
 
 async def _on_node(host: HostNamespaces, operation: str, *, target: str, **options: Any) -> None:

@@ -255,6 +255,11 @@ def resolve_in_root(root: int, path: str) -> str:
     Missing components are kept as written. The result is only informational; it is not safe to
     open.
     """
+    return _resolve(root, path)[0]
+
+
+def _resolve(root: int, path: str) -> tuple[str, bool]:
+    """Return the resolved path, and whether it has too many links to follow them all."""
     resolved: list[str] = []
     pending = [part for part in reversed(path.split("/")) if part not in ("", ".")]
     links = 0
@@ -273,7 +278,7 @@ def resolve_in_root(root: int, path: str) -> str:
         pending += [
             component for component in reversed(target.split("/")) if component not in ("", ".")
         ]
-    return "/" + "/".join(resolved)
+    return "/" + "/".join(resolved), links == _MAX_LINKS
 
 
 def _link_target(root: int, resolved: list[str], name: str) -> str | None:
@@ -301,6 +306,8 @@ def path_in_process_root(pid: int, path: str) -> str:
     except OSError:
         return proc_root + path
     try:
-        return proc_root + resolve_in_root(root, path)
+        resolved, has_links = _resolve(root, path)
+        # The kernel would follow a remaining link from our root. Nothing opens below a device.
+        return proc_root + ("/dev/null/too-many-links" if has_links else resolved)
     finally:
         os.close(root)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 from labkit.base.errors import InvalidParameter
 from labkit.notebook.magics.grammar import substitute_text
 from labkit.notebook.magics.line import Notebook
@@ -12,7 +14,7 @@ __all__ = ["run_host"]
 
 
 def run_host(notebook: Notebook, text: str, cell: str | None, *, keep: bool) -> Rows | Lines | None:
-    """Run a line, or a cell as an sh script, on the lab host."""
+    """Run a line, or a cell as an sh script, on the lab host or, with `--node NAME`, on a node."""
 
     def work(surface: NotebookSurface) -> int:
         from labkit.commands.lab.host import execute
@@ -26,6 +28,8 @@ def run_host(notebook: Notebook, text: str, cell: str | None, *, keep: bool) -> 
 
 def _argv(notebook: Notebook, text: str, cell: str | None) -> list[str]:
     """Return the command of a line or cell, wrapped in sh if it uses shell syntax."""
+    if match := re.match(r"\s*--node[= ]\s*\S+", text):
+        return [*notebook.parse(match[0]).words, *_argv(notebook, text[match.end() :], cell)]
     line = notebook.parse(text)
     if cell is not None:
         # The line's arguments become the script's $1, $2, …

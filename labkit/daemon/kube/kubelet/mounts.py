@@ -105,6 +105,20 @@ class PodMounts:
         )
         return bind_specs
 
+    def unshared_notes(self, pod: Json, container: Json) -> list[str]:
+        """Explain which of a container's volumes are empty because the machine's are not shared."""
+        mounted = {item["name"] for item in container.get("volumeMounts") or ()}
+        volumes = (
+            self._node.resolve_volume(pod, volume)
+            for volume in pod["spec"].get("volumes") or ()
+            if volume["name"] in mounted
+        )
+        return [
+            f'Volume "{volume["name"]}" is empty: {note}'
+            for volume in volumes
+            if "hostPath" in volume and (note := self._volumes.unshared_note(volume))
+        ]
+
     async def remove(self, uid: str) -> None:
         """Remove a pod's ephemeral volumes."""
         await self._volumes.remove(uid)

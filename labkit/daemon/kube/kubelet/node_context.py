@@ -168,7 +168,10 @@ class NodeContext:
         ):  # the controller may not have migrated it yet
             source = {**source, "path": f"{VOLUME_ROOT}/{directory}"}
         # A claimed volume is writable, whichever user the pod's containers run as.
-        return {"name": volume["name"], "hostPath": source, "isClaimed": True}
+        resolved = {"name": volume["name"], "hostPath": source, "isClaimed": True}
+        if "local" in persistent_volume["spec"]:
+            resolved["localVolume"] = persistent_volume["metadata"]["name"]
+        return resolved
 
     def variables(self, pod: Json) -> dict[str, str]:
         """Return the environment variables for the Services of a pod's namespace and for

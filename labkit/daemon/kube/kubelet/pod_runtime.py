@@ -242,8 +242,11 @@ class PodRuntime:
             )
             await self._images.check_user(pod, container)
             binds = await asyncio.to_thread(self._mounts.binds, pod, container, attempt, env)
+            notes = self._mounts.unshared_notes(pod, container)
         except LabkitError as error:
             return ActionFailure("CreateContainerConfigError", error.message)
+        for note in notes:
+            self._record_event(pod, actions.RecordEvent("HostPathNotShared", note, True, name))
         if skipped:
             message = f"Keys [{', '.join(skipped)}] were skipped since they are considered invalid"
             self._record_event(

@@ -29,6 +29,7 @@ from labkit.daemon.workloads.node_mounts import (
     path_on_node,
     unmount_tmpfs,
 )
+from labkit.host.isolation.node_root import unshared_note
 from labkit.host.isolation.spec import HostNamespaces
 from labkit.kubeapi.quantity import amount
 
@@ -57,6 +58,8 @@ class Volumes:
     async def open(self) -> None:
         """Ensure that the tmpfs is mounted on the node. Raises SystemFailure."""
         await ensure_tmpfs(self._host, _MEMORY)
+        if self._provisioned is not None and self._provisioned.is_dir():
+            await self.mount_provisioned({"hostPath": {"path": VOLUME_ROOT}})
 
     # -- paths -------------------------------------------------------------------------------------
 
@@ -110,19 +113,31 @@ class Volumes:
         """Check or create a hostPath for its `type`. Raises InvalidParameter as the
         kubelet does.
         """
-        path_type = volume["hostPath"].get("type") or ""
-        path = self._local_path(volume["hostPath"]["path"])
-        if path_type == "DirectoryOrCreate" and not path.exists():
-            ensure_host_path_writable(volume["hostPath"]["path"], self._host.mnt, make=True)
-            path.mkdir(mode=0o755, parents=True, exist_ok=True)
-            if volume.get("isClaimed"):
-                path.chmod(0o777)
-        elif path_type == "FileOrCreate" and not path.exists():
-            ensure_host_path_writable(volume["hostPath"]["path"], self._host.mnt)
-            path.touch(0o644)
-        problem = host_path_problem(path, path_type)
+        source, path_type = volume["hostPath"]["path"], volume["hostPath"].get("type") or ""
+        path = self._local_path(source)
+        try:
+            if path_type == "DirectoryOrCreate" and not path.exists():
+                ensure_host_path_writable(source, self._host.mnt, make=True)
+                path.mkdir(mode=0o755, parents=True, exist_ok=True)
+                if volume.get("isClaimed"):
+                    path.chmod(0o777)
+            elif path_type == "FileOrCreate" and not path.exists():
+                ensure_host_path_writable(source, self._host.mnt)
+                path.touch(0o644)
+        except OSError as error:
+            raise InvalidParameter(f"cannot create {source}: {error.strerror}") from error
+        if "localVolume" in volume and not path.exists():
+            problem = f'local volume "{volume["localVolume"]}": path "{source}" does not exist'
+        elif problem := host_path_problem(path, path_type):
+            problem = f"hostPath type check failed: {problem}"
         if problem:
-            raise InvalidParameter(f"hostPath type check failed: {problem}")
+            note = self.unshared_note(volume)
+            raise InvalidParameter(f"{problem} ({note})" if note else problem)
+
+    def unshared_note(self, volume: Json) -> str:
+        """Explain why a hostPath is empty although the machine has that path, or return ""."""
+        source = volume["hostPath"]["path"]
+        return unshared_note(source, str(self._local_path(source)))
 
     def write(self, pod: Json, volume: Json, files: Sequence[File]) -> None:
         """Atomically replace a volume's files, like the kubelet's AtomicWriter."""
@@ -209,9 +224,16 @@ class Volumes:
         """Return the path of a volume's subPath. Raises InvalidParameter if it leaves the
         volume.
         """
-        opened = _inside(self._local_path(source), path)
-        if not opened.exists():
-            opened.mkdir(mode=0o777, parents=True)
+        volume_dir = self._local_path(source)
+        _inside(volume_dir, path)
+        opened = self._local_path(f"{source}/{path}")
+        if not opened.is_relative_to(volume_dir):  # through a chain of links
+            raise InvalidParameter(f"{path!r} is outside its volume")
+        try:
+            if not opened.exists():
+                opened.mkdir(mode=0o777, parents=True)
+        except OSError as error:
+            raise InvalidParameter(f"cannot create subPath {path!r}: {error.strerror}") from error
         return f"{source}/{path.strip('/')}"
 
 

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import base64
 import json
+import os
 import secrets
 from collections.abc import Iterable
 from datetime import UTC, datetime, timedelta
@@ -32,7 +33,7 @@ from labkit.daemon.kube.upstream.manifests import API_PORT, COMPONENTS, NODE_DIR
 from labkit.daemon.kube.upstream.static_pods import ManifestDirectory
 from labkit.host.offline.host_files.elf import library_closure
 
-__all__ = ["KUBELET_CLIENT", "Installation", "kubernetes_dir"]
+__all__ = ["KUBELET_CLIENT", "Installation", "kubernetes_dir", "program_paths"]
 
 KUBELET_CLIENT = "kube-apiserver-kubelet-client"
 """The name in the certificate with which the API server calls kubelets."""
@@ -146,6 +147,12 @@ class Installation:
             if path.exists():
                 backup.mkdir(mode=0o700, exist_ok=True)
                 path.replace(backup / path.name)
+
+
+def program_paths(binaries: Binaries) -> list[str]:
+    """Return the machine's files that the static pods mount. Raises Unsupported."""
+    paths = {path for name in COMPONENTS for path in _program_files(name, binaries).values()}
+    return sorted(paths | set(map(os.path.realpath, paths)))
 
 
 def _program_files(component: str, binaries: Binaries) -> dict[str, str]:

@@ -17,7 +17,7 @@ __all__ = ["API_PORT", "COMPONENTS", "NODE_DIR", "START_TIMEOUT_S", "control_pla
 
 API_PORT = 6443
 NODE_DIR = "/var/lib/docker/kubernetes"
-"""The node's counterpart of /etc/kubernetes: only /var/lib/docker is private to a lab node."""
+"""The node's counterpart of /etc/kubernetes; it is private on nodes of earlier releases too."""
 COMPONENTS: Mapping[str, tuple[str, ...]] = {
     "etcd": ("etcd", "etcdctl", "etcdutl"),
     "kube-apiserver": ("kube-apiserver",),

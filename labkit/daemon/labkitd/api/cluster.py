@@ -11,6 +11,7 @@ from labkit.base.node_platform import DEFAULT_PLATFORM
 from labkit.base.types import JsonDict
 from labkit.daemon.http.call import Call, json_response, run_shielded
 from labkit.daemon.http.routing import Route, delete, get, post
+from labkit.daemon.labkitd.api.node_mounts import requested_mounts
 
 if TYPE_CHECKING:
     from labkit.daemon.labkitd.lab import Lab
@@ -61,7 +62,7 @@ async def nodes(call: Call[Lab]) -> web.Response:
 async def add_nodes(call: Call[Lab]) -> web.Response:
     """POST /v1/nodes: add simulated nodes.
 
-    The body is {"names": [], "count": 0, "hollow": false, "platform": "linux/amd64"}.
+    The body is {"names": [], "count": 0, "hollow": false, "platform": "linux/amd64", "mounts": []}.
     """
     body = await call.optional_body()
     fleet = await call.state.fleet()
@@ -71,6 +72,7 @@ async def add_nodes(call: Call[Lab]) -> web.Response:
             _count(body, "count", 0),
             hollow=_flag(body, "hollow"),
             platform=_text(body, "platform", DEFAULT_PLATFORM),
+            mounts=requested_mounts(call, body),
         )
     )
     return json_response([node.to_json() for node in added], status=201)
@@ -123,10 +125,11 @@ async def swarm(call: Call[Lab]) -> web.Response:
 async def swarm_up(call: Call[Lab]) -> web.Response:
     """POST /v1/swarm: create a swarm.
 
-    The body is {"managers": 3, "workers": 0, "clock": "docker", "hollow": false}.
+    The body is {"managers": 3, "workers": 0, "clock": "docker", "hollow": false, "mounts": []}.
     """
     body = await call.optional_body()
     fleet = await call.state.fleet()
+    mounts = requested_mounts(call, body)
     await run_shielded(
         fleet.swarm_up(
             _count(body, "managers", 3),
@@ -136,6 +139,7 @@ async def swarm_up(call: Call[Lab]) -> web.Response:
             chapter=_text(body, "chapter"),
         )
     )
+    await run_shielded(fleet.nodes.share(fleet.swarm_nodes(), mounts))
     return await swarm(call)
 
 

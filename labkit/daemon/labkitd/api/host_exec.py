@@ -12,13 +12,14 @@ from typing import TYPE_CHECKING, Any
 
 from aiohttp import web
 
-from labkit.base.errors import InvalidParameter, SystemFailure, Unsupported
+from labkit.base.errors import Conflict, InvalidParameter, SystemFailure, Unsupported
 from labkit.daemon.http.call import Call
 from labkit.daemon.http.hijack import Tunnel, hijack
 from labkit.daemon.http.routing import Route, post
 
 if TYPE_CHECKING:
     from labkit.daemon.labkitd.lab import Lab
+    from labkit.host.isolation.spec import HostNamespaces
 
 __all__ = ["ROUTES"]
 
@@ -35,6 +36,7 @@ class _Command:
     env: dict[str, str]
     cwd: str
     stdin: bool
+    node: str
 
     @classmethod
     def parse(cls, body: dict[str, Any]) -> _Command:
@@ -58,11 +60,11 @@ class _Command:
                 "commands on the lab host cannot have a terminal",
                 hint="omit tty; pipes are supported",
             )
-        return cls(tuple(argv), env, cwd, bool(body.get("stdin")))
+        return cls(tuple(argv), env, cwd, bool(body.get("stdin")), str(body.get("node") or ""))
 
 
 async def run(call: Call[Lab]) -> web.StreamResponse:
-    """POST /v1/host/exec {"argv", "env", "cwd", "stdin"}: run a command on the lab host.
+    """POST /v1/host/exec {"argv", "env", "cwd", "stdin", "node"}: run a command on a host.
 
     The response is 101, followed by Docker's multiplexed frames. The last frame is on stream 3 and
     contains `{"exit_code": n}`. The command is killed if the client disconnects.
@@ -87,7 +89,8 @@ async def _spawn(lab: Lab, command: _Command) -> asyncio.subprocess.Process:
         )
     from labkit.host.isolation.anchor import host_command
 
-    argv, fds = host_command(lab.host, command.argv, cwd=command.cwd)
+    host = lab.host if command.node in ("", lab.node) else await _running_node(lab, command.node)
+    argv, fds = host_command(host, command.argv, cwd=command.cwd)
     try:
         return await asyncio.create_subprocess_exec(
             *argv,
@@ -103,6 +106,16 @@ async def _spawn(lab: Lab, command: _Command) -> asyncio.subprocess.Process:
     finally:
         for fd in fds:
             os.close(fd)
+
+
+async def _running_node(lab: Lab, name: str) -> HostNamespaces:
+    node = (await lab.fleet()).nodes.get(name)
+    if node.record.hollow:
+        raise Unsupported(f"node {name} is hollow: it runs no processes")
+    if node.status != "running" or node.namespaces is None:
+        action = "unpause" if node.status == "paused" else "start"
+        raise Conflict(f"node {name} is {node.status}", hint=f"labkit nodes {action} {name}")
+    return node.namespaces
 
 
 def _kill(child: asyncio.subprocess.Process) -> None:

@@ -11,6 +11,7 @@ from aiohttp import web
 from labkit.base.errors import InvalidParameter
 from labkit.daemon.http.call import Call, json_response, run_shielded
 from labkit.daemon.http.routing import Route, delete, get, post
+from labkit.daemon.labkitd.api.node_mounts import requested_mounts
 
 if TYPE_CHECKING:
     from labkit.daemon.kube.upstream.binaries import BinariesRequest
@@ -93,15 +94,17 @@ async def scheduling_results(call: Call[Lab]) -> web.Response:
 async def start(call: Call[Lab]) -> web.Response:
     """POST /v1/kube: start the cluster and respond when all its nodes are ready.
 
-    The body is {"nodes": 0, "hollow": 0, "control_planes": 0}. For the upstream control plane it
-    also has "upstream": {"directory": "", "search_path": "/usr/bin:…"}.
+    The body is {"nodes": 0, "hollow": 0, "control_planes": 0, "mounts": []}. For the upstream
+    control plane it also has "upstream": {"directory": "", "search_path": "/usr/bin:…"}.
     """
     body = await call.optional_body()
     cluster = await call.state.kubernetes()
     nodes, hollow, control_planes = (
         _count(body, name) for name in ("nodes", "hollow", "control_planes")
     )
-    work = cluster.start(nodes, hollow, control_planes, _binaries_request(body))
+    work = cluster.start(
+        nodes, hollow, control_planes, _binaries_request(body), requested_mounts(call, body)
+    )
     return json_response(await run_shielded(work))
 
 

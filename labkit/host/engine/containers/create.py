@@ -169,6 +169,7 @@ class ContainerCreator:
         except BaseException:
             self._containers.by_name.pop(container_name, None)
             raise
+        warnings += self._mounts.warnings(definition.mounts)
         return {"Id": container.id, "Warnings": warnings}
 
     def _resolve_container_modes(self, host: HostConfig) -> HostConfig:

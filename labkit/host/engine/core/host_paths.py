@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from labkit.base.hostfs import ensure_host_path_writable
 from labkit.host.image.confined_fs import path_in_process_root
+from labkit.host.isolation.node_root import unshared_note
 
 if TYPE_CHECKING:
     from labkit.base.paths import LabPaths
@@ -47,6 +48,19 @@ class HostPaths:
         if self._host is None or not self._host.anchor_pid:
             return path
         return path_in_process_root(self._host.anchor_pid, path)
+
+    def bind_source(self, path: str) -> str:
+        """Return the path to bind-mount for a lab host path.
+
+        On a node, links are resolved first, because /proc/PID/root would lead to the machine.
+        """
+        if self.node == "default" or self._host is None or not self._host.anchor_pid:
+            return path
+        return self.from_lab_host(path).removeprefix(f"/proc/{self._host.anchor_pid}/root")
+
+    def unshared_note(self, path: str) -> str:
+        """Explain why a directory of the machine is missing or empty on this node, or return ""."""
+        return "" if self.node == "default" else unshared_note(path, self.from_lab_host(path))
 
     def let_write(self, path: str, *, make: bool = False) -> None:
         """Make a lab host path writable when the lab runs in its own kernel. Blocking."""

@@ -70,10 +70,7 @@ class Mounts:
         entries: list[tuple[MountRecord, MountPoint | None]] = [
             (bind_record(spec), None) for spec in host.binds or ()
         ]
-        entries += [
-            (mount_record(mount_point, self._paths.from_lab_host), mount_point)
-            for mount_point in host.mounts or ()
-        ]
+        entries += [(self._record(mount_point), mount_point) for mount_point in host.mounts or ()]
         entries += [
             (tmpfs_record(path, options), None) for path, options in (host.tmpfs or {}).items()
         ]
@@ -89,6 +86,20 @@ class Mounts:
             if entry.target not in by_target:
                 by_target[entry.target] = await self._with_volume(entry, host, None)
         return tuple(by_target.values())
+
+    def _record(self, mount_point: MountPoint) -> MountRecord:
+        try:
+            return mount_record(mount_point, self._paths.from_lab_host)
+        except InvalidParameter as error:
+            is_missing = "bind source path does not exist" in error.message
+            if is_missing and (note := self._paths.unshared_note(mount_point.source)):
+                raise InvalidParameter(f"{error.message} ({note})") from None
+            raise
+
+    def warnings(self, mounts: Iterable[MountRecord]) -> list[str]:
+        """Return a warning for each bind source that the machine does not share with this node."""
+        sources = (mount.source for mount in mounts if mount.kind == "bind")
+        return [note for source in sources if (note := self._paths.unshared_note(source))]
 
     async def _with_volume(
         self, entry: MountRecord, host: HostConfig, mount_point: MountPoint | None
@@ -192,7 +203,7 @@ class Mounts:
                 creates = (
                     "dir" if Path(self._paths.from_lab_host(mount.source)).is_dir() else "file"
                 )
-        source = mount.source
+        source = self._paths.bind_source(mount.source) if mount.kind == "bind" else mount.source
         if mount.subpath:
             from labkit.host.engine.storage.subpaths import subpath_source
 

@@ -249,9 +249,12 @@ class Volumes:
             source, kind, flags, data = mount_plan(name, volume.options)
             if not kind and "ro" not in flags:
                 await asyncio.to_thread(self._paths.let_write, source)
-            arguments = {"source": source, "fstype": kind, "flags": list(flags), "data": data}
+            device = source if kind else self._paths.bind_source(source)
+            arguments = {"source": device, "fstype": kind, "flags": list(flags), "data": data}
             error = await self._call_on_lab_host("mount", name, arguments)
         if error:
+            if not kind and (note := self._paths.unshared_note(source)):
+                error += f" ({note})"
             raise SystemFailure(
                 f"error while mounting volume '{self.source(name)}': failed to mount local volume: "
                 # Go's reasons are lowercase, and the client derives exit code 127 from this text.
