@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from labkit.notebook.course.ports import free_port as free_port
     from labkit.notebook.course.predictions import outcome as outcome
     from labkit.notebook.course.predictions import predict as predict
+    from labkit.notebook.course.workdir import workdir as workdir
     from labkit.notebook.widgets.transfer import transfer as transfer
 
 __all__ = [
@@ -34,6 +35,7 @@ __all__ = [
     "predict",
     "transfer",
     "unload_ipython_extension",
+    "workdir",
 ]
 
 install()
@@ -63,6 +65,7 @@ _LAZY_EXPORTS = {
     "outcome": ("labkit.notebook.course.predictions", "outcome"),
     "predict": ("labkit.notebook.course.predictions", "predict"),
     "transfer": ("labkit.notebook.widgets.transfer", "transfer"),
+    "workdir": ("labkit.notebook.course.workdir", "workdir"),
 }
 
 

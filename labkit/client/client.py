@@ -1,34 +1,22 @@
-"""A small client of the Docker Engine API and of labkit's own API.
+"""The clients of the Docker Engine API and of labkit's own API.
 
-It is built on `http.client` because its import is a fifth of the Docker SDK's, and because
-two things are needed that the SDK hides: the raw JSON (for `--format`) and the half-close of a
-hijacked stream (the end of stdin, after which output still flows).
-
-Nothing here prints. Failures are `ApiError` (the other side answered) or `ConnectFailed`
-(it did not); both are leaves of `labkit.base.errors`.
+While the process acts for a chapter, an exercise or a drill, they apply the ownership rule
+(`labkit.client.ownership`). The requests themselves are in `engine_api`.
 """
 
 from __future__ import annotations
 
-import http.client
-import os
-import sys
-from collections.abc import Callable, Iterable, Iterator, Mapping
-from pathlib import Path
+from collections.abc import Callable, Iterable, Mapping
+from functools import partial
 from typing import TYPE_CHECKING, Any
-from urllib.parse import quote
 
-from labkit.base.errors import Unavailable
-from labkit.base.paths import LabPaths
-from labkit.base.version import DOCKER_API_VERSION, DOCKER_API_VERSION_MIN
-from labkit.client.connection_pool import ConnectionPool
-from labkit.client.encoding import encode_body, encode_query, escape_path, is_stream
+from labkit.client.engine_api import API_VERSION_MAX, EngineApi, LabApi
 from labkit.client.errors import ApiError, ConnectFailed, api_error, error_from
+from labkit.client.ownership.actor import Actor, current
 from labkit.client.streams import HijackedStream, Response, StreamResponse
 
 if TYPE_CHECKING:
-    import socket
-    import ssl
+    from labkit.client.ownership.images import ImageRecorder
 
 __all__ = [
     "API_VERSION_MAX",
@@ -42,11 +30,12 @@ __all__ = [
     "api_error",
 ]
 
-API_VERSION_MAX = DOCKER_API_VERSION
-_CHUNK = 1 << 16
+_READS = ("GET", "HEAD")
+_Query = Mapping[str, Any] | None
+_Send = Callable[..., Response]
 
 
-class Client:
+class Client(EngineApi):
     """A client of the Docker Engine API at one address.
 
     `address` is `unix:///path`, `tcp://host:port`, `http(s)://host:port` or `ssh://user@host`; None
@@ -54,110 +43,12 @@ class Client:
     reused; a client may be shared by threads and survives a fork.
     """
 
-    def __init__(
-        self,
-        address: str | None = None,
-        *,
-        tls: ssl.SSLContext | None = None,
-        timeout_s: float | None = None,
-        name: str = "",
-    ) -> None:
-        self.address = address or f"unix://{LabPaths.from_environment().docker_socket}"
-        self.context_name = name
-        self.timeout_s = timeout_s
-        self._connections = ConnectionPool(self.address, tls)
-        self._api_version: str | None = None
-        # Called before the first connection, so commands such as help do not start the engine.
-        self.wake: Callable[[], object] | None = None
-
-    @property
-    def is_local_lab(self) -> bool:
-        """Return whether this is the lab's own engine, which may be started on demand."""
-        return self.address == f"unix://{LabPaths.from_environment().docker_socket}"
-
-    @property
-    def lab_node(self) -> str:
-        """The name of the lab's node that listens at this address, or "" outside the lab."""
-        scheme, _, path = self.address.partition("://")
-        if scheme != "unix":
-            return ""
-        paths, resolved = LabPaths.from_environment(), Path(path).resolve()
-        if resolved.parent.parent == (paths.run / "nodes").resolve():
-            return resolved.parent.name
-        return "default" if resolved == paths.docker_socket.resolve() else ""
-
-    @classmethod
-    def from_environment(cls, *, host: str | None = None, context: str | None = None) -> Client:
-        """Return a client for the configured engine, by default the lab's own.
-
-        The order of precedence is `host`, `context`, DOCKER_HOST, DOCKER_CONTEXT, then the current
-        context in Docker's configuration.
-        """
-        from labkit.client.endpoint import resolve
-
-        endpoint = resolve(host=host, context=context)
-        if endpoint is None:
-            return cls()
-        return cls(endpoint.address, tls=endpoint.tls_context(), name=endpoint.context)
-
-    # -- connections ---------------------------------------------------------------------
-
-    def _new_connection(
-        self, timeout_s: float | None, *, duplex: bool = False
-    ) -> http.client.HTTPConnection:
-        wake, self.wake = self.wake, None
-        if wake is not None:
-            wake()
-        return self._connections.new(timeout_s, duplex=duplex)
-
-    def dial(self, timeout_s: float | None = None) -> socket.socket:
-        """Return a new socket to the engine, with any TLS or ssh applied. Raises ConnectFailed."""
-        connection = self._new_connection(timeout_s, duplex=True)
-        try:
-            connection.connect()
-        except OSError as error:
-            raise self._connect_failed(error) from error
-        assert connection.sock is not None
-        return connection.sock
-
-    def close(self) -> None:
-        """Close idle connections. The client can still be used."""
-        self._connections.close()
-
-    # -- requests ------------------------------------------------------------------------
-
-    @property
-    def api_version(self) -> str:
-        """The negotiated API version: the lower of the client's and the engine's, cached."""
-        if self._api_version is None:
-            self._api_version = self._negotiate()
-        return self._api_version
-
-    def is_older_than(self, version: str) -> bool:
-        """Return whether the negotiated API version is lower than `version`."""
-        return _version_key(self.api_version) < _version_key(version)
-
-    def _negotiate(self) -> str:
-        forced = os.environ.get("DOCKER_API_VERSION")
-        if forced:
-            return forced.removeprefix("v")
-        headers = self.ping()
-        announced = headers.get("Api-Version", "") or DOCKER_API_VERSION_MIN
-        return min(API_VERSION_MAX, announced, key=_version_key)
-
-    def ping(self, *, timeout_s: float | None = None) -> http.client.HTTPMessage:
-        """Return the response headers of `/_ping`. Raises ConnectFailed if unreachable."""
-        response = self._send("HEAD", "/_ping", timeout_s=timeout_s, read=True)
-        if response.status != 200:
-            response = self._send("GET", "/_ping", timeout_s=timeout_s, read=True)
-        return response.headers
-
     def request(
         self,
         method: str,
         path: str,
         *,
-        query: Mapping[str, Any] | None = None,
+        query: _Query = None,
         json: Any = None,
         body: bytes | Iterable[bytes] | None = None,
         headers: Mapping[str, str] | None = None,
@@ -168,269 +59,94 @@ class Client:
 
         Raises ApiError for a status of 400 and above when `check`.
         """
-        query, json = self._confine(method, path, query, json)
-        response = self._send(
-            method,
-            self._path(path, query),
-            json_body=json,
-            body=body,
-            headers=headers,
-            timeout_s=timeout_s,
-            read=True,
+        send = partial(
+            super().request, method, path, body=body, headers=headers, timeout_s=timeout_s
         )
-        assert isinstance(response, Response)
+        actor = None if method in _READS else current()
+        if actor is None:
+            return send(query=query, json=json, check=check)
+        response = self._guarded(actor, method, path, query, json, partial(send, check=False))
         if check and response.status >= 400:
             raise error_from(response.status, response.body)
         return response
-
-    def json(
-        self,
-        method: str,
-        path: str,
-        body: Any = None,
-        *,
-        query: Mapping[str, Any] | None = None,
-        timeout_s: float | None = None,
-    ) -> Any:
-        """Send a request with `body` as JSON and return the decoded JSON response."""
-        return self.request(method, path, query=query, json=body, timeout_s=timeout_s).json()
 
     def open(
         self,
         method: str,
         path: str,
         *,
-        query: Mapping[str, Any] | None = None,
+        query: _Query = None,
         json: Any = None,
         body: bytes | Iterable[bytes] | None = None,
         headers: Mapping[str, str] | None = None,
         timeout_s: float | None = None,
     ) -> StreamResponse:
         """Send one request and return as soon as the response headers have arrived."""
-        query, json = self._confine(method, path, query, json)
-        response = self._send(
-            method,
-            self._path(path, query),
-            json_body=json,
-            body=body,
-            headers=headers,
-            timeout_s=timeout_s,
-            read=False,
+        query, json, recorder = self._checked(method, path, query, json)
+        response = super().open(
+            method, path, query=query, json=json, body=body, headers=headers, timeout_s=timeout_s
         )
-        assert isinstance(response, StreamResponse)
-        if response.status >= 400:
-            with response:
-                raise error_from(response.status, response.read())
+        if recorder is not None:
+            response.observe(recorder.read, recorder.finish)
         return response
-
-    def stream(self, method: str, path: str, **arguments: Any) -> Iterator[Any]:
-        """Yield the JSON values of a streaming response. Takes the same arguments as `open`."""
-        with self.open(method, path, **arguments) as response:
-            yield from response.json_lines()
 
     def hijack(
         self,
         path: str,
         *,
-        query: Mapping[str, Any] | None = None,
+        query: _Query = None,
         json: Any = None,
         headers: Mapping[str, str] | None = None,
     ) -> HijackedStream:
         """POST an upgrade request and take over its connection."""
-        query, json = self._confine("POST", path, query, json)
-        merged = {"Connection": "Upgrade", "Upgrade": "tcp", **(headers or {})}
-        if json is None:
-            merged.setdefault("Content-Type", "text/plain")
-        target = self._path(path, query)
-        connection = self._new_connection(self.timeout_s, duplex=True)
-        try:
-            self._write(connection, "POST", target, *encode_body(json, None, merged))
-            sock = connection.sock
-            assert sock is not None
-            response = connection.getresponse()
-            if response.status >= 400:
-                raise error_from(response.status, response.read())
-        except BaseException:
-            connection.close()
-            raise
-        reader = response.fp
-        # Bytes that arrived with the headers are already in the reader's buffer.
-        sock.setblocking(False)
-        try:
-            buffered = (reader.read1(_CHUNK) or b"") if reader is not None else b""
-        except OSError:
-            buffered = b""
-        sock.settimeout(None)
-        duplicate = sock.dup()
-        response.close()
-        connection.close()
-        return HijackedStream(duplicate, buffered, response.status, response.headers)
+        query, json, _ = self._checked("POST", path, query, json)
+        return super().hijack(path, query=query, json=json, headers=headers)
 
-    def _confine(
-        self, method: str, path: str, query: Mapping[str, Any] | None, body: Any
-    ) -> tuple[Mapping[str, Any] | None, Any]:
-        """Return the query and body that a running chapter may send. Raises ApiError.
+    def _guarded(
+        self,
+        actor: Actor,
+        method: str,
+        path: str,
+        query: _Query,
+        body: Any,
+        send: _Send,
+    ) -> Response:
+        """Send a request for an owner, under the ownership rule. Raises ApiError."""
+        from labkit.client.chapter_scope import Request
+        from labkit.client.ownership.engine_guard import EngineGuard
 
-        The chapter is in the environment, so this also holds for pipelines and background jobs.
+        return EngineGuard(self, actor).request(
+            method,
+            Request(path, query or {}, body),
+            lambda sent: send(query=sent.query, json=sent.body),
+        )
+
+    def _checked(
+        self, method: str, path: str, query: _Query, body: Any
+    ) -> tuple[_Query, Any, ImageRecorder | None]:
+        """Return the query and body of a streaming request, and the recorder of its images.
+
+        Raises ApiError if the ownership rule forbids the request.
         """
-        chapter = os.environ.get("LABKIT_CHAPTER")
-        if not chapter or method in ("GET", "HEAD") or isinstance(self, LabClient) or self.lab_node:
-            return query, body
-        from labkit.client.chapter_scope import ChapterGuard, Request
+        actor = None if method in _READS or isinstance(self, LabClient) else current()
+        if actor is None:
+            return query, body, None
+        from labkit.client.chapter_scope import Request
+        from labkit.client.ownership.engine_guard import EngineGuard
 
-        guard = ChapterGuard(self.request, self.address, chapter)
-        confined = guard.confine(method, Request(path, query or {}, body))
-        return confined.query, confined.body
-
-    def _path(self, path: str, query: Mapping[str, Any] | None) -> str:
-        return f"/v{self.api_version}{escape_path(path)}{encode_query(query)}"
-
-    def _send(
-        self,
-        method: str,
-        target: str,
-        *,
-        json_body: Any = None,
-        body: bytes | Iterable[bytes] | None = None,
-        headers: Mapping[str, str] | None = None,
-        timeout_s: float | None = None,
-        read: bool,
-    ) -> Response | StreamResponse:
-        data, merged = encode_body(json_body, body, headers)
-        effective_timeout_s = self.timeout_s if timeout_s is None else timeout_s
-        connection = self._connections.idle(effective_timeout_s) if read else None
-        connection = connection or self._new_connection(effective_timeout_s)
-        try:
-            self._write(connection, method, target, data, merged)
-            response = connection.getresponse()
-            if not read:
-                return StreamResponse(connection, response)
-            complete = Response(response.status, response.headers, response.read())
-        except TimeoutError as error:
-            connection.close()
-            raise Unavailable(
-                f"{self.address} did not answer within {effective_timeout_s} s"
-            ) from error
-        except (http.client.HTTPException, OSError) as error:
-            connection.close()
-            if not _is_transport_error(error):
-                raise  # the source of an upload failed
-            raise self._connection_lost(error) from error
-        except BaseException:
-            connection.close()
-            raise
-        if response.will_close:
-            connection.close()
-        else:
-            self._connections.release(connection)
-        return complete
-
-    def _write(
-        self,
-        connection: http.client.HTTPConnection,
-        method: str,
-        target: str,
-        data: Any,
-        headers: Mapping[str, str],
-    ) -> None:
-        if connection.sock is None:
-            try:
-                connection.connect()
-            except OSError as error:
-                raise self._connect_failed(error) from error
-        try:
-            connection.request(
-                method, target, body=data, headers=dict(headers), encode_chunked=is_stream(data)
-            )
-        except (BrokenPipeError, ConnectionResetError):
-            # The engine may reject an upload before reading all of it; the response has the reason.
-            if not is_stream(data):
-                raise
-
-    def _connect_failed(self, error: OSError) -> ConnectFailed:
-        import ssl
-
-        if isinstance(error, PermissionError):
-            kind = "unix" if self.address.startswith("unix") else "tcp"
-            path = self.address.partition("://")[2]
-            return ConnectFailed(
-                "permission denied while trying to connect to the Docker daemon socket at "
-                f'{self.address}: Head "http://{quote(path, safe="")}/_ping": '
-                f"dial {kind} {path}: connect: permission denied",
-                hint="the socket belongs to another user",
-            )
-        if isinstance(error, ssl.SSLError):
-            return ConnectFailed(
-                f"error during connect: TLS handshake with {self.address} failed: {error}",
-                hint="check --tlscacert or DOCKER_CERT_PATH, and that the engine serves TLS there",
-            )
-        return ConnectFailed(
-            f"Cannot connect to the Docker daemon at {self.address}. Is the docker daemon running?",
-            hint="start Docker Desktop"
-            if sys.platform != "linux"
-            else "start the lab with: labkit up"
-            if self.address.startswith("unix://")
-            else f"{error.strerror or error}: check DOCKER_HOST or `docker context ls`",
-        )
-
-    def _connection_lost(self, error: Exception) -> Unavailable:
-        if ssh_error := self._connections.ssh_error:
-            return ConnectFailed(
-                f"error during connect: ssh to {self.address} failed: {ssh_error}",
-                hint="`ssh HOST docker version` must work without a prompt",
-            )
-        paths = LabPaths.from_environment()
-        hint = None
-        if getattr(error, "library", None) == "SSL":  # TLS 1.3 rejects after the handshake
-            hint = "check --tlscert and --tlskey, or cert.pem and key.pem in DOCKER_CERT_PATH"
-        if self.address in (f"unix://{paths.docker_socket}", f"unix://{paths.lab_socket}"):
-            # The daemon listens before its startup is complete; its log has the reason it failed.
-            from labkit.client.daemon_log import last_error
-
-            logged_error = last_error(paths)
-            hint = (
-                f"the daemon's last error ({paths.daemon_log}): {logged_error}"
-                if logged_error
-                else None
-            )
-        return Unavailable(
-            f"error during connect: {self.address} closed the connection: {error}", hint=hint
-        )
+        guard = EngineGuard(self, actor)
+        checked = guard.check(method, Request(path, query or {}, body))
+        return checked.query, checked.body, guard.images
 
 
-class LabClient(Client):
+class LabClient(LabApi, Client):
     """A client of labkit's own API (`/v1/...` on labkit.sock): views, boxes and status."""
 
-    def __init__(self, address: str | None = None, *, timeout_s: float | None = 90.0) -> None:
-        super().__init__(
-            address or f"unix://{LabPaths.from_environment().lab_socket}", timeout_s=timeout_s
+    def _guarded(
+        self, actor: Actor, method: str, path: str, query: _Query, body: Any, send: _Send
+    ) -> Response:
+        from labkit.client.ownership.lab_guard import LabGuard
+
+        return LabGuard(actor).request(
+            method, path, body or {}, partial(send, query=query, json=body)
         )
-
-    def _path(self, path: str, query: Mapping[str, Any] | None) -> str:
-        return f"{escape_path(path)}{encode_query(query)}"
-
-    def _write(
-        self,
-        connection: http.client.HTTPConnection,
-        method: str,
-        target: str,
-        data: Any,
-        headers: Mapping[str, str],
-    ) -> None:
-        if method == "POST" and target in ("/v1/nodes", "/v1/swarm", "/v1/kube"):
-            import json
-
-            from labkit.base.user_directories import USER_DIRECTORIES_HEADER, user_directories
-
-            headers = {**headers, USER_DIRECTORIES_HEADER: json.dumps(user_directories())}
-        super()._write(connection, method, target, data, headers)
-
-
-def _is_transport_error(error: Exception) -> bool:
-    import ssl
-
-    return isinstance(error, http.client.HTTPException | ConnectionError | ssl.SSLError)
-
-
-def _version_key(text: str) -> tuple[int, ...]:
-    return tuple(int(part) if part.isdecimal() else 0 for part in text.split("."))

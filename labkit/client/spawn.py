@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 from labkit.base.errors import LabkitError, SystemFailure, Unavailable, Unsupported
 from labkit.base.lab_state import COPYING
 from labkit.base.paths import LabPaths
-from labkit.client.client import Client
+from labkit.client.engine_api import EngineApi
 from labkit.client.version_skew import warn_of_version_skew
 
 if TYPE_CHECKING:
@@ -33,7 +33,7 @@ def is_daemon_running(paths: LabPaths, *, timeout_s: float = 2.0) -> bool:
     """Return whether the lab's engine responds to a ping, without starting it."""
     if not paths.docker_socket.exists():
         return False
-    client = Client(f"unix://{paths.docker_socket}", timeout_s=timeout_s)
+    client = EngineApi(f"unix://{paths.docker_socket}", timeout_s=timeout_s)
     try:
         client.ping()
     except (LabkitError, OSError):

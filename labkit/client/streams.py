@@ -7,7 +7,7 @@ import contextlib
 import http.client
 import json
 import socket
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any, Self
 
 from labkit.base.errors import SystemFailure
@@ -44,6 +44,17 @@ class StreamResponse:
         self._response = response
         self.status = response.status
         self.headers = response.headers
+        self._on_data: Callable[[bytes], None] | None = None
+        self._on_close: Callable[[], None] | None = None
+
+    def observe(self, on_data: Callable[[bytes], None], on_close: Callable[[], None]) -> None:
+        """Pass the body to `on_data` as it is read, and call `on_close` once at the end."""
+        self._on_data, self._on_close = on_data, on_close
+
+    def _observed(self, data: bytes) -> bytes:
+        if self._on_data is not None:
+            self._on_data(data)
+        return data
 
     def __enter__(self) -> Self:
         return self
@@ -56,12 +67,12 @@ class StreamResponse:
 
     def read(self, size: int = -1) -> bytes:
         """Read up to `size` bytes (all with -1) like a file; return b"" at the end."""
-        return self._response.read(None if size < 0 else size)
+        return self._observed(self._response.read(None if size < 0 else size))
 
     def chunks(self) -> Iterator[bytes]:
         """Yield chunks of the body as they arrive."""
         while data := self._response.read1(_CHUNK):
-            yield data
+            yield self._observed(data)
 
     def json_lines(self) -> Iterator[Any]:
         """Yield consecutive JSON values from the body, with or without newlines between them."""
@@ -111,6 +122,9 @@ class StreamResponse:
     def close(self) -> None:
         self._response.close()
         self._connection.close()
+        on_close, self._on_close = self._on_close, None
+        if on_close is not None:
+            on_close()
 
 
 def _take_frame(buffer: bytearray) -> tuple[int, bytes] | None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
@@ -66,8 +65,6 @@ def up(call: Call) -> None:
     """Run `swarm up`: create the nodes and form a swarm."""
     body = {name: call.flags[name] for name in ("managers", "workers", "clock", "hollow")}
     body |= mounts_option(call.flags["mount"])
-    if chapter := os.environ.get("LABKIT_CHAPTER"):  # `%lab chapter` sets it
-        body["chapter"] = chapter
     _show(call.client.json("POST", "/v1/swarm", body), call.surface)
 
 

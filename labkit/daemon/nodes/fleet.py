@@ -63,7 +63,6 @@ class Fleet:
         self.link_faults = LinkFaults(random.Random())  # noqa: S311 - faults, no secrets
         self.nodes = Nodes(paths, machine.probe, machine.host, commons)
         self._swarm: HollowSwarm | NodesSwarm | None = None
-        self._chapter = ""  # the course chapter that created the swarm
         self.chaos = Chaos(self, paths.home / "chaos.jsonl")
 
     # -- lifecycle ---------------------------------------------------------------------------------
@@ -164,12 +163,17 @@ class Fleet:
         return self._swarm.nodes if self._swarm is not None else []
 
     async def swarm_up(
-        self, managers: int, workers: int, *, clock: str, hollow: bool, chapter: str = ""
+        self,
+        managers: int,
+        workers: int,
+        *,
+        clock: str,
+        hollow: bool,
+        chapter: str = "",  # noqa: ARG002 - released
     ) -> None:
         """Create the nodes manager-N and worker-N and join them into a swarm.
 
-        A swarm left behind by another chapter is removed first. Raises Conflict if any other swarm
-        is up.
+        Raises Conflict if a swarm is up. `chapter` is accepted for earlier callers, and unused.
         """
         async with self._lock:
             if managers < 1 or workers < 0 or managers + workers > _SWARM_NODES_MAX:
@@ -177,8 +181,6 @@ class Fleet:
                     f"cannot create a swarm of {managers} managers and {workers} workers",
                     hint=f"a swarm has at least 1 manager and at most {_SWARM_NODES_MAX} nodes",
                 )
-            if self.has_swarm and chapter and self._chapter not in ("", chapter):
-                await self._remove_swarm()
             if self.has_swarm:
                 raise Conflict(
                     f"a swarm of {len(self.swarm_nodes())} nodes is up already",
@@ -204,7 +206,6 @@ class Fleet:
                     raise
             else:
                 self._swarm = await self._create_real_swarm(names, clock)
-            self._chapter = chapter
 
     async def _create_real_swarm(
         self, names: tuple[list[str], list[str]], clock: str

@@ -38,6 +38,8 @@ class NodeRecord:
     hollow: bool
     platform: str
     state: str
+    id: str = ""
+    """Tells a node from a later one of the same name. Nodes of earlier releases have none."""
 
 
 class Agent(Protocol):

@@ -6,6 +6,7 @@ import asyncio
 import json
 import logging
 import re
+import secrets
 import shutil
 from collections.abc import Awaitable, Iterable, Iterator, Sequence
 from dataclasses import asdict, replace
@@ -142,7 +143,9 @@ class Nodes:
             created: list[Node] = []
             try:
                 for name, number in zip(new_names, self._free_numbers(), strict=False):
-                    record = NodeRecord(name, number, hollow, platform, "running")
+                    record = NodeRecord(
+                        name, number, hollow, platform, "running", secrets.token_hex(16)
+                    )
                     node = self.all[name] = self._make(record)
                     created.append(node)
                     if not hollow:

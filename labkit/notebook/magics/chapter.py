@@ -1,4 +1,4 @@
-"""`%lab chapter` and `%lab leave`: label a chapter's objects and remove exactly those."""
+"""`%lab chapter`, `%lab leave` and `%lab separate`: a chapter beside the learner's own work."""
 
 from __future__ import annotations
 
@@ -7,34 +7,41 @@ import os
 import sys
 from collections.abc import Mapping
 from html import escape
-from typing import TYPE_CHECKING, Any
+from pathlib import Path
+from typing import Any
 
-from labkit.base.errors import InvalidParameter, LabkitError, NotFound, Unsupported
+from labkit.base.errors import Conflict, InvalidParameter, LabkitError, Unsupported
 from labkit.base.paths import LabPaths
 from labkit.base.sanitize import for_terminal
-from labkit.notebook.common.cell_rerun import CHAPTER_VARIABLE
+from labkit.client import ownership
+from labkit.client.ownership.actor import CHAPTER_VARIABLE, OWNER_VARIABLE
 from labkit.notebook.common.style import note_html
 from labkit.notebook.magics.line import Notebook
 from labkit.notebook.magics.session import CHAPTER_LABEL
 from labkit.notebook.magics.surface import NotebookSurface, show
 
-if TYPE_CHECKING:
-    from labkit.client import Client
-
-__all__ = ["describe", "enter", "leave", "leftovers"]
+__all__ = ["describe", "enter", "leave", "leftovers", "require_names", "separate"]
 
 _IMAGES = {"stand-in": "stand-ins made on this machine", "registry": "from the registry"}
 _LEFT_VARIABLE = "LABKIT_CHAPTER_LEFT"
+_TARGET_VARIABLES = ("LABKIT_HOME", "LABKIT_RUN", "DOCKER_HOST", "DOCKER_CONTEXT", "KUBECONFIG")
+_before_separation: dict[str, str | None] = {}
+"""The settings that `%lab separate` has replaced."""
+
+
+def _owner(number: str) -> str:
+    return f"chapter:{number}"
 
 
 def enter(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
-    """Start a chapter: label the objects that it creates and print the lab's capabilities."""
+    """Start a chapter: record what it creates from now on, and print the lab's capabilities."""
     from labkit.targets.selection import selected_engine
 
     if len(words) != 1 or not words[0].isdecimal():
         raise InvalidParameter("%lab chapter needs a number", hint="%lab chapter 01")
     number = words[0].zfill(2)
     os.environ[CHAPTER_VARIABLE] = number
+    ownership.act_for(_owner(number), actor.step if (actor := ownership.current()) else None)
     engine = selected_engine()
     parts = [f"chapter {number}"]
     if engine.node:
@@ -46,7 +53,7 @@ def enter(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int
             return 1
     else:
         parts += [f"on {engine.description}", "it changes and prunes only what it creates there"]
-    parts += _left_sentences(leftovers(notebook, None), number)
+    parts += _left_sentences(notebook, number)
     text = " · ".join(parts)
     html = " · ".join(escape(part) for part in parts)
     show(text, note_html(f"<b>labkit</b> {html}"))
@@ -117,67 +124,144 @@ def _counted(kind: str, objects: list[dict[str, Any]]) -> str:
     return for_terminal(f"{word} {', '.join(sorted(map(_name, objects)))}")
 
 
-def _left_sentences(left: Mapping[str, list[dict[str, Any]]], number: str) -> list[str]:
+def _left_sentences(notebook: Notebook, number: str) -> list[str]:
     """Describe the objects left from this chapter's earlier run and from other chapters."""
-    by_chapter: dict[str, dict[str, list[dict[str, Any]]]] = {}
-    for kind, objects in left.items():
-        for obj in objects:
-            labels = obj.get("Labels") or obj.get("labels") or {}
-            chapter = str(labels.get(CHAPTER_LABEL, ""))
-            by_chapter.setdefault(chapter, {}).setdefault(kind, []).append(obj)
-    sentences = []
-    for chapter, by_kind in sorted(
-        by_chapter.items(), key=lambda entry: (entry[0] != number, entry[0])
-    ):
-        origin = "an earlier run" if chapter == number else f"chapter {chapter}"
-        names = "; ".join(_counted(kind, objects) for kind, objects in by_kind.items())
-        sentences.append(f"left from {origin}: {names} (%lab leave {chapter} removes it)")
-    return sentences or ["nothing left from an earlier run"]
+    from labkit.client.ownership import record, removal
+
+    sentences, recorded = [], set()
+    for owner in sorted(record.owners(), key=lambda owner: owner != _owner(number)):
+        recorded |= {entry.id for entry in record.entries(owner)}
+        if (chapter := ownership.Actor(owner).chapter) and (left := removal.existing(owner)):
+            origin = "an earlier run" if chapter == number else f"chapter {chapter}"
+            names = for_terminal(removal.describe(left))
+            sentences.append(f"left from {origin}: {names} (%lab leave {chapter} removes it)")
+    return sentences + _unrecorded(notebook, number, recorded) or [
+        "nothing left from an earlier run"
+    ]
+
+
+def _unrecorded(notebook: Notebook, number: str, recorded: set[str]) -> list[str]:
+    """Describe what has the chapter's label, by inheritance or from an earlier release."""
+    from labkit.client.ownership.engine_objects import SERVICE_LABEL, identity, labels_of
+
+    phrases = []
+    for kind, objects in leftovers(notebook, number).items():
+        unknown = [
+            obj
+            for obj in objects
+            if (obj.get("id") or identity(kind.removesuffix("s"), obj)) not in recorded
+            and SERVICE_LABEL not in labels_of(obj)
+        ]
+        phrases += [_counted(kind, unknown)] if unknown else []
+    names = "; ".join(phrases)
+    return [f"kept {names}: labeled with chapter {number}, but not recorded as its own"] * bool(
+        names
+    )
+
+
+def require_names(number: str, names: Mapping[str, Any] | None) -> None:
+    """Free the names that a chapter needs, by removing other chapters' objects.
+
+    Raises Conflict, and changes nothing of the learner's, if their objects hold such a name.
+    """
+    owner = _owner(number)
+    holders = ownership.conflicts(owner, names or {})
+    if holders and None not in holders.values():
+        for other in sorted(set(filter(None, holders.values()))):
+            ownership.remove(other, only=lambda entry: entry.kind not in ("file", "directory"))
+        holders = dict.fromkeys(ownership.conflicts(owner, names or {}))
+    if taken := [subject for subject, holder in holders.items() if holder is None]:
+        raise Conflict(
+            f"chapter {number} cannot start, because it would have to replace or change what is "
+            f"yours: {', '.join(taken)}. Nothing of yours was changed.",
+            hint="choose one, then run this cell again: (1) run `%lab separate` in a new cell, and "
+            "the chapter gets a lab of its own; (2) rename or remove these yourself",
+        )
+
+
+def separate(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+    """Switch this kernel to a second lab, until the chapter is left or `%lab separate off`."""
+    if words not in ([], ["off"]):
+        raise InvalidParameter(
+            f"%lab separate: unknown argument {words[0]}", hint="%lab separate off"
+        )
+    if words:
+        _end_separation(surface)
+        return 0
+    if not _before_separation:
+        paths = LabPaths.from_environment()
+        second = LabPaths(Path(f"{paths.home}-separate"), Path(f"{paths.run}-2"))
+        second.prepare()
+        (paths.home / "answers").mkdir(parents=True, exist_ok=True)
+        with contextlib.suppress(FileExistsError):  # progress belongs to the learner, not a lab
+            (second.home / "answers").symlink_to(paths.home / "answers")
+        _before_separation.update({name: os.environ.pop(name, None) for name in _TARGET_VARIABLES})
+        os.environ.update(
+            LABKIT_HOME=str(second.home), LABKIT_RUN=str(second.run), DOCKER_CONTEXT="default"
+        )
+    os.environ.pop(CHAPTER_VARIABLE, None)
+    home = notebook.session.ensure().home
+    surface.out(
+        f"This notebook now uses a separate lab in {home}, until the chapter's last cell or "
+        "%lab separate off. Your progress is shared. Run the first cell of the part again.\n"
+    )
+    return 0
+
+
+def _end_separation(surface: NotebookSurface) -> None:
+    if not _before_separation:
+        return
+    from labkit.client.shutdown import take_down
+
+    take_down(LabPaths.from_environment())
+    for name in _TARGET_VARIABLES:
+        os.environ.pop(name, None)
+        if (value := _before_separation.pop(name)) is not None:
+            os.environ[name] = value
+    surface.out("The separate lab has stopped, and this notebook uses your own lab again.\n")
 
 
 def leave(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
-    """Remove what carries the chapter's label, and nothing else.
+    """Remove what the chapter has recorded, and nothing else.
 
     Without a number the chapter ends with it. With one it only tidies up after an earlier run.
     """
+    from labkit.client.ownership import record, removal
+
     number = words[0].zfill(2) if words else os.environ.get(CHAPTER_VARIABLE)
     number = number or os.environ.get(_LEFT_VARIABLE)  # the last cell, run twice
     if not number:
         raise InvalidParameter("no chapter was begun here", hint="%lab leave 01")
-    left = leftovers(notebook, number)
-    client = notebook.session.docker()
     views = sys.modules.get("labkit.notebook.widgets.common.base")
-    if views is not None and any(left.values()):
+    if views is not None and record.entries(_owner(number)):
         views.end_views(f"chapter {number} was left, this is how it stood at the end")
-    removed: dict[str, list[dict[str, Any]]] = {kind: [] for kind in left}
-    problems = 0
-    for kind, objects in left.items():
-        for obj in objects:
-            try:
-                if kind == "boxes":
-                    notebook.session.lab().json("DELETE", f"/v1/boxes/{obj['id']}")
-                else:
-                    _remove(client, kind, obj)
-            except LabkitError as error:
-                problems += 1
-                surface.err(f"{_counted(kind, [obj])} was not removed: {error.message}\n")
-            else:
-                removed[kind].append(obj)
+    result = ownership.remove(_owner(number))
+    _forget_removed_node()
     if not words:
         os.environ[_LEFT_VARIABLE] = number
         os.environ.pop(CHAPTER_VARIABLE, None)
-    phrases = [_counted(kind, objects) for kind, objects in removed.items() if objects]
-    summary = f"removed {'; '.join(phrases)}" if phrases else "nothing to remove"
-    surface.out(f"chapter {number}: {summary}\n")
-    return 1 if problems else 0
+        os.environ.pop(OWNER_VARIABLE, None)
+    removed = removal.describe(result.removed)
+    surface.out(
+        for_terminal(
+            f"chapter {number}: {f'removed {removed}' if removed else 'nothing to remove'}"
+        )
+        + "\n"
+    )
+    recorded = {entry.id for owner in record.owners() for entry in record.entries(owner)}
+    for sentence in (*result.kept, *_unrecorded(notebook, number, recorded)):
+        surface.out(f"{for_terminal(sentence)}\n")
+    for sentence in result.failed:
+        surface.err(f"{for_terminal(sentence)}\n")
+    if not result.kept and not result.failed:
+        _end_separation(surface)
+    return 1 if result.failed else 0
 
 
-def _remove(client: Client, kind: str, obj: Mapping[str, Any]) -> None:
-    name = obj["Name"] if kind == "volumes" else obj["Id"]
-    query: dict[str, bool] | None = None
-    if kind == "containers":
-        query = {"force": True, "v": True}
-    elif kind == "images":
-        query = {"force": True}
-    with contextlib.suppress(NotFound):  # a volume goes with its container, a parent with its child
-        client.request("DELETE", f"/{kind}/{name}", query=query)
+def _forget_removed_node() -> None:
+    """Return to the lab host if DOCKER_HOST names a node of the lab that is gone."""
+    socket = os.environ.get("DOCKER_HOST", "").removeprefix("unix://")
+    if socket.startswith(f"{LabPaths.from_environment().run}/nodes/") and not os.path.exists(
+        socket
+    ):
+        del os.environ["DOCKER_HOST"]

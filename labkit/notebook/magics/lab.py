@@ -467,9 +467,12 @@ SUBCOMMANDS: dict[str, Subcommand] = {
     "exam": Subcommand("exam COMMAND", "Take a timed practice exam", _practice("exam")),
     "jobs": Subcommand("jobs [stop NUMBER|all]", "List or stop background commands", _jobs),
     "chapter": Subcommand(
-        "chapter NN", "Start a chapter and label what it creates", _begin_chapter
+        "chapter NN", "Start a chapter and record what it creates", _begin_chapter
     ),
     "leave": Subcommand("leave [NN]", "End a chapter and remove what it created", chapter.leave),
+    "separate": Subcommand(
+        "separate [off]", "Use a second lab in this notebook, beside your own", chapter.separate
+    ),
     "open": Subcommand(
         "open [NAME[:PORT]]", "Open a container's port, or show terminal commands", _open
     ),

@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, cast
 
 from labkit.base.paths import LabPaths
-from labkit.notebook.common.cell_rerun import CHAPTER_VARIABLE
+from labkit.client.ownership import current
 
 if TYPE_CHECKING:
     from labkit.client import Client, LabClient
@@ -62,8 +62,8 @@ class LabelledClient:
 
 def chapter_labels() -> dict[str, str]:
     """Return the current chapter's label, or an empty dict outside a chapter."""
-    chapter = os.environ.get(CHAPTER_VARIABLE)
-    return {CHAPTER_LABEL: chapter} if chapter else {}
+    actor = current()
+    return {CHAPTER_LABEL: actor.chapter} if actor and actor.chapter else {}
 
 
 class Session:

@@ -168,18 +168,6 @@ async def test_a_swarm_comes_up_and_knows_its_nodes(fleet: Fleet) -> None:
         await fleet.remove_nodes(["worker-1"])
 
 
-async def test_the_swarm_of_another_chapter_makes_room(fleet: Fleet) -> None:
-    await fleet.swarm_up(3, 2, clock="fast", hollow=True, chapter="12")
-    with pytest.raises(Conflict, match="up already"):
-        await fleet.swarm_up(1, 2, clock="fast", hollow=True, chapter="12")
-    await fleet.swarm_up(1, 2, clock="fast", hollow=True, chapter="13")
-    assert fleet.swarm_nodes() == ["manager-1", "worker-1", "worker-2"]
-    await fleet.swarm_down()
-    await up(fleet)  # by hand: no chapter takes it away
-    with pytest.raises(Conflict, match="up already"):
-        await fleet.swarm_up(1, 2, clock="fast", hollow=True, chapter="14")
-
-
 async def test_a_new_swarm_has_its_first_manager_as_leader_at_docker_speed_too(
     fleet: Fleet,
 ) -> None:

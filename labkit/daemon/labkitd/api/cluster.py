@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from typing import TYPE_CHECKING
 
 from aiohttp import web
@@ -12,6 +13,7 @@ from labkit.base.types import JsonDict
 from labkit.daemon.http.call import Call, json_response, run_shielded
 from labkit.daemon.http.routing import Route, delete, get, post
 from labkit.daemon.labkitd.api.node_mounts import requested_mounts
+from labkit.daemon.nodes.cluster_identity import cluster_identity
 
 if TYPE_CHECKING:
     from labkit.daemon.labkitd.lab import Lab
@@ -101,6 +103,21 @@ async def change_node(call: Call[Lab]) -> web.Response:
     return json_response(node.to_json())
 
 
+async def inventory(call: Call[Lab]) -> web.Response:
+    """GET /v1/inventory: return the IDs of the nodes and the cluster, for the ownership record."""
+    nodes = (await call.state.fleet()).nodes.all
+    cluster, cluster_nodes = await asyncio.to_thread(cluster_identity, call.state.paths)
+    running = [n for n, node in nodes.items() if node.status == "running" and node.host is not None]
+    return json_response(
+        {
+            "nodes": {name: node.record.id for name, node in nodes.items()},
+            "running": running,
+            "cluster": cluster,
+            "cluster_nodes": [name for name in cluster_nodes if name in nodes],
+        }
+    )
+
+
 # -- swarm ---------------------------------------------------------------------------------------
 
 
@@ -136,7 +153,6 @@ async def swarm_up(call: Call[Lab]) -> web.Response:
             _count(body, "workers", 0),
             clock=_text(body, "clock", "docker"),
             hollow=_flag(body, "hollow"),
-            chapter=_text(body, "chapter"),
         )
     )
     await run_shielded(fleet.nodes.share(fleet.swarm_nodes(), mounts))
@@ -181,6 +197,7 @@ async def do_chaos(call: Call[Lab]) -> web.Response:
 
 
 ROUTES: tuple[Route, ...] = (
+    get("/v1/inventory", inventory),
     get("/v1/nodes", nodes),
     post("/v1/nodes", add_nodes),
     delete("/v1/nodes", remove_nodes),

@@ -1,0 +1,48 @@
+"""The ownership rule: labkit's own cleanup removes only what it recorded as its own.
+
+An *owner* is a chapter, an exercise or a drill, such as `chapter:08`. While a process acts for one,
+its clients record each object that they create, and refuse to change an object that no record gives
+to the course. Otherwise they do exactly what they are asked. See docs/chapters.md.
+"""
+
+from __future__ import annotations
+
+from importlib import import_module
+from typing import TYPE_CHECKING, Any
+
+from labkit.client.ownership.actor import Actor, act_for, acting_for, current
+
+if TYPE_CHECKING:
+    from labkit.client.ownership.names import conflicts
+    from labkit.client.ownership.record import Entry, entries
+    from labkit.client.ownership.removal import Removal, fingerprint, remove
+
+__all__ = [
+    "Actor",
+    "Entry",
+    "Removal",
+    "act_for",
+    "acting_for",
+    "conflicts",
+    "current",
+    "entries",
+    "fingerprint",
+    "remove",
+]
+
+_MODULES = {
+    "Entry": "record",
+    "entries": "record",
+    "Removal": "removal",
+    "fingerprint": "removal",
+    "remove": "removal",
+    "conflicts": "names",
+}
+
+if not TYPE_CHECKING:
+
+    def __getattr__(name: str) -> Any:
+        """Import the rest on first use, because every request asks who is acting."""
+        if name not in _MODULES:
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        return getattr(import_module(f"{__name__}.{_MODULES[name]}"), name)

@@ -1,0 +1,73 @@
+"""The owner and step that this process acts for.
+
+They are in the environment, so pipelines, shell escapes and background jobs inherit them.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import NamedTuple
+
+__all__ = ["CHAPTER_VARIABLE", "OWNER_VARIABLE", "Actor", "act_for", "acting_for", "current"]
+
+CHAPTER_VARIABLE = "LABKIT_CHAPTER"
+OWNER_VARIABLE = "LABKIT_OWNER"
+"""`OWNER/STEP`, or empty for nobody. Without it, a process acts for the current chapter."""
+
+
+class Actor(NamedTuple):
+    """An owner such as `chapter:08`, and one of its steps or ""."""
+
+    owner: str
+    step: str = ""
+
+    @property
+    def title(self) -> str:
+        """The owner as messages name it."""
+        return self.owner.replace(":", " ")
+
+    @property
+    def chapter(self) -> str:
+        """The chapter's number, or "" for another kind of owner."""
+        kind, _, name = self.owner.partition(":")
+        return name if kind == "chapter" else ""
+
+
+def current() -> Actor | None:
+    """Return who this process acts for, or None if it acts for the user."""
+    value = os.environ.get(OWNER_VARIABLE)
+    if value is None:
+        chapter = os.environ.get(CHAPTER_VARIABLE)
+        return Actor(f"chapter:{chapter}") if chapter else None
+    owner, _, step = value.partition("/")
+    return Actor(owner, step) if owner else None
+
+
+def act_for(owner: str | None, step: str | None = None) -> None:
+    """Act for `owner` from now on, or for the user if it is None."""
+    _switch(f"{owner}/{step or ''}" if owner else "")
+
+
+@contextmanager
+def acting_for(owner: str | None, step: str | None = None) -> Iterator[None]:
+    """Act for `owner`, or for the user if it is None, until the block ends."""
+    previous = os.environ.get(OWNER_VARIABLE)
+    act_for(owner, step)
+    try:
+        yield
+    finally:
+        _switch(previous)
+
+
+def _switch(value: str | None) -> None:
+    from labkit.client.ownership import files
+
+    files.record_written()
+    if value is None:
+        os.environ.pop(OWNER_VARIABLE, None)
+    else:
+        os.environ[OWNER_VARIABLE] = value
+    if actor := current():
+        files.watch(*actor)

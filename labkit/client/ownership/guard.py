@@ -1,0 +1,44 @@
+"""What the guards of Docker's, Kubernetes' and the lab's API have in common."""
+
+from __future__ import annotations
+
+from functools import cached_property
+from typing import Any
+
+from labkit.base.errors import LabkitError
+from labkit.base.sanitize import for_terminal
+from labkit.client.errors import api_error
+from labkit.client.ownership import record
+from labkit.client.ownership.actor import Actor
+from labkit.client.ownership.record import Entry
+
+__all__ = ["Guard"]
+
+
+class Guard:
+    """The rules for one request that is sent to `place` for an owner."""
+
+    def __init__(self, actor: Actor, place: str) -> None:
+        self.actor = actor
+        self.place = place
+
+    @cached_property
+    def permitted(self) -> list[Entry]:
+        """The objects that the owner may change."""
+        return record.course_entries(self.actor.owner)
+
+    def ids(self, *kinds: str) -> set[str]:
+        """Return the IDs of the permitted objects of these kinds."""
+        return {entry.id for entry in self.permitted if entry.kind in kinds}
+
+    def entry(self, kind: str, identifier: str, name: str, **detail: Any) -> Entry:
+        """Return the entry for an object that this request has created."""
+        return Entry(*self.actor, kind, self.place, identifier, name, detail)
+
+    def refusal(self, subject: str, reason: str = "") -> LabkitError:
+        """Return the error for a request that would change `subject`, which is the learner's."""
+        reason = reason or f"{self.actor.title} did not create it"
+        hint = "rename or remove it yourself, in a cell of your own or in a terminal"
+        if self.actor.chapter:
+            hint += "; or run the chapter in a separate lab: %lab separate"
+        return api_error(403, for_terminal(f"labkit left {subject} unchanged: {reason}"), hint=hint)

@@ -1,0 +1,116 @@
+"""The record of who created each object: LABKIT_HOME/owners/OWNER.jsonl, one line per object.
+
+Writers append under a lock, and readers skip a line that a kill or a full disk has cut off. An
+object without a line counts as the user's, so every failure errs towards keeping it. An entry may
+outlive its object, because an ID is never given to another.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import json
+import os
+from collections.abc import Collection, Iterator, Mapping
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import Any, NamedTuple
+from urllib.parse import quote, unquote
+
+from labkit.base.errors import SystemFailure
+from labkit.base.paths import LabPaths
+
+__all__ = ["Entry", "add", "course_entries", "entries", "forget", "owners"]
+
+_SUFFIX = ".jsonl"
+
+
+class Entry(NamedTuple):
+    """One recorded object. `place` is a node of the lab, or the address of another target."""
+
+    owner: str
+    step: str
+    kind: str
+    place: str
+    id: str
+    name: str
+    detail: Mapping[str, Any] = {}
+
+
+def _directory() -> Path:
+    return LabPaths.from_environment().home / "owners"
+
+
+def _file(owner: str) -> Path:
+    return _directory() / f"{quote(owner, safe=':')}{_SUFFIX}"
+
+
+@contextmanager
+def _locked() -> Iterator[None]:
+    directory = _directory()
+    directory.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+    directory.mkdir(exist_ok=True)
+    with open(directory / "lock", "a", encoding="utf-8") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        yield
+
+
+def _line(entry: Entry) -> str:
+    # The newline comes first, so that a line that was cut off cannot damage the next one.
+    return "\n" + json.dumps(entry[1:])
+
+
+def add(*added: Entry) -> None:
+    """Record objects of one owner. Raises SystemFailure if the record cannot be written."""
+    if not added:
+        return
+    path = _file(added[0].owner)
+    try:
+        with _locked(), open(path, "a", encoding="utf-8") as file:
+            file.write("".join(map(_line, added)))
+    except OSError as error:
+        raise SystemFailure(
+            f"cannot record {added[0].kind} {added[0].name} in {path}: {error.strerror}",
+            hint="make room on that disk, or make the directory writable, and try again",
+        ) from error
+
+
+def entries(owner: str) -> list[Entry]:
+    """Return what `owner` has recorded, oldest first."""
+    try:
+        lines = _file(owner).read_bytes().split(b"\n")
+    except OSError:
+        return []
+    recorded = []
+    for line in filter(None, lines):
+        with suppress(ValueError, TypeError):
+            recorded.append(Entry(owner, *json.loads(line)))
+    return recorded
+
+
+def owners() -> list[str]:
+    """Return the owners that have a record."""
+    return sorted(unquote(path.stem) for path in _directory().glob(f"*{_SUFFIX}"))
+
+
+def course_entries(owner: str) -> list[Entry]:
+    """Return what `owner` may change: its own objects and those that chapters have left.
+
+    The objects of another exercise or drill hold the learner's answers.
+    """
+    permitted = [name for name in owners() if name == owner or name.startswith("chapter:")]
+    return [entry for name in permitted for entry in entries(name)]
+
+
+def forget(owner: str, gone: Collection[Entry]) -> None:
+    """Drop entries whose objects are gone. On a full disk they stay, which does no harm."""
+    path, lines = _file(owner), set(map(_line, gone))
+    if not lines:
+        return
+    with suppress(OSError), _locked():
+        text = "".join(line for line in map(_line, entries(owner)) if line not in lines)
+        if not text:
+            path.unlink()
+            return
+        temporary = path.with_suffix(".new")
+        temporary.write_text(text, encoding="utf-8")
+        os.replace(temporary, path)

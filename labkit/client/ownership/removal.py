@@ -1,0 +1,381 @@
+"""Removal of what an owner has recorded, and a fingerprint of its state."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import closing, contextmanager, suppress
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from labkit.base.errors import Conflict, Forbidden, LabkitError, NotFound, Unavailable
+from labkit.base.paths import LabPaths
+from labkit.base.polling import wait_until
+from labkit.client.engine_api import EngineApi
+from labkit.client.ownership import files, record
+from labkit.client.ownership.engine_objects import SERVICE_LABEL, Engine, identity
+from labkit.client.ownership.lab_objects import Lab, node_engine
+from labkit.client.ownership.record import Entry
+from labkit.client.spawn import ensure_daemon
+
+if TYPE_CHECKING:
+    from labkit.client.ownership.kube_objects import Cluster
+
+__all__ = ["Removal", "describe", "existing", "fingerprint", "remove"]
+
+_ENGINE_KINDS = ("service", "container", "secret", "config", "network", "volume", "tag", "image")
+"""In the order of removal: an object comes before those that it uses."""
+_SWARM_KINDS = ("service", "secret", "config")
+_GONE_TIMEOUT_S = 60.0
+_RELEASE_TIMEOUT_S = 10.0
+_POLL_S = 0.05
+
+
+class Removal(NamedTuple):
+    """What was removed, and sentences on what was kept for the learner and what failed."""
+
+    removed: list[Entry]
+    kept: list[str]
+    failed: list[str]
+
+
+def describe(objects: list[Entry]) -> str:
+    """Return a list of objects for a message, such as "containers db, web; volume data"."""
+    names: dict[str, dict[str, None]] = {}
+    for entry in objects:
+        kind = "image" if entry.kind == "tag" else entry.kind
+        is_unnamed = entry.kind == "volume" and entry.name == entry.id
+        names.setdefault(kind, {})[entry.name[:12] if is_unnamed else entry.name] = None
+    phrases = []
+    for kind, listed in names.items():
+        if kind in ("swarm", "cluster"):
+            phrases.append(f"the {kind}")
+        elif kind == "object":
+            phrases.append(", ".join(sorted(listed)))
+        elif kind not in ("file", "change", "membership"):
+            plural = {"box": "boxes", "directory": "directories"}.get(kind, f"{kind}s")
+            phrases.append(f"{plural if len(listed) > 1 else kind} {', '.join(sorted(listed))}")
+    return "; ".join(phrases)
+
+
+class _Targets:
+    """The connections to the places that entries name."""
+
+    def __init__(self, recorded: list[Entry]) -> None:
+        self.lab = Lab()
+        self._engines: dict[str, Engine] = {}
+        self._clusters: dict[str, Cluster | None] = {}
+        self.inventory: Mapping[str, Any] = {"nodes": {}, "running": [], "cluster": ""}
+        if any("://" not in e.place and e.kind not in ("file", "directory") for e in recorded):
+            ensure_daemon()
+            self.inventory = self.lab.inventory()
+
+    def close(self) -> None:
+        for target in (*self._engines.values(), *self._clusters.values()):
+            if target is not None:
+                target.client.close()
+
+    def engine(self, place: str) -> Engine | None:
+        """Return the engine at `place`, or None if its node is gone. Raises Unavailable."""
+        if place not in self._engines:
+            if "://" in place:
+                client = EngineApi.from_environment()  # only the selection has TLS settings
+                if client.address != place:
+                    raise Unavailable(f"it is on {place}; select that engine and try again")
+                self._engines[place] = Engine(client)
+            elif place == "default" or place in self.inventory["running"]:
+                self._engines[place] = node_engine(place)
+            elif place in self.inventory["nodes"]:
+                raise Unavailable(f"its node is down; start it: labkit nodes start {place}")
+        return self._engines.get(place)
+
+    def cluster(self, place: str) -> Cluster | None:
+        """Return the cluster at `place`, or None if it is gone. Raises LabkitError."""
+        from labkit.client.kube_api import KubeApi
+        from labkit.client.kubeconfig import read_context
+        from labkit.client.ownership.kube_objects import LAB, Cluster, lab_cluster
+
+        if place not in self._clusters:
+            if place != LAB:
+                context = read_context(LabPaths.from_environment())
+                if context.server != place:
+                    raise Unavailable(f"it is on {place}; select that cluster and try again")
+                self._clusters[place] = Cluster(KubeApi(context))
+            elif self.inventory["cluster"]:
+                if lab_cluster() is None:
+                    raise Unavailable("the cluster is stopped; start it: labkit kube start")
+                self._clusters[place] = lab_cluster()
+        return self._clusters.get(place)
+
+    def inspect(self, entry: Entry) -> Mapping[str, Any]:
+        """Return the state of an entry's object, or an empty mapping if it is gone."""
+        kind = entry.kind
+        if kind in _ENGINE_KINDS or kind == "membership":
+            engine = self.engine(entry.place)
+            return _inspect_on(engine, entry) if engine else {}
+        if kind == "object":
+            cluster = self.cluster(entry.place)
+            value = cluster.read(entry.detail["path"]) if cluster else {}
+            return value if value.get("metadata", {}).get("uid") == entry.id else {}
+        if kind == "box":
+            return next((b for b in self.lab.send("GET", "/v1/boxes") if b["id"] == entry.id), {})
+        if kind == "swarm":
+            swarm = self.lab.swarm()
+            return swarm if swarm.get("id") == entry.id else {}
+        if kind == "node" and self.inventory["nodes"].get(entry.name) == entry.id:
+            return {"State": {"Status": entry.name in self.inventory["running"]}}
+        if kind == "cluster" and self.inventory["cluster"] == entry.id:
+            return {"id": entry.id}
+        return {"id": entry.id} if kind == "file" and files.stamp(entry.name) == entry.id else {}
+
+
+def _inspect_on(engine: Engine, entry: Entry) -> Mapping[str, Any]:
+    if entry.kind == "membership":
+        swarm = engine.send("GET", "/info")["Swarm"]
+        return dict(swarm) if swarm["NodeID"] == entry.id else {}
+    kind = "image" if entry.kind == "tag" else entry.kind
+    if kind == "image" and entry.detail["engine"] != engine.id:
+        return {}
+    if kind in _SWARM_KINDS and not engine.send("GET", "/info")["Swarm"]["ControlAvailable"]:
+        return {}
+    details = engine.inspect(kind, entry.name if entry.kind in ("tag", "volume") else entry.id)
+    return details if details and identity(kind, details) == entry.id else {}
+
+
+def existing(owner: str) -> list[Entry]:
+    """Return the owner's named objects that exist and can be reached."""
+    recorded = [e for e in record.entries(owner) if e.kind not in ("file", "image")]
+    present = []
+    with closing(_Targets(recorded)) as targets:
+        for entry in recorded:
+            with suppress(LabkitError):
+                if not entry.detail.get("is_cache") and targets.inspect(entry):
+                    present.append(entry)
+    return present
+
+
+def fingerprint(owner: str) -> str:
+    """Return a value that changes when one of the owner's objects is changed or removed."""
+    recorded, states = record.entries(owner), []
+    with closing(_Targets(recorded)) as targets:
+        for entry in recorded:
+            try:
+                if details := targets.inspect(entry):
+                    states.append([entry.id, _settings(details)])
+            except LabkitError:
+                states.append([entry.id, ["unreachable"]])
+    return hashlib.sha256(json.dumps(states, sort_keys=True).encode()).hexdigest()
+
+
+def _settings(details: Mapping[str, Any]) -> list[Any]:
+    """Return what a command changes in an object, without what changes by itself."""
+    return [
+        *(details.get(field) for field in ("Name", "Spec", "HostConfig", "spec", "data", "rules")),
+        (details.get("State") or {}).get("Status"),
+        sorted((details.get("NetworkSettings") or {}).get("Networks") or ()),
+        (details.get("metadata") or {}).get("labels"),
+    ]
+
+
+def remove(
+    owner: str,
+    step: str | None = None,
+    *,
+    restoring: bool = False,
+    only: Callable[[Entry], bool] | None = None,
+) -> Removal:
+    """Remove what `owner`, or one of its steps, has recorded and `only` selects.
+
+    Whatever holds an object of the learner's is kept. So are base images, and the cluster and work
+    directory when a step is removed. With `restoring`, the work directory is kept, and the cluster
+    if the owner has changed neither its nodes nor its system objects.
+    """
+    files.record_written(keep_watching=True)
+    recorded = record.entries(owner)
+    chosen = [e for e in recorded if step in (None, e.step) and (only is None or only(e))]
+    changed = {entry.id for entry in recorded if entry.kind == "change"}
+    spared = {"directory", "change"} if restoring or step is not None else set()
+    if step is not None or (
+        restoring and not any(e.kind == "cluster" and e.id in changed for e in chosen)
+    ):
+        spared.add("cluster")
+    chosen = [
+        entry
+        for entry in chosen
+        if not spared & {entry.kind, entry.detail.get("of")} and not entry.detail.get("is_cache")
+    ]
+    if not chosen:
+        return Removal([], [], [])
+    with closing(_Targets(chosen)) as targets:
+        remover = _Remover(targets, chosen, recorded, is_one_step=step is not None)
+        remover.run()
+    if remover.has_kept_cluster:
+        remover.remaining += [entry for entry in chosen if entry.kind == "change"]
+    record.forget(owner, [entry for entry in chosen if entry not in remover.remaining])
+    return remover.result
+
+
+class _Remover:
+    """One removal. The cluster, the swarm and nodes go first, and take their objects along."""
+
+    def __init__(
+        self, targets: _Targets, chosen: list[Entry], recorded: list[Entry], *, is_one_step: bool
+    ) -> None:
+        self._targets = targets
+        self._chosen = chosen
+        self._recorded = recorded
+        self._is_one_step = is_one_step
+        self._services: set[str] = set()
+        self.result = Removal([], [], [])
+        self.remaining: list[Entry] = []
+
+    @property
+    def has_kept_cluster(self) -> bool:
+        return any(entry.kind == "cluster" for entry in self.remaining)
+
+    def run(self) -> None:
+        for kind in ("box", "cluster", "swarm", "node", *_ENGINE_KINDS, "membership"):
+            for entry in self._of_kind(kind):
+                with self._reporting(entry):
+                    if details := self._targets.inspect(entry):
+                        self._remove(entry, details)
+            if kind == "service" and self._services:
+                wait_until(self._tasks_are_gone, _GONE_TIMEOUT_S, every_s=_POLL_S)
+        self._remove_kube_objects()
+        if kept := files.remove_files(self._chosen):
+            listed = ", ".join(kept[:3]) + (f" and {len(kept) - 3} more" if kept[3:] else "")
+            self.result.kept.append(f"kept the files that you added or edited: {listed}")
+        self.result.removed.extend(e for e in self._of_kind("directory") if not files.stamp(e.name))
+        self.remaining += [e for e in self._of_kind("file") if files.stamp(e.name) == e.id]
+
+    def _of_kind(self, kind: str) -> list[Entry]:
+        return [entry for entry in reversed(self._chosen) if entry.kind == kind]
+
+    @contextmanager
+    def _reporting(self, entry: Entry) -> Iterator[None]:
+        try:
+            yield
+        except NotFound:
+            pass  # it went with another object
+        except LabkitError as error:
+            self.remaining.append(entry)
+            subject = describe([entry]) or f"node {entry.name}"
+            if isinstance(error, Conflict | Forbidden):
+                self.result.kept.append(f"kept {subject}: {error.message}")
+            else:
+                self.result.failed.append(f"{subject} was not removed: {error.message}")
+
+    def _require_empty(self, foreign: list[str]) -> None:
+        if foreign:
+            more = f" and {len(foreign) - 3} more" if foreign[3:] else ""
+            raise Conflict(f"it holds {', '.join(foreign[:3])}{more}")
+
+    def _remove(self, entry: Entry, details: Mapping[str, Any]) -> None:
+        lab, kind = self._targets.lab, entry.kind
+        is_held = {e.kind for e in self.remaining} & {"swarm", "cluster"}
+        if kind == "box":
+            lab.send("DELETE", f"/v1/boxes/{entry.id}")
+        elif kind == "cluster":
+            self._require_empty(lab.foreign_in_cluster(self._recorded))
+            lab.send("DELETE", "/v1/kube")
+        elif kind == "swarm":
+            self._require_empty(lab.foreign_in_swarm(self._recorded, details))
+            lab.send("DELETE", "/v1/swarm")
+        elif kind in ("node", "membership"):
+            members = [node["name"] for node in lab.swarm().get("nodes", ())]
+            if entry.detail.get("of") in is_held or ("swarm" in is_held and entry.name in members):
+                self.remaining.append(entry)
+                return
+            if kind == "node":
+                self._require_empty(lab.foreign_on_node(self._recorded, entry.name))
+                lab.send("DELETE", "/v1/nodes", {"names": [entry.name]})
+            else:
+                self._engine(entry).send("POST", "/swarm/leave", force=True)
+        elif not self._remove_from_engine(entry, details):
+            return
+        if kind in ("cluster", "swarm", "node"):
+            self._targets.close()
+            self._targets = _Targets(self._chosen)
+        self.result.removed.append(entry)
+
+    def _engine(self, entry: Entry) -> Engine:
+        engine = self._targets.engine(entry.place)
+        assert engine is not None
+        return engine
+
+    def _remove_from_engine(self, entry: Entry, details: Mapping[str, Any]) -> bool:
+        engine, kind = self._engine(entry), entry.kind
+        if kind == "container":
+            engine.send("DELETE", f"/containers/{entry.id}", force=True)
+        elif kind == "tag":
+            previous = entry.detail.get("previous")
+            if self._is_one_step and previous and engine.inspect("image", previous):
+                repository, _, tag = entry.name.rpartition(":")
+                engine.send("POST", f"/images/{previous}/tag", repo=repository, tag=tag)
+            else:
+                engine.send("DELETE", f"/images/{entry.name}")
+        elif kind == "image":
+            if details.get("RepoTags"):
+                self.remaining += [entry] if self._is_one_step else []
+                return False  # the tag is somebody else's
+            with suppress(Conflict):  # another image is built on it
+                engine.send("DELETE", f"/images/{entry.id}")
+            return False
+        elif kind == "network" and self._attached(engine, entry):
+            self._require_empty(self._attached(engine, entry))
+        else:
+            self._delete(engine, f"/{kind}s/{entry.name if kind == 'volume' else entry.id}")
+            if kind == "service":
+                self._services.add(entry.id)
+            elif kind == "network":  # an overlay network is torn down in the background
+                wait_until(
+                    lambda: not engine.inspect(kind, entry.id), _RELEASE_TIMEOUT_S, every_s=_POLL_S
+                )
+        return True
+
+    def _attached(self, engine: Engine, network: Entry) -> list[str]:
+        """Return a network's containers. Docker removes the network of a stopped one."""
+        containers = engine.list_all("container", filters={"network": [network.name]})
+        return [f"container {container['Names'][0].lstrip('/')}" for container in containers]
+
+    def _delete(self, engine: Engine, path: str) -> None:
+        def is_deleted() -> bool:
+            with suppress(LabkitError):
+                engine.send("DELETE", path)
+                return True
+            return False
+
+        # The tasks of a removed service release what they use a moment later.
+        if not (
+            bool(self._services) and wait_until(is_deleted, _RELEASE_TIMEOUT_S, every_s=_POLL_S)
+        ):
+            engine.send("DELETE", path)
+
+    def _tasks_are_gone(self) -> bool:
+        for place in ("default", *self._targets.inventory["running"]):
+            with suppress(LabkitError):
+                engine = self._targets.engine(place)
+                tasks = engine.list_all("container") if engine else []
+                if any(
+                    (task["Labels"] or {}).get(SERVICE_LABEL) in self._services for task in tasks
+                ):
+                    return False
+        return True
+
+    def _remove_kube_objects(self) -> None:
+        if objects := self._of_kind("object"):
+            from labkit.client.ownership.kube_removal import remove_objects
+
+            for place in dict.fromkeys(entry.place for entry in objects):
+                here = [entry for entry in objects if entry.place == place]
+                try:
+                    cluster = self._targets.cluster(place)
+                    removed, kept = remove_objects(cluster, here) if cluster else ([], [])
+                except LabkitError as error:
+                    self.remaining += here
+                    self.result.failed.append(f"{describe(here)} not removed: {error.message}")
+                    continue
+                self.result.removed.extend(removed)
+                for entry, reason in kept:
+                    self.remaining.append(entry)
+                    self.result.kept.append(f"kept {entry.name}: {reason}")

@@ -1,0 +1,28 @@
+"""`labkit.workdir()`: the scratch directory of a chapter or an exercise."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+from labkit.base.errors import InvalidParameter
+from labkit.client.ownership import current, files
+
+__all__ = ["workdir"]
+
+
+def workdir() -> Path:
+    """Change into the chapter's scratch directory and return it. The first call creates it.
+
+    `%lab leave` changes back, and removes the files that you have neither added nor edited.
+    """
+    actor = current()
+    if actor is None:
+        raise InvalidParameter(
+            "labkit.workdir() belongs in a cell of a chapter",
+            hint="run the first cell of the part; your own cells then run in that directory",
+        )
+    name = f"work-{actor.owner.partition(':')[2]}"
+    path = files.create_directory(*actor, files.outside_work_directories(), name)
+    os.chdir(path)
+    return path
