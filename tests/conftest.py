@@ -51,6 +51,7 @@ def _no_chapter_outlives_its_test() -> Iterator[None]:
     """`%lab chapter` sets this variable, under which a client refuses to change a fake engine."""
     yield
     os.environ.pop("LABKIT_CHAPTER", None)
+    os.environ.pop("LABKIT_OWNER", None)
 
 
 @pytest.fixture

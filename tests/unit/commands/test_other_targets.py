@@ -10,6 +10,7 @@ from commands_fake import Answer, FakeEngine
 
 from labkit.client import ApiError, Client
 from labkit.client.kubeconfig import KubeContext
+from labkit.client.ownership import record
 from labkit.notebook.grading.instant import local_world
 from labkit.notebook.grading.state.errors import NotGradableHere
 from labkit.notebook.widgets import VIEWS, render_static
@@ -128,10 +129,16 @@ def chapter(engine, monkeypatch):
     monkeypatch.setenv("LABKIT_CHAPTER", "07")
     for method in ("POST", "PUT", "DELETE"):
         engine.on(method, "/.*", {})
-    for name, labels in (("ours", OURS), ("theirs", None)):
-        engine.on("GET", f"/(volumes|networks)/{name}", {"Labels": labels})
-        details = {"Config": {"Labels": labels, "Volumes": {"/data": {}}}}
-        engine.on("GET", f"/(containers|images)/{name}(:1)?/json", details)
+    engine.on("GET", "/info", {"ID": "far"})
+    engine.on("GET", "/(images|containers)/json", [])
+    for name in ("ours", "theirs"):  # both have the chapter's label, which decides nothing
+        details = {"Id": name, "Name": name, "Labels": {**OURS, "labkit.id": name}}
+        engine.on("GET", f"/(volumes|networks)/{name}", details)
+        engine.on("GET", f"/(containers|images)/{name}(:1|:latest)?/json", details)
+    kinds = ("container", "volume", "network", "image")
+    record.add(
+        *(record.Entry("chapter:07", "", k, "", "ours", "", {"engine": "far"}) for k in kinds)
+    )
     client = Client.from_environment()
     yield client
     client.close()
@@ -162,19 +169,15 @@ def test_a_chapter_changes_only_its_own_objects(engine, chapter, request_text):
     assert {request.method for request in engine.requests} <= {"GET", "HEAD"}
     method, path, query, body = json.loads(request_text.replace("NAME", "ours"))
     chapter.json(method, path, body, query=query)
-    assert engine.requests[-1].method == method
+    assert method in {request.method for request in engine.requests}
 
 
-def test_a_chapter_labels_anonymous_volumes_and_prunes_by_label(engine, chapter):
-    chapter.json("POST", "/containers/create", {"Image": "theirs"})
-    created = engine.requests[-1].json
-    assert created["Labels"] == OURS
-    assert created["HostConfig"]["Mounts"] == [
-        {"Type": "volume", "Target": "/data", "VolumeOptions": {"Labels": OURS}}
+def test_a_chapter_prunes_only_what_it_recorded_and_leaves_the_swarm_alone(engine, chapter):
+    engine.on("GET", "/containers/json", [{"Id": n, "Labels": OURS} for n in ("ours", "theirs")])
+    assert chapter.json("POST", "/containers/prune")["ContainersDeleted"] == ["ours"]
+    assert [request.method for request in engine.requests if request.method[0] in "PD"] == [
+        "DELETE"
     ]
-    chapter.json("POST", "/volumes/prune", query={"filters": {"label": {"a=b": True}}})
-    filters = json.loads(engine.requests[-1].query["filters"][0])
-    assert filters == {"label": ["a=b", "labkit.chapter=07"]}
     with pytest.raises(ApiError, match="may not send POST /swarm/leave"):
         chapter.json("POST", "/swarm/leave")
 

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import os
+from pathlib import Path
 from typing import Any
 
 import pytest
 from IPython.utils.capture import capture_output
 from magic_fakes import FakeClient
 
-from labkit.base.errors import Conflict, Unavailable
+from labkit.base.errors import Unavailable
 from labkit.notebook.magics import chapter
 from labkit.notebook.magics.session import LabelledClient, Session, chapter_labels
 
@@ -29,25 +30,24 @@ STATUS = {
 
 
 @pytest.fixture
-def lab(shell: Any, monkeypatch: pytest.MonkeyPatch) -> tuple[FakeClient, FakeClient]:
+def lab(
+    shell: Any, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> tuple[FakeClient, FakeClient]:
     monkeypatch.delenv("LABKIT_CHAPTER", raising=False)
+    monkeypatch.setenv("LABKIT_HOME", str(tmp_path))
     labels = {"labkit.chapter": "01"}
     web = {"Id": "9f2c", "Names": ["/web"], "Labels": labels}
     docker = FakeClient(
         {
             ("GET", "/containers/json"): [web],
-            ("DELETE", "/containers/9f2c"): None,
             ("GET", "/volumes"): {"Volumes": [{"Name": "data", "Labels": labels}]},
-            ("DELETE", "/volumes/data"): Conflict("volume is in use"),
         }
     )
     boxes = [
         {"id": "b1", "name": "mine", "labels": {"labkit.chapter": "01"}},
         {"id": "b2", "name": "other", "labels": {"labkit.chapter": "02"}},
     ]
-    lab = FakeClient(
-        {("GET", "/v1/status"): STATUS, ("GET", "/v1/boxes"): boxes, ("DELETE", "/v1/boxes/b1"): {}}
-    )
+    lab = FakeClient({("GET", "/v1/status"): STATUS, ("GET", "/v1/boxes"): boxes})
     monkeypatch.setattr(Session, "docker", lambda self: docker)
     monkeypatch.setattr(Session, "lab", lambda self: lab)
     yield docker, lab
@@ -70,24 +70,20 @@ def test_a_chapter_says_in_one_line_what_to_expect(shell: Any, lab: Any) -> None
         "limits that hold: memory",
         "not enforced here: cpu",
         "stand-ins",
-        "left from an earlier run: container web; box mine; volume data (%lab leave 01 removes it)",
-        "left from chapter 02: box other (%lab leave 02 removes it)",
+        "kept container web; box mine; volume data: labeled with chapter 01, but not recorded",
     ):
         assert phrase in text
     assert os.environ["LABKIT_CHAPTER"] == "01"
     assert chapter_labels() == {"labkit.chapter": "01"}
 
 
-def test_leaving_removes_what_carries_the_label_and_says_what_it_could_not(
+def test_leaving_lists_what_only_carries_the_label_and_does_not_remove_it(
     shell: Any, lab: Any
 ) -> None:
     run(shell, "%lab chapter 01")
     captured = run(shell, "%lab leave")
-    assert captured.stdout == "chapter 01: removed container web; box mine\n"
-    assert "volume data was not removed: volume is in use" in captured.stderr
-    docker, boxes = lab
-    assert ("DELETE", "/containers/9f2c", {"query": {"force": True, "v": True}}) in docker.asked
-    assert not [path for _, path, _ in boxes.asked if path.endswith("b2")]
+    assert captured.stdout.startswith("chapter 01: nothing to remove\nkept container web; box mine")
+    assert {method for client in lab for method, _, _ in client.asked} == {"GET"}
     assert chapter_labels() == {}
     assert run(shell, "%lab leave").stdout.startswith("chapter 01: ")  # the last cell, run twice
     os.environ.pop("LABKIT_CHAPTER_LEFT")

@@ -1,0 +1,259 @@
+"""The ownership rule in a real lab: an owner removes all that it created, and nothing else."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator
+from contextlib import closing
+from io import BytesIO
+from pathlib import Path
+
+import pytest
+
+from labkit.base.errors import Forbidden
+from labkit.base.paths import LabPaths
+from labkit.base.polling import wait_until
+from labkit.client import Client, LabClient, ownership
+from labkit.commands import docker_cli, kubectl
+from labkit.commands.surface import BufferSurface
+
+from .conftest import Lab, private_lab
+
+CHAPTER = "chapter:07"
+SLEEP = "--stop-timeout 0 busybox sleep 1d"
+
+
+@pytest.fixture(scope="module")
+def lab() -> Iterator[Lab]:
+    with private_lab(LABKIT_OFFLINE="images") as lab:
+        yield lab
+
+
+@pytest.fixture(autouse=True)
+def in_lab(lab: Lab, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    for name in ("LABKIT_HOME", "LABKIT_RUN", "DOCKER_CONFIG"):
+        monkeypatch.setenv(name, lab.env[name])
+    for name in ("DOCKER_HOST", "KUBECONFIG"):
+        monkeypatch.delenv(name, raising=False)
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.chdir(tmp_path)
+    learner("docker pull -q busybox")
+
+
+def run(line: str, stdin: str = "") -> tuple[int, str]:
+    program, *words = shlex.split(line)
+    surface = BufferSurface(stdin=BytesIO(stdin.encode()))
+    if program == "kubectl":
+        paths, known = LabPaths.from_environment(), {}
+        words = ["--kubeconfig", str(paths.kubeconfig), *words]
+        code = kubectl.main(words, surface=surface, cwd=Path.cwd(), paths=paths, known=known)
+        for client in known.values():
+            client.close()
+    else:
+        address = None
+        if words[0] == "on":
+            address = f"unix://{LabPaths.from_environment().run}/nodes/{words[1]}/docker.sock"
+            words = words[2:]
+        with closing(Client(address)) as client:
+            code = docker_cli.main(words, client=client, surface=surface, cwd=Path.cwd())
+    return code, surface.stdout + surface.stderr
+
+
+def learner(line: str, stdin: str = "") -> str:
+    code, output = run(line, stdin)
+    assert code == 0, output
+    return output
+
+
+def chapter(line: str, stdin: str = "", step: str = "a") -> str:
+    with ownership.acting_for(CHAPTER, step):
+        return learner(line, stdin)
+
+
+def assert_refused(line: str, stdin: str = "") -> None:
+    with ownership.acting_for(CHAPTER):
+        code, output = run(line, stdin)
+    assert code != 0, line
+    assert "chapter 07 did not create" in output
+
+
+def lab_api(method: str, path: str, body: object = None, owner: str | None = None):
+    with closing(LabClient(timeout_s=None)) as client, ownership.acting_for(owner):
+        return client.json(method, path, body)
+
+
+def engine_state() -> list[str]:
+    lists = (
+        "ps -aq",
+        "images -aq",
+        "images --format {{.Repository}}",
+        "volume ls -q",
+        "network ls -q",
+    )
+    return sorted(line for words in lists for line in learner(f"docker {words}").split())
+
+
+def remove_cleanly() -> None:
+    result = ownership.remove(CHAPTER)
+    assert (result.kept, result.failed) == ([], [])
+
+
+@pytest.mark.quick
+def test_an_owner_removes_everything_that_it_created_on_an_engine() -> None:
+    before = engine_state()
+    chapter("docker network create front")
+    chapter(f"docker run -d --name web --network front -v data:/a -v /b {SLEEP}")
+    chapter("docker run --name once --mount src=other,dst=/a,volume-nocopy -v /b busybox true")
+    chapter("docker rm once")
+    chapter("docker volume create")
+    chapter("docker build -t shop -", "FROM busybox\nENV A=1\n")
+    chapter("docker build -t shop -", "FROM busybox\nENV A=2\n")
+    chapter("docker build -q -", "FROM busybox\nENV A=3\n")
+    with ownership.acting_for(CHAPTER):
+        assert run("docker build -", "FROM busybox\nENV A=4\nRUN false\n")[0]
+    chapter("docker commit web snapshot")
+    chapter("docker tag busybox alias")
+    chapter("docker save -o shop.tar shop")
+    chapter("docker rmi shop")
+    chapter("docker load -i shop.tar")
+    remove_cleanly()
+    assert engine_state() == before
+    assert ownership.entries(CHAPTER) == []
+
+
+@pytest.mark.quick
+def test_the_learners_objects_survive_under_a_chapters_names_and_labels() -> None:
+    chapter("docker build -t base -", "FROM busybox\nENV A=1\n")
+    chapter("docker create --name shop -v thesis:/a busybox")
+    learner("docker rm shop")
+    learner("docker volume rm thesis")
+    learner("docker build -t project -", "FROM base\nENV MINE=1\n")
+    learner("docker create --name shop -v thesis:/a -v /b project")
+    learner("docker network create project-net")
+    for line in (
+        "rm -f shop",
+        "volume rm thesis",
+        "network rm project-net",
+        "rmi project",
+        "tag busybox project",
+        "run -v thesis:/a busybox true",
+    ):
+        assert_refused(f"docker {line}")
+    names = {"containers": ["shop", "free"], "volumes": ["thesis"], "images": ["base"]}
+    assert ownership.conflicts(CHAPTER, names) == {"container shop": None, "volume thesis": None}
+    assert ownership.conflicts("chapter:08", names)["image base:latest"] == CHAPTER
+    before = engine_state()
+    chapter("docker network create unused")
+    chapter("docker create -v scratch:/a busybox")
+    pruned = chapter("docker system prune -f") + chapter("docker volume prune -af")
+    assert {"unused", "scratch"} <= set(pruned.split())
+    assert engine_state() == before
+    remove_cleanly()
+    assert set(before) - set(engine_state()) == {"base"}
+    learner("docker rm -v shop")
+    learner("docker rmi project")
+
+
+def test_a_step_is_removed_alone_and_what_the_learner_uses_is_kept() -> None:
+    chapter("docker build -t shop -", "FROM busybox\nENV A=1\n")
+    chapter("docker network create back")
+    first, state = learner("docker images -q shop"), ownership.fingerprint(CHAPTER)
+    chapter("docker build -t shop -", "FROM busybox\nENV A=2\n", step="b")
+    chapter(f"docker run -d --name web {SLEEP}", step="b")
+    running = ownership.fingerprint(CHAPTER)
+    learner("docker network connect back web")
+    assert len({state, running, ownership.fingerprint(CHAPTER)}) == 3
+    ownership.remove(CHAPTER, "b")
+    assert (learner("docker images -q shop"), ownership.fingerprint(CHAPTER)) == (first, state)
+    learner("docker create --name mine --network back busybox")
+    assert ownership.remove(CHAPTER).kept == ["kept network back: it holds container mine"]
+    learner("docker rm mine")
+    remove_cleanly()
+
+
+def test_a_swarm_goes_only_if_it_holds_nothing_of_the_learners() -> None:
+    shape = {"managers": 1, "workers": 1, "clock": "fast"}
+    first = lab_api("POST", "/v1/swarm", shape, "chapter:12")["id"]
+    assert lab_api("POST", "/v1/swarm", shape, CHAPTER)["id"] != first
+    chapter(
+        "docker on manager-1 service create --name web --mount src=data,dst=/a "
+        "--stop-grace-period 0s busybox sleep 1d"
+    )
+    learner("docker on manager-1 secret create mine -", "text")
+    assert_refused("docker on manager-1 secret rm mine")
+    assert ownership.remove(CHAPTER).kept == ["kept the swarm: it holds secret mine"]
+    assert learner("docker on manager-1 service ls -q") == ""
+    learner("docker on manager-1 secret rm mine")
+    remove_cleanly()
+    assert lab_api("GET", "/v1/inventory")["nodes"] == {}
+    lab_api("POST", "/v1/swarm", shape)
+    for method, path, body in (
+        ("POST", "/v1/swarm", shape),
+        ("DELETE", "/v1/swarm", None),
+        ("POST", "/v1/chaos", {"action": "kill", "nodes": ["leader"]}),
+    ):
+        with pytest.raises(Forbidden):
+            lab_api(method, path, body, CHAPTER)
+    assert ownership.conflicts(CHAPTER, {"swarm": True}) == {"the swarm": None}
+    ownership.remove("chapter:12")
+    lab_api("DELETE", "/v1/swarm")
+
+
+def test_a_swarm_that_was_formed_by_hand_is_removed_with_its_nodes() -> None:
+    lab_api("POST", "/v1/nodes", {"names": ["alpha"]}, CHAPTER)
+    join = chapter("docker swarm init").split("docker ")[1].splitlines()[0]
+    chapter(f"docker on alpha {join}")
+    chapter("docker network create -d overlay back")
+    chapter(
+        "docker service create --name web --mode global --network back "
+        "--mount src=kept,dst=/a --stop-grace-period 0s busybox sleep 1d"
+    )
+    remove_cleanly()
+    assert lab_api("GET", "/v1/inventory")["nodes"] == {}
+    assert learner("docker info --format {{.Swarm.LocalNodeState}}").strip() == "inactive"
+    assert "kept" not in learner("docker volume ls -q")
+
+
+STATEFUL_SET = """
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {name: db}
+spec:
+  selector: {matchLabels: {app: db}}
+  template:
+    metadata: {labels: {app: db}}
+    spec: {containers: [{name: db, image: busybox, command: [sleep, 1d]}]}
+  volumeClaimTemplates:
+  - metadata: {name: data}
+    spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}}
+"""
+
+
+def test_a_cluster_and_a_namespace_go_only_if_they_hold_nothing_of_the_learners() -> None:
+    lab_api("POST", "/v1/kube", {}, CHAPTER)
+    cluster = lab_api("GET", "/v1/inventory")["cluster"]
+    chapter("kubectl create namespace shop")
+    chapter("kubectl create deployment web --image busybox -- sleep 1d")
+    chapter("kubectl apply --server-side -f -", STATEFUL_SET)
+    assert wait_until(lambda: learner("kubectl get pods,pv -o name").count("/") == 3, 60)
+    chapter("kubectl label pods -l app=web seen=yes")
+    learner("kubectl create configmap mine -n shop")
+    assert_refused("kubectl delete configmap mine -n shop")
+    assert_refused("kubectl delete namespace shop")
+    result = ownership.remove(CHAPTER, restoring=True)
+    assert result.kept == ["kept namespace/shop: it holds configmap/mine in namespace shop"]
+    assert learner("kubectl get deploy,rs,sts,pods,pvc,pv -o name") == ""
+    assert ownership.remove(CHAPTER).kept[0].startswith("kept the cluster: it holds configmap/mine")
+    learner("kubectl delete configmap mine -n shop")
+    ownership.remove(CHAPTER, restoring=True)
+    assert lab_api("GET", "/v1/inventory")["cluster"] == cluster
+    chapter("kubectl cordon kube-1")
+    assert ownership.remove(CHAPTER, restoring=True).kept == []
+    assert lab_api("GET", "/v1/kube")["state"] == "absent"
+
+    lab_api("POST", "/v1/kube", {})
+    chapter("kubectl create configmap settings")
+    assert_refused("kubectl cordon kube-1")
+    remove_cleanly()
+    assert "settings" not in learner("kubectl get configmaps")
+    lab_api("DELETE", "/v1/kube")
