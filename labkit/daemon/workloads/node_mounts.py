@@ -7,6 +7,7 @@ import contextlib
 import os
 from pathlib import Path
 from typing import Any
+from weakref import WeakValueDictionary
 
 from labkit.base.errors import LabkitError, SystemFailure
 from labkit.host.image.confined_fs import path_in_process_root
@@ -15,6 +16,8 @@ from labkit.host.isolation.node_root import NodeMount, attach
 from labkit.host.isolation.spec import HostNamespaces
 
 __all__ = ["bind_directory", "ensure_tmpfs", "path_on_node", "unmount_tmpfs"]
+
+_MOUNT_LOCKS: WeakValueDictionary[Path, asyncio.Lock] = WeakValueDictionary()
 
 
 def path_on_node(host: HostNamespaces, path: str) -> Path:
@@ -30,19 +33,21 @@ async def ensure_tmpfs(
     Raises SystemFailure.
     """
     directory = path_on_node(host, path)
-    directory.mkdir(mode=0o755, parents=True, exist_ok=True)
-    if directory.is_mount():
-        return
-    size_option = "" if size is None else f",size={size}"
-    await _on_node(
-        host,
-        "mount",
-        target=path,
-        source="tmpfs",
-        fstype="tmpfs",
-        flags=["nosuid", "nodev"],
-        data=f"mode={mode:04o}{size_option}",
-    )
+    # Workloads start together, and a second mount would hide the files written to the first.
+    async with _MOUNT_LOCKS.setdefault(directory, asyncio.Lock()):
+        directory.mkdir(mode=0o755, parents=True, exist_ok=True)
+        if directory.is_mount():
+            return
+        size_option = "" if size is None else f",size={size}"
+        await _on_node(
+            host,
+            "mount",
+            target=path,
+            source="tmpfs",
+            fstype="tmpfs",
+            flags=["nosuid", "nodev"],
+            data=f"mode={mode:04o}{size_option}",
+        )
 
 
 async def unmount_tmpfs(host: HostNamespaces, path: str) -> None:
