@@ -42,8 +42,8 @@ class Heartbeat:
         return INDEXES
 
     def keys(self, _view: View, update: Update) -> Iterable[str]:
-        """Enqueue a pass when a node changes."""
-        return ("",) if update.key.startswith("nodes/") else ()
+        """Enqueue a pass when a node changes, or the cluster, whose period sets the next pass."""
+        return ("",) if update.key.startswith(("nodes/", "clusters/")) else ()
 
     def reconcile(self, view: View, _key: str, now: float) -> Outcome:
         """Mark timed-out nodes as down, and orphan their tasks after a day."""
