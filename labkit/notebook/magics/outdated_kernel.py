@@ -43,7 +43,8 @@ class UpdateWatcher:
             ).start()
         self._shell.events.register("pre_run_cell", self._before_cell)
         if not self._shell.custom_exceptions:
-            self._shell.set_custom_exc((ImportError,), _show_import_error)
+            # An editable install raises FileNotFoundError for a module that has moved.
+            self._shell.set_custom_exc((ImportError, FileNotFoundError), _show_import_error)
 
     def uninstall(self) -> None:
         """Unregister the hook that runs before each cell."""
@@ -57,11 +58,9 @@ class UpdateWatcher:
                 print(RESTART_ADVICE, file=sys.stderr)
 
 
-def _show_import_error(shell: Any, _type: type, error: ImportError, stack: Any, **_: Any) -> None:
-    modules = [str(frame.f_globals.get("__name__")) for frame, _ in traceback.walk_tb(stack)]
-    if (
-        any(name.split(".")[0] == "labkit" for name in (*modules, str(error.name)))
-        and is_outdated()
-    ):
+def _show_import_error(shell: Any, _type: type, error: Exception, stack: Any, **_: Any) -> None:
+    modules = [frame.f_globals.get("__name__") for frame, _ in traceback.walk_tb(stack)]
+    packages = {str(name).split(".")[0] for name in (*modules, getattr(error, "name", None))}
+    if "labkit" in packages and is_outdated():
         vars(error)["_render_traceback_"] = lambda: [RESTART_ADVICE]
     shell.showtraceback((type(error), error, stack), running_compiled_code=True)

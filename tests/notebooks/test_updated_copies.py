@@ -1,0 +1,113 @@
+"""Course copies that were finished under earlier releases are updated, and then run."""
+
+import json
+import os
+import subprocess
+import sys
+import sysconfig
+
+import nbformat
+import pytest
+from nbclient import NotebookClient
+
+from labkit.notebook.course.files import chapter_document, course_files
+from labkit.notebook.course.learner_copy import copy_course
+from labkit.notebook.course.lesson import learners_form, read_lesson, source_of
+from labkit.notebook.course.predictions import stored_predictions
+from labkit.notebook.course.progress import parts_done
+from labkit.notebook.course.review import cards
+
+from .conftest import ROOT
+
+# It runs on the release's own code, under the names that both releases have.
+FINISH_COURSE = """
+import json, pathlib, sys
+from labkit.notebook.course.asking import read_question
+from labkit.notebook.course.copying import copy_course
+from labkit.notebook.course.files import chapter_document
+from labkit.notebook.course.lesson import read_lesson
+from labkit.notebook.grading.answers import record
+
+folder, finished = pathlib.Path(sys.argv[1]), {}
+copy_course(folder)
+for path in folder.glob("notebooks/*.ipynb"):
+    number, notebook = path.name[:2], json.loads(path.read_text())
+    original = chapter_document(number)
+    steps = {step.id: step for step in read_lesson(number, original).steps}
+    for cell in notebook["cells"]:
+        if step := steps.get(cell["id"]):
+            output = {"output_type": "stream", "name": "stdout", "text": f"output of {step.id}"}
+            cell.update(source=step.source, outputs=[output], execution_count=1)
+            if step.question:
+                question = read_question(step.question)
+                record(f"predicted:{question.key}", question.choices[0])
+    path.write_text(json.dumps(notebook))
+    record(f"steps:{number}", list(steps), exercise="course")
+    finished[path.name] = {
+        mark: [cell["id"] for cell in original["cells"] if mark in "".join(cell["source"])]
+        for mark in ("%%ask", "labkit.part(")
+    }
+print(json.dumps(finished))
+"""
+
+
+@pytest.fixture(params=["774c4c38", "205f6bbe"])
+def finished(request, tmp_path):
+    """The IDs of each chapter's questions and parts, after a release finished `course`."""
+    archive = ["git", "archive", request.param, "labkit", "native", "notebooks", "exercises"]
+    release = subprocess.run(archive, cwd=ROOT, capture_output=True, check=False)
+    if release.returncode:
+        pytest.skip("needs the repository's history")
+    subprocess.run(["tar", "x"], cwd=tmp_path, input=release.stdout, check=True)
+    # Without site, the editable install cannot redirect the imports to today's code.
+    paths = {"PYTHONPATH": sysconfig.get_path("purelib"), "LABKIT_HOME": str(tmp_path / "home")}
+    command = [sys.executable, "-S", "-c", FINISH_COURSE, tmp_path / "course"]
+    return json.loads(subprocess.check_output(command, cwd=tmp_path, env=os.environ | paths))
+
+
+def read_cells(path):
+    return json.loads(path.read_text())["cells"]
+
+
+def work_in(cells):
+    return [(source_of(cell), cell["outputs"]) for cell in cells if cell.get("outputs")]
+
+
+def code_of(cells):
+    return [cell["id"] for cell in cells if cell["cell_type"] == "code"]
+
+
+def test_an_update_keeps_every_answer_output_prediction_and_tick(finished, tmp_path, monkeypatch):
+    monkeypatch.setenv("LABKIT_HOME", str(tmp_path / "home"))
+    folder = tmp_path / "course"
+    before = {name: read_cells(folder / "notebooks" / name) for name in finished}
+    kept = {new: theirs for theirs, new in copy_course(folder).kept.items()}
+    predictions = stored_predictions()
+    reviewed = {card.key for card in cards(course_files())}
+    for name, ids in finished.items():
+        number, path = name[:2], f"notebooks/{name}"
+        assert work_in(read_cells(folder / kept.get(path, path))) == work_in(before[name])
+        document = chapter_document(number)
+        assert code_of(read_cells(folder / path)) == code_of(learners_form(document)["cells"])
+        assert parts_done(number) == set(ids["labkit.part("])
+        assert all(f"{number}/{question}" in predictions for question in ids["%%ask"])
+        lesson = read_lesson(number, document)
+        for step in lesson.steps:
+            if step.question_id in ids["%%ask"] and step.expected and not step.needs:
+                assert lesson.question_key(step) in reviewed
+    assert copy_course(folder).kept == {}
+
+
+@pytest.mark.slow
+@pytest.mark.namespaces
+@pytest.mark.usefixtures("finished", "lab")
+def test_both_versions_of_an_updated_chapter_run(tmp_path):
+    directory = copy_course(tmp_path / "course").folder / "notebooks"
+    # The current version is first: the earlier one's objects belong to nobody and would conflict.
+    for path in sorted(directory.glob("04-*.ipynb"), key=lambda path: len(path.name)):
+        notebook = nbformat.read(path, 4)
+        NotebookClient(notebook, timeout=300, resources={"metadata": {"path": directory}}).execute()
+        outputs = json.dumps([cell.get("outputs") for cell in notebook.cells])
+        is_earlier = ".earlier" in path.name
+        assert ("is an earlier version of chapter 04" in outputs) == is_earlier
+        assert not is_earlier or ("Not yet" not in outputs and "It happened" not in outputs)
