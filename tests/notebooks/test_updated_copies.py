@@ -103,8 +103,7 @@ def test_an_update_keeps_every_answer_output_prediction_and_tick(finished, tmp_p
 @pytest.mark.usefixtures("finished", "lab")
 def test_both_versions_of_an_updated_chapter_run(tmp_path):
     directory = copy_course(tmp_path / "course").folder / "notebooks"
-    # The current version is first: the earlier one's objects belong to nobody and would conflict.
-    for path in sorted(directory.glob("04-*.ipynb"), key=lambda path: len(path.name)):
+    for path in sorted(directory.glob("04-*.ipynb")):
         notebook = nbformat.read(path, 4)
         NotebookClient(notebook, timeout=300, resources={"metadata": {"path": directory}}).execute()
         outputs = json.dumps([cell.get("outputs") for cell in notebook.cells])

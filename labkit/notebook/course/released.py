@@ -21,7 +21,14 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-__all__ = ["current_choice", "current_key", "finished_parts", "released_ids", "was_expected"]
+__all__ = [
+    "current_choice",
+    "current_key",
+    "earlier_steps",
+    "finished_parts",
+    "released_ids",
+    "was_expected",
+]
 
 _FINISHED_SHARE = 0.8
 
@@ -68,6 +75,13 @@ def finished_parts(number: str, done: Iterable[str]) -> set[str]:
         for part, releases in _in_chapter("parts", number).items()
         for steps in map(str.split, releases)
         if len(ran.intersection(steps)) / len(steps) >= _FINISHED_SHARE
+    }
+
+
+def earlier_steps(number: str) -> set[str]:
+    """Return the IDs of a chapter's steps in all of those releases."""
+    return {
+        step for part in _in_chapter("parts", number).values() for step in " ".join(part).split()
     }
 
 

@@ -25,7 +25,10 @@ def prepare_hub_user(root: Path, log: logging.Logger) -> threading.Thread | None
 
     try:
         if not os.environ.get("LABKIT_COURSE"):
-            for name in copy_course(root / _COURSE).unreadable:
+            result = copy_course(root / _COURSE)
+            for notice in result.kept_notices():
+                log.info("labkit: %s", notice)
+            for name in result.unreadable:
                 log.warning("labkit: %s is not a valid notebook; it was left unchanged", name)
     except LabkitError as error:
         log.warning("labkit: %s", error)

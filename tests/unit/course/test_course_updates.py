@@ -95,6 +95,12 @@ def test_a_notebook_is_merged_only_if_the_code_behind_the_work_is_unchanged(
     assert (again.new, again.updated, again.kept) == ([], [], {})
 
 
+def test_the_preview_of_a_question_is_not_the_learners_work(course):
+    for answer in ("2", "3"):
+        assert course.update(a=f"%%ask\nHow many?\n- 1\n- {answer}").kept == {}
+    assert course.cells()[2]["outputs"]
+
+
 def test_each_earlier_version_is_kept_and_listed(course):
     for source in ("z = 1", "w = 1"):
         course.work(run_a)
