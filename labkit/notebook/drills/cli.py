@@ -7,10 +7,11 @@ import textwrap
 import time
 from collections import Counter
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from labkit.base.errors import Forbidden, InvalidParameter, NotFound
+from labkit.base.errors import Forbidden, InvalidParameter, LabkitError, NotFound
 from labkit.commands.grammar.dispatch import dispatch, whole_number
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.surface import Table
@@ -167,8 +168,10 @@ def _build(runner: Runner, state: dict[str, Any]) -> None:
     try:
         runner.build()
     except BaseException:
-        runner.remove()
-        session.save_state(_STATE, None)
+        # If this fails too, as on a full disk, the state stays and the next command cleans up.
+        with suppress(LabkitError):
+            runner.remove()
+            session.save_state(_STATE, None)
         raise
     session.save_state(_STATE, {**state, "building": False})
 

@@ -13,6 +13,7 @@ from io import BytesIO
 from pathlib import Path
 from typing import Any
 
+from labkit.base.disk_space import require_free_space
 from labkit.base.errors import (
     CommandError,
     Conflict,
@@ -170,6 +171,8 @@ class Runner:
             raise CommandError(f"the drill did not become ready: {problem}", hint="%lab doctor")
 
     def _is_ready(self) -> bool:
+        # A deployment that failed for this reason would pass for the fault, or never be ready.
+        require_free_space("build the drill", self._paths.home)
         faults = self.drill.faults
         page = self.drill.judge(PAGE, self.world)  # also leaves a trace in the logs
         if self.drill.values["client"] in page.found:

@@ -9,11 +9,11 @@ import shlex
 import textwrap
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
-from labkit.base.errors import Conflict
+from labkit.base.errors import Conflict, LabkitError
 from labkit.base.paths import LabPaths
 from labkit.base.polling import wait_until
 from labkit.base.sanitize import for_terminal
@@ -131,7 +131,8 @@ def removed_on_failure(runner: Runner) -> Iterator[None]:
     try:
         yield
     except BaseException:
-        runner.remove()
+        with suppress(LabkitError):  # the first error is the one to report
+            runner.remove()
         raise
 
 

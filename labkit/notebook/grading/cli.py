@@ -417,6 +417,7 @@ class _GradingRun:
                 future.add_done_callback(finished.put)
             self._line.show(f"{len(self._results)} of {total} graded")
             while tasks:
+                _check_disks(self._options.out)  # not only at the end: a sandbox frees its space
                 if self._cancel.is_set():
                     pool.shutdown(wait=False, cancel_futures=True)
                 try:
@@ -477,7 +478,6 @@ class _GradingRun:
             result = future.result()
         except Cancelled:
             return
-        _check_disks(self._options.out)
         try:
             self._record(result, submission)
         except OSError:  # a disk error would affect every submission
