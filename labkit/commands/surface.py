@@ -110,6 +110,11 @@ class Surface:
     def err_bytes(self, data: bytes) -> None:
         self.err(data.decode(errors="replace"))
 
+    def rich(self, text: str, html: str) -> None:
+        """Write `text` to stdout, or show `html` in its place if the surface can."""
+        del html
+        self.out(text)
+
     def remark(self, text: str) -> None:
         """Write an informational line to stderr."""
         self.err(text)

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from textwrap import indent
 from typing import Generic, TypeVar
 
+from labkit.base.sanitize import for_terminal
 from labkit.notebook.common.style import OKABE_ITO, as_code, with_style
 
 __all__ = ["UNMET", "Finding", "Report", "Requirement", "check_requirements"]
@@ -18,6 +19,7 @@ __all__ = ["UNMET", "Finding", "Report", "Requirement", "check_requirements"]
 UNMET = "not met"
 """The problem that a judge returns if the requirement's title says it all."""
 _POLL_S = 0.3
+_DETAIL_CHARACTERS = 2000
 
 _State = TypeVar("_State")
 
@@ -52,7 +54,10 @@ class Finding:
     def detail(self) -> str:
         if self.problem is None:
             return "not checked yet"
-        return "" if self.problem == UNMET else self.problem
+        if self.problem == UNMET:
+            return ""
+        # A problem may quote a container's output.
+        return "\n".join(map(for_terminal, self.problem[:_DETAIL_CHARACTERS].split("\n")))
 
 
 @dataclass(frozen=True)

@@ -20,7 +20,7 @@ from pathlib import PurePosixPath
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Self
 
-from labkit.base.errors import Conflict, LabkitError, NotFound, SystemFailure
+from labkit.base.errors import Conflict, InvalidParameter, LabkitError, NotFound, SystemFailure
 from labkit.base.quantities import parse_bytes
 from labkit.notebook.common.statuses import report_status
 
@@ -30,6 +30,7 @@ if TYPE_CHECKING:
 __all__ = ["Box", "BoxError", "Output", "connect"]
 
 DEFAULT_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+_MIN_MEMORY_BYTES = 1 << 20
 _SETUP_OPS = ("unshare", "rootfs", "mount", "chroot", "pivot_root")
 _GUARDED_OPS = ("run", "spawn", "mkdir", "write_file")
 
@@ -176,7 +177,12 @@ class Box:
         """
         limits: dict[str, Any] = {}
         if memory is not None:
-            limits["memory_bytes"] = parse_bytes(memory)
+            size = limits["memory_bytes"] = parse_bytes(memory)
+            if 0 < size < _MIN_MEMORY_BYTES:
+                raise InvalidParameter(
+                    f"a memory limit of {size} bytes would kill box {self.name}: the minimum is 1m",
+                    hint="a number without a unit means bytes; the units are k, m and g",
+                )
         if pids is not None:
             limits["pids"] = pids
         if cpus is not None:

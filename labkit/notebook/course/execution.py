@@ -10,7 +10,7 @@ from contextlib import AbstractContextManager, ExitStack, contextmanager, nullco
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Protocol
 
-from labkit.base.errors import InvalidParameter
+from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.notebook.common.statuses import collect_statuses, report_status
 
 if TYPE_CHECKING:
@@ -25,6 +25,7 @@ __all__ = [
     "execute",
     "extension_of",
     "hidden",
+    "omit_traceback",
     "record",
 ]
 
@@ -109,6 +110,13 @@ def _observing(original: Callable[..., Any], observer: Callable[..., None]) -> C
     return call
 
 
+def omit_traceback(error: BaseException | None) -> None:
+    """Make IPython show one of labkit's errors as its message and hint."""
+    if isinstance(error, LabkitError) and not hasattr(error, "_render_traceback_"):
+        lines = [error.message, *([f"try next: {error.hint}"] if error.hint else [])]
+        vars(error)["_render_traceback_"] = lambda: lines
+
+
 @contextmanager
 def record(shell: Any) -> Iterator[Recording]:
     """Record what the block shows and runs. Its output is displayed as usual."""
@@ -129,6 +137,7 @@ def record(shell: Any) -> Iterator[Recording]:
             (sys.stderr, "write", recording.add_text),
             (shell.display_pub, "publish", recording.add_display),
             (shell.displayhook, "write_format_data", recording.add_display),
+            (shell, "showtraceback", lambda *_, **__: omit_traceback(sys.exception())),
         ):
             if hasattr(obj, name):  # a capturing hook shows nothing
                 stack.enter_context(_replaced(obj, name, _observing(getattr(obj, name), observer)))

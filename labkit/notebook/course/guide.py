@@ -23,7 +23,14 @@ from labkit.base.errors import CommandError, InvalidParameter, LabkitError
 from labkit.notebook.course.banner import answer_note, gap_note, notice, part_banner
 from labkit.notebook.course.cells import Cell, CellMatcher
 from labkit.notebook.course.chapter_state import ChapterState, describe_failure
-from labkit.notebook.course.execution import Recording, evaluate, extension_of, hidden, record
+from labkit.notebook.course.execution import (
+    Recording,
+    evaluate,
+    extension_of,
+    hidden,
+    omit_traceback,
+    record,
+)
 from labkit.notebook.course.files import chapter_document
 from labkit.notebook.course.gaps import check_gap
 from labkit.notebook.course.learner_copy import refresh_start_page
@@ -383,8 +390,7 @@ def start_part(place: str, *, tells: bool) -> None:
         restored = _ensure_guide(shell, lesson, tells=tells).restore(part.number)
         need = missing_need(extension_of(shell).session, part.needs)
     except LabkitError as error:
-        lines = [error.message, *([f"try next: {error.hint}"] if error.hint else [])]
-        vars(error)["_render_traceback_"] = lambda: lines  # IPython shows these instead
+        omit_traceback(error)
         raise
     except KeyboardInterrupt:
         raise _NotRunError("it was interrupted. Run it again before you continue") from None

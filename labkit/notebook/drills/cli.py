@@ -16,6 +16,7 @@ from labkit.commands.grammar.dispatch import dispatch, whole_number
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.surface import Table
 from labkit.commands.terminal import run_for_lab
+from labkit.notebook.common.style import with_style
 from labkit.notebook.course.progress import TOPICS
 from labkit.notebook.course.review import due_cards
 from labkit.notebook.drills import session
@@ -225,12 +226,9 @@ def check(call: Call) -> int:
     drill, state = _resume(call)
     with open_runner(call, drill, state["parent"]) as runner:
         session.becomes_solved(runner)
-        verdicts = drill.verdicts(runner.world)
-    for verdict in verdicts:
-        say(call, f"  {'✓' if verdict.passed else '✗'} {verdict.expected}")
-        if not verdict.passed:
-            say(call, textwrap.indent(verdict.found, " " * 6))
-    if not all(verdict.passed for verdict in verdicts):
+        report = drill.report(runner.world)
+    call.surface.rich(f"{report.text}\n", with_style(report.html))
+    if report.first_unmet:
         say(call, "", f"Not yet. For a hint: {program(call)} drill hint")
         return 1
     # The first hint is general. A drill that needed more comes back for review.

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-from functools import cached_property
+from dataclasses import dataclass, replace
+from functools import cached_property, partial
 from itertools import combinations, permutations
 from random import Random
 
 from labkit.base.errors import Conflict, InvalidParameter, NotFound
+from labkit.notebook.common.requirements import Report, check_requirements
 from labkit.notebook.course.progress import TOPICS, topic_of
 from labkit.notebook.drills.catalog import FAULTS
 from labkit.notebook.drills.catalog.kube_requirements import INGRESS
@@ -95,29 +96,42 @@ class Drill:
 
     def judge(self, requirement: Requirement, world: World) -> Verdict:
         """Return the verdict on one requirement."""
-        return self._judge(requirement, App(world, self.scenario, self.values))
+        return self._verdicts([requirement], world)[0]
 
     def verdicts(self, world: World) -> list[Verdict]:
         """Return the verdicts on all requirements."""
-        app = App(world, self.scenario, self.values)
-        return [self._judge(requirement, app) for requirement in self.requirements]
+        return self._verdicts(self.requirements, world)
+
+    def report(self, world: World) -> Report:
+        """Return the report on all requirements."""
+        return self._check(self.requirements, world)
 
     def is_solved(self, world: World) -> bool:
         """Return whether all requirements are met. It stops at the first that is not."""
         app = App(world, self.scenario, self.values)
         suspects = [fault.breaks for fault in self.faults]
         ordered = dict.fromkeys([*suspects, *self.requirements])
-        return all(self._judge(requirement, app).passed for requirement in ordered)
+        return not any(self._problem(requirement, app) for requirement in ordered)
 
-    def _judge(self, requirement: Requirement, app: App) -> Verdict:
+    def _verdicts(self, requirements: list[Requirement], world: World) -> list[Verdict]:
+        findings = self._check(requirements, world).findings
+        return [expect(f.problem == "", expected=f.title, found=f.detail) for f in findings]
+
+    def _check(self, requirements: list[Requirement], world: World) -> Report:
+        filled = (
+            replace(entry, title=self.fill(entry.title), judge=partial(self._problem, entry))
+            for entry in requirements
+        )
+        return check_requirements(filled, lambda: App(world, self.scenario, self.values))
+
+    def _problem(self, requirement: Requirement, app: App) -> str:
         try:
             problem = requirement.judge(app)
         except Missing as error:
             problem = error.found if self.values["app"] in error.found else error.message
         except (Conflict, NotFound):
             problem = "a container stopped during the check"
-        title = self.fill(requirement.title)
-        return expect(not problem, expected=title, found=self.fill(problem))
+        return self.fill(problem)
 
 
 def topic_of_fault(name: str) -> str:

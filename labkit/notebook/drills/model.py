@@ -11,6 +11,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from labkit.notebook.common import requirements
 from labkit.notebook.grading.checks import Missing
 from labkit.notebook.grading.state.world import ExecResult, World
 
@@ -25,17 +26,8 @@ def fill(text: str, values: Mapping[str, str]) -> str:
     return re.sub(r"<(\w+)>", lambda match: values.get(match[1], match[0]), text)
 
 
-@dataclass(frozen=True)
-class Requirement:
-    """Something that a working application does.
-
-    `symptom` is what a user reports when it does not. `judge` returns a description of what is
-    wrong, or "" if the requirement is met.
-    """
-
-    title: str
-    symptom: str
-    judge: Callable[[App], str]
+class Requirement(requirements.Requirement["App"]):
+    """Something that a working application does. Its symptom is what a user would report."""
 
 
 @dataclass(frozen=True)

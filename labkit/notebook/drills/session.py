@@ -20,6 +20,7 @@ from labkit.base.sanitize import for_terminal
 from labkit.client import Client
 from labkit.commands.grammar.tree import Call
 from labkit.notebook.common.answers import answers_file, read_answers, record
+from labkit.notebook.common.style import as_code, with_style
 from labkit.notebook.course.files import course_files
 from labkit.notebook.course.index import chapters
 from labkit.notebook.course.learner_copy import refresh_start_page
@@ -100,9 +101,14 @@ def say(call: Call, *paragraphs: str) -> None:
         for paragraph in paragraphs
         for line in paragraph.split("\n")
     )
-    call.surface.out(
-        "".join(f"{for_terminal(part)}\n" for line in lines for part in line.split("\n"))
-    )
+    text = "".join(f"{for_terminal(part)}\n" for line in lines for part in line.split("\n"))
+    if "`" in text:
+        call.surface.rich(
+            text,
+            with_style(f'<div style="white-space:pre-wrap;padding-left:8px">{as_code(text)}</div>'),
+        )
+    else:
+        call.surface.out(text)
 
 
 def chapter_title(number: str) -> str:

@@ -31,7 +31,7 @@ ADVICE: tuple[tuple[str, str, str], ...] = (
     (r"No such image: (\S+)", "`%docker images` lists the images that are here{near}", "images"),
     (
         r"(?:pull access denied for|cannot pull) (\S+?)[,:]",
-        ("look at the spelling of the image’s name{near}; without a network only the lab’s stand-ins can be had"),
+        ("look at the spelling of the image’s name{near}; without a network only the lab’s stand-ins are available"),
         "catalog",
     ),
     (

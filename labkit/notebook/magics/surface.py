@@ -118,6 +118,13 @@ class NotebookSurface(Surface):
             self._err_text.append(data.decode(errors="replace"))
         self._err.feed_bytes(data)
 
+    def rich(self, text: str, html: str) -> None:
+        if self.keep:
+            self.out(text)
+            return
+        self._flush()
+        self._display(text.rstrip("\n"), html)
+
     def hint(self, text: str) -> None:
         """Show a hint about what to try after an error."""
         self.hinted = True

@@ -1,0 +1,208 @@
+"""The tutor in a real kernel, on a small chapter that uses each of its mechanisms."""
+
+import pytest
+
+from labkit.notebook.course.lesson import BLANK, learners_form, source_of
+
+from .conftest import clients
+from .kernel import Kernel
+
+pytestmark = pytest.mark.namespaces
+
+
+def code(cell_id, source, *tags, **labkit):
+    metadata = {"tags": list(tags), "labkit": labkit}
+    return {"cell_type": "code", "id": cell_id, "source": source, "metadata": metadata}
+
+
+def explanation(text):
+    metadata = {"tags": ["explanation"]}
+    return {"cell_type": "markdown", "id": text[:8], "source": text, "metadata": metadata}
+
+
+def wait(until, command, **fields):
+    return {"for": "the file", "command": command, "until": until, "timeout": 0.5, **fields}
+
+
+TASK = {
+    "nudge": "See `docker volume --help`.",
+    "mistakes": {"volumes": "The command is `volume`."},
+    "setup": "names = %docker volume ls -q",
+    "requires": [
+        {"title": "the volume `notes` exists", "holds": "'notes' in names", "hint": "Name it."},
+        {"title": "it is the only new one", "holds": "len(names) == 2"},
+    ],
+}
+SUM = {"text": "2 + 2", "holds": "total == 4", "nudge": "Add."}
+CHAPTER = {
+    "cells": [
+        code("p1", 'import labkit\nlabkit.part("99.1")'),
+        code("data", "%docker volume create data\n%env DOCKER_CONFIG=config", "keep"),
+        code("ask", "%%ask\nIs there a volume?\n- yes\n- no"),
+        code("list", "%docker volume inspect --format '<{{.Name}}>' data\n!echo done >&2"),
+        code("outcome", "%%outcome\n'yes' if '<data>\\ndone' in output else None", expected="yes"),
+        explanation("A volume outlives its containers."),
+        code("sum", "total = 2 + 2", gap=SUM),
+        code("task", "# Task 99.1\n%docker volume create notes", gap=TASK),
+        explanation("Volumes have names."),
+        code("p2", 'import labkit\nlabkit.part("99.2")'),
+        code("ask2", "%%ask\nDoes it run?\n- yes\n- no"),
+        code("needy", "print('it ran')", needs=["program:no-such-program"]),
+        code("outcome2", "%%outcome\n'yes'", expected="yes"),
+        explanation("It always runs."),
+        code(
+            "late", "word = 'x'\nprint('waited')", wait=wait("^{word}$", "cat flag", line="print")
+        ),
+        code("early", "print('waited')  # for a file", wait=wait("x", "cat flag")),
+        code("ask3", "%%ask\nWhich colour?\n- red\n- blue"),
+        code("colour", "!cat colour"),
+        code("outcome3", "%%outcome\noutput.strip()", expected="red"),
+        explanation("It is red."),
+    ]
+}
+LEARNERS = {cell["id"]: source_of(cell) for cell in learners_form(CHAPTER)["cells"]}
+
+
+class Notebook(Kernel):
+    def cell(self, cell_id, answer=BLANK):
+        return self.run(LEARNERS[cell_id].replace(BLANK, answer), cell_id)
+
+    def cells(self, *cell_ids):
+        return [self.cell(cell_id) for cell_id in cell_ids][-1]
+
+
+@pytest.fixture
+def notebook(lab, tmp_path):
+    notebook = Notebook(tmp_path)
+    notebook.run("from labkit.notebook.course import guide")
+    notebook.run(f"guide.chapter_document = lambda number: {CHAPTER!r}")
+    yield notebook
+    notebook.run("%lab leave 99")
+    notebook.close()
+
+
+def volumes(lab):
+    with clients(lab) as (docker, _):
+        return {volume["Name"] for volume in docker.json("GET", "/volumes")["Volumes"] or ()}
+
+
+def test_a_task_is_judged_by_status_and_requirements(notebook, lab):
+    notebook.cells("p1", "data")
+    shown = notebook.cell("task", "%docker volume create notes\n%docker volumes")
+    assert "Not yet: `docker volumes` exited with status" in shown.text
+    assert "The command is <code>volume</code>." in shown.html
+    assert volumes(lab) == {"data"}
+
+    shown = notebook.cell("task", "%docker volume create other")
+    assert "Not yet. Name it.\n  ✗ the volume `notes` exists\n  ✓ it is the only" in shown.text
+    assert "Hint for task 99.1: Name it." in notebook.run("%hint", "own").text
+    assert "See `docker volume --help`" in notebook.run("%hint", "own").text
+
+    shown = notebook.cell("task", "pass")
+    assert "Show a solution:\n# Task 99.1\n%docker volume create notes" in shown.text
+    assert (shown.payloads, volumes(lab)) == ([], {"data"})
+    assert "Volumes have names." not in shown.text
+
+    for answer in ("%%host\ntrue\n", "docker volume create notes", "!docker volume create notes"):
+        shown = notebook.cell("task", answer)
+        assert not shown.errors
+        assert ("✓ Correct." in shown.text) == ("notes" in answer)
+    assert "Not yet" in notebook.cell("task", "pass").text  # the earlier volume does not count
+
+
+def test_a_cell_of_the_learners_is_left_alone(notebook, lab):
+    notebook.cells("p1", "data")
+    assert notebook.run("total = 2 + 3", "own").text == ""
+    assert "is your own" in notebook.run("# Task 99.1\n%docker volume create mine", "copy").text
+    assert "Result" not in notebook.run(LEARNERS["list"], "pasted").text
+    shown = notebook.run("print('<data>\\ndone')", "list")
+    assert "differs from the chapter's" in shown.text
+    assert "Result" not in shown.text
+    notebook.cell("p1")
+    assert volumes(lab) == {"mine"}
+    notebook.run("%docker volume rm mine", "own")
+
+
+def test_without_the_notebooks_ids_the_exact_text_counts(notebook):
+    def run(source, number):
+        return notebook.run(source, f"vscode-notebook-cell:/99.ipynb#W{number}sZmlsZQ%3D%3D").text
+
+    run(LEARNERS["p1"], 0)
+    run(LEARNERS["data"], 1)
+    assert "Result: yes" in run(LEARNERS["list"], 3)
+    assert "Not yet" in run("total = 5", 4)
+    assert run("total = 6", 20) == ""
+    assert "Correct." in run("total = 3\ntotal += 1", 4)
+
+
+def test_a_broken_experiment_has_no_verdict_and_the_part_repairs_it(notebook):
+    shown = notebook.cells("p1", "ask", "list")
+    assert "exited with status 1. Your prediction was not judged." in shown.text
+    assert "Result" not in shown.text
+    assert "outlives" not in shown.text
+    shown = notebook.cells("p1", "data", "ask", "list")
+    assert "Result: yes" in shown.text
+    assert "A volume outlives its containers." in shown.text
+
+
+@pytest.mark.parametrize("accident", ["", "%docker volume rm data"])
+def test_a_part_is_restored_only_if_the_lab_has_changed(notebook, lab, accident):
+    notebook.cells("p1", "data", "list")
+    notebook.cell("sum", "4")
+    notebook.cell("task", "%docker volume create notes")
+    notebook.run(accident, "own")
+    assert ("was restored" in notebook.cell("p2").text) == bool(accident)
+    assert "data" in volumes(lab)
+    assert "was restored" in notebook.cell("p2").text
+    assert volumes(lab) == {"data"}
+    notebook.cell("p1")
+    assert notebook.run("import os; print('DOCKER_CONFIG' in os.environ)", "own").text == "False\n"
+
+
+def test_a_restore_that_fails_says_so(notebook):
+    notebook.run("%load_ext labkit\nget_ipython().magics_manager.magics['line'].pop('env')")
+    shown = notebook.cell("p2")
+    [(_, lines)] = shown.errors
+    assert lines.startswith("cannot restore the state of part 1")
+    assert "was restored" not in shown.text
+
+
+def test_needs_waits_and_an_unusual_result(notebook, tmp_path):
+    notebook.cell("p2")
+    need = "needs the program `no-such-program`, which is not on PATH.\n"
+    assert notebook.cell("ask2").text == f"→ Skipped: this question {need}"
+    assert notebook.cell("needy").text == f"→ Skipped: this cell {need}"
+    for cell_id in ("late", "early"):
+        shown = notebook.cell(cell_id)
+        assert "did not go as planned: it waited 0.5 s for the file" in shown.text
+        assert "waited\n" not in shown.text
+    (tmp_path / "colour").write_text("blue")
+    assert "was not judged" in notebook.cell("colour").text
+
+    (tmp_path / "flag").write_text("x\n")
+    assert notebook.cells("p2", "needy", "late").text == "waited\n"
+    shown = notebook.cells("early", "colour")
+    assert "Result: blue" in shown.text
+    assert "It is red." not in shown.text
+
+
+def test_the_complete_chapter_runs_without_a_front_end(notebook):
+    shown = {
+        cell["id"]: notebook.run(cell["source"], frontend=False)
+        for cell in CHAPTER["cells"][:14]
+        if cell["cell_type"] == "code"
+    }
+    assert not any(cell.errors for cell in shown.values())
+    assert shown["outcome"].text.startswith("Result: yes")
+    assert "was restored" not in shown["p2"].text
+    assert shown["outcome2"].text == ""
+
+
+def test_the_probe_of_kernel_features_leaves_no_link(lab):
+    dump = {"method": "link", "words": ["dump"]}
+    with clients(lab) as (_, client):
+        before = [link["ifname"] for link in client.json("POST", "/v1/netlink", dump)["answer"]]
+        features = client.json("GET", "/v1/netlink/features")
+        after = [link["ifname"] for link in client.json("POST", "/v1/netlink", dump)["answer"]]
+    assert set(features) <= {"ipsec", "ipvlan", "macvlan", "netem", "wireguard"}
+    assert after == before
