@@ -160,7 +160,7 @@ def test_a_part_is_restored_only_if_the_lab_has_changed(notebook, lab, accident)
 
 
 def test_a_restore_that_fails_says_so(notebook):
-    notebook.run("%load_ext labkit\nget_ipython().magics_manager.magics['line'].pop('env')")
+    notebook.run("get_ipython().register_magic_function(lambda line: 1 / 0, 'line', 'env')")
     shown = notebook.cell("p2")
     [(_, lines)] = shown.errors
     assert lines.startswith("cannot restore the state of part 1")

@@ -46,7 +46,7 @@ def create_container(client: Client, arguments: Mapping[str, Any]) -> Any:
         if not name or not _is_left_from_an_earlier_run(client, name):
             raise
     client.request("DELETE", f"/containers/{name}", query={"force": True, "v": True})
-    _say(f"{name} was there from an earlier run of this cell: removed, and made anew")
+    _say(f"replaced the container {name} from an earlier run of this cell")
     return client.request("POST", _CREATE, **labelled)
 
 

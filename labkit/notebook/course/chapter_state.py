@@ -5,16 +5,24 @@ from __future__ import annotations
 import contextlib
 import os
 from collections.abc import Iterator
+from html import escape
 from typing import Any
 
 from labkit.base.errors import CommandError, LabkitError
-from labkit.notebook.common.cell_rerun import CHAPTER_VARIABLE, begin_step
+from labkit.base.paths import LabPaths
+from labkit.base.sanitize import for_terminal
+from labkit.client import is_daemon_running, ownership
+from labkit.client.ownership.actor import CHAPTER_VARIABLE
+from labkit.client.ownership.removal import describe
 from labkit.notebook.common.jobs import Job
+from labkit.notebook.common.output import show
+from labkit.notebook.common.style import note_html
 from labkit.notebook.course.execution import execute, extension_of, hidden
 from labkit.notebook.course.gaps import check_gap
 from labkit.notebook.course.lesson import Lesson, Step, without_task_label
 from labkit.notebook.course.needs import missing_need
 from labkit.notebook.course.waits import WaitTimeoutError, run_waits, with_waits
+from labkit.targets.selection import selected_engine
 
 __all__ = ["ChapterState", "describe_failure"]
 
@@ -51,8 +59,8 @@ class ChapterState:
         self._part = 0
         self._next: int | None = None
         """The index of the next step, while every step has run once, in order and as intended."""
-        self._fingerprint = ""
-        self._succeeded: set[str] = set()
+        self._fingerprint: str | None = None
+        self._attempted: set[str] = set()
         self._jobs: list[Job] = []
         self._seen_jobs = self._all_jobs()
         self._seen_variables = _client_variables()
@@ -70,31 +78,36 @@ class ChapterState:
     def advance(self, step: Step) -> None:
         """Note that a step has done its work."""
         steps = self.lesson.steps
-        self._succeeded.add(step.id)
         index = steps.index(step)
         self._next = index + 1 if self._next == index and not step.ends_chapter else None
         if self._next is not None and all(later.part > step.part for later in steps[self._next :]):
             self._fingerprint = self._take_fingerprint()
 
-    @contextlib.contextmanager
-    def acting(self, step_id: str) -> Iterator[None]:
+    @property
+    def has_started(self) -> bool:
+        """Whether a part was started. `%lab chapter` alone starts none."""
+        return self._part > 0
+
+    def acting(self, step_id: str) -> contextlib.AbstractContextManager[None]:
         """Record the objects that the block creates as the chapter's."""
-        begin_step(f"{self.lesson.number}-{step_id}")
-        try:
-            yield
-        finally:
-            begin_step(None)
+        return ownership.acting_for(self.owner, step_id)
 
     @contextlib.contextmanager
     def watching_own_cell(self) -> Iterator[None]:
         """Notice if the block, a cell of the learner's, changes the chapter's objects."""
-        before = self._take_fingerprint() if not self.is_disturbed else ""
+        before = None if self.is_disturbed else self._take_fingerprint()
         yield
-        if not self.is_disturbed and before != self._take_fingerprint():
+        if before is None or before != self._take_fingerprint():
             self.mark_disturbed()
 
-    def _take_fingerprint(self) -> str:
-        return ""
+    def _take_fingerprint(self) -> str | None:
+        """Return the fingerprint of the chapter's objects, without starting a lab that is down."""
+        if selected_engine().node and not is_daemon_running(LabPaths.from_environment()):
+            return None
+        try:
+            return ownership.fingerprint(self.owner)
+        except LabkitError:
+            return None
 
     def note_kernel_changes(self, *, by_chapter: bool) -> None:
         """Attribute new background jobs and changed client settings to the cell that just ran."""
@@ -129,13 +142,17 @@ class ChapterState:
         """Undo an earlier run of a step, so that it is judged on what it does now."""
         if step.ends_chapter:
             self._reset_kernel()
-        elif step.id in self._succeeded:
+        elif step.id in self._attempted:
             self.undo(step)
+        self._attempted.add(step.id)
 
     def undo(self, step: Step) -> None:
         """Remove what a step created, and run its gap's `undo`."""
         self.mark_disturbed()
-        self._succeeded.discard(step.id)
+        self._attempted.discard(step.id)
+        if removed := describe(ownership.remove(self.owner, step.id).removed):
+            text = for_terminal(f"removed for the next run of this cell: {removed}")
+            show(text, note_html(escape(text)))
         if step.gap is not None and step.gap.undo:
             # After a wrong answer, what `undo` refers to may not exist.
             with self.acting(f"{step.id}/undo"), hidden(self.shell), contextlib.suppress(Exception):
@@ -148,19 +165,28 @@ class ChapterState:
         """
         first = sum(step.part < number for step in self.lesson.steps)
         is_ready = (self._part, self._next) == (number - 1, first)
-        is_ready = is_ready and self._fingerprint == self._take_fingerprint()
+        is_ready = is_ready and (self._fingerprint or "") == self._take_fingerprint()
         self._part, self._next = number, None
+        if not is_ready:
+            self._reset_kernel()
+        extension_of(self.shell).require_names(self.lesson.number, self.lesson.parts[0].names)
+        if not is_ready:
+            self._remove_objects()
         if os.environ.get(CHAPTER_VARIABLE) != self.lesson.number:
             self.shell.run_line_magic("lab", f"chapter {self.lesson.number}")
         rerun = [] if is_ready else self._restore(number)
+        # The rest of the part's first cell is the chapter's too.
+        ownership.act_for(self.owner, self.lesson.parts[number - 1].id)
         self._next = first
         return rerun
 
+    def _remove_objects(self) -> None:
+        self._attempted.clear()
+        removal = ownership.remove(self.owner, restoring=True)
+        for sentence in (*removal.kept, *removal.failed):
+            print(for_terminal(sentence))
+
     def _restore(self, number: int) -> list[Step]:
-        self._reset_kernel()
-        self._succeeded.clear()
-        with hidden(self.shell):
-            self.shell.run_line_magic("lab", f"leave {self.lesson.number}")
         kept = self.lesson.kept_before(number)
         self.is_restoring = True
         try:
@@ -200,7 +226,7 @@ class ChapterState:
                 f"cannot restore the state of part {step.part}: {failure}{last_lines}",
                 hint=f"run this cell again, or the cells of part {step.part} to see which fails",
             )
-        self._succeeded.add(step.id)
+        self._attempted.add(step.id)
 
 
 def _client_variables() -> dict[str, str]:

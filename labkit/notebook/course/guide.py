@@ -20,6 +20,7 @@ from typing import Any
 from IPython.core.error import InputRejected
 
 from labkit.base.errors import CommandError, InvalidParameter, LabkitError
+from labkit.client import ownership
 from labkit.notebook.course.banner import answer_note, gap_note, notice, part_banner
 from labkit.notebook.course.cells import Cell, CellMatcher
 from labkit.notebook.course.chapter_state import ChapterState, describe_failure
@@ -147,15 +148,22 @@ class Guide:
         cell = self.cells.match(cell_id, info.raw_cell)
         self.cells.note(cell_id, cell)
         run = self._run = _Run(info.raw_cell, cell)
+        self._act_for_learner()
         try:
             if cell is not None:
                 self._prepare(run, cell)
+            elif not self.state.has_started:
+                return  # after `%lab chapter` alone, every cell is the chapter's
             elif cell_id or has_frontend():
                 run.exit_stack.enter_context(self.state.watching_own_cell())
             else:
                 run.exit_stack.enter_context(self.state.acting(""))
         except (KeyboardInterrupt, LabkitError, WaitTimeoutError) as error:
             run.failure = describe_failure(error)
+
+    def _act_for_learner(self) -> None:
+        if self.state.has_started:
+            ownership.act_for(None)
 
     def _prepare(self, run: _Run, cell: Cell) -> None:
         step = cell.step
@@ -190,10 +198,14 @@ class Guide:
     def after(self, result: Any) -> None:
         """Check the executed cell's gap, then show its outcome and explanation."""
         run = self._run
-        if run is None or (result and result.info and result.info.raw_cell != run.source):
+        if run is None:  # the cell that installed this guide
+            self._act_for_learner()
+            return
+        if result and result.info and result.info.raw_cell != run.source:
             return
         try:
             run.exit_stack.close()
+            self._act_for_learner()
             self.state.note_kernel_changes(by_chapter=run.cell is not None)
             if run.cell is None:
                 self._point_out_copy(run.source)

@@ -7,7 +7,7 @@ they need when they run, and the daemon starts in a thread meanwhile.
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
@@ -55,6 +55,12 @@ class _Loaded:
         from labkit.notebook.magics.until import poll_output
 
         return poll_output(self.notebook(), command, pattern, count, timeout_s).is_met
+
+    def require_names(self, number: str, names: Mapping[str, Any]) -> None:
+        """Free the names that a chapter needs. Raises Conflict if the learner uses one."""
+        from labkit.notebook.magics.chapter import require_names
+
+        require_names(number, names)
 
     @contextmanager
     def escapes_for(self, code: str) -> Iterator[None]:

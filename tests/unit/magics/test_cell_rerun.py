@@ -50,7 +50,7 @@ def test_a_cell_that_runs_again_makes_its_container_anew_and_says_so(engine):
     assert run(engine, "first") == ""
     assert engine.made["web"]["Labels"]["labkit.chapter"] == "02"
     begin_step("02-a")
-    assert "made anew" in run(engine, "second")
+    assert "replaced the container" in run(engine, "second")
     assert engine.made["web"]["Cmd"] == ["second"]
 
 
