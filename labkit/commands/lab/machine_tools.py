@@ -88,7 +88,8 @@ def translate(program: str, args: Sequence[str]) -> tuple[list[str], list[str]]:
 
 def _ssh(node: str, script: Sequence[str]) -> list[str]:
     """Return the arguments that run a command on a node. As with ssh, a shell parses it."""
-    return ["host", f"--node={node}", "sh", "-c", " ".join(script)]
+    # The command runs as root already, and the machine's sudo finds no sudoers file on a node.
+    return ["host", f"--node={node}", "sh", "-c", 'sudo() { "$@"; }; ' + " ".join(script)]
 
 
 def _cluster_node(name: str) -> str:
