@@ -78,8 +78,7 @@ def _prediction_cards(course: Path) -> Iterator[Card]:
         document = json.loads(chapter.notebook.read_text(encoding="utf-8"))
         lesson = read_lesson(chapter.number, document)
         for step in lesson.steps:
-            # With `needs`, the outcome depends on the machine.
-            if step.question and step.expected and not step.needs:
+            if step.question and step.expected:
                 question = question_of(lesson, step)
                 if isinstance(answer := predictions.get(question.key), str) and answer:
                     is_right = answer == step.expected or (
