@@ -1,0 +1,47 @@
+"""What the tutor shows in JupyterLab: an unrun question, a report, and an offered solution."""
+
+import json
+
+import pytest
+
+from labkit.notebook.course.files import chapter_document
+from labkit.notebook.course.lesson import BLANK, learners_form, read_lesson
+
+NOTEBOOK = "window.jupyterapp.shell.currentWidget.content"
+RUN = f"""async ([index, source]) => {{
+    const notebook = {NOTEBOOK};
+    notebook.activeCellIndex = index;
+    if (source) notebook.activeCell.model.sharedModel.setSource(source);
+    await window.jupyterapp.commands.execute('notebook:run-cell');
+    return notebook.activeCell.model.sharedModel.source;
+}}"""
+
+
+@pytest.mark.slow
+def test_a_question_is_visible_and_a_solution_leaves_the_answer_alone(notebook, tmp_path):
+    document = chapter_document("02")
+    lesson = read_lesson("02", document)
+    asked = next(step for step in lesson.steps if step.question)
+    task = next(step for step in lesson.steps if step.task)
+    form = learners_form(document)
+    ids = [lesson.parts[0].id, asked.question_id, task.id]
+    form["cells"] = [cell for cell in form["cells"] if cell["id"] in ids]
+    path = tmp_path / "chapter.ipynb"
+    path.write_text(json.dumps(form))
+    page = notebook("tutor.ipynb", path)
+    page.page.get_by_text("Run this cell to answer.").wait_for()
+    page.shoot(".jp-Notebook", "tutor-unrun.png")
+
+    page.page.evaluate(RUN, [0, ""])
+    page.page.evaluate(RUN, [1, ""])
+    page.page.get_by_role("radio").first.check()
+    answer = task.shown.replace(BLANK, "%docker create --name clock busybox sleep 1d")
+    for _ in range(3):
+        assert page.page.evaluate(RUN, [2, answer]) == answer
+    solution = page.page.locator("pre.lk-paste")
+    assert not solution.is_visible()
+    page.page.get_by_text("Show a solution").click()
+    assert solution.inner_text() == task.source
+    page.shoot(".jp-Notebook", "tutor-solution.png")
+    page.execute("%lab leave 02")
+    assert page.errors() == []
