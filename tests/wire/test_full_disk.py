@@ -26,7 +26,7 @@ from IPython.core.interactiveshell import InteractiveShell
 from labkit.notebook.course.files import chapter_document
 shell = InteractiveShell.instance(colors="nocolor")
 cells = [cell for cell in chapter_document("02")["cells"] if cell["cell_type"] == "code"]
-for cell in cells[:5]:
+for cell in cells[:6]:
     shell.run_cell("".join(cell["source"]).replace("labkit.part(", f"labkit.{sys.argv[1]}("))
 """
 
@@ -104,7 +104,19 @@ def assert_names_the_disk(result):
 @pytest.mark.parametrize("first_call", ["part", "learn"])
 def test_in_a_chapter(disk, first_call):
     with disk.full():
-        assert_names_the_disk(disk.python("-c", CHAPTER, first_call))
+        result = disk.python("-c", CHAPTER, first_call)
+    assert_names_the_disk(result)
+    assert "The disk is full" in result.stdout
+
+
+@pytest.mark.parametrize("removal", ["rmi alpine", "image prune --all --force"])
+def test_images_can_be_removed_to_free_space(disk, removal):
+    assert disk.labkit("docker", "pull", "alpine").returncode == 0
+    with disk.full():
+        result = disk.labkit("docker", *removal.split())
+        assert result.returncode == 0, result.stderr
+        assert shutil.disk_usage(disk.path).free > 1 << 20
+    assert disk.labkit("docker", "pull", "busybox").returncode == 0
 
 
 def test_in_a_drill(disk):

@@ -258,6 +258,8 @@ def build_app(
             message = f"internal error in request {number}; the daemon's log has the details"
             if isinstance(error, OSError) and error.errno in _DISK_FAILURES:
                 message = _DISK_FAILURES[error.errno]
+            elif getattr(error, "sqlite_errorname", "") == "SQLITE_FULL":
+                message = _DISK_FAILURES[errno.ENOSPC]
             return error_format.answer(500, message)
 
     async def add_headers(_: web.Request, response: web.StreamResponse) -> None:

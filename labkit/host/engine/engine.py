@@ -201,7 +201,7 @@ class Engine:
             table, events, self.records, self._runtimes, self._specs, self._namespaces,
             self.network_table, self._sandboxes, paths,
         )  # fmt: skip
-        self.images = Images(table, events, pull, store)
+        self.images = Images(table, events, pull, store, self.records.release_reserve)
         self.builds = Builds(store, snapshots, events, runner, pull)
         self.commits = Commits(self.containers, table, events, snapshots, store)
         self.distribution = Distribution(events, store)

@@ -19,7 +19,9 @@ from typing import Any
 
 from IPython.core.error import InputRejected
 
+from labkit.base.disk_space import require_free_space
 from labkit.base.errors import CommandError, InvalidParameter, LabkitError
+from labkit.base.paths import LabPaths
 from labkit.client import ownership
 from labkit.notebook.course.banner import answer_note, gap_note, notice, part_banner
 from labkit.notebook.course.cells import Cell, CellMatcher
@@ -291,7 +293,12 @@ class Guide:
     def _report_broken(self, step: Step, reason: str) -> None:
         self.state.mark_disturbed()
         verdict = " Your prediction was not judged." if step.question else ""
-        _show(notice(f"This step did not go as planned: {reason}.{verdict} {_REPAIR}"))
+        advice = _REPAIR
+        try:
+            require_free_space("continue", LabPaths.from_environment().home)
+        except LabkitError:
+            advice = f"The disk is full: free some space first (`%lab view disk`). {_REPAIR}"
+        _show(notice(f"This step did not go as planned: {reason}.{verdict} {advice}"))
 
     def _check_gap(self, step: Step, gap: Gap, evidence: dict[str, Any], failure: str) -> bool:
         """Show whether the gap is filled correctly, and return it. A wrong answer is undone."""

@@ -243,6 +243,10 @@ class Records:
             if not self._reserve.exists():
                 self._allocate_reserve()
 
+    def release_reserve(self) -> None:
+        """Free the reserve for a removal from another database. A later write restores it."""
+        self._reserve.unlink(missing_ok=True)
+
     def _allocate_reserve(self) -> None:
         try:
             descriptor = os.open(self._reserve, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, 0o600)

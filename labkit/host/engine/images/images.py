@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import os
 import sqlite3
-from collections.abc import AsyncIterator, Iterator, Mapping
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import SystemFailure, Unauthorized
@@ -39,7 +39,9 @@ class Images:
         events: EventLog,
         pull: PullFunction,
         store: ImageStore,
+        release_reserve: Callable[[], None] = lambda: None,
     ) -> None:
+        self._release_reserve = release_reserve
         self._containers = containers
         self._events = events
         self._pull = pull
@@ -94,7 +96,7 @@ class Images:
     async def remove(self, reference: str, *, force: bool = False, noprune: bool = False) -> Rows:
         """Untag or delete an image (DELETE /images/X)."""
         image = await asyncio.to_thread(self._store.get, reference)
-        rows: list[JsonDict] = await asyncio.to_thread(
+        rows: list[JsonDict] = await self._free_space(
             lambda: self._store.remove(
                 reference,
                 force=force,
@@ -105,6 +107,20 @@ class Images:
         )
         await self._emit_removal_events(image.id, rows)
         return rows
+
+    async def _free_space(self, removal: Callable[[], Any]) -> Any:
+        """Run a removal. It writes to the index, so on a full disk it needs the reserve."""
+
+        def run() -> Any:
+            try:
+                return removal()
+            except sqlite3.OperationalError as error:
+                if error.sqlite_errorcode != sqlite3.SQLITE_FULL:
+                    raise
+            self._release_reserve()
+            return removal()
+
+        return await asyncio.to_thread(run)
 
     async def _emit_removal_events(self, image_id: str, rows: Rows) -> None:
         for row in rows:
@@ -118,7 +134,7 @@ class Images:
         prune_filters = {name: list(values) for name, values in (filters or {}).items()}
         values = prune_filters.pop("dangling", ["true"])
         dangling = values[-1:] not in (["false"], ["0"])
-        report: JsonDict = await asyncio.to_thread(
+        report: JsonDict = await self._free_space(
             lambda: self._store.prune(
                 dangling=dangling,
                 filters=prune_filters,
