@@ -62,7 +62,7 @@ class Learner:
         self.log = log or (lambda text: None)
         self.actions, self.problems = [], []
         self.answers = 0
-        self.kernel = None
+        self.kernel = self.own_volume = None
 
     def walk(self, only_part=None):
         """Work through the chapter or one part, and return the problems."""
@@ -70,7 +70,6 @@ class Learner:
         eventful = parts if self.thorough else [self.random.choice(parts)]
         self.kernel = Kernel(self.folder)
         try:
-            own = self.create_own_volume()
             for cell_id, source in self.sources.items():
                 if cell_id == self.lesson.parts[0].id:
                     break
@@ -80,7 +79,7 @@ class Learner:
         finally:
             self.run(f"%lab leave {self.lesson.number}", self.new_id(), "leave")
             self.kernel.close()
-        self.remove_own_volume(own)
+        self.remove_own_volume()
         return self.problems
 
     def report(self):
@@ -98,16 +97,19 @@ class Learner:
     # -- the learner's own objects ---------------------------------------------------------------
 
     def create_own_volume(self):
+        """Create a volume in a cell that the learner adds to the chapter."""
+        source = f"%docker -H unix://{self.paths.docker_socket} volume create {OWN_NAME}"
+        self.run(source, self.new_id(), "create a volume")
         with clients(self.paths) as (docker, _):
-            return docker.json("POST", "/volumes/create", {"Name": OWN_NAME})
+            self.own_volume = docker.json("GET", f"/volumes/{OWN_NAME}")
 
-    def remove_own_volume(self, own):
+    def remove_own_volume(self):
+        ensure_daemon(self.paths)
         with clients(self.paths) as (docker, _):
-            volumes = docker.json("GET", "/volumes")["Volumes"] or []
-            if (own["Name"], own["CreatedAt"]) in [(v["Name"], v["CreatedAt"]) for v in volumes]:
+            if self.own_volume in (docker.json("GET", "/volumes")["Volumes"] or ()):
                 docker.request("DELETE", f"/volumes/{OWN_NAME}")
-            else:
-                self.problems.append("the learner's own volume was removed")
+            elif self.own_volume is not None:
+                self.problems.append("the learner's own volume was removed or changed")
 
     # -- parts -----------------------------------------------------------------------------------
 
@@ -118,6 +120,8 @@ class Learner:
             self.take_a_break()
         if not self.start(part):
             return
+        if is_first:
+            self.create_own_volume()
         if has_accidents:
             self.stumble(steps[: self.random.randint(1, min(len(steps) - 1, 4) or 1)])
             if not self.start(part):
@@ -298,7 +302,6 @@ def main():
         finally:
             if learner.problems:
                 print(learner.report())
-            ensure_daemon(paths)
     print(f"{len(learner.problems)} problems, {learner.answers} answers")
     return 1 if learner.problems else 0
 

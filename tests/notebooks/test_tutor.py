@@ -159,6 +159,14 @@ def test_a_part_is_restored_only_if_the_lab_has_changed(notebook, lab, accident)
     assert notebook.run("import os; print('DOCKER_CONFIG' in os.environ)", "own").text == "False\n"
 
 
+def test_the_chapters_own_answer_is_never_called_wrong(notebook):
+    notebook.cell("p1")
+    shown = notebook.cell("task", "%docker volume create notes")
+    assert "your answer is right, but the lab is not as the cell assumes. To repair" in shown.text
+    assert "✗ it is the only new one" in shown.text
+    assert "Not yet" not in shown.text
+
+
 def test_a_restore_that_fails_says_so(notebook):
     notebook.run("get_ipython().register_magic_function(lambda line: 1 / 0, 'line', 'env')")
     shown = notebook.cell("p2")

@@ -216,7 +216,7 @@ class ChapterState:
             except Exception as error:  # noqa: BLE001 - reported below
                 is_allowed = step.may_fail and not isinstance(error, WaitTimeoutError)
                 failure = "" if is_allowed else describe_failure(error)
-            if not failure and step.gap and any("wait" in entry for entry in step.gap.requires):
+            if not failure and step.gap and step.gap.takes_time:
                 evidence = {"output": recording.output, "statuses": recording.statuses}
                 report = check_gap(self.shell, step.gap, {**evidence, "typed": step.gap.text})
                 failure = f"not met: {report.first_unmet.title}" if report.first_unmet else ""

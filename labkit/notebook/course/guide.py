@@ -71,6 +71,7 @@ class _Run:
     cell: Cell | None
     exit_stack: contextlib.ExitStack = field(default_factory=contextlib.ExitStack)
     recording: Recording | None = None
+    starts_part: bool = False
     failure: str = ""
     instead: Callable[[], None] | None = None
     """What happens in place of the cell's code."""
@@ -119,7 +120,7 @@ class Guide:
         self.ran -= {step.id for step in self.lesson.steps if step.part >= part}
         if self._run is not None:  # the call may stand in any cell, which is not judged
             self._run.exit_stack.close()
-            self._run.cell = None
+            self._run.cell, self._run.starts_part = None, True
         return self.state.start_part(part)
 
     # -- before a cell runs --------------------------------------------------------------------
@@ -160,7 +161,7 @@ class Guide:
                 run.exit_stack.enter_context(self.state.watching_own_cell())
             else:
                 run.exit_stack.enter_context(self.state.acting(""))
-        except (KeyboardInterrupt, LabkitError, WaitTimeoutError) as error:
+        except (KeyboardInterrupt, LabkitError, OSError, WaitTimeoutError) as error:
             run.failure = describe_failure(error)
 
     def _act_for_learner(self) -> None:
@@ -202,25 +203,27 @@ class Guide:
         run = self._run
         if run is None:  # the cell that installed this guide
             self._act_for_learner()
+            self.state.note_kernel_changes(by_chapter=True)
             return
         if result and result.info and result.info.raw_cell != run.source:
             return
         try:
             run.exit_stack.close()
             self._act_for_learner()
-            self.state.note_kernel_changes(by_chapter=run.cell is not None)
+            is_step = run.cell is not None and not run.cell.step.ends_chapter
+            self.state.note_kernel_changes(by_chapter=is_step or run.starts_part)
             if run.cell is None:
                 self._point_out_copy(run.source)
             elif run.instead is not None:
                 run.instead()
             elif run.failure:
                 self._report_broken(run.cell.step, run.failure)
-            elif run.recording is None:
+            elif self._is_unfilled(run.cell.step, run.source):
                 _show(gap_note(f"Replace {BLANK} with your answer, then run the cell again."))
-            else:
+            elif run.recording is not None:
                 error = result and (result.error_before_exec or result.error_in_exec)
                 self._finish_step(run.cell.step, run.source, run.recording, error)
-        except (KeyboardInterrupt, LabkitError) as error:
+        except (KeyboardInterrupt, LabkitError, OSError) as error:
             self.state.mark_disturbed()
             _show(notice(f"The cell was not checked: {describe_failure(error)}. Run it again."))
         finally:
@@ -266,8 +269,8 @@ class Guide:
                 evidence["typed"] = typed
                 if not self._check_gap(step, step.gap, evidence, failure):
                     return
-            elif step.gap is not None and step.gap.requires and not failure:
-                check_gap(self.shell, step.gap, {**evidence, "typed": step.gap.text})  # it waits
+            elif step.gap is not None and step.gap.takes_time and not failure:
+                check_gap(self.shell, step.gap, {**evidence, "typed": step.gap.text})
         if failure or timeout:
             self._report_broken(step, failure or timeout)
             return
@@ -309,6 +312,15 @@ class Guide:
             _show(gap_note("Correct.", good=True, report=shown))
             return True
         self.ran.discard(step.id)
+        if evidence["typed"].strip() == gap.text.strip():
+            # The chapter's own answer fails, so the fault is in the lab.
+            self._report_broken(
+                step, failure or "your answer is right, but the lab is not as the cell assumes"
+            )
+            if shown is not None:
+                _show(shown)
+            self.state.undo(step)
+            return False
         hint = gap.feedback(evidence["typed"], unmet.symptom if unmet else "")
         self._hints[step.id] = [unmet.symptom] if unmet else []
         reason = f"Not yet: {failure}." if failure else "Not yet."
@@ -316,7 +328,6 @@ class Guide:
         self._misses[step.id] = self._misses.get(step.id, 0) + 1
         if self._misses[step.id] >= _MISSES:
             _show(answer_note(step.source))
-            _show(notice(f"If the solution is refused too, an earlier cell is missing. {_REPAIR}"))
         self.state.undo(step)
         return False
 

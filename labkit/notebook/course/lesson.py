@@ -67,6 +67,11 @@ class Gap:
     setup: str = ""
     requires: Sequence[Mapping[str, Any]] = field(default=(), hash=False)
 
+    @property
+    def takes_time(self) -> bool:
+        """Whether a right answer takes effect only after a while, which later cells rely on."""
+        return any(entry.get("wait") for entry in self.requires)
+
     def feedback(self, typed: str, hint: str = "") -> str:
         """Return the explanation of the wrong answer `typed`, or else `hint` or the general one."""
         known = (text for pattern, text in self.mistakes.items() if re.search(pattern, typed))

@@ -61,7 +61,7 @@ def run_hint(notebook: Notebook, text: str, *, keep: bool) -> Any:
         from labkit.notebook.grading import instant
 
         words = notebook.parse(text).words
-        if not words and (guide := guide_of(notebook.shell)):
+        if not words and (guide := guide_of(notebook.shell)) and guide.state.has_started:
             guide.show_hint()
             return 0
         _start_lab_if_selected(notebook)
