@@ -2,20 +2,17 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Iterator
 from contextlib import closing
-from io import BytesIO
 from pathlib import Path
 
 import pytest
 
 from labkit.base.errors import Forbidden
-from labkit.base.paths import LabPaths
 from labkit.base.polling import wait_until
-from labkit.client import Client, LabClient, ownership
-from labkit.commands import docker_cli, kubectl
-from labkit.commands.surface import BufferSurface
+from labkit.client import LabClient, ownership
+from tests.notebooks.decoys import succeed as learner
+from tests.notebooks.decoys import terminal as run
 
 from .conftest import Lab, private_lab
 
@@ -38,31 +35,6 @@ def in_lab(lab: Lab, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.chdir(tmp_path)
     learner("docker pull -q busybox")
-
-
-def run(line: str, stdin: str = "") -> tuple[int, str]:
-    program, *words = shlex.split(line)
-    surface = BufferSurface(stdin=BytesIO(stdin.encode()))
-    if program == "kubectl":
-        paths, known = LabPaths.from_environment(), {}
-        words = ["--kubeconfig", str(paths.kubeconfig), *words]
-        code = kubectl.main(words, surface=surface, cwd=Path.cwd(), paths=paths, known=known)
-        for client in known.values():
-            client.close()
-    else:
-        address = None
-        if words[0] == "on":
-            address = f"unix://{LabPaths.from_environment().run}/nodes/{words[1]}/docker.sock"
-            words = words[2:]
-        with closing(Client(address)) as client:
-            code = docker_cli.main(words, client=client, surface=surface, cwd=Path.cwd())
-    return code, surface.stdout + surface.stderr
-
-
-def learner(line: str, stdin: str = "") -> str:
-    code, output = run(line, stdin)
-    assert code == 0, output
-    return output
 
 
 def chapter(line: str, stdin: str = "", step: str = "a") -> str:
@@ -203,6 +175,7 @@ def test_a_swarm_that_was_formed_by_hand_is_removed_with_its_nodes() -> None:
     lab_api("POST", "/v1/nodes", {"names": ["alpha"]}, CHAPTER)
     join = chapter("docker swarm init").split("docker ")[1].splitlines()[0]
     chapter(f"docker on alpha {join}")
+    assert ownership.conflicts("chapter:08", {"swarm": True}) == {"the swarm": CHAPTER}
     chapter("docker network create -d overlay back")
     chapter(
         "docker service create --name web --mode global --network back "

@@ -29,6 +29,11 @@ class Actor(NamedTuple):
         return self.owner.replace(":", " ")
 
     @property
+    def is_confined(self) -> bool:
+        """Whether the guard applies. A drill's scripts replace the learner's repairs on purpose."""
+        return not self.owner.startswith("drill:")
+
+    @property
     def chapter(self) -> str:
         """The chapter's number, or "" for another kind of owner."""
         kind, _, name = self.owner.partition(":")

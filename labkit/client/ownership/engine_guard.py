@@ -73,15 +73,13 @@ class EngineGuard(Guard):
 
     def check(self, method: str, request: Request) -> Request:
         """Return the request to send. Raises ApiError if it would change the learner's objects."""
-        path, query, body = request
+        path, _, body = request
         if method == "POST" and _HARMLESS.fullmatch(path):
             return request
         if not self._is_lab and (_SWARM.fullmatch(path) or path == "/build/prune"):
             raise self._unsupported(method, path)
-        for kind, name in self._affected_objects(method, request):
-            self._require(kind, name, is_pull=bool(query.get("fromImage")))
-        if path.startswith(("/swarm/", "/nodes/")):
-            self._require_swarm(path)
+        if self.actor.is_confined:
+            self._require_all(method, request)
         if method != "POST":
             return request
         if path == "/volumes/create":
@@ -90,6 +88,8 @@ class EngineGuard(Guard):
             request = request._replace(body=self._identify_mounts(body))
         elif re.fullmatch(r"/services/(create|.+/update)", path):
             request = request._replace(body=self._identify_task_mounts(body))
+        elif path == "/swarm/init" and not body.get("ForceNewCluster"):
+            request = request._replace(body=self._identified_swarm(body))
         elif _IMAGE_SOURCES.fullmatch(path):
             from labkit.client.ownership.images import ImageRecorder
 
@@ -100,6 +100,17 @@ class EngineGuard(Guard):
 
     def _unsupported(self, method: str, path: str) -> LabkitError:
         return self.refusal(self.place, f"{self.actor.title} may not send {method} {path} there")
+
+    def _require_all(self, method: str, request: Request) -> None:
+        path, query, body = request
+        for kind, name in self._affected_objects(method, request):
+            self._require(kind, name, is_pull=bool(query.get("fromImage")))
+        if path.startswith(("/swarm/", "/nodes/")):
+            self._require_swarm(path)
+        if path == "/containers/create" and self._is_lab and self.place != "default":
+            binds = (body.get("HostConfig") or {}).get("Binds") or ()
+            if any(bind.startswith("/") for bind in binds) and not self._is_own_node():
+                raise self.refusal(f"the files of node {self.place}")
 
     def _require(self, kind: str, name: str, *, is_pull: bool) -> None:
         details = self.engine.inspect(kind, name)
@@ -196,6 +207,14 @@ class EngineGuard(Guard):
         for mount in _named_mounts(_task_mounts(body)):
             _add_labels(mount, self._volume_labels(mount["Source"], reuse=True))
         return body
+
+    def _identified_swarm(self, body: Mapping[str, Any]) -> Mapping[str, Any]:
+        """Record a swarm before it exists. Forming it takes long enough to be interrupted."""
+        entry = self.entry("swarm", os.urandom(8).hex(), "", is_label=True)
+        record.add(entry)
+        spec = body.get("Spec") or {}
+        labels = {**(spec.get("Labels") or {}), VOLUME_LABEL: entry.id}
+        return {**body, "Spec": {**spec, "Labels": labels}}
 
     # -- what a request has created ----------------------------------------------------------------
 

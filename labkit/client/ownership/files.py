@@ -29,6 +29,9 @@ _MARKER = ".labkit-id"
 _FOLDER = "folder"
 _watched: list[tuple[Entry, str, dict[str, str]]] = []
 """The acting owner's directories, each with the step and its files when the step began."""
+_edited: dict[str, bytes] = {}
+"""The content, when the step began, of the owner's files that the learner has edited."""
+_EDITED_BYTES_MAX = 1 << 20
 
 
 def stamp(path: str) -> str:
@@ -48,6 +51,13 @@ def _stamps(directory: str) -> dict[str, str]:
         for name in (*folders, *names)
     )
     return {path: stamp(path) for path in paths if path != os.path.join(directory, _MARKER)}
+
+
+def _read(path: str) -> bytes | None:
+    try:
+        return Path(path).read_bytes()
+    except OSError:
+        return None
 
 
 def _exists(directory: Entry) -> bool:
@@ -92,6 +102,24 @@ def create_directory(owner: str, step: str, parent: Path, name: str) -> Path:
 def watch(owner: str, step: str) -> None:
     """Note the state of the owner's files, as a step begins."""
     _watched[:] = [(directory, step, _stamps(directory.name)) for directory in _directories(owner)]
+    _edited.clear()
+    written = [e for e in record.entries(owner) if e.kind == "file"] if _watched else []
+    unchanged = {entry.name for entry in written if stamp(entry.name) == entry.id}
+    for path in {entry.name for entry in written} - unchanged:
+        with suppress(OSError):
+            if os.path.isfile(path) and os.path.getsize(path) <= _EDITED_BYTES_MAX:
+                _edited[path] = Path(path).read_bytes()
+
+
+def _save_overwritten_edits() -> None:
+    """Keep the learner's version of a file that a step has replaced, as NAME.yours."""
+    for path, content in _edited.items():
+        with suppress(OSError):
+            if _read(path) != content:
+                names = (f"{path}.yours{number or ''}" for number in itertools.count())
+                copy = next(name for name in names if not os.path.lexists(name))
+                Path(copy).write_bytes(content)
+                print(f"labkit: this cell replaced a file that you had edited; see {copy}")
 
 
 def record_written(*, keep_watching: bool = False) -> None:
@@ -109,10 +137,15 @@ def record_written(*, keep_watching: bool = False) -> None:
         for path, now in changed.items():
             if path not in before:
                 written.append(Entry(directory.owner, step, "file", "", now, path))
+            elif path in _edited and _read(path) != _edited[path]:  # their version is saved below
+                written.append(Entry(directory.owner, "", "file", "", now, path))
             elif earlier := known.get((path, before[path])):
                 written.append(earlier._replace(id=now))
         with suppress(SystemFailure):  # on a full disk the files stay, as the learner's
             record.add(*written)
+    if not keep_watching:
+        _save_overwritten_edits()
+        _edited.clear()
 
 
 def remove_files(chosen: list[Entry]) -> list[str]:

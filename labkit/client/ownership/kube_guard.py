@@ -61,7 +61,7 @@ class KubeGuard(Guard):
                 selectors = {k: v for k, v in query.items() if k.endswith("Selector")}
                 affected = self.cluster.items(match["collection"], **selectors)
             affected = [value for value in affected if value.get("metadata")]
-            for value in affected:
+            for value in affected if self.actor.is_confined else ():
                 self.require(value, is_deleted=method == "DELETE")
             if not affected and match["collection"].endswith("/statefulsets"):
                 self.note_claims()

@@ -30,11 +30,13 @@ def remove_objects(
     """
     removed, kept = [], []
     values = {}
+    whole = {entry.id for entry in chosen if entry.detail.get("with_contents")}
     for entry in chosen:
         value = cluster.read(entry.detail["path"])
         if value.get("metadata", {}).get("uid") != entry.id:
             continue
-        if foreign := cluster.foreign(chosen, cluster.contents(value)):
+        contents = [] if entry.id in whole else cluster.contents(value)
+        if foreign := cluster.foreign(chosen, contents):
             kept.append((entry, f"it holds {', '.join(foreign[:3])}"))
         else:
             values[entry.detail["path"]] = value

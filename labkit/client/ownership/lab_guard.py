@@ -136,7 +136,7 @@ class LabGuard(Guard):
             return response
         elif path == "/v1/swarm":
             names, part_of = [node["name"] for node in response.json()["nodes"]], "swarm"
-            added.append(self.entry("swarm", response.json()["id"], ""))
+            added.append(self.entry("swarm", after["swarm"] or response.json()["id"], ""))
         else:
             names, part_of = [node["name"] for node in response.json()], ""
         new = [name for name in names if name in after["nodes"].keys() - before["nodes"].keys()]

@@ -18,7 +18,7 @@ from labkit.client.ownership.engine_objects import (
 )
 from labkit.client.ownership.record import Entry
 
-__all__ = ["Lab", "node_engine"]
+__all__ = ["Lab", "foreign_swarm_objects", "node_engine"]
 
 _BUILT_IN_NETWORKS = ("bridge", "host", "none", "ingress", "docker_gwbridge")
 
@@ -30,6 +30,17 @@ def node_engine(node: str) -> Engine:
         paths.docker_socket if node == "default" else paths.run / "nodes" / node / "docker.sock"
     )
     return Engine(EngineApi(f"unix://{socket}"))
+
+
+def foreign_swarm_objects(manager: Engine, recorded: list[Entry]) -> list[str]:
+    """Return the names of the services, secrets, configs and networks of somebody else."""
+    filters = {"network": {"filters": {"scope": ["swarm"]}}}
+    return [
+        f"{kind} {value.get('Spec', value)['Name']}"
+        for kind in ("service", "secret", "config", "network")
+        for value in manager.list_all(kind, **filters.get(kind, {}))
+        if not value.get("Ingress") and not manager.owns(recorded, kind, value)
+    ]
 
 
 class Lab:
@@ -47,9 +58,10 @@ class Lab:
     def swarm(self) -> Mapping[str, Any]:
         """Return the swarm's status, or an empty mapping if there is none."""
         try:
-            return dict(self.send("GET", "/v1/swarm"))
+            status = self.send("GET", "/v1/swarm")
         except Conflict:
             return {}
+        return {**status, "id": self.inventory()["swarm"] or status["id"]}
 
     def foreign_on_node(self, recorded: list[Entry], node: str) -> list[str]:
         """Return the names of the objects on a running node that somebody else created."""
@@ -83,7 +95,7 @@ class Lab:
         """
         inventory = self.inventory()
         ids = {entry.id for entry in recorded}
-        joined = {entry.place for entry in recorded if entry.kind == "membership"}
+        joined = {entry.place for entry in recorded if entry.kind in ("membership", "swarm")}
         members = [node["name"] for node in swarm["nodes"] if node["status"] != "removed"]
         foreign = []
         for name in members:
@@ -94,19 +106,13 @@ class Lab:
         if swarm["leader"] in ("default", *inventory["running"]):
             engine = node_engine(swarm["leader"])
             with closing(engine.client), suppress(LabkitError):
-                for kind in ("service", "secret", "config", "network"):
-                    query = {"filters": {"scope": ["swarm"]}} if kind == "network" else {}
-                    foreign += [
-                        f"{kind} {value.get('Spec', value)['Name']}"
-                        for value in engine.list_all(kind, **query)
-                        if not value.get("Ingress") and not engine.owns(recorded, kind, value)
-                    ]
+                foreign += foreign_swarm_objects(engine, recorded)
         return foreign
 
     def foreign_in_cluster(self, recorded: list[Entry]) -> list[str]:
         """Return the names of the cluster's nodes and objects that somebody else created.
 
-        A cluster that is stopped, or whose control plane is down, lists no objects.
+        A cluster that is down may hold anything, unless an owner has taken it down itself.
         """
         from labkit.client.ownership.kube_objects import lab_cluster
 
@@ -118,5 +124,7 @@ class Lab:
             foreign += self.foreign_on_node(recorded, name) if is_own else [f"node {name}"]
         if cluster := lab_cluster():
             with closing(cluster.client), suppress(LabkitError):
-                foreign += cluster.foreign(recorded, cluster.everything())
-        return foreign
+                return foreign + cluster.foreign(recorded, cluster.everything())
+        if any((entry.kind, entry.id) == ("change", inventory["cluster"]) for entry in recorded):
+            return foreign
+        return [*foreign, "objects that cannot be listed while it is down"]

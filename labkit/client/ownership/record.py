@@ -93,11 +93,11 @@ def owners() -> list[str]:
 
 
 def course_entries(owner: str) -> list[Entry]:
-    """Return what `owner` may change: its own objects and those that chapters have left.
+    """Return what `owner` may change: the objects of chapters, and of owners of its own kind.
 
-    The objects of another exercise or drill hold the learner's answers.
+    A chapter may not change an exercise's or a drill's objects, which hold the learner's answers.
     """
-    permitted = [name for name in owners() if name == owner or name.startswith("chapter:")]
+    permitted = [name for name in owners() if name.startswith(("chapter:", owner.split(":")[0]))]
     return [entry for name in permitted for entry in entries(name)]
 
 

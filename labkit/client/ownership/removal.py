@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -13,8 +13,14 @@ from labkit.base.paths import LabPaths
 from labkit.base.polling import wait_until
 from labkit.client.engine_api import EngineApi
 from labkit.client.ownership import files, record
-from labkit.client.ownership.engine_objects import SERVICE_LABEL, Engine, identity
-from labkit.client.ownership.lab_objects import Lab, node_engine
+from labkit.client.ownership.engine_objects import (
+    SERVICE_LABEL,
+    VOLUME_LABEL,
+    Engine,
+    identity,
+    labels_of,
+)
+from labkit.client.ownership.lab_objects import Lab, foreign_swarm_objects, node_engine
 from labkit.client.ownership.record import Entry
 from labkit.client.spawn import ensure_daemon
 
@@ -183,15 +189,17 @@ def remove(
     *,
     restoring: bool = False,
     only: Callable[[Entry], bool] | None = None,
+    also: Sequence[Entry] = (),
 ) -> Removal:
-    """Remove what `owner`, or one of its steps, has recorded and `only` selects.
+    """Remove what `owner`, or one of its steps, has recorded and `only` selects, and `also`.
 
     Whatever holds an object of the learner's is kept. So are base images, and the cluster and work
     directory when a step is removed. With `restoring`, the work directory is kept, and the cluster
     if the owner has changed neither its nodes nor its system objects.
     """
     files.record_written(keep_watching=True)
-    recorded = record.entries(owner)
+    recorded = [*record.entries(owner), *also]
+    recorded += _unfinished_swarms(recorded)
     chosen = [e for e in recorded if step in (None, e.step) and (only is None or only(e))]
     changed = {entry.id for entry in recorded if entry.kind == "change"}
     spared = {"directory", "change"} if restoring or step is not None else set()
@@ -213,6 +221,19 @@ def remove(
         remover.remaining += [entry for entry in chosen if entry.kind == "change"]
     record.forget(owner, [entry for entry in chosen if entry not in remover.remaining])
     return remover.result
+
+
+def _unfinished_swarms(recorded: list[Entry]) -> list[Entry]:
+    """Return the entries that `swarm init` would have added, had it not been interrupted."""
+    added = []
+    for entry in recorded:
+        if entry.detail.get("is_label"):
+            engine = node_engine(entry.place)
+            with closing(engine.client), suppress(LabkitError):
+                swarm = engine.send("GET", "/swarm")
+                if labels_of(swarm).get(VOLUME_LABEL) == entry.id:
+                    added.append(entry._replace(id=swarm["ID"], detail={}))
+    return [entry for entry in added if entry not in recorded]
 
 
 class _Remover:
@@ -290,6 +311,8 @@ class _Remover:
                 self._require_empty(lab.foreign_on_node(self._recorded, entry.name))
                 lab.send("DELETE", "/v1/nodes", {"names": [entry.name]})
             else:
+                if details["ControlAvailable"]:  # of a second swarm in this lab
+                    self._require_empty(foreign_swarm_objects(self._engine(entry), self._recorded))
                 self._engine(entry).send("POST", "/swarm/leave", force=True)
         elif not self._remove_from_engine(entry, details):
             return

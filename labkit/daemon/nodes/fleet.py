@@ -122,6 +122,12 @@ class Fleet:
             raise Conflict("no swarm is up in this lab", hint="labkit swarm up --managers 3")
         return swarm
 
+    def swarm_id(self) -> str:
+        """Return the swarm's ID as `docker info` shows it, or "" without a swarm of real nodes."""
+        swarm = self._any_swarm()
+        control = self._controls.all.get(swarm.cluster) if isinstance(swarm, NodesSwarm) else None
+        return str(control.options.get("cluster_id", "")) if control else ""
+
     def joined_nodes(self) -> list[str]:
         """Return the running nodes that were joined to the swarm by hand."""
         swarm = self._any_swarm()

@@ -317,7 +317,8 @@ def _difference(drill: Drill) -> str:
 
 def _remove(call: Call, drill: Drill, state: dict[str, Any]) -> None:
     with open_runner(call, drill, state["parent"]) as runner:
-        runner.remove()
+        for sentence in runner.remove():
+            say(call, f"The drill {sentence}." if sentence.startswith("kept") else sentence)
     session.save_state(_STATE, None)
 
 

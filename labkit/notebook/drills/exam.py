@@ -274,7 +274,8 @@ def finish(call: Call) -> None:
     for number, drill in tasks.items():
         if number in opened or number in state["building"]:
             with open_runner(call, drill, "") as runner:
-                runner.remove()
+                for sentence in runner.remove():
+                    say(call, f"Task {number}: {sentence}")
     for number, drill in opened.items():
         session.record_drill(drill, is_right=number in solved)
     session.save_state(_STATE, None)

@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-import os
 import re
 import shlex
-import shutil
 import sys
 from collections.abc import Iterator
-from contextlib import suppress
 from io import BytesIO
 from pathlib import Path
 from typing import Any
@@ -17,17 +14,17 @@ from labkit.base.disk_space import require_free_space
 from labkit.base.errors import (
     CommandError,
     Conflict,
-    Forbidden,
-    NotFound,
     SystemFailure,
-    Unavailable,
 )
 from labkit.base.paths import LabPaths
 from labkit.base.polling import wait_until
 from labkit.client import Client, LabClient
+from labkit.client.ownership import record
+from labkit.client.ownership.actor import OWNER_VARIABLE, acting_for
 from labkit.commands import docker_cli, kubectl
 from labkit.commands.surface import BufferSurface
 from labkit.notebook.drills.catalog.shop import PAGE
+from labkit.notebook.drills.cleanup import owner_of, remove_drill
 from labkit.notebook.drills.drill import Drill
 from labkit.notebook.drills.model import Fault
 from labkit.notebook.grading.instant import local_world
@@ -46,10 +43,11 @@ def command_lines(script: str) -> list[tuple[str, str]]:
     return _COMMAND.findall(script.replace("\\\n", ""))
 
 
-def _file_text(name: str, text: str) -> str:
+def _file_text(name: str, text: str, owner: str) -> str:
     """Return a file as the learner gets it. A script's `docker` is labkit's, from any shell."""
     preamble = (
         '#!/bin/sh\ncd "$(dirname "$0")" || exit\n'
+        f"export {OWNER_VARIABLE}={shlex.quote(owner)}\n"
         f'docker() {{ {shlex.quote(sys.executable)} -P -m labkit.cli docker "$@"; }}\n\n'
     )
     return preamble + text if name.endswith(".sh") else text
@@ -88,11 +86,12 @@ class Runner:
             if program == "sh":
                 output += self.run((self.directory / args[0]).read_text("utf-8"), check=check)
                 continue
-            code, surface = self._run_command(program, args, stdin)
-            for _ in range(_RETRIES):
-                # Swarm refuses an update if the service changed after the client read it.
-                if "update out of sequence" in surface.stderr:
-                    code, surface = self._run_command(program, args, stdin)
+            with acting_for(owner_of(self.drill)):
+                code, surface = self._run_command(program, args, stdin)
+                for _ in range(_RETRIES):
+                    # Swarm refuses an update if the service changed after the client read it.
+                    if "update out of sequence" in surface.stderr:
+                        code, surface = self._run_command(program, args, stdin)
             if code == _INTERRUPTED:  # the clients turn Ctrl-C into an exit status
                 raise KeyboardInterrupt
             if code and check:
@@ -117,10 +116,17 @@ class Runner:
 
     def write(self, files: dict[str, str]) -> None:
         """Write the application's files."""
+        owner = owner_of(self.drill)
+        record.add(
+            *(
+                record.Entry(owner, "", "file", "", "-", str(self.directory / name))
+                for name in files
+            )
+        )
         try:
             self.directory.mkdir(parents=True, exist_ok=True)
             for name, text in files.items():
-                (self.directory / name).write_text(_file_text(name, text), encoding="utf-8")
+                (self.directory / name).write_text(_file_text(name, text, owner), encoding="utf-8")
         except OSError as error:
             raise SystemFailure(
                 f"cannot write the drill's files to {self.directory}: {error.strerror}",
@@ -201,47 +207,22 @@ class Runner:
         for fault in self.drill.faults:
             self.run(fault.repair)
 
-    def remove(self) -> None:
-        """Remove the drill's files, and all objects that carry its name."""
-        if self.drill.scenario.name == "kubernetes":
-            self._remove_namespace()
-        else:
-            if self.drill.scenario.name == "swarm" and self._is_in_swarm():
-                self._leave_swarm()
-            wait_until(self._remove_objects, _READY_S, every_s=_POLL_S)
-        with suppress(FileNotFoundError):
-            if Path.cwd().is_relative_to(self.directory):
-                os.chdir(self.directory.parent)  # a notebook's kernel needs a working directory
-        shutil.rmtree(self.directory, ignore_errors=True)
-
-    def _leave_swarm(self) -> None:
-        """Leave the swarm, unless it is one that the learner has created since."""
-        configs = self.run("docker config ls -q --filter name=<app>-server", check=False)
-        if configs.strip():
-            self.run("docker rm -f <client>\ndocker swarm leave --force", check=False)
+    def remove(self) -> list[str]:
+        """Remove the drill's objects and files, and return sentences on what was kept."""
+        is_kubernetes = self.drill.scenario.name == "kubernetes"
+        if is_kubernetes and self._lab.json("GET", "/v1/kube")["state"] != "absent":
+            self._start_cluster()
+        return remove_drill(self.drill, self.directory)
 
     def _start_cluster(self) -> None:
-        self._lab.json("POST", "/v1/kube", {"nodes": 0, "hollow": 0})
-
-    def _remove_namespace(self) -> None:
-        if self._lab.json("GET", "/v1/kube")["state"] != "absent":
-            self._start_cluster()
-            self.run("kubectl delete namespace <app> --ignore-not-found --timeout 60s")
-            self.run("kubectl delete crd coupons.<app>.test --ignore-not-found")
-
-    def _remove_objects(self) -> bool:
-        """Try to remove each Docker object, and return whether none is left."""
-        for kind, name in self._objects():
-            # It may be in use, gone with another object, or an overlay that is being torn down.
-            with suppress(Conflict, Forbidden, NotFound, Unavailable):
-                self._docker.request("DELETE", f"/{kind}/{name}", query={"force": True, "v": True})
-        return not any(self._objects())
+        with acting_for(None):  # it outlives the drill, whoever's cell starts it
+            self._lab.json("POST", "/v1/kube", {"nodes": 0, "hollow": 0})
 
     def _is_in_swarm(self) -> bool:
         return bool(self._docker.json("GET", "/info")["Swarm"]["LocalNodeState"] != "inactive")
 
     def _objects(self) -> Iterator[tuple[str, str]]:
-        """Yield the kind and name of the drill's Docker objects, in the order of removal."""
+        """Yield the kind and name of each Docker object with a name like the drill's."""
         app = self.drill.values["app"]
         get = self._docker.json
         containers = get("GET", "/containers/json", query={"all": True})
@@ -250,8 +231,7 @@ class Runner:
             "networks": [network["Name"] for network in get("GET", "/networks")],
             "volumes": [volume["Name"] for volume in get("GET", "/volumes")["Volumes"] or ()],
         }
+        images = get("GET", "/images/json")
+        names["images"] = [tag for image in images for tag in image.get("RepoTags") or ()]
         for kind, existing in names.items():
-            yield from ((kind, name) for name in existing if re.match(f"{app}[-_]", name))
-        query = {"all": True, "filters": {"label": [f"labkit.drill={app}"]}}
-        for kind in ("containers", "images"):  # a failed build leaves a container with any name
-            yield from ((kind, obj["Id"]) for obj in get("GET", f"/{kind}/json", query=query))
+            yield from ((kind, name) for name in existing if re.match(f"{app}[-_:/]", name))

@@ -30,12 +30,14 @@ class _Loaded:
     """The extension's state: the session, created on load, and the notebook, on first use."""
 
     def __init__(self, shell: Any) -> None:
+        from labkit.notebook.magics.exercise_setup import ExerciseSetup
         from labkit.notebook.magics.outdated_kernel import UpdateWatcher
         from labkit.notebook.magics.session import Session
         from labkit.notebook.magics.shell_escapes import ShellEscapes
 
         self.session = Session()
         self.shell_escapes = ShellEscapes()
+        self.exercise_setup = ExerciseSetup(shell)
         self.update_watcher = UpdateWatcher(shell)
         self._shell = shell
         self._notebook: Notebook | None = None
@@ -93,6 +95,7 @@ def load_ipython_extension(ipython: Any) -> None:
     ipython.events.register("pre_run_cell", loaded.shell_escapes.before_cell)
     ipython.events.register("post_run_cell", loaded.shell_escapes.after_cell)
     loaded.update_watcher.install()
+    loaded.exercise_setup.install()
     matcher = completion.install(ipython, loaded.notebook)
     setattr(ipython, _ATTRIBUTE, (loaded, matcher))
     # A grader that starts thousands of kernels needs a daemon only if a cell uses one.
@@ -116,6 +119,7 @@ def unload_ipython_extension(ipython: Any) -> None:
     ipython.events.unregister("pre_run_cell", loaded.shell_escapes.before_cell)
     ipython.events.unregister("post_run_cell", loaded.shell_escapes.after_cell)
     loaded.update_watcher.uninstall()
+    loaded.exercise_setup.uninstall()
     loaded.shell_escapes.after_cell()
     if loaded.session.has_jobs:
         loaded.session.jobs.stop_all()

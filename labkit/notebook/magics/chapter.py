@@ -228,6 +228,8 @@ def leave(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int
     """
     from labkit.client.ownership import record, removal
 
+    if words[:1] == ["exercise"]:
+        return _leave_exercise(words[1:], surface)
     number = words[0].zfill(2) if words else os.environ.get(CHAPTER_VARIABLE)
     number = number or os.environ.get(_LEFT_VARIABLE)  # the last cell, run twice
     if not number:
@@ -255,6 +257,21 @@ def leave(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int
         surface.err(f"{for_terminal(sentence)}\n")
     if not result.kept and not result.failed:
         _end_separation(surface)
+    return 1 if result.failed else 0
+
+
+def _leave_exercise(words: list[str], surface: NotebookSurface) -> int:
+    from labkit.client.ownership import removal
+
+    if len(words) != 1:
+        raise InvalidParameter("%lab leave exercise needs a number", hint="%lab leave exercise 07")
+    number = words[0].zfill(2)
+    result = ownership.remove(f"exercise:{number}")
+    _forget_removed_node()
+    removed = removal.describe(result.removed)
+    summary = f"exercise {number}: " + (f"removed {removed}" if removed else "nothing to remove")
+    for sentence in (summary, *result.kept, *result.failed):
+        surface.out(f"{for_terminal(sentence)}\n")
     return 1 if result.failed else 0
 
 

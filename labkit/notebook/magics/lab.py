@@ -469,7 +469,11 @@ SUBCOMMANDS: dict[str, Subcommand] = {
     "chapter": Subcommand(
         "chapter NN", "Start a chapter and record what it creates", _begin_chapter
     ),
-    "leave": Subcommand("leave [NN]", "End a chapter and remove what it created", chapter.leave),
+    "leave": Subcommand(
+        "leave [[exercise] NN]",
+        "Remove what a chapter or an exercise's setup created",
+        chapter.leave,
+    ),
     "separate": Subcommand(
         "separate [off]", "Use a second lab in this notebook, beside your own", chapter.separate
     ),

@@ -104,14 +104,16 @@ async def change_node(call: Call[Lab]) -> web.Response:
 
 
 async def inventory(call: Call[Lab]) -> web.Response:
-    """GET /v1/inventory: return the IDs of the nodes and the cluster, for the ownership record."""
-    nodes = (await call.state.fleet()).nodes.all
+    """GET /v1/inventory: return the IDs of the nodes, swarm and cluster, for ownership."""
+    fleet = await call.state.fleet()
+    nodes = fleet.nodes.all
     cluster, cluster_nodes = await asyncio.to_thread(cluster_identity, call.state.paths)
     running = [n for n, node in nodes.items() if node.status == "running" and node.host is not None]
     return json_response(
         {
             "nodes": {name: node.record.id for name, node in nodes.items()},
             "running": running,
+            "swarm": fleet.swarm_id(),
             "cluster": cluster,
             "cluster_nodes": [name for name in cluster_nodes if name in nodes],
         }

@@ -55,7 +55,7 @@ _CACHES = frozenset({"__pycache__", ".ipynb_checkpoints", ".git", ".DS_Store"})
 _DISTINCTIVE_LENGTH = 20
 _MIN_MATCH_RATIO = 0.3
 
-_KEYS = ("title", "minutes", "images", "needs", "lab", "limits")
+_KEYS = ("title", "minutes", "images", "needs", "lab", "limits", "setup")
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,0 +1,193 @@
+"""Chapters, exercise setups and drills run beside a learner's own objects, and change none."""
+
+from __future__ import annotations
+
+import re
+import shutil
+import tomllib
+from collections.abc import Callable, Iterator
+from contextlib import closing
+from pathlib import Path
+from typing import Any
+
+import nbformat
+import pytest
+from nbclient import NotebookClient
+
+from labkit.base.paths import LabPaths
+from labkit.client import ownership
+from labkit.client.ownership import record, removal
+from labkit.notebook.course.progress import TOPICS
+from labkit.notebook.drills.drill import choose_drill
+from labkit.notebook.drills.runner import Runner
+
+from .conftest import ROOT, need_images, remove_everything
+from .decoys import Decoys, lab_api, names_in, succeed
+
+pytestmark = pytest.mark.namespaces
+
+CHAPTERS = sorted((ROOT / "notebooks").glob("[0-9]*.ipynb"))
+EXERCISES = [
+    path.parent
+    for path in sorted((ROOT / "exercises").glob("*/exercise.toml"))
+    if "setup" in tomllib.loads(path.read_text())
+]
+PART = re.compile(r"labkit\.part\(")
+
+
+def sample(values: list[Any], *quick: str) -> list[Any]:
+    """Return test parameters, all of them slow except those whose name starts with `quick`."""
+    names = [getattr(value, "stem", value) for value in values]
+    return [
+        pytest.param(
+            value, id=name, marks=pytest.mark.quick if name.startswith(quick) else pytest.mark.slow
+        )
+        for value, name in zip(values, names, strict=True)
+    ]
+
+
+@pytest.fixture
+def decoys(private_lab: LabPaths, monkeypatch: pytest.MonkeyPatch) -> Iterator[Decoys]:
+    monkeypatch.delenv("KUBECONFIG", raising=False)
+    decoys = Decoys()
+    yield decoys
+    decoys.remove()
+    if lab_api("GET", "/v1/inventory")["cluster"]:
+        lab_api("DELETE", "/v1/kube")
+    for owner in record.owners():
+        ownership.remove(owner)
+    remove_everything(private_lab)
+
+
+def code_cells(path: Path) -> list[Any]:
+    return [cell for cell in nbformat.read(path, 4).cells if cell.cell_type == "code"]
+
+
+def declared_in(cells: list[Any]) -> dict[str, Any]:
+    return dict(
+        next(c for c in cells if PART.search(c.source)).metadata.get("labkit", {}).get("names", {})
+    )
+
+
+def run(
+    cells: list[Any],
+    cwd: Path,
+    before_cell: Callable[[Any], None] | None = None,
+    *,
+    allow_errors: bool = False,
+) -> str:
+    """Run cells in a new kernel, and return all that they showed."""
+    notebook = nbformat.v4.new_notebook(cells=cells)
+    NotebookClient(
+        notebook,
+        timeout=300,
+        allow_errors=allow_errors,
+        resources={"metadata": {"path": str(cwd)}},
+        on_cell_execute=lambda cell, cell_index: before_cell and before_cell(cell),
+    ).execute()
+    return str([cell.outputs for cell in notebook.cells])
+
+
+@pytest.mark.parametrize("path", sample(CHAPTERS, "07"))
+def test_a_chapter_runs_beside_the_learners_work(
+    path: Path, decoys: Decoys, private_lab: LabPaths, tmp_path: Path
+) -> None:
+    need_images(private_lab, path)
+    number, cells = path.name[:2], code_cells(path)
+    names = names_in("\n".join(cell.source for cell in cells), declared_in(cells))
+    decoys.unused("before")
+    decoys.file(tmp_path / f"work-{number}" / "Dockerfile")
+    second_part = [cell for cell in cells if PART.search(cell.source)][1]
+
+    def work_in_a_terminal(cell: Any) -> None:
+        if cell.id == second_part.id:
+            decoys.unused("meanwhile")
+        elif cell.id == cells[-1].id:
+            decoys.heirs(f"labkit.chapter={number}")
+            decoys.under(names)
+            decoys.inside_clusters()
+            for directory in tmp_path.glob("work-*"):
+                decoys.file(directory / "notes.txt")
+
+    run(cells, tmp_path, work_in_a_terminal)
+    assert decoys.changed() == []
+    left = {entry.kind for entry in removal.existing(f"chapter:{number}")}
+    assert left <= {"swarm", "cluster", "node", "membership"}  # they hold a decoy
+    files = [path for path in tmp_path.rglob("*") if path.is_file()]
+    assert [path for path in files if path.read_bytes() != b"mine"] == []
+
+
+@pytest.mark.parametrize("path", sample(CHAPTERS, "08"))
+def test_a_chapter_whose_names_are_taken_says_so(
+    path: Path, decoys: Decoys, tmp_path: Path
+) -> None:
+    cells = code_cells(path)
+    source, declared = "\n".join(cell.source for cell in cells), declared_in(cells)
+    names = names_in(source, declared)
+    if "kubectl" in source:
+        decoys.cluster()
+    if "swarm" in source:
+        decoys.swarm()
+    decoys.under(names)
+    first = next(cell for cell in cells if PART.search(cell.source))
+    shown = run([first, cells[-1]], tmp_path, allow_errors=True)
+    assert decoys.changed() == []
+    if any(names.values()) or "%swarm up" in source:
+        assert "%lab separate" in shown
+
+
+@pytest.mark.parametrize("folder", sample(EXERCISES, "06"))
+def test_an_exercises_setup_leaves_the_learners_objects_alone(
+    folder: Path, decoys: Decoys, private_lab: LabPaths, tmp_path: Path
+) -> None:
+    need_images(private_lab, folder)
+    setup = tomllib.loads((folder / "exercise.toml").read_text())["setup"]
+    cells = code_cells(folder / f"{folder.name}.ipynb")
+    steps = [cell.metadata.get("nbgrader", {}) for cell in cells]
+    assert set(setup) <= {step.get("grade_id") for step in steps if not step.get("solution")}
+    first_task = next(index for index, step in enumerate(steps) if step.get("solution"))
+    cells = [
+        cell
+        for index, cell in enumerate(cells)
+        if index < first_task or steps[index].get("grade_id") in setup
+    ]
+    source = "\n".join(cell.source for cell in cells)
+    names = names_in(source, {"containers": ["treasure", "spare"]})
+    names["containers"].discard("warehouse")  # without its registry, the setup waits in vain
+    if "kubectl" in source and "kube start" not in source:
+        decoys.cluster()
+    if "swarm " in source:
+        decoys.swarm()
+    decoys.under(names)
+    decoys.unused("before")
+    copy = tmp_path / folder.name
+    shutil.copytree(folder, copy, ignore=shutil.ignore_patterns("*.toml", "*.py", "solution.*"))
+    leave = nbformat.v4.new_code_cell(f"%lab leave exercise {folder.name[:2]}")
+    shown = run([*cells, leave], copy, allow_errors=True)
+    assert f"exercise {folder.name[:2]}: " in shown
+    assert decoys.changed() == []
+
+
+@pytest.mark.parametrize("topic", sample(list(TOPICS), "volumes"))
+def test_a_drill_leaves_the_learners_objects_alone(
+    topic: str, decoys: Decoys, tmp_path: Path
+) -> None:
+    drill = choose_drill(list(TOPICS).index(topic), topic, 1)
+    app = drill.values["app"]
+    decoys.unused("before")
+    with closing(Runner(drill, tmp_path)) as runner:
+        runner.ensure_unused()
+        runner.build()
+        decoys.unused(f"{app}-notes")
+        decoys.heirs(f"labkit.drill={app}")
+        decoys.inside_clusters()
+        decoys.file(runner.directory / "notes.txt")
+        if drill.scenario.name == "docker":  # a repair by hand replaces a container
+            succeed(runner.fill("docker rm -f <web>"))
+            succeed(runner.fill("docker create --name <web> --network <front> <image> web"))
+        kept = runner.remove()
+    assert decoys.changed() == []
+    assert kept[-1] == f"kept the files that you added to {runner.directory}"
+    containers = succeed("docker ps -a --format {{.Names}}").split()
+    assert [name for name in containers if app in name] == [f"{app}-notes"]
+    shutil.rmtree(runner.directory)

@@ -1,0 +1,106 @@
+"""The ownership record survives bad days, and a work directory keeps the learner's files."""
+
+from __future__ import annotations
+
+import os
+import resource
+import signal
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+import labkit
+from labkit.base.errors import InvalidParameter, SystemFailure
+from labkit.client import ownership
+from labkit.client.ownership import Entry, record
+
+OWNER = "chapter:07"
+WRITER = """
+import sys
+from labkit.client.ownership import record
+for number in range(100):
+    kept, dropped = (record.Entry("chapter:07", "", kind, "", f"{sys.argv[1]}{number}", "")
+                     for kind in ("container", "volume"))
+    record.add(kept, dropped)
+    record.forget("chapter:07", [dropped])
+"""
+
+
+@pytest.fixture(autouse=True)
+def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    monkeypatch.setenv("LABKIT_HOME", str(tmp_path / "home"))
+    (tmp_path / "course").mkdir()
+    monkeypatch.chdir(tmp_path / "course")
+    return tmp_path / "home"
+
+
+def container(identifier: str) -> Entry:
+    return Entry(OWNER, "a", "container", "default", identifier, "web")
+
+
+def test_two_writers_lose_no_entry() -> None:
+    writers = [subprocess.Popen([sys.executable, "-c", WRITER, name]) for name in "ab"]
+    assert [writer.wait() for writer in writers] == [0, 0]
+    assert len({entry.id for entry in ownership.entries(OWNER)}) == 200
+    assert {entry.kind for entry in ownership.entries(OWNER)} == {"container"}
+
+
+def test_a_write_that_is_cut_off_is_named_and_damages_no_other_entry(home: Path) -> None:
+    record.add(container("first"))
+    size = (home / "owners" / f"{OWNER}.jsonl").stat().st_size
+    limits = resource.getrlimit(resource.RLIMIT_FSIZE)
+    handler = signal.signal(signal.SIGXFSZ, signal.SIG_IGN)
+    resource.setrlimit(resource.RLIMIT_FSIZE, (size + 10, limits[1]))
+    try:
+        with pytest.raises(SystemFailure, match="cannot record container web"):
+            record.add(container("second"))
+    finally:
+        resource.setrlimit(resource.RLIMIT_FSIZE, limits)
+        signal.signal(signal.SIGXFSZ, handler)
+    record.add(container("third"))
+    assert [entry.id for entry in ownership.entries(OWNER)] == ["first", "third"]
+
+
+def test_a_learners_cell_acts_for_nobody_even_within_a_chapter() -> None:
+    os.environ["LABKIT_CHAPTER"] = "07"
+    with ownership.acting_for(None):
+        assert ownership.current() is None
+        with ownership.acting_for(OWNER, "a"):
+            assert ownership.current() == (OWNER, "a")
+        with pytest.raises(InvalidParameter, match="belongs in a cell of a chapter"):
+            labkit.workdir()
+    assert ownership.current() == (OWNER, "")
+
+
+def test_a_work_directory_is_new_and_goes_with_its_files() -> None:
+    course = Path.cwd()
+    (course / "work-07").mkdir()
+    with ownership.acting_for(OWNER, "a"):
+        work = labkit.workdir()
+        (work / "site").mkdir()
+        os.chdir("site")
+        Path("index.html").write_text("1")
+    with ownership.acting_for(OWNER, "b"):
+        assert labkit.workdir() == work == course / "work-07-2"
+        Path("site/index.html").write_text("22")
+        Path("Dockerfile").write_text("FROM busybox")
+    ownership.remove(OWNER, "b")
+    assert [path.name for path in work.rglob("[!.]*")] == ["site", "index.html"]
+    assert ownership.remove(OWNER).kept == []
+    assert (Path.cwd(), os.listdir()) == (course, ["work-07"])
+
+
+def test_the_learners_files_and_edits_are_kept() -> None:
+    with ownership.acting_for(OWNER, "a"):
+        work = labkit.workdir()
+        for name in ("edited", "overwritten", "untouched"):
+            Path(name).write_text("the chapter's")
+    for name in ("edited", "overwritten", "added"):
+        Path(name).write_text("mine")
+    with ownership.acting_for(OWNER, "a"):
+        Path("overwritten").write_text("the chapter's")
+    assert "you added or edited" in ownership.remove(OWNER).kept[0]
+    files = {path.name: path.read_text() for path in work.iterdir()}
+    assert files == dict.fromkeys(("added", "edited", "overwritten.yours"), "mine")
