@@ -209,7 +209,7 @@ def test_a_cluster_and_a_namespace_go_only_if_they_hold_nothing_of_the_learners(
     chapter("kubectl create deployment web --image busybox -- sleep 1d")
     chapter("kubectl apply --server-side -f -", STATEFUL_SET)
     assert wait_until(lambda: learner("kubectl get pods,pv -o name").count("/") == 3, 60)
-    chapter("kubectl label pods -l app=web seen=yes")
+    chapter("kubectl label pods -l app=web --overwrite app=released")
     learner("kubectl create configmap mine -n shop")
     assert_refused("kubectl delete configmap mine -n shop")
     assert_refused("kubectl delete namespace shop")

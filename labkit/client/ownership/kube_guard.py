@@ -98,6 +98,9 @@ class KubeGuard(Guard):
                 raise self._refused(title(value), reason)
             if is_deleted:  # its dependents may outlive it, and then name no owner
                 self._record_dependents(value)
+            elif value["metadata"]["uid"] not in self.ids("object"):  # its owner may release it
+                collection = self.cluster.path_of(value).rpartition("/")[0]
+                record.add(self.entry_for(value, collection)._replace(step=""))
             return
         namespace = value["metadata"].get("namespace")
         if namespace and is_system(value):
@@ -123,7 +126,7 @@ class KubeGuard(Guard):
         for collection in (f"/apis/apps/v1/{scope}/replicasets", f"/api/v1/{scope}/pods"):
             record.add(
                 *(
-                    self.entry_for(item, collection)
+                    self.entry_for(item, collection)._replace(step="")
                     for item in self.cluster.items(collection)
                     if any(r["uid"] == uid for r in item["metadata"].get("ownerReferences") or ())
                 )
