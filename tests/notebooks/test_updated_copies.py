@@ -15,9 +15,10 @@ from labkit.notebook.course.learner_copy import copy_course
 from labkit.notebook.course.lesson import learners_form, read_lesson, source_of
 from labkit.notebook.course.predictions import stored_predictions
 from labkit.notebook.course.progress import parts_done
+from labkit.notebook.course.released import earlier_steps
 from labkit.notebook.course.review import cards
 
-from .conftest import ROOT
+from .conftest import ROOT, clients
 
 # It runs on the release's own code, under the names that both releases have.
 FINISH_COURSE = """
@@ -110,3 +111,24 @@ def test_both_versions_of_an_updated_chapter_run(tmp_path):
         is_earlier = ".earlier" in path.name
         assert ("is an earlier version of chapter 04" in outputs) == is_earlier
         assert not is_earlier or ("Not yet" not in outputs and "It happened" not in outputs)
+
+
+@pytest.mark.namespaces
+def test_an_earlier_version_prunes_only_what_its_own_cells_created(lab):
+    step = min(earlier_steps("08"))
+    cells = [
+        ("part", 'import labkit; labkit.learn("08.1", earlier=True)'),
+        ("added-by-the-learner", "%docker network create mine"),
+        (step, "%docker network create theirs"),
+        (step, "%docker network prune -f"),
+    ]
+    script = (
+        "from IPython import InteractiveShell\n"
+        f"for cell_id, source in {cells!r}:\n"
+        "    InteractiveShell.instance().run_cell(source, cell_id=cell_id).raise_error()"
+    )
+    subprocess.run([sys.executable, "-c", script], check=True)
+    with clients(lab) as (docker, _):
+        names = {network["Name"] for network in docker.json("GET", "/networks")}
+        assert names & {"mine", "theirs"} == {"mine"}
+        docker.request("DELETE", "/networks/mine")
