@@ -212,7 +212,7 @@ def _describe(call: Call, drill: Drill, state: dict[str, Any]) -> None:
 def _record_once(drill: Drill, state: dict[str, Any], *, is_right: bool) -> None:
     if not state.get("recorded"):
         session.record_drill(drill, is_right=is_right)
-        session.save_state(_STATE, {**state, "recorded": True})
+        session.change_state(_STATE, state, recorded=True)
 
 
 def _lesson(drill: Drill, fault: Fault) -> str:
@@ -258,7 +258,7 @@ def hint(call: Call) -> None:
     shown = state["shown"] if isinstance(state.get("shown"), list) else []
     if unseen := [key for key in hints if key not in shown]:
         shown = [*shown, unseen[0]]
-        session.save_state(_STATE, {**state, "hints": state["hints"] + 1, "shown": shown})
+        session.change_state(_STATE, state, hints=state["hints"] + 1, shown=shown)
     for number, (key, text) in enumerate(hints.items(), 1):
         if key in shown:
             say(call, f"Hint {number} of {len(hints)}. {drill.fill(text)}")

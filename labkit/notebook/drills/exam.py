@@ -183,6 +183,7 @@ def _show_table(call: Call, columns: tuple[str, ...], rows: list[tuple[str, ...]
     call.surface.table(Table.aligned(columns, rows, records))
 
 
+@session.build_lock()
 def start(call: Call) -> None:
     """Run `exam start`."""
     if _stored():
@@ -234,6 +235,7 @@ def task(call: Call) -> None:
     say(call, session.describe(call, tasks[number], ""))
 
 
+@session.build_lock()
 def submit(call: Call) -> None:
     """Run `exam submit`. As in an exam, the result is not shown."""
     tasks, state = _current(call)
@@ -248,6 +250,7 @@ def submit(call: Call) -> None:
     say(call, f"Task {state['open']} is recorded ({_time_left(state)}).")
 
 
+@session.build_lock()
 def finish(call: Call) -> None:
     """Run `exam finish`."""
     tasks, state = _current(call)

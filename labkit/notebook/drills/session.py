@@ -19,7 +19,7 @@ from labkit.base.polling import wait_until
 from labkit.base.sanitize import for_terminal
 from labkit.client import Client
 from labkit.commands.grammar.tree import Call
-from labkit.notebook.common.answers import answers_file, read_answers, record
+from labkit.notebook.common.answers import answers_file, read_answers, record, update
 from labkit.notebook.common.style import as_code, with_style
 from labkit.notebook.course.files import course_files
 from labkit.notebook.course.index import chapters
@@ -34,6 +34,7 @@ __all__ = [
     "as_typed",
     "becomes_solved",
     "build_lock",
+    "change_state",
     "chapter_title",
     "describe",
     "fill_for_learner",
@@ -69,6 +70,18 @@ def load_state(name: str, **fields: type) -> dict[str, Any]:
 def save_state(name: str, state: dict[str, Any] | None) -> None:
     """Store the state of a command."""
     record(name, state, exercise=FILE)
+
+
+def change_state(name: str, loaded: dict[str, Any], **changes: Any) -> None:
+    """Change fields of a drill's state, unless another command has ended or replaced the drill."""
+
+    def change(stored: Any) -> Any:
+        is_same = isinstance(stored, dict) and all(
+            stored.get(field) == loaded[field] for field in ("seed", "names")
+        )
+        return {**stored, **changes} if is_same else stored
+
+    update(name, change, exercise=FILE)
 
 
 def is_known(names: Sequence[object]) -> bool:
@@ -155,7 +168,7 @@ def build_lock() -> Iterator[None]:
             fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             raise Conflict(
-                "another command is building a drill or an exam task",
+                "another command is building a drill, or working on the exam",
                 hint="wait until it ends, and run this command again",
             ) from None
         yield

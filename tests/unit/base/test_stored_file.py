@@ -9,6 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from labkit import cli
 from labkit.base.errors import InvalidParameter, SystemFailure
 from labkit.base.stored_file import replace_file
 from labkit.client.kubeconfig import read_config
@@ -17,6 +18,7 @@ from labkit.commands.docker.registry import credentials
 from labkit.commands.surface import BufferSurface
 from labkit.notebook.common.answers import MAX_BYTES, read_answers, record
 from labkit.notebook.course.progress import record_step, steps_done
+from labkit.notebook.drills import session
 
 
 @pytest.fixture
@@ -42,6 +44,26 @@ def test_processes_keep_each_others_answers(answers):
 def test_concurrent_steps_are_all_recorded():
     concurrently(lambda step: record_step("01", step))
     assert len(steps_done("01")) == 24
+
+
+@pytest.mark.usefixtures("answers")
+def test_a_late_change_of_a_drill_keeps_other_changes_and_does_not_revive_it():
+    loaded = {"seed": 1, "names": ["fault"], "hints": 0}
+    session.save_state("drill", loaded)
+    session.change_state("drill", loaded, recorded=True)
+    session.change_state("drill", loaded, hints=1)
+    assert session.load_state("drill") == {**loaded, "recorded": True, "hints": 1}
+    session.save_state("drill", None)
+    session.change_state("drill", loaded, hints=2)
+    assert session.load_state("drill") == {}
+
+
+@pytest.mark.parametrize("command", ["submit", "finish"])
+def test_one_command_at_a_time_changes_the_exam(command, tmp_path, monkeypatch, capsys):
+    monkeypatch.setenv("LABKIT_HOME", str(tmp_path))
+    with session.build_lock():
+        assert cli.main(["exam", command]) != 0
+    assert "working on the exam" in capsys.readouterr().err
 
 
 def test_concurrent_logins_are_all_stored(tmp_path, monkeypatch):
