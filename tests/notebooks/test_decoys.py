@@ -136,6 +136,29 @@ def test_a_chapter_whose_names_are_taken_says_so(
         assert "%lab separate" in shown
 
 
+@pytest.mark.slow
+def test_a_separate_lab_leaves_the_learners_lab_alone(
+    decoys: Decoys, private_lab: LabPaths, tmp_path: Path
+) -> None:
+    decoys.docker("container", "db", "create --name db busybox")
+    decoys.swarm()
+    require = "require_names('90', {'containers': ['db'], 'swarm': True})"
+    sources = [
+        f"%load_ext labkit\nfrom labkit.notebook.magics.chapter import require_names\n{require}",
+        "%lab separate",
+        f"{require}\n%lab chapter 90\n%docker swarm init\n%docker volume create db",
+        "import labkit\nlabkit.answer('shared', 1)",
+        "%lab leave 90",
+        "%docker ps -a --format 'back with {{.Names}}'",
+    ]
+    shown = run(list(map(nbformat.v4.new_code_cell, sources)), tmp_path, allow_errors=True)
+    assert "yours: container db, the swarm" in shown
+    assert "removed the swarm; volume db" in shown
+    assert "back with db" in shown
+    assert "shared" in (private_lab.home / "answers/notebook.json").read_text()
+    assert decoys.changed() == []
+
+
 @pytest.mark.parametrize("folder", sample(EXERCISES, "06"))
 def test_an_exercises_setup_leaves_the_learners_objects_alone(
     folder: Path, decoys: Decoys, private_lab: LabPaths, tmp_path: Path

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
@@ -11,6 +12,8 @@ import pytest
 from labkit.base.errors import Forbidden
 from labkit.base.polling import wait_until
 from labkit.client import LabClient, ownership
+from labkit.client.ownership import helm
+from labkit.notebook.common.cell_rerun import begin_step
 from tests.notebooks.decoys import succeed as learner
 from tests.notebooks.decoys import terminal as run
 
@@ -143,6 +146,14 @@ def test_a_step_is_removed_alone_and_what_the_learner_uses_is_kept() -> None:
     remove_cleanly()
 
 
+def test_begin_step_makes_room_for_a_cell_that_runs_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("LABKIT_CHAPTER", "07")
+    for step, renews, status in (("a", True, 0), ("a", True, 0), ("a", False, 1), ("b", True, 1)):
+        begin_step(step, renews=renews)
+        assert min(run("docker create --name web busybox")[0], 1) == status
+    remove_cleanly()
+
+
 def test_a_swarm_goes_only_if_it_holds_nothing_of_the_learners() -> None:
     shape = {"managers": 1, "workers": 1, "clock": "fast"}
     first = lab_api("POST", "/v1/swarm", shape, "chapter:12")["id"]
@@ -229,4 +240,25 @@ def test_a_cluster_and_a_namespace_go_only_if_they_hold_nothing_of_the_learners(
     assert_refused("kubectl cordon kube-1")
     remove_cleanly()
     assert "settings" not in learner("kubectl get configmaps")
+    lab_api("DELETE", "/v1/kube")
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(not shutil.which("helm"), reason="needs helm")
+def test_helms_releases_are_recorded_and_the_learners_are_refused(capsys) -> None:
+    Path("chart/templates").mkdir(parents=True)
+    Path("chart/Chart.yaml").write_text("{apiVersion: v2, name: chart, version: 1.0.0}")
+    Path("chart/templates/settings.yaml").write_text(
+        "apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: {{ .Release.Name }}\n"
+    )
+    lab_api("POST", "/v1/kube", {})
+    assert helm.main(["install", "mine", "./chart"]) == 0
+    with ownership.acting_for(CHAPTER):
+        assert helm.main(["install", "berlin", "./chart"]) == 0
+        assert helm.main(["upgrade", "berlin", "./chart"]) == 0
+        assert helm.main(["uninstall", "mine"]) == 1
+    assert "chapter 07 did not create it" in capsys.readouterr().err
+    remove_cleanly()
+    left = learner("kubectl get configmaps,secrets -o name")
+    assert (left.count("mine"), left.count("berlin")) == (2, 0)
     lab_api("DELETE", "/v1/kube")

@@ -113,6 +113,8 @@ class EngineGuard(Guard):
                 raise self.refusal(f"the files of node {self.place}")
 
     def _require(self, kind: str, name: str, *, is_pull: bool) -> None:
+        if kind == "container" and name in self.ids(kind):
+            return  # `docker run` names its container by ID, which saves a request
         details = self.engine.inspect(kind, name)
         if not details or self.engine.owns(self.permitted, kind, details, full_tag(name)):
             return

@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING, Any, Self
 
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, NotFound, SystemFailure
 from labkit.base.quantities import parse_bytes
+from labkit.client import ownership
 from labkit.notebook.common.statuses import report_status
 
 if TYPE_CHECKING:
@@ -96,8 +97,8 @@ class Box:
         self._failed_ops: set[str] = set()
         self._has_own_root = False
         labels = {}
-        if chapter := os.environ.get("LABKIT_CHAPTER"):
-            labels["labkit.chapter"] = chapter
+        if (actor := ownership.current()) and actor.chapter:
+            labels["labkit.chapter"] = actor.chapter
         for other in self._client.json("GET", "/v1/boxes"):
             if other["name"] == name:
                 self._client.json("DELETE", f"/v1/boxes/{other['id']}")

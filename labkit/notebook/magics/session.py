@@ -6,7 +6,7 @@ import os
 import threading
 import time
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any
 
 from labkit.base.paths import LabPaths
 from labkit.client.ownership import current
@@ -24,7 +24,7 @@ _AFTER_THE_CELL_S = 0.05
 
 
 class LabelledClient:
-    """A client whose objects carry a label, so that a chapter can remove exactly its own."""
+    """A client that labels the objects that it creates."""
 
     def __init__(self, client: Client, labels: Callable[[], Mapping[str, str]]) -> None:
         self._client = client
@@ -34,12 +34,7 @@ class LabelledClient:
         return getattr(self._client, name)
 
     def request(self, method: str, path: str, **arguments: Any) -> Any:
-        labelled = self._with_labels(method, path, arguments)
-        if (method, path) == ("POST", "/containers/create") and self._labels():
-            from labkit.notebook.common.cell_rerun import create_container
-
-            return create_container(self._client, labelled)
-        return self._client.request(method, path, **labelled)
+        return self._client.request(method, path, **self._with_labels(method, path, arguments))
 
     def open(self, method: str, path: str, **arguments: Any) -> Any:
         return self._client.open(method, path, **self._with_labels(method, path, arguments))
@@ -121,7 +116,7 @@ class Session:
             client = self._client
         if client.is_local_lab:
             self.ensure()
-        return cast("Client", LabelledClient(client, chapter_labels))
+        return client
 
     def lab(self) -> LabClient:
         """Return a client of labkit's own API."""
