@@ -35,7 +35,7 @@ def test_a_question_is_visible_and_a_solution_leaves_the_answer_alone(notebook, 
     page.page.evaluate(RUN, [0, ""])
     page.page.evaluate(RUN, [1, ""])
     page.page.get_by_role("radio").first.check()
-    answer = task.shown.replace(BLANK, "%docker create --name clock busybox sleep 1d")
+    answer = task.shown.replace(BLANK, "%docker create --name prepared alpine")
     for _ in range(3):
         assert page.page.evaluate(RUN, [2, answer]) == answer
     solution = page.page.locator("pre.lk-paste")

@@ -27,10 +27,10 @@ def wait(until, command, **fields):
 TASK = {
     "nudge": "See `docker volume --help`.",
     "mistakes": {"volumes": "The command is `volume`."},
-    "setup": "names = %docker volume ls -q",
+    "setup": "env = %docker volume ls -q",
     "requires": [
-        {"title": "the volume `notes` exists", "holds": "'notes' in names", "hint": "Name it."},
-        {"title": "it is the only new one", "holds": "len(names) == 2"},
+        {"title": "the volume `notes` exists", "holds": "env.count('notes')", "hint": "Name it."},
+        {"title": "it is the only new one", "holds": "len(env) == 2"},
     ],
 }
 SUM = {"text": "2 + 2", "holds": "total == 4", "nudge": "Add."}

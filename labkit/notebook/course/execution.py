@@ -157,7 +157,7 @@ def hidden(shell: Any) -> Iterator[Recording]:
 
 def execute(shell: Any, code: str, names: dict[str, Any]) -> None:
     """Run `code`, which may use magics, with `names` as its variables."""
-    source = shell.transform_cell(code)
+    source = _as_python(shell, code)
     with _shell_escapes(shell, code):
         exec(compile(source, shell.compile.cache(source), "exec"), names)  # noqa: S102 - the chapter's code
 
@@ -168,13 +168,18 @@ def evaluate(shell: Any, code: str, names: Mapping[str, Any] | None = None) -> A
     `code` may hold magics.
     """
     scope = dict(shell.user_ns if names is None else names)
-    tree = ast.parse(shell.transform_cell(code))
+    tree = ast.parse(_as_python(shell, code))
     last = tree.body.pop() if tree.body else None
     with _shell_escapes(shell, code):
         exec(compile(tree, "<outcome>", "exec"), scope)  # noqa: S102 - the chapter's own code
         if not isinstance(last, ast.Expr):
             raise InvalidParameter("the last line must be an expression: which choice came true")
         return eval(compile(ast.Expression(last.value), "<outcome>", "eval"), scope)  # noqa: S307
+
+
+def _as_python(shell: Any, code: str) -> str:
+    """Translate magics, without automagic, which would take the line `env["X"]` for `%env`."""
+    return str(shell.input_transformer_manager.transform_cell(code))
 
 
 def _shell_escapes(shell: Any, code: str) -> AbstractContextManager[None]:
