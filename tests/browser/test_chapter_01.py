@@ -57,20 +57,23 @@ def test_nothing_on_the_page_gives_an_answer_away(chapter):
 
 def test_a_learner_types_chooses_and_is_told_why(chapter):
     page = chapter(filled=False)
+    cells = learners_form(DOCUMENT)["cells"]
+    gap = next(index for index, cell in enumerate(cells) if BLANK in source_of(cell))
     run = "window.jupyterapp.commands.execute('notebook:run-cell-and-select-next')"
     page.page.evaluate("window.jupyterapp.shell.currentWidget.content.activeCellIndex = 1")
     page.page.evaluate(run)
     page.page.get_by_text("Part 1 of 3").wait_for(timeout=60_000)
     page.shoot(".jp-Notebook", "chapter-01-begins.png")
-    page.page.evaluate("window.jupyterapp.shell.currentWidget.content.activeCellIndex = 3")
+    page.page.evaluate(f"window.jupyterapp.shell.currentWidget.content.activeCellIndex = {gap}")
     page.page.evaluate(run)
     page.page.get_by_text("with your answer").wait_for()
     page.page.evaluate(
-        "() => { const cell = window.jupyterapp.shell.currentWidget.content.widgets[3];"
+        "gap => { const cell = window.jupyterapp.shell.currentWidget.content.widgets[gap];"
         " const model = cell.model.sharedModel;"
-        " model.setSource(model.source.replace('____', 'uname -n')); }"
+        " model.setSource(model.source.replace('____', 'uname -n')); }",
+        gap,
     )
-    page.page.evaluate("window.jupyterapp.shell.currentWidget.content.activeCellIndex = 3")
+    page.page.evaluate(f"window.jupyterapp.shell.currentWidget.content.activeCellIndex = {gap}")
     page.page.evaluate(run)
     # Another command than the chapter's own, and as right.
     page.page.get_by_text("Correct.").wait_for()
