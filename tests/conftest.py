@@ -76,10 +76,10 @@ def no_namespaces() -> str:
     """Why there can be no containers here, or an empty text."""
     from labkit.host.isolation.probe import probe
 
-    found = probe()
-    if found.mode != "hollow":
+    capabilities = probe()
+    if capabilities.mode != "hollow":
         return ""
-    return f"no containers here: {found.reasons[0].name}: {found.reasons[0].found}"
+    return f"no containers here: {capabilities.reasons[0].name}: {capabilities.reasons[0].found}"
 
 
 def no_mounted_root() -> str:
@@ -89,16 +89,16 @@ def no_mounted_root() -> str:
     machine's root; a lab's anchor makes its own tree a true root, a bare runtime cannot.
     """
     question = "import sys; from labkit.base.syscalls import in_chroot; sys.exit(in_chroot())"
-    done = subprocess.run([sys.executable, "-c", question], capture_output=True, check=False)
-    return "needs a root of its own: this is a chroot" if done.returncode else ""
+    result = subprocess.run([sys.executable, "-c", question], capture_output=True, check=False)
+    return "needs a root of its own: this is a chroot" if result.returncode else ""
 
 
 def no_user_namespaces() -> str:
     """Why no user namespace can be made here, or an empty text (user_namespaces(7))."""
     attempt = "from labkit.base.syscalls import *; unshare(CLONE_NEWUSER)"
-    done = subprocess.run([sys.executable, "-c", attempt], capture_output=True, check=False)
+    result = subprocess.run([sys.executable, "-c", attempt], capture_output=True, check=False)
     refused = "needs user namespaces: the kernel refuses to make one here"
-    return "" if done.returncode == 0 else refused
+    return "" if result.returncode == 0 else refused
 
 
 def no_other_ids() -> str:

@@ -10,7 +10,7 @@ def has_own(box, kind):
     return box["namespaces"][kind] != box["host_namespaces"][kind]
 
 
-def own(world, kind):
+def own_namespace(world, kind):
     """The jail's namespace of one kind must differ from the host's."""
     isolated = has_own(world.box("jail"), kind)
     return expect(
@@ -39,7 +39,7 @@ def need_limits(world):
     ],
 )
 def hostname(world):
-    yield own(world, "uts")
+    yield own_namespace(world, "uts")
     box = world.box("jail")
     # Without a namespace of its own the name is the host's: renaming the host earns nothing.
     yield expect(
@@ -60,8 +60,8 @@ def hostname(world):
     ],
 )
 def processes(world):
-    yield own(world, "pid")
-    yield own(world, "mnt")
+    yield own_namespace(world, "pid")
+    yield own_namespace(world, "mnt")
     box = world.box("jail")
     yield expect(
         has_own(box, "mnt") and "/proc" in box["mounts"],
@@ -117,7 +117,7 @@ def root(world):
     ],
 )
 def network(world):
-    yield own(world, "net")
+    yield own_namespace(world, "net")
     box = world.box("jail")
     yield expect(
         box["interfaces"] == ["lo"] and box.get("lo_up", False),
@@ -194,19 +194,19 @@ def killed(world):
     ],
 )
 def twin(world):
-    made = world.container("twin")
-    yield expect(made.running, expected="running", found=made.state, look="docker ps -a")
-    host = made.details["HostConfig"]
+    container = world.container("twin")
+    yield expect(container.running, expected="running", found=container.state, look="docker ps -a")
+    host = container.details["HostConfig"]
     yield expect(
-        made.details["Config"]["Hostname"] == "jail",
+        container.details["Config"]["Hostname"] == "jail",
         expected="hostname jail",
-        found=made.details["Config"]["Hostname"],
+        found=container.details["Config"]["Hostname"],
         look="docker exec twin hostname",
     )
     yield expect(
-        0 < made.memory_bytes <= MEMORY,
+        0 < container.memory_bytes <= MEMORY,
         expected="at most 32 MiB of memory",
-        found=f"{made.memory_bytes} bytes" if made.memory_bytes else "no limit",
+        found=f"{container.memory_bytes} bytes" if container.memory_bytes else "no limit",
         look="docker inspect -f '{{.HostConfig.Memory}}' twin",
     )
     yield expect(

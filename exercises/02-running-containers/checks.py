@@ -10,14 +10,14 @@ FLOWERS = ("aster", "bluebell", "crocus", "daisy", "elder", "foxglove", "gentian
 
 def plan(seed):
     """The same draw as the exercise's own set-up cell makes."""
-    dice = random.Random(seed)
+    rng = random.Random(seed)
     names = list(FLOWERS)
-    dice.shuffle(names)
-    number = dice.randrange(1000, 10000)
+    rng.shuffle(names)
+    number = rng.randrange(1000, 10000)
     return {
         "treasure": names[0],
         "number": number,
-        "word": dice.choice(WORDS),
+        "word": rng.choice(WORDS),
         "polite": names[1],
         "failed": (names[2], names[3]),
         "finished": names[4],
@@ -26,9 +26,9 @@ def plan(seed):
     }
 
 
-def is_set_up(world, drawn):
+def is_set_up(world, scene):
     """Whether the containers that must survive are there: an untouched lab earns nothing."""
-    return all(world.find(name) is not None for name in drawn["keep"])
+    return all(world.find(name) is not None for name in scene["keep"])
 
 
 @check(
@@ -41,10 +41,10 @@ def is_set_up(world, drawn):
     ],
 )
 def treasure(world):
-    drawn = plan(world.seed)
+    scene = plan(world.seed)
     answer = world.answer("treasure")
     return expect(
-        str(answer).strip() == str(drawn["number"]),
+        str(answer).strip() == str(scene["number"]),
         expected="the number in that container's log",
         found=repr(answer),
         look="docker logs",
@@ -61,11 +61,11 @@ def treasure(world):
     ],
 )
 def renamed(world):
-    found = world.container("treasure")
-    drawn = plan(world.seed)
-    yield expect(found.running, expected="running", found=found.state, look="docker ps -a")
+    container = world.container("treasure")
+    scene = plan(world.seed)
+    yield expect(container.running, expected="running", found=container.state, look="docker ps -a")
     yield expect(
-        str(drawn["number"]) in world.logs("treasure"),
+        str(scene["number"]) in world.logs("treasure"),
         expected="the container with the treasure in its log",
         found="another container of that name",
         look="docker logs treasure",
@@ -82,17 +82,21 @@ def renamed(world):
     ],
 )
 def polite(world):
-    drawn = plan(world.seed)
-    found = world.container(drawn["polite"])
-    yield expect(found.state == "exited", expected="exited", found=found.state, look="docker ps -a")
+    scene = plan(world.seed)
+    container = world.container(scene["polite"])
     yield expect(
-        found.state == "exited" and found.exit_code == 0,
+        container.state == "exited", expected="exited", found=container.state, look="docker ps -a"
+    )
+    yield expect(
+        container.state == "exited" and container.exit_code == 0,
         expected="exit code 0",
-        found=f"exit code {found.exit_code}" if found.state == "exited" else "it has not exited",
+        found=f"exit code {container.exit_code}"
+        if container.state == "exited"
+        else "it has not exited",
         look="docker inspect -f '{{.State.ExitCode}}' NAME",
     )
     yield expect(
-        "goodbye" in world.logs(drawn["polite"]),
+        "goodbye" in world.logs(scene["polite"]),
         expected="a goodbye in its log",
         found="none",
         look="docker logs NAME",
@@ -134,22 +138,22 @@ def last_words(world):
     ],
 )
 def cleaned(world):
-    drawn = plan(world.seed)
-    there = is_set_up(world, drawn)
-    for name in drawn["failed"]:
+    scene = plan(world.seed)
+    is_ready = is_set_up(world, scene)
+    for name in scene["failed"]:
         yield expect(
-            there and world.find(name) is None,
+            is_ready and world.find(name) is None,
             expected=f"{name} removed",
             found="it still exists" if world.find(name) else "the setup cell was not run",
             look="docker ps -a",
         )
-    for name in (drawn["finished"], *drawn["keep"]):
-        found = world.find(name)
-        gone = all(world.find(other) is None for other in drawn["failed"])
+    for name in (scene["finished"], *scene["keep"]):
+        container = world.find(name)
+        is_removed = all(world.find(other) is None for other in scene["failed"])
         yield expect(
-            found is not None and gone,
+            container is not None and is_removed,
             expected=f"{name} kept, the failed ones gone",
-            found="removed" if found is None else "the failed ones are still there",
+            found="removed" if container is None else "the failed ones are still there",
             look="docker ps -a",
         )
 
@@ -164,11 +168,13 @@ def cleaned(world):
     ],
 )
 def spare(world):
-    found = world.container("spare")
-    yield expect(found.state == "exited", expected="exited", found=found.state, look="docker ps -a")
+    container = world.container("spare")
     yield expect(
-        found.state == "exited" and found.exit_code == 7,
+        container.state == "exited", expected="exited", found=container.state, look="docker ps -a"
+    )
+    yield expect(
+        container.state == "exited" and container.exit_code == 7,
         expected="exit code 7",
-        found=str(found.exit_code),
+        found=str(container.exit_code),
         look="docker ps -a",
     )

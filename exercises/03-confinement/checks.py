@@ -13,9 +13,11 @@ PAGE = "the page you need"
 
 def need_limits(world):
     """A machine that cannot enforce a limit is no student's fault."""
-    holds = {limit["name"]: limit["holds"] for limit in world.status().get("limits", [])}
+    allowed_capabilities = {
+        limit["name"]: limit["holds"] for limit in world.status().get("limits", [])
+    }
     for name in ("memory", "pids"):
-        if not holds.get(name, False):
+        if not allowed_capabilities.get(name, False):
             raise world.not_gradable(f"this machine enforces no {name} limits")
 
 
@@ -56,8 +58,8 @@ def serves(world):
 )
 def limits(world):
     need_limits(world)
-    held = world.confinement("suspect")["cgroup"]
-    memory, pids = held["memory"]["limit_bytes"], held["pids"]["limit"]
+    cgroup = world.confinement("suspect")["cgroup"]
+    memory, pids = cgroup["memory"]["limit_bytes"], cgroup["pids"]["limit"]
     yield serves(world)
     yield expect(
         0 < memory <= MEMORY,
@@ -96,7 +98,7 @@ def files(world):
         found="read-only" if closed else "a writable root file system",
         look="docker exec -u 0 suspect touch /bin/x",
     )
-    held = world.confinement("suspect")
+    confinement = world.confinement("suspect")
     # held["uid"] is the UID outside the user namespace, which is not 0 in a rootless lab.
     uids = world.exec("suspect", ["grep", "Uid:", "/proc/1/status"]).stdout.split()[1:]
     yield expect(
@@ -106,7 +108,7 @@ def files(world):
         look="docker exec suspect id",
     )
     yield expect(
-        held["no_new_privs"],
+        confinement["no_new_privs"],
         expected="no new privileges",
         found="setuid programs can gain privileges",
         look="docker exec suspect grep NoNewPrivs /proc/1/status",
@@ -130,8 +132,10 @@ def files(world):
 )
 def kernel(world):
     yield serves(world)
-    held = world.confinement("suspect")
-    left = sorted({name for one in held["capabilities"].values() for name in one})
+    confinement = world.confinement("suspect")
+    left = sorted(
+        {name for capability in confinement["capabilities"].values() for name in capability}
+    )
     yield expect(
         not left,
         expected="no capability in any set",
@@ -139,9 +143,9 @@ def kernel(world):
         look="docker exec suspect grep Cap /proc/1/status",
     )
     yield expect(
-        held["seccomp"]["mode"] == "filter",
+        confinement["seccomp"]["mode"] == "filter",
         expected="a seccomp filter",
-        found=held["seccomp"]["mode"],
+        found=confinement["seccomp"]["mode"],
         look="docker exec suspect grep Seccomp /proc/1/status",
     )
 

@@ -5,26 +5,26 @@ from labkit.notebook.grading.checks import check, expect
 PAGES = [f"/srv/page{number}" for number in range(1, 7)]
 
 
-def says(answer, number):
+def is_number(answer, number):
     """Whether an answer is that number, typed as one or as text."""
     return str(answer).strip() == str(number)
 
 
-def seen(world, image, path):
+def read_file(world, image, path):
     """The content of a file as a container of the image sees it, or None."""
     folder, _, name = path.rpartition("/")
     entries = world.layers(image, folder or "/")["folders"][folder or "/"]["entries"]
-    layer = next((one["layer"] for one in entries if one["name"] == name), 0)
+    layer = next((entry["layer"] for entry in entries if entry["name"] == name), 0)
     return dict(world.in_layers(image, path)).get(layer)
 
 
 def numbers(world):
     """Path → the layer it is seen from, in library:1."""
-    found = world.layers("library:1", "/srv", "/app")["folders"]
+    folders = world.layers("library:1", "/srv", "/app")["folders"]
     return {
         f"{folder}/{entry['name']}": entry["layer"]
         for folder in ("/srv", "/app")
-        for entry in found[folder]["entries"]
+        for entry in folders[folder]["entries"]
     }
 
 
@@ -42,11 +42,11 @@ def numbers(world):
     ],
 )
 def origins(world):
-    there = numbers(world)
+    existing = numbers(world)
     for key, path in (("menu", "/srv/menu"), ("state", "/app/state")):
         answer = world.answer(key)
         yield expect(
-            says(answer, there[path]),
+            is_number(answer, existing[path]),
             expected=f"the number of the layer that {path} comes from",
             found=repr(answer),
             look="%lab view layers library:1",
@@ -54,7 +54,7 @@ def origins(world):
     wasted = sum(layer["wasted"] for layer in world.layers("library:1")["layers"])
     answer = world.answer("wasted")
     yield expect(
-        says(answer, wasted),
+        is_number(answer, wasted),
         expected="the total size of the hidden files",
         found=repr(answer),
         look="%lab view layers library:1",
@@ -75,9 +75,9 @@ def origins(world):
 )
 def token(world):
     answer = str(world.answer("token")).strip()
-    kept = [data.decode().strip() for _, data in world.in_layers("library:1", "/app/token")]
+    contents = [data.decode().strip() for _, data in world.in_layers("library:1", "/app/token")]
     yield expect(
-        answer in kept,
+        answer in contents,
         expected="the content of /app/token",
         found=repr(answer),
         look="docker save -o library.tar library:1",
@@ -100,8 +100,8 @@ def clean(world):
     world.image("library:clean")
     # Any unrelated image lacks the token, so that only counts once the content is the same.
     for path in ("/srv/menu", *PAGES):
-        here = seen(world, "library:clean", path)
-        if here != seen(world, "library:1", path):
+        here = read_file(world, "library:clean", path)
+        if here != read_file(world, "library:1", path):
             yield expect(
                 False,
                 expected=f"{path} as in library:1",
@@ -135,27 +135,28 @@ def clean(world):
 )
 def difference(world):
     other = world.layers("library:1", other="library:2")["other"]
-    changed = [one for one in other["differences"]["files"] if one["how"] == "changed"]
+    changed = [file for file in other["differences"]["files"] if file["how"] == "changed"]
     answer = world.answer("same")
     yield expect(
-        says(answer, other["shared"]),
+        is_number(answer, other["shared"]),
         expected="the number of the highest layer that both have",
         found=repr(answer),
         look="%lab view layers library:1 library:2",
     )
     answer = world.answer("file")
     yield expect(
-        "/" + str(answer).strip().lstrip("/") in [one["path"] for one in changed],
+        "/" + str(answer).strip().lstrip("/") in [file["path"] for file in changed],
         expected="the file whose content differs",
         found=repr(answer),
         look="%lab view layers library:1 library:2",
     )
-    brought = {other["layers"][one["after"]["layer"] - 1]["diff_id"] for one in changed}
+    added_bytes = {other["layers"][file["after"]["layer"] - 1]["diff_id"] for file in changed}
     answer = world.answer("diff_id")
     # Docker itself shows short ids: twelve digits say as much.
     start = str(answer).strip().removeprefix("sha256:")
     yield expect(
-        len(start) >= 12 and any(one.removeprefix("sha256:").startswith(start) for one in brought),
+        len(start) >= 12
+        and any(file.removeprefix("sha256:").startswith(start) for file in added_bytes),
         expected="the DiffID of the layer of library:2 with that file",
         found=repr(answer),
         look="docker image inspect -f '{{json .RootFS.Layers}}' library:2",

@@ -9,11 +9,11 @@ FONTS = {"/fonts/sans", "/fonts/serif", "/fonts/mono"}
 PAGES = {"app:1": b"<h1>bread 2.50</h1>\n", "app:2": b"<h1>bread 2.60</h1>\n"}
 
 
-def seen(world, image, path):
+def read_file(world, image, path):
     """The content of a file as a container of the image sees it, or None."""
     folder, _, name = path.rpartition("/")
     entries = world.layers(image, folder or "/")["folders"][folder or "/"]["entries"]
-    layer = next((one["layer"] for one in entries if one["name"] == name), 0)
+    layer = next((entry["layer"] for entry in entries if entry["name"] == name), 0)
     return dict(world.in_layers(image, path)).get(layer)
 
 
@@ -59,11 +59,11 @@ def small(world):
         found=f"{size / 1e6:.1f} MB",
         look="docker image ls report",
     )
-    found = seen(world, "report:small", "/report.txt") if size <= BUDGET else None
+    content = read_file(world, "report:small", "/report.txt") if size <= BUDGET else None
     yield expect(
-        found == report(world.seed),
+        content == report(world.seed),
         expected="the /report.txt of report:big, in the small image",
-        found="no such file" if found is None else "different content",
+        found="no such file" if content is None else "different content",
         look="docker run --rm report:small cat /report.txt",
     )
     config = world.image("report:small")["Config"]
@@ -94,21 +94,21 @@ def cached(world):
         world.image(image)
     compared = world.layers("app:1", other="app:2")
     shared = {layer["number"] for layer in compared["layers"][: compared["other"]["shared"]]}
-    brought = {path: layers_with(compared["layers"], path) for path in FONTS}
+    added_files = {path: layers_with(compared["layers"], path) for path in FONTS}
     yield expect(
-        all(layers and layers <= shared for layers in brought.values()),
+        all(layers and layers <= shared for layers in added_files.values()),
         expected="the three fonts in layers that both have",
         found="the fonts are in different layers"
-        if all(brought.values())
+        if all(added_files.values())
         else "not all fonts in app:1",
         look="%lab view layers app:1 app:2",
     )
     for image, page in PAGES.items():
-        found = seen(world, image, "/app/page.html")
+        content = read_file(world, image, "/app/page.html")
         yield expect(
-            found == page,
+            content == page,
             expected=f"{image} with {page.decode().strip()}",
-            found=found.decode(errors="replace").strip() if found else "no page",
+            found=content.decode(errors="replace").strip() if content else "no page",
             look=f"docker run --rm {image} cat /app/page.html",
         )
         log = world.in_layers(image, "/app/build.log")
@@ -125,7 +125,7 @@ def layers_with(layers, path):
     return {
         layer["number"]
         for layer in layers
-        if any(deed["path"] == path and deed["how"] != "deleted" for deed in layer["deeds"])
+        if any(change["path"] == path and change["how"] != "deleted" for change in layer["deeds"])
     }
 
 
@@ -144,13 +144,13 @@ def layers_with(layers, path):
 def safe(world):
     token = f"tk-{world.seed * 7919 + 104729:x}-9c41"
     require_program(world, "fetch:safe")
-    made = world.image("fetch:safe")
-    wanted = hashlib.sha256(f"{token}\n".encode()).hexdigest().encode()
-    found = seen(world, "fetch:safe", "/data/fetched") or b""
+    image = world.image("fetch:safe")
+    expected = hashlib.sha256(f"{token}\n".encode()).hexdigest().encode()
+    content = read_file(world, "fetch:safe", "/data/fetched") or b""
     yield expect(
-        found.startswith(wanted),
+        content.startswith(expected),
         expected="the original content in /data/fetched",
-        found="different content" if found else "no such file",
+        found="different content" if content else "no such file",
         look="docker run --rm fetch:safe",
     )
     layers = world.layers_holding("fetch:safe", token.encode())
@@ -161,14 +161,14 @@ def safe(world):
         look="%lab view layers fetch:safe",
     )
     steps = " ".join(step["instruction"] for step in world.layers("fetch:safe")["steps"])
-    told = [name for name, text in (("history", steps), ("config", str(made))) if token in text]
+    leaks = [name for name, text in (("history", steps), ("config", str(image))) if token in text]
     yield expect(
-        not told,
+        not leaks,
         expected="the token neither in the history nor in the environment",
-        found=f"it is in the {' and the '.join(told)}" if told else "none",
+        found=f"it is in the {' and the '.join(leaks)}" if leaks else "none",
         look="docker history --no-trunc fetch:safe",
     )
-    user = str(made["Config"].get("User") or "").partition(":")[0]
+    user = str(image["Config"].get("User") or "").partition(":")[0]
     yield expect(
         user not in ("", "0", "root"),
         expected="a non-root user",

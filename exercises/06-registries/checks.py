@@ -11,7 +11,7 @@ ASK = ["wget", "-q", "-O", "-", "http://127.0.0.1:5000/v2/_catalog"]
 
 def audited(world):
     """The auditors' digest."""
-    notes = [one for one in world.volumes() if one["Name"] == "auditors-note"]
+    notes = [volume for volume in world.volumes() if volume["Name"] == "auditors-note"]
     digest = notes[0]["Labels"].get("digest", "") if notes else ""
     if not digest.startswith("sha256:"):
         raise world.not_gradable("the setup cell was not run: no auditors-note")
@@ -97,11 +97,11 @@ def locked(world):
         look="docker exec vault wget -O - http://127.0.0.1:5000/v2/_catalog",
     )
     header = "Authorization: Basic " + base64.b64encode(b"keeper:s3same").decode()
-    let_in = world.exec("vault", [*ASK, "--header", header])
+    authenticated = world.exec("vault", [*ASK, "--header", header])
     yield expect(
-        "repositories" in let_in.stdout,
+        "repositories" in authenticated.stdout,
         expected="keeper is accepted",
-        found=let_in.output.strip()[:200] or "nothing",
+        found=authenticated.output.strip()[:200] or "nothing",
         look="docker login -u keeper {vault}",
     )
 

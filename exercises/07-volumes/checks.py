@@ -12,7 +12,9 @@ def amounts(world):
 
 def mount_at(container, target):
     """The mount of a container at `target`, or {}."""
-    return next((one for one in container.details["Mounts"] if one["Destination"] == target), {})
+    return next(
+        (mount for mount in container.details["Mounts"] if mount["Destination"] == target), {}
+    )
 
 
 @check(
@@ -53,9 +55,9 @@ def total(world):
     ],
 )
 def back(world):
-    made = world.container("ledger")
-    yield expect(made.running, expected="running", found=made.state, look="docker ps -a")
-    mount = mount_at(made, "/var/ledger")
+    container = world.container("ledger")
+    yield expect(container.running, expected="running", found=container.state, look="docker ps -a")
+    mount = mount_at(container, "/var/ledger")
     yield expect(
         mount.get("Name") == VOLUME and mount.get("RW"),
         expected=f"the volume {VOLUME} at /var/ledger, writable",
@@ -63,9 +65,9 @@ def back(world):
         look="docker inspect -f '{{json .Mounts}}' ledger",
     )
     lines = world.exec("ledger", ["cat", "/var/ledger/amounts"]).stdout.split()
-    wanted = [str(amount) for amount in amounts(world)]
+    expected = [str(amount) for amount in amounts(world)]
     yield expect(
-        lines[: len(wanted)] == wanted,
+        lines[: len(expected)] == expected,
         expected="every line of the old ledger",
         found=f"{len(lines)} lines" if lines else "no file amounts",
         look="docker exec ledger cat /var/ledger/amounts",
@@ -90,9 +92,9 @@ def back(world):
     ],
 )
 def auditor(world):
-    made = world.container("auditor")
-    yield expect(made.running, expected="running", found=made.state, look="docker ps -a")
-    mount = mount_at(made, "/audit")
+    container = world.container("auditor")
+    yield expect(container.running, expected="running", found=container.state, look="docker ps -a")
+    mount = mount_at(container, "/audit")
     yield expect(
         mount.get("Name") == VOLUME and not mount.get("RW", True),
         expected=f"the volume {VOLUME} at /audit, read only",
@@ -112,7 +114,7 @@ def auditor(world):
 )
 def tidy(world):
     world.container("auditor")
-    names = [one["Name"] for one in world.volumes(dangling="true")]
+    names = [volume["Name"] for volume in world.volumes(dangling="true")]
     yield expect(
         not names,
         expected="no unused volumes",

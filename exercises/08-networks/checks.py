@@ -2,7 +2,7 @@
 
 from labkit.notebook.grading.checks import check, expect
 
-HOSTS_OWN = ("till", "counter")
+HOST_NETWORKS = ("till", "counter")
 
 
 def takings(world):
@@ -18,7 +18,7 @@ def fetch(world, container, url):
 def addresses(world, name):
     """Every address of a running container, by network."""
     networks = world.container(name).details["NetworkSettings"]["Networks"]
-    return {network: found["IPAddress"] for network, found in networks.items()}
+    return {network: members["IPAddress"] for network, members in networks.items()}
 
 
 @check(
@@ -37,15 +37,19 @@ def addresses(world, name):
     ],
 )
 def isolated(world):
-    seen = fetch(world, "counter", "http://till")
-    if seen != takings(world):
+    observed = fetch(world, "counter", "http://till")
+    if observed != takings(world):
         return expect(
             False,
             expected="the counter reads the till by its name",
-            found=seen or "no answer",
+            found=observed or "no answer",
             look="docker exec counter wget -qO- http://till",
         )
-    others = [one.name for one in world.containers(all=False) if one.name not in HOSTS_OWN]
+    others = [
+        container.name
+        for container in world.containers(all=False)
+        if container.name not in HOST_NETWORKS
+    ]
     for other in others:
         for network, address in addresses(world, "till").items():
             if address and fetch(world, other, f"http://{address}"):
@@ -56,12 +60,12 @@ def isolated(world):
                     look=f"docker exec {other} wget -qO- http://{address}",
                 )
     routes = world.exec("till", ["ip", "route"]).stdout.splitlines()
-    way_out = next((line for line in routes if line.startswith("default")), "")
-    if way_out:
+    has_default_route = next((line for line in routes if line.startswith("default")), "")
+    if has_default_route:
         return expect(
             False,
             expected="the till has no default route",
-            found=way_out,
+            found=has_default_route,
             look="docker exec till ip route",
         )
     return expect(
@@ -85,20 +89,22 @@ def isolated(world):
     ],
 )
 def cause(world):
-    said = str(world.answer("lost")).lower().strip(" .!")
-    said = {"a rule": "firewall", "nobody there": "no such host"}.get(said, said)  # earlier wording
-    if said not in ("firewall", "no such host", "refused"):
+    answer = str(world.answer("lost")).lower().strip(" .!")
+    answer = {"a rule": "firewall", "nobody there": "no such host"}.get(
+        answer, answer
+    )  # earlier wording
+    if answer not in ("firewall", "no such host", "refused"):
         return expect(
             False,
             expected="one of the three answers: firewall, no such host, refused",
-            found=repr(said),
+            found=repr(answer),
             look='answer("lost", "refused")',
         )
     right = "no such host" if world.seed % 2 else "firewall"
     return expect(
-        said == right,
+        answer == right,
         expected="what happens to the courier's packets",
-        found=repr(said),
+        found=repr(answer),
         look="%lab capture courier -- docker exec courier ping -c 1 -W 1 depot",
     )
 
@@ -119,10 +125,10 @@ def cause(world):
     ],
 )
 def arrives(world):
-    seen = fetch(world, "courier", "http://depot")
+    observed = fetch(world, "courier", "http://depot")
     return expect(
-        seen == f"parcel {takings(world)}",
+        observed == f"parcel {takings(world)}",
         expected="the courier gets the parcel from http://depot",
-        found=seen or "no answer",
+        found=observed or "no answer",
         look="docker exec courier wget -qO- http://depot",
     )

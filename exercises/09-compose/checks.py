@@ -11,14 +11,14 @@ def service(world, project, name):
     """The containers of a service, whoever started them."""
     labels = {f"{COMPOSE}project": project, f"{COMPOSE}service": name}
     return [
-        one
-        for one in world.containers(all=True)
-        if all(one.labels.get(key) == value for key, value in labels.items())
+        container
+        for container in world.containers(all=True)
+        if all(container.labels.get(key) == value for key, value in labels.items())
     ]
 
 
 def running(world, project, name):
-    return [one for one in service(world, project, name) if one.running]
+    return [container for container in service(world, project, name) if container.running]
 
 
 def published(container):
@@ -100,11 +100,11 @@ def kept(world):
     yield expect(bool(stores), expected="a running store", found="none", look="%lab view compose")
     if not stores:
         return
-    places = {one["Destination"]: one.get("Name", "") for one in stores[0].details["Mounts"]}
+    volumes = {mount["Destination"]: mount.get("Name", "") for mount in stores[0].details["Mounts"]}
     yield expect(
-        places.get("/data", "").endswith("notes"),
+        volumes.get("/data", "").endswith("notes"),
         expected="the volume notes at /data",
-        found=places.get("/data") or "nothing is mounted at /data",
+        found=volumes.get("/data") or "nothing is mounted at /data",
         look="%lab view mounts board-store-1",
     )
 
@@ -124,29 +124,31 @@ def kept(world):
 def scaled(world):
     pages = running(world, "crowd", "page")
     yield expect(
-        len(pages) == 3 and not any(published(one) for one in pages),
+        len(pages) == 3 and not any(published(page) for page in pages),
         expected="three running pages without a published port",
-        found=f"{len(pages)} running, {sum(bool(published(one)) for one in pages)} with a port",
+        found=f"{len(pages)} running, {sum(bool(published(page)) for page in pages)} with a port",
         look="%compose -p crowd ps",
     )
-    doors = running(world, "crowd", "door")
+    published_ports = running(world, "crowd", "door")
     yield expect(
-        len(doors) == 1 and bool(published(doors[0])),
+        len(published_ports) == 1 and bool(published(published_ports[0])),
         expected="one running door with a published port",
-        found=f"{len(doors)} running" if len(doors) != 1 else f"ports {published(doors[0])}",
+        found=f"{len(published_ports)} running"
+        if len(published_ports) != 1
+        else f"ports {published(published_ports[0])}",
         look="%lab view compose crowd",
     )
-    if not doors:
+    if not published_ports:
         return
     # A door may listen where it likes: its port of the machine leads there.
-    inside = next(iter(published(doors[0]).values()), "80")
-    answers = [page(world, doors[0], inside) for _ in range(12)]
+    inside = next(iter(published(published_ports[0]).values()), "80")
+    answers = [page(world, published_ports[0], inside) for _ in range(12)]
     hosts = {text.split("\n")[0] for text in answers if "milk" in text}
     yield expect(
         len(hosts) > 1,
         expected="requests reach different replicas through the proxy, each with the notes",
         found=f"{len(hosts)} page(s) in twelve requests",
-        look=f"%docker exec {doors[0].name} wget -qO- 127.0.0.1:{inside}",
+        look=f"%docker exec {published_ports[0].name} wget -qO- 127.0.0.1:{inside}",
     )
 
 
@@ -189,9 +191,9 @@ def waited(world):
         found=f"depends_on says {needs}" if needs else "it has no depends_on",
         look="%lab view compose morning",
     )
-    own = report.command == ["nc", "store", "7000"] and report.restart_count == 0
+    is_unchanged = report.command == ["nc", "store", "7000"] and report.restart_count == 0
     yield expect(
-        own and "store:service_healthy" in needs,
+        is_unchanged and "store:service_healthy" in needs,
         expected="the report's own command, started once",
         found=f"{' '.join(report.command)}, restarted {report.restart_count} times",
         look="%docker inspect morning-report-1",

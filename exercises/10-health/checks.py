@@ -11,7 +11,7 @@ def crash(world):
     return str(64 + world.seed * 5 % 15), f"/etc/{name}.conf", str(3 + world.seed % 3)
 
 
-def hungry_one(world):
+def memory_hog(world):
     """The container that the patients' cell made hungry for this seed."""
     return NAMES[(world.seed * 7 + 3) % len(NAMES)]
 
@@ -29,17 +29,17 @@ def hungry_one(world):
     ],
 )
 def hungry(world):
-    guilty = hungry_one(world)
+    culprit = memory_hog(world)
     answer = str(world.answer("hungry")).strip()
     yield expect(
-        answer == guilty,
+        answer == culprit,
         expected="the container with the most memory",
         found=answer,
         look="docker stats --no-stream",
     )
     stopped = [name for name in NAMES if world.container(name).state == "exited"]
     yield expect(
-        stopped == [guilty],
+        stopped == [culprit],
         expected="that one stopped, the other four running",
         found=f"stopped: {', '.join(stopped) or 'none'}",
         look="docker ps -a",
@@ -59,24 +59,26 @@ def hungry(world):
     ],
 )
 def health(world):
-    made = world.container("shop")
-    check_said = made.details["Config"].get("Healthcheck") or {}
-    interval_s = (check_said.get("Interval") or 30_000_000_000) / 1e9
+    container = world.container("shop")
+    healthcheck = container.details["Config"].get("Healthcheck") or {}
+    interval_s = (healthcheck.get("Interval") or 30_000_000_000) / 1e9
     yield expect(
-        bool(check_said.get("Test")) and interval_s <= 2,
+        bool(healthcheck.get("Test")) and interval_s <= 2,
         expected="a health check at least every two seconds",
-        found=f"one every {interval_s:g} s" if check_said.get("Test") else "no health check",
+        found=f"one every {interval_s:g} s" if healthcheck.get("Test") else "no health check",
         look="docker inspect -f '{{json .Config.Healthcheck}}' shop",
     )
-    said = [one["Action"] for one in world.events(type="container", container="shop")]
+    actions = [event["Action"] for event in world.events(type="container", container="shop")]
     yield expect(
-        "health_status: healthy" in said,
+        "health_status: healthy" in actions,
         expected="healthy while it works",
         found="never healthy",
         look="docker events --since 10m --until 0s --filter container=shop",
     )
-    now = (made.details["State"].get("Health") or {}).get("Status", "no health")
-    hangs = world.exec("shop", ["test", "-e", "/tmp/hang"]).exit_code == 0 if made.running else 0
+    now = (container.details["State"].get("Health") or {}).get("Status", "no health")
+    hangs = (
+        world.exec("shop", ["test", "-e", "/tmp/hang"]).exit_code == 0 if container.running else 0
+    )
     yield expect(
         now == "unhealthy" and bool(hangs),
         expected="unhealthy, because it hangs",
@@ -95,10 +97,10 @@ def health(world):
     ],
 )
 def cause(world):
-    for name, wanted in zip(("code", "file", "restarts"), crash(world), strict=True):
+    for name, expected in zip(("code", "file", "restarts"), crash(world), strict=True):
         answer = str(world.answer(name)).strip()
         yield expect(
-            answer == wanted,
+            answer == expected,
             expected=f"the right answer to “{name}”",
             found=answer,
             look="docker logs loop; docker inspect loop",
@@ -121,10 +123,12 @@ def cause(world):
     ],
 )
 def runs(world):
-    made = world.container("loop-fixed")
-    yield expect(made.running, expected="running", found=made.state, look="docker ps -a")
+    container = world.container("loop-fixed")
+    yield expect(container.running, expected="running", found=container.state, look="docker ps -a")
     missing = crash(world)[1]
-    readable = made.running and world.exec("loop-fixed", ["test", "-r", missing]).exit_code == 0
+    readable = (
+        container.running and world.exec("loop-fixed", ["test", "-r", missing]).exit_code == 0
+    )
     yield expect(
         readable,
         expected="the missing file exists and is readable",
@@ -132,7 +136,10 @@ def runs(world):
         look="docker exec loop-fixed ls -l /etc",
     )
     # A wrapper that makes the file first is as good; so is a program retyped with other blanks.
-    old, new = ("".join(" ".join(one.command).split()) for one in (world.container("loop"), made))
+    old, new = (
+        "".join(" ".join(candidate.command).split())
+        for candidate in (world.container("loop"), container)
+    )
     yield expect(
         old.partition("-c")[2] in new,
         expected="the same program as in loop",

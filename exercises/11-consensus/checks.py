@@ -4,15 +4,15 @@ import re
 
 from labkit.notebook.grading.checks import check, expect
 
-FORETOLD = {"leads": "one of the three", "term": "higher", "entry": "discarded"}
+PREDICTED = {"leads": "one of the three", "term": "higher", "entry": "discarded"}
 CULPRIT, STEP = 4, 507
 RULE = "one vote in each term"
 
 
-def same(given, wanted):
+def same(given, expected):
     """Return whether an answer is the wanted one, as text or as a number."""
     text = str(given).strip().lower().removesuffix(".0")
-    return {"thrown away": "discarded"}.get(text, text) == str(wanted)  # earlier wording
+    return {"thrown away": "discarded"}.get(text, text) == str(expected)  # earlier wording
 
 
 @check(
@@ -28,10 +28,10 @@ def same(given, wanted):
     ],
 )
 def foretold(world):
-    for key, wanted in FORETOLD.items():
+    for key, expected in PREDICTED.items():
         given = world.answer(key)
         yield expect(
-            same(given, wanted),
+            same(given, expected),
             expected=f"the right prediction for {key!r}",
             found=given,
             look="%lab view raft minority-leader",
@@ -54,9 +54,9 @@ def foretold(world):
     ],
 )
 def proved(world):
-    managers = [one for one in world.raft() if "role" in one]
+    managers = [member for member in world.raft() if "role" in member]
     cut = {(wire["from"], wire["to"]) for wire in world.chaos()["wires"] if wire["cut"]}
-    names = {one["name"] for one in managers if one["up"]}
+    names = {manager["name"] for manager in managers if manager["up"]}
     groups = sides(names, cut)
     yield expect(
         sorted(map(len, groups)) == [2, 3],
@@ -65,7 +65,9 @@ def proved(world):
         look="%lab chaos ls",
     )
     few, many = min(groups, key=len, default=set()), max(groups, key=len, default=set())
-    leading = {one["name"] for one in managers if one["role"] == "leader" and one["up"]}
+    leading = {
+        manager["name"] for manager in managers if manager["role"] == "leader" and manager["up"]
+    }
     yield expect(
         len(leading) == 1 and leading <= many and len(many) == 3,
         expected="one leader, among the three",
@@ -73,11 +75,11 @@ def proved(world):
         look="%lab raft",
     )
     # The old leader voted for itself, and in a minority it keeps that term and vote.
-    now = max((one["term"] for one in managers), default=0)
+    now = max((manager["term"] for manager in managers), default=0)
     deposed = {
-        one["name"]
-        for one in managers
-        if one["name"] in few and one["vote"] == one["id"] and one["term"] < now
+        manager["name"]
+        for manager in managers
+        if manager["name"] in few and manager["vote"] == manager["id"] and manager["term"] < now
     }
     yield expect(
         deposed and len(few) == 2,
@@ -117,8 +119,8 @@ def sides(names, cut):
     ],
 )
 def found(world):
-    wanted = {"culprit": CULPRIT, "broken at": STEP, "rule": RULE}
-    for key, right in wanted.items():
+    expected = {"culprit": CULPRIT, "broken at": STEP, "rule": RULE}
+    for key, right in expected.items():
         given = world.answer(key)
         yield expect(
             same(given, right),

@@ -24,7 +24,7 @@ def is_eligible(node, constraints):
     )
 
 
-def places(tasks):
+def nodes_of(tasks):
     """Return the nodes of these tasks as text."""
     return ", ".join(sorted(task.node for task in tasks)) or "none"
 
@@ -65,7 +65,7 @@ def survives(world):
     yield expect(
         lost == ["north"] and len(running) == 4 and "north" not in {task.node for task in running},
         expected="four tasks of web on the remaining nodes",
-        found=f"north is {'down' if lost else 'up'}; tasks run on: {places(running)}",
+        found=f"north is {'down' if lost else 'up'}; tasks run on: {nodes_of(running)}",
         look="docker service ps web",
     )
 
@@ -100,7 +100,7 @@ def placed(world):
     yield expect(
         len(running) == 4 and eligible == FAST,
         expected="four tasks, and a constraint that allows exactly east and south",
-        found=f"tasks on: {places(running)}; allowed: {', '.join(sorted(eligible)) or 'none'}",
+        found=f"tasks on: {nodes_of(running)}; allowed: {', '.join(sorted(eligible)) or 'none'}",
         look="docker service ps db",
     )
 

@@ -72,11 +72,11 @@ def reaches(world, address, node="east", container="ann"):
 )
 def repaired(world):
     for address in ("10.9.0.12", "10.9.0.13"):
-        heard = reaches(world, address)
+        reachable = reaches(world, address)
         yield expect(
-            heard,
+            reachable,
             expected=f"{PEOPLE[address]} replies when ann pings {address}",
-            found="a reply" if heard else "no reply",
+            found="a reply" if reachable else "no reply",
             look=f"docker exec ann ping -c 1 {address}",
         )
 
@@ -116,11 +116,11 @@ def joined(world):
         found=f"VNIs there: {sorted(numbers['south']) or 'none'}",
         look='IPRoute("south").link("dump")',
     )
-    heard = reaches(world, "10.9.0.14")
+    reachable = reaches(world, "10.9.0.14")
     yield expect(
-        heard,
+        reachable,
         expected="dan replies when ann pings 10.9.0.14",
-        found="a reply" if heard else "no reply",
+        found="a reply" if reachable else "no reply",
         look="docker exec ann ping -c 1 10.9.0.14",
     )
     # Two different pairs, so that the first ping fills no ARP cache for the second.

@@ -11,43 +11,43 @@ MANAGER = "manager-1"
 
 def missed(visit):
     """Return how many requests did not get the shop's page."""
-    seen = sum(n for text, n in visit["answers"].items() if text.startswith("shop, version"))
-    return visit["failed"] + visit["answered"] - seen
+    observed = sum(n for text, n in visit["answers"].items() if text.startswith("shop, version"))
+    return visit["failed"] + visit["answered"] - observed
 
 
 def visits(world, belongs):
     """Return the best of the load tests for which `belongs` is true."""
     service = world.on(MANAGER).service("shop")
-    made = datetime.fromisoformat(service.details["CreatedAt"]).timestamp()
+    created_at = datetime.fromisoformat(service.details["CreatedAt"]).timestamp()
     fitting = [
-        one
-        for one in world.loads("shop")
-        if one["started_at"] > made and one["answered"] and belongs(one)
+        load
+        for load in world.loads("shop")
+        if load["started_at"] > created_at and load["answered"] and belongs(load)
     ]
     return min(fitting, key=missed, default=None)
 
 
-def went_well(visit):
+def succeeded(visit):
     """Return whether the requests succeeded. One in fifty may fail, because a grading host can be
     overloaded. Without a health check, one in four fails."""
     return visit is not None and missed(visit) * 50 <= visit["answered"]
 
 
-def told(visit):
+def describe_load(visit):
     """Describe the result of a load test."""
     if visit is None:
         return "no such load test"
-    reasons = ", ".join(f"{n} × {why}" for why, n in visit["failures"].items())
+    reasons = ", ".join(f"{n} × {reason}" for reason, n in visit["failures"].items())
     return f"{missed(visit)} requests failed" + (f" ({reasons})" if reasons else "")
 
 
-def brought_in(visit):
+def was_rolled_out(visit):
     """Return whether all tasks changed to version 2 during this load test."""
     versions = [moment["versions"] for moment in visit["replicas"]]
-    return any(one.get("shop:1") for one in versions) and versions[-1] == {"shop:2": 3}
+    return any(version.get("shop:1") for version in versions) and versions[-1] == {"shop:2": 3}
 
 
-def taken_back(visit):
+def was_rolled_back(visit):
     """Return whether an update was rolled back during this load test."""
     phases = [moment["phase"] for moment in visit["phases"]]
     return "rollback_started" in phases or phases[-1:] == ["rollback_completed"]
@@ -82,11 +82,11 @@ def good_release(world):
         look="docker service ps shop",
         weight=2,
     )
-    visit = visits(world, brought_in)
+    visit = visits(world, was_rolled_out)
     yield expect(
-        went_well(visit),
+        succeeded(visit),
         expected="a load test during the update from shop:1 to shop:2, without failed requests",
-        found=told(visit),
+        found=describe_load(visit),
         look="%lab view rollout shop",
         weight=3,
     )
@@ -117,11 +117,11 @@ def bad_release(world):
         look="docker service ps shop",
         weight=2,
     )
-    visit = visits(world, taken_back)
+    visit = visits(world, was_rolled_back)
     yield expect(
-        went_well(visit),
+        succeeded(visit),
         expected="a load test during the rollback, without failed requests",
-        found=told(visit),
+        found=describe_load(visit),
         look="%lab view rollout shop",
         weight=3,
     )
@@ -148,15 +148,17 @@ def bad_release(world):
 )
 def one_key(world):
     constraints = world.on(MANAGER).service("vault").constraints
-    places = {task.node for task in world.on(MANAGER).tasks("vault") if task.running}
+    nodes = {task.node for task in world.on(MANAGER).tasks("vault") if task.running}
     yield expect(
-        places == {"worker-1"} and constraints,
+        nodes == {"worker-1"} and constraints,
         expected="vault runs on worker-1, because of a constraint",
-        found=f"nodes: {', '.join(sorted(places)) or 'none'}; constraints: {len(constraints)}",
+        found=f"nodes: {', '.join(sorted(nodes)) or 'none'}; constraints: {len(constraints)}",
         look="docker service ps vault",
     )
     inside = world.on("worker-1").containers(all=False, label="com.docker.swarm.service.name=vault")
-    read = [world.on("worker-1").exec(one.id, ["cat", "/run/secrets/key"]).stdout for one in inside]
+    read = [
+        world.on("worker-1").exec(entry.id, ["cat", "/run/secrets/key"]).stdout for entry in inside
+    ]
     is_hidden = KEY not in str(world.on(MANAGER).service("vault").details)
     yield expect(
         is_hidden and [text.strip() for text in read] == [KEY],

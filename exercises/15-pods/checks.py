@@ -11,11 +11,11 @@ PAGES = {"group", "hostname", "hosts", "localtime", "nsswitch.conf", "passwd", "
 
 def state(pod, kind="containerStatuses"):
     """Return the status of a pod's first container."""
-    found = pod.get("status", {}).get(kind)
-    if not found:
+    statuses = pod.get("status", {}).get(kind)
+    if not statuses:
         name = pod["metadata"]["name"]
         raise Missing(f"{name} started", found="not yet", look=f"%kubectl describe pod {name}")
-    return found[0]
+    return statuses[0]
 
 
 def main(pod):
@@ -114,16 +114,16 @@ def honest(world):
         found=problem if given else "another program",
         look="%kubectl get pods early late -o yaml",
     )
-    for pod, wanted in ((early, False), (late, True)):
+    for pod, expected in ((early, False), (late, True)):
         name, now = pod["metadata"]["name"], state(pod)
         yield expect(
             same
             and given
             and works
             and "running" in now["state"]
-            and now["ready"] == wanted
+            and now["ready"] == expected
             and now["restartCount"] == 0,
-            expected=f"{name} runs, {'ready' if wanted else 'not ready'}, never restarted",
+            expected=f"{name} runs, {'ready' if expected else 'not ready'}, never restarted",
             found=f"{'ready' if now['ready'] else 'not ready'}, {now['restartCount']} restarts",
             look=f"%kubectl describe pod {name}",
         )

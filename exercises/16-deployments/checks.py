@@ -5,18 +5,20 @@ import re
 from labkit.controller import judge
 from labkit.notebook.grading.checks import Missing, check, expect
 
-ASKS = "timeout 20 wget -qO- shop || echo failed"
+REQUESTS = "timeout 20 wget -qO- shop || echo failed"
 
 
-def image(thing):
+def image(obj):
     """Return the first container's image, of a Pod or of a Deployment's template."""
-    spec = thing["spec"]
-    return spec.get("template", thing)["spec"]["containers"][0]["image"]
+    spec = obj["spec"]
+    return spec.get("template", obj)["spec"]["containers"][0]["image"]
 
 
 def is_ready(pod):
     conditions = pod["status"].get("conditions", ())
-    ready = any(one["type"] == "Ready" and one["status"] == "True" for one in conditions)
+    ready = any(
+        condition["type"] == "Ready" and condition["status"] == "True" for condition in conditions
+    )
     return ready and "deletionTimestamp" not in pod["metadata"]
 
 
@@ -33,17 +35,17 @@ def is_ready(pod):
     ],
 )
 def back(world):
-    news = world.object("deployments.apps", "news")
-    status = news["status"]
+    deployment = world.object("deployments.apps", "news")
+    status = deployment["status"]
     yield expect(
-        image(news) == "site:1",
+        image(deployment) == "site:1",
         expected="the Deployment news has the image site:1",
-        found=image(news),
+        found=image(deployment),
         look="%kubectl get rs -o wide",
     )
     serving = status.get("availableReplicas", 0)
     yield expect(
-        image(news) == "site:1" and serving == status.get("updatedReplicas") == 4,
+        image(deployment) == "site:1" and serving == status.get("updatedReplicas") == 4,
         expected="four available Pods of site:1",
         found=f"{serving} available",
         look="%kubectl rollout status deployment/news",
@@ -67,11 +69,11 @@ def back(world):
     ],
 )
 def some(world):
-    wanted = (world.object("services", "news")["spec"].get("selector") or {}).items()
+    expected = (world.object("services", "news")["spec"].get("selector") or {}).items()
     behind = [
         image(pod)
         for pod in world.objects("pods")
-        if wanted and wanted <= pod["metadata"].get("labels", {}).items() and is_ready(pod)
+        if expected and expected <= pod["metadata"].get("labels", {}).items() and is_ready(pod)
     ]
     new, old = behind.count("site:2"), behind.count("site:1")
     yield expect(
@@ -91,7 +93,7 @@ def some(world):
 def note(world):
     """Return how often the given client got each response."""
     visitor = world.pod("visitor")
-    if ASKS not in " ".join(visitor["spec"]["containers"][0].get("command", ())):
+    if REQUESTS not in " ".join(visitor["spec"]["containers"][0].get("command", ())):
         raise Missing("the given Pod visitor", found="another program", look="run its cell again")
     state = (visitor["status"].get("containerStatuses") or [{}])[0].get("state", {})
     if "terminated" not in state:
@@ -120,20 +122,20 @@ def note(world):
     ],
 )
 def unnoticed(world):
-    seen = note(world)
+    observed = note(world)
     shop = world.object("deployments.apps", "shop")
     is_updated = image(shop) == "site:2" and shop["spec"]["replicas"] >= 4
-    both = bool(is_updated and seen.get("version 1") and seen.get("version 2"))
+    both = bool(is_updated and observed.get("version 1") and observed.get("version 2"))
     yield expect(
         both,
         expected="four replicas of site:2, and the client saw both versions",
-        found=f"{shop['spec']['replicas']} of {image(shop)}; responses: {seen}",
+        found=f"{shop['spec']['replicas']} of {image(shop)}; responses: {observed}",
         look="update the shop to site:2 while the Pod visitor runs",
     )
     yield expect(
-        both and not seen.get("failed"),
+        both and not observed.get("failed"),
         expected="every request was answered",
-        found=f"{seen.get('failed', 0)} failed",
+        found=f"{observed.get('failed', 0)} failed",
         look="%kubectl describe deployment shop",
     )
 
@@ -167,8 +169,8 @@ DAYS = {
 )
 def holds(world):
     reconcile = world.controller("reconcile")
-    for day, happenings in DAYS.items():
-        verdict = judge(reconcile, happenings=happenings, decisions_max=250)
+    for day, events in DAYS.items():
+        verdict = judge(reconcile, happenings=events, decisions_max=250)
         yield expect(
             verdict.fault is None,
             expected=day,

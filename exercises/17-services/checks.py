@@ -12,14 +12,14 @@ def fetch(world, client, url):
 def behind(world, service):
     """Return the names of a Service's ready endpoints."""
     slices = [
-        one
-        for one in world.objects("endpointslices.discovery.k8s.io")
-        if one["metadata"].get("labels", {}).get("kubernetes.io/service-name") == service
+        endpoint_slice
+        for endpoint_slice in world.objects("endpointslices.discovery.k8s.io")
+        if endpoint_slice["metadata"].get("labels", {}).get("kubernetes.io/service-name") == service
     ]
     return sorted(
         end["targetRef"]["name"]
-        for one in slices
-        for end in one.get("endpoints") or ()
+        for endpoint_slice in slices
+        for end in endpoint_slice.get("endpoints") or ()
         if end.get("conditions", {}).get("ready") and end.get("targetRef")
     )
 
@@ -44,11 +44,11 @@ def behind(world, service):
     ],
 )
 def party(world):
-    found = behind(world, "party")
+    backends = behind(world, "party")
     yield expect(
-        found == ["kitchen"],
+        backends == ["kitchen"],
         expected="kitchen is the endpoint of the Service party",
-        found=", ".join(found) or "no endpoints",
+        found=", ".join(backends) or "no endpoints",
         look="%kubectl get endpoints party",
     )
     page = fetch(world, "guest", "http://party")
@@ -73,8 +73,8 @@ def party(world):
     ],
 )
 def friend(world):
-    made = world.object("services", "friend")
-    kind = made["spec"].get("type")
+    service = world.object("services", "friend")
+    kind = service["spec"].get("type")
     yield expect(
         kind == "ExternalName",
         expected="a Service of type ExternalName",

@@ -5,15 +5,17 @@ from labkit.notebook.grading.checks import check, expect
 
 def is_ready(pod):
     conditions = pod["status"].get("conditions", ())
-    ready = any(one["type"] == "Ready" and one["status"] == "True" for one in conditions)
+    ready = any(
+        condition["type"] == "Ready" and condition["status"] == "True" for condition in conditions
+    )
     return ready and "deletionTimestamp" not in pod["metadata"]
 
 
-def is_given(pod, words):
+def is_given(pod, args):
     """Return whether the Pod's program or probe still contains the given text."""
     container = pod["spec"]["containers"][0]
     probe = " ".join(container.get("readinessProbe", {}).get("exec", {}).get("command", ()))
-    return words in " ".join((*container.get("command", ()), *container.get("args", ()), probe))
+    return args in " ".join((*container.get("command", ()), *container.get("args", ()), probe))
 
 
 def claims_of(pod, path):
@@ -22,9 +24,9 @@ def claims_of(pod, path):
     names = {mount["name"] for mount in mounts if mount["mountPath"].rstrip("/") == path}
     volumes = pod["spec"].get("volumes", ())
     return {
-        one["persistentVolumeClaim"]["claimName"]
-        for one in volumes
-        if "persistentVolumeClaim" in one and one["name"] in names
+        volume["persistentVolumeClaim"]["claimName"]
+        for volume in volumes
+        if "persistentVolumeClaim" in volume and volume["name"] in names
     }
 
 
@@ -44,11 +46,11 @@ def claims_of(pod, path):
     ],
 )
 def hours(world):
-    found = world.object("configmaps", "rules").get("data") or {}
+    data = world.object("configmaps", "rules").get("data") or {}
     yield expect(
-        found.get("hours", "").strip() == "10-22",
+        data.get("hours", "").strip() == "10-22",
         expected="the ConfigMap rules has the new hours",
-        found=f"hours: {found.get('hours', 'missing')}",
+        found=f"hours: {data.get('hours', 'missing')}",
         look="%kubectl get configmap rules -o yaml",
     )
     porter = world.pod("porter")
@@ -119,15 +121,15 @@ def catalogue(world):
     ],
 )
 def branches(world):
-    held = {
+    claims = {
         pod["metadata"]["name"]: claims_of(pod, "/books")
         for pod in world.objects("pods")
         if is_ready(pod)
     }
     yield expect(
-        all(held.get(f"branch-{n}") == {f"books-branch-{n}"} for n in (0, 1)),
+        all(claims.get(f"branch-{n}") == {f"books-branch-{n}"} for n in (0, 1)),
         expected="branch-0 and branch-1 are ready, each with its own claim mounted at /books",
-        found={name: sorted(held[name]) for name in held if name.startswith("branch")}
+        found={name: sorted(claims[name]) for name in claims if name.startswith("branch")}
         or "neither is ready",
         look="%kubectl get pods,pvc",
     )

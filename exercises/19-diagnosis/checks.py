@@ -7,7 +7,7 @@ def pod_spec(deployment):
     return deployment["spec"]["template"]["spec"]
 
 
-def words(deployment):
+def command_line(deployment):
     """Return the command and arguments of the first container."""
     container = pod_spec(deployment)["containers"][0]
     return " ".join((*container.get("command", ()), *container.get("args", ())))
@@ -15,15 +15,15 @@ def words(deployment):
 
 def serves(world, name, is_given):
     """Judge whether a Deployment is rolled out, and `is_given` accepts its changes."""
-    found = world.object("deployments.apps", name)
-    wanted, status = found["spec"]["replicas"], found["status"]
-    there = status.get("availableReplicas", 0)
+    deployment = world.object("deployments.apps", name)
+    expected, status = deployment["spec"]["replicas"], deployment["status"]
+    available = status.get("availableReplicas", 0)
     return expect(
-        is_given(found)
-        and there == status.get("updatedReplicas") == status.get("replicas") == wanted > 0,
+        is_given(deployment)
+        and available == status.get("updatedReplicas") == status.get("replicas") == expected > 0,
         expected=f"all Pods of {name} are up to date and available",
-        found=f"{there} of {wanted}"
-        if is_given(found)
+        found=f"{available} of {expected}"
+        if is_given(deployment)
         else "a part that had to stay was changed or removed",
         look=f"%kubectl get pods -l app={name}",
     )
@@ -42,7 +42,7 @@ def serves(world, name, is_given):
     ],
 )
 def cinema(world):
-    return serves(world, "cinema", lambda found: "sleep 1d" in words(found))
+    return serves(world, "cinema", lambda deployment: "sleep 1d" in command_line(deployment))
 
 
 @check(
@@ -61,7 +61,9 @@ def cinema(world):
     ],
 )
 def station(world):
-    return serves(world, "station", lambda found: "= winter || exit 1" in words(found))
+    return serves(
+        world, "station", lambda deployment: "= winter || exit 1" in command_line(deployment)
+    )
 
 
 @check(
@@ -77,8 +79,10 @@ def station(world):
     ],
 )
 def hospital(world):
-    wanted = {"power": "emergency"}
-    return serves(world, "hospital", lambda found: pod_spec(found).get("nodeSelector") == wanted)
+    expected = {"power": "emergency"}
+    return serves(
+        world, "hospital", lambda deployment: pod_spec(deployment).get("nodeSelector") == expected
+    )
 
 
 @check(
@@ -97,10 +101,10 @@ def hospital(world):
     ],
 )
 def school(world):
-    def is_given(found):
-        probe = pod_spec(found)["containers"][0].get("readinessProbe", {})
-        asks_server = probe.keys() & {"httpGet", "tcpSocket"} or "8000" in str(probe.get("exec"))
-        return "httpd -f -p 8000" in words(found) and asks_server
+    def is_given(deployment):
+        probe = pod_spec(deployment)["containers"][0].get("readinessProbe", {})
+        probes_server = probe.keys() & {"httpGet", "tcpSocket"} or "8000" in str(probe.get("exec"))
+        return "httpd -f -p 8000" in command_line(deployment) and probes_server
 
     return serves(world, "school", is_given)
 
@@ -120,9 +124,10 @@ def school(world):
 def library(world):
     behind = [
         end["targetRef"]["name"]
-        for one in world.objects("endpointslices.discovery.k8s.io")
-        if one["metadata"].get("labels", {}).get("kubernetes.io/service-name") == "library"
-        for end in one.get("endpoints") or ()
+        for endpoint_slice in world.objects("endpointslices.discovery.k8s.io")
+        if endpoint_slice["metadata"].get("labels", {}).get("kubernetes.io/service-name")
+        == "library"
+        for end in endpoint_slice.get("endpoints") or ()
         if end.get("conditions", {}).get("ready") and end.get("targetRef")
     ]
     problem = f"endpoints: {', '.join(behind) or 'none'}"

@@ -9,30 +9,30 @@ SERVICE = "deployment/vote"
 
 def election(world):
     """Return the last election load test, and the vote counts before and after it."""
-    loads = sorted(world.loads(SERVICE), key=lambda one: one["started_at"])
-    last = max((n for n, one in enumerate(loads) if one["url"].endswith("/?tea")), default=None)
+    loads = sorted(world.loads(SERVICE), key=lambda load: load["started_at"])
+    last = max((n for n, load in enumerate(loads) if load["url"].endswith("/?tea")), default=None)
     if last is None:
         raise Missing(
             "a load test with votes", found="none", look="run the cells under Election day"
         )
-    before = [votes for one in loads[:last] for votes in told(one)]
-    after = [votes for one in loads[last + 1 :] for votes in told(one)]
+    before = [votes for load in loads[:last] for votes in vote_counts(load)]
+    after = [votes for load in loads[last + 1 :] for votes in vote_counts(load)]
     return loads[last], max(before, default=0), min(after, default=None)
 
 
-def told(load):
+def vote_counts(load):
     """Return the vote counts that the page reported during a load test."""
-    found = (re.fullmatch(r"(\d+) votes", text) for text in load["answers"])
-    return [int(one[1]) for one in found if one]
+    matches = (re.fullmatch(r"(\d+) votes", text) for text in load["answers"])
+    return [int(item[1]) for item in matches if item]
 
 
 def thanked(load):
     return load["answers"].get("Thank you.", 0)
 
 
-def image(thing):
+def image(obj):
     """Return the image of a Deployment or ReplicaSet."""
-    return thing["spec"]["template"]["spec"]["containers"][0]["image"]
+    return obj["spec"]["template"]["spec"]["containers"][0]["image"]
 
 
 @check(
@@ -83,11 +83,11 @@ def counted(world):
 )
 def served(world):
     voters, _, _ = election(world)
-    came = voters["answered"] + voters["failed"]
+    answered = voters["answered"] + voters["failed"]
     return expect(
-        came > 0 and (came - thanked(voters)) * 50 <= came,
-        expected=f"at most {came // 50} of {came} requests fail",
-        found=f"{came - thanked(voters)} failed",
+        answered > 0 and (answered - thanked(voters)) * 50 <= answered,
+        expected=f"at most {answered // 50} of {answered} requests fail",
+        found=f"{answered - thanked(voters)} failed",
         look="%lab view rollout",
     )
 
@@ -106,9 +106,11 @@ def served(world):
 )
 def back(world):
     vote = world.object("deployments.apps", "vote")
-    tried = any(image(one) == "vote:2" for one in world.objects("replicasets.apps"))
-    status, wanted = vote["status"], vote["spec"]["replicas"]
-    there = status.get("availableReplicas", 0)
+    tried = any(
+        image(endpoint_slice) == "vote:2" for endpoint_slice in world.objects("replicasets.apps")
+    )
+    status, expected = vote["status"], vote["spec"]["replicas"]
+    available = status.get("availableReplicas", 0)
     yield expect(
         tried and image(vote) == "vote:1",
         expected="vote:2 was released and rolled back",
@@ -116,8 +118,10 @@ def back(world):
         look="%kubectl rollout history deployment/vote",
     )
     yield expect(
-        tried and image(vote) == "vote:1" and there == status.get("updatedReplicas") == wanted > 0,
+        tried
+        and image(vote) == "vote:1"
+        and available == status.get("updatedReplicas") == expected > 0,
         expected="all Pods are up to date and available",
-        found=f"{there} of {wanted}",
+        found=f"{available} of {expected}",
         look="%kubectl get pods",
     )

@@ -30,18 +30,18 @@ def quota(world):
     is_unchanged = world.object("resourcequotas", "budget", "team")["spec"] == {"hard": BUDGET}
     pods = world.ready_pods("api", "team")
     is_running = is_unchanged and len(pods) >= 3
-    found = f"{len(pods)} ready Pods" if is_unchanged else "the quota was changed"
+    actual = f"{len(pods)} ready Pods" if is_unchanged else "the quota was changed"
     yield expect(
         is_running,
         expected="api has three ready Pods, within the given quota",
-        found=found,
+        found=actual,
         look="%kubectl -n team describe replicasets",
     )
     classes = {pod["status"].get("qosClass") for pod in pods}
     yield expect(
         is_running and classes == {"Guaranteed"},
         expected="their QoS class is Guaranteed",
-        found=sorted(classes) if is_running else found,
+        found=sorted(classes) if is_running else actual,
         look="%kubectl -n team describe pods",
     )
     has_room = all(
@@ -52,7 +52,7 @@ def quota(world):
     yield expect(
         is_running and has_room,
         expected="the quota has room for a fourth Pod",
-        found="it has not" if is_running else found,
+        found="it has not" if is_running else actual,
         look="%kubectl -n team describe resourcequota",
     )
 

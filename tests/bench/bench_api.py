@@ -43,10 +43,10 @@ class Contestant:
     socket: Path
     process: int
 
-    def docker(self, *words: str, check: bool = True) -> subprocess.CompletedProcess[bytes]:
+    def docker(self, *args: str, check: bool = True) -> subprocess.CompletedProcess[bytes]:
         """The real client."""
         env = {**os.environ, "DOCKER_HOST": f"unix://{self.socket}"}
-        return subprocess.run(["docker", *words], env=env, check=check, capture_output=True)
+        return subprocess.run(["docker", *args], env=env, check=check, capture_output=True)
 
     def resident_mb(self) -> float:
         text = Path(f"/proc/{self.process}/status").read_text()
@@ -54,9 +54,9 @@ class Contestant:
 
 
 def timed(action: Callable[[], object]) -> float:
-    began = time.perf_counter()
+    started_at = time.perf_counter()
     action()
-    return (time.perf_counter() - began) * 1000
+    return (time.perf_counter() - started_at) * 1000
 
 
 def table(title: str, rows: dict[str, list[float]], unit: str = "ms") -> None:
@@ -73,13 +73,13 @@ def table(title: str, rows: dict[str, list[float]], unit: str = "ms") -> None:
 
 
 def bench_run(contestants: list[Contestant], rounds: int) -> None:
-    rows: dict[str, list[float]] = {one.name: [] for one in contestants}
+    rows: dict[str, list[float]] = {contestant.name: [] for contestant in contestants}
     for number in range(rounds + 1):
-        for one in contestants:
-            words = ("run", "--rm", "busybox", "true")
-            took = timed(lambda one=one, words=words: one.docker(*words))  # type: ignore[misc]
+        for contestant in contestants:
+            args = ("run", "--rm", "busybox", "true")
+            elapsed = timed(lambda peer=contestant, argv=args: peer.docker(*argv))  # type: ignore[misc]
             if number:
-                rows[one.name].append(took)
+                rows[contestant.name].append(elapsed)
             time.sleep(0.1)
     table("docker run --rm busybox true", rows)
 
@@ -87,9 +87,9 @@ def bench_run(contestants: list[Contestant], rounds: int) -> None:
 def exec_true(wire: Wire, identifier: str) -> None:
     """One exec to its end, with its output on a connection of its own, as the client has it."""
     body = {"Cmd": ["true"], "AttachStdout": True, "AttachStderr": True}
-    made = wire.ask("POST", f"/containers/{identifier}/exec", body)["Id"]
-    wire.stream(f"/exec/{made}/start")
-    assert wire.ask("GET", f"/exec/{made}/json")["ExitCode"] == 0
+    exec_id = wire.ask("POST", f"/containers/{identifier}/exec", body)["Id"]
+    wire.stream(f"/exec/{exec_id}/start")
+    assert wire.ask("GET", f"/exec/{exec_id}/json")["ExitCode"] == 0
 
 
 def create_and_start(wire: Wire, *command: str) -> str:
@@ -101,14 +101,14 @@ def create_and_start(wire: Wire, *command: str) -> str:
 
 
 def bench_exec(contestants: list[Contestant], rounds: int) -> None:
-    wires = {one.name: Wire(one.socket) for one in contestants}
+    wires = {contestant.name: Wire(contestant.socket) for contestant in contestants}
     boxes = {name: create_and_start(wire, "busybox", "sleep", "1d") for name, wire in wires.items()}
     rows: dict[str, list[float]] = {name: [] for name in wires}
     for number in range(rounds + 1):
         for name, wire in wires.items():
-            took = timed(lambda name=name, wire=wire: exec_true(wire, boxes[name]))  # type: ignore[misc]
+            elapsed = timed(lambda name=name, wire=wire: exec_true(wire, boxes[name]))  # type: ignore[misc]
             if number:
-                rows[name].append(took)
+                rows[name].append(elapsed)
             time.sleep(0.02)
     table("exec of true over the API", rows)
     for name, wire in wires.items():
@@ -117,13 +117,13 @@ def bench_exec(contestants: list[Contestant], rounds: int) -> None:
 
 
 def bench_many_asked(contestants: list[Contestant], count: int) -> None:
-    wires = {one.name: Wire(one.socket) for one in contestants}
+    wires = {contestant.name: Wire(contestant.socket) for contestant in contestants}
     rows: dict[str, list[float]] = {name: [] for name in wires}
     for _ in range(count):
         for name, wire in wires.items():
-            began = time.perf_counter()
+            started_at = time.perf_counter()
             identifier = create_and_start(wire, "busybox", "sleep", "1d")
-            rows[name].append((time.perf_counter() - began) * 1000)
+            rows[name].append((time.perf_counter() - started_at) * 1000)
             wire.ask("DELETE", f"/containers/{identifier}?force=1")
     for wire in wires.values():
         wire.close()
@@ -133,29 +133,33 @@ def bench_many_asked(contestants: list[Contestant], count: int) -> None:
 def bench_many(contestants: list[Contestant], count: int) -> dict[str, list[str]]:
     started: dict[str, list[str]] = {}
     rows: dict[str, list[float]] = {}
-    for one in contestants:
-        found: list[str] = []
+    for contestant in contestants:
+        container_ids: list[str] = []
 
-        def go(one: Contestant = one, found: list[str] = found) -> None:
+        def go(
+            peer: Contestant = contestant, actual_container_ids: list[str] = container_ids
+        ) -> None:
             for _ in range(count):
-                done = one.docker("run", "-d", "busybox", "busybox", "sleep", "1d")
-                found.append(done.stdout.decode().strip())
+                result = peer.docker("run", "-d", "busybox", "busybox", "sleep", "1d")
+                actual_container_ids.append(result.stdout.decode().strip())
 
-        rows[one.name] = [timed(go)]
-        started[one.name] = found
+        rows[contestant.name] = [timed(go)]
+        started[contestant.name] = container_ids
     table(f"{count} x docker run -d", rows)
     with tempfile.TemporaryDirectory() as folder, nobody(Path(folder) / "nobody.sock"):
         alone = Contestant("nobody", Path(folder) / "nobody.sock", 0)
-        took = timed(lambda: [alone.docker("run", "-d", "busybox") for _ in range(count)])
-        print(f"  the client alone {took:.1f} ms: no engine can be quicker than that")
+        elapsed = timed(lambda: [alone.docker("run", "-d", "busybox") for _ in range(count)])
+        print(f"  the client alone {elapsed:.1f} ms: no engine can be quicker than that")
     return started
 
 
 def bench_stats(contestants: list[Contestant], rounds: int) -> None:
-    rows: dict[str, list[float]] = {one.name: [] for one in contestants}
+    rows: dict[str, list[float]] = {contestant.name: [] for contestant in contestants}
     for _ in range(rounds):
-        for one in contestants:
-            rows[one.name].append(timed(lambda one=one: one.docker("stats", "--no-stream")))  # type: ignore[misc]
+        for contestant in contestants:
+            rows[contestant.name].append(
+                timed(lambda peer=contestant: peer.docker("stats", "--no-stream"))
+            )  # type: ignore[misc]
     table("docker stats --no-stream (the client itself waits 500 ms)", rows)
 
 
@@ -163,71 +167,78 @@ def bench_samples(contestants: list[Contestant], started: dict[str, list[str]]) 
     """The same without the client: one request for each container, all at once."""
     from concurrent.futures import ThreadPoolExecutor
 
-    rows: dict[str, list[float]] = {one.name: [] for one in contestants}
+    rows: dict[str, list[float]] = {contestant.name: [] for contestant in contestants}
     for _ in range(3):
-        for one in contestants:
+        for contestant in contestants:
 
-            def ask(identifier: str, one: Contestant = one) -> None:
-                Api(one.socket).ask("GET", f"/containers/{identifier}/stats?stream=0")
+            def ask(identifier: str, peer: Contestant = contestant) -> None:
+                Api(peer.socket).ask("GET", f"/containers/{identifier}/stats?stream=0")
 
-            with ThreadPoolExecutor(len(started[one.name])) as pool:
-                work = lambda one=one, pool=pool, ask=ask: list(pool.map(ask, started[one.name]))  # type: ignore[misc]  # noqa: E731
-                rows[one.name].append(timed(work))
+            with ThreadPoolExecutor(len(started[contestant.name])) as pool:
+
+                def work(peer=contestant, pool=pool, ask=ask):
+                    return list(pool.map(ask, started[peer.name]))
+
+                rows[contestant.name].append(timed(work))
     table("GET stats?stream=0 of all at once", rows)
 
 
 def bench_remove(contestants: list[Contestant], started: dict[str, list[str]]) -> None:
     rows = {
-        one.name: [timed(lambda one=one: one.docker("rm", "-f", *started[one.name]))]  # type: ignore[misc]
-        for one in contestants
+        contestant.name: [
+            timed(lambda peer=contestant: peer.docker("rm", "-f", *started[peer.name]))
+        ]  # type: ignore[misc]
+        for contestant in contestants
     }
     table("docker rm -f of all", rows)
 
 
 def bench_logs(contestants: list[Contestant]) -> None:
     rows: dict[str, list[float]] = {}
-    for one in contestants:
+    for contestant in contestants:
         script = f"busybox yes {LINE} | busybox head -c {LOG_BYTES}"
-        one.docker("run", "--name", "printer", "busybox", "busybox", "sh", "-c", script)
-        env = {**os.environ, "DOCKER_HOST": f"unix://{one.socket}"}
+        contestant.docker("run", "--name", "printer", "busybox", "busybox", "sh", "-c", script)
+        env = {**os.environ, "DOCKER_HOST": f"unix://{contestant.socket}"}
 
         def drain(env: dict[str, str] = env) -> None:
             subprocess.run(
                 ["docker", "logs", "printer"], env=env, check=True, stdout=subprocess.DEVNULL
             )
 
-        rows[one.name] = [LOG_BYTES / 1000 / timed(drain) for _ in range(3)]
-        one.docker("rm", "-f", "printer")
+        rows[contestant.name] = [LOG_BYTES / 1000 / timed(drain) for _ in range(3)]
+        contestant.docker("rm", "-f", "printer")
     table("docker logs of 100 MB to /dev/null", rows, "MB/s")
 
 
-def bench_ps(one: Contestant, count: int) -> None:
-    api = Api(one.socket)
+def bench_ps(contestant: Contestant, count: int) -> None:
+    api = Api(contestant.socket)
     body = {"Image": "busybox", "Cmd": ["sleep", "1d"]}
-    made = [api.ask("POST", "/containers/create", body)["Id"] for _ in range(count)]
-    rows = {one.name: [timed(lambda: api.ask("GET", "/containers/json?all=1")) for _ in range(9)]}
+    container_ids = [api.ask("POST", "/containers/create", body)["Id"] for _ in range(count)]
+    rows = {
+        contestant.name: [timed(lambda: api.ask("GET", "/containers/json?all=1")) for _ in range(9)]
+    }
     table(f"GET /containers/json with {count} containers", rows)
-    for identifier in made:
+    for identifier in container_ids:
         api.ask("DELETE", f"/containers/{identifier}")
 
 
-def bench_memory(one: Contestant, count: int) -> None:
-    print(f"\nmemory of {one.name}: idle {one.resident_mb():.1f} MB")
-    made = [
-        one.docker("run", "-d", "busybox", "busybox", "sleep", "1d").stdout.decode().strip()
+def bench_memory(contestant: Contestant, count: int) -> None:
+    print(f"\nmemory of {contestant.name}: idle {contestant.resident_mb():.1f} MB")
+    container_ids = [
+        contestant.docker("run", "-d", "busybox", "busybox", "sleep", "1d").stdout.decode().strip()
         for _ in range(count)
     ]
-    print(f"memory of {one.name}: with {count} containers {one.resident_mb():.1f} MB")
-    one.docker("rm", "-f", *made)
+    print(f"memory of {contestant.name}: with {count} containers {contestant.resident_mb():.1f} MB")
+    contestant.docker("rm", "-f", *container_ids)
 
 
 def _process_of(path: Path) -> int:
     """Who listens at `path`: SO_PEERCRED of a connection."""
     import struct
 
-    with socket.socket(socket.AF_UNIX) as found:
-        found.connect(str(path))
-        credentials = found.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12)
+    with socket.socket(socket.AF_UNIX) as sock:
+        sock.connect(str(path))
+        credentials = sock.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12)
     return int(struct.unpack("=iII", credentials)[0])
 
 
@@ -238,7 +249,7 @@ def main() -> None:
     parser.add_argument("--containers", type=int, default=50)
     parser.add_argument("--no-dockerd", action="store_true")
     options = parser.parse_args()
-    wanted = options.only.split(",")
+    expected = options.only.split(",")
     folder = Path(tempfile.mkdtemp(prefix="lkb", dir="/tmp"))
     try:
         with contextlib.ExitStack() as stack:
@@ -249,22 +260,22 @@ def main() -> None:
                 stack.enter_context(dockerd(folder, networks=True))
                 path = folder / "dockerd.sock"
                 contestants.append(Contestant("dockerd", path, _process_of(path)))
-            if "memory" in wanted:
+            if "memory" in expected:
                 bench_memory(contestants[0], 100)
-            if "run" in wanted:
+            if "run" in expected:
                 bench_run(contestants, options.rounds)
-            if "exec" in wanted:
+            if "exec" in expected:
                 bench_exec(contestants, 3 * options.rounds)
                 bench_many_asked(contestants, options.rounds)
-            if "many" in wanted or "stats" in wanted:
+            if "many" in expected or "stats" in expected:
                 started = bench_many(contestants, options.containers)
-                if "stats" in wanted:
+                if "stats" in expected:
                     bench_stats(contestants, 3)
                     bench_samples(contestants, started)
                 bench_remove(contestants, started)
-            if "logs" in wanted:
+            if "logs" in expected:
                 bench_logs(contestants)
-            if "ps" in wanted:
+            if "ps" in expected:
                 bench_ps(contestants[0], 500)
     finally:
         with contextlib.suppress(http.client.HTTPException):

@@ -43,9 +43,9 @@ Build = Callable[[int], None]
 
 def files(base: str, number: int) -> dict[str, bytes]:
     """The context of one round: the number makes it new to every cache."""
-    found = {f"d/f{index}": bytes([index]) * 4096 for index in range(20)}
+    actual_files = {f"d/f{index}": bytes([index]) * 4096 for index in range(20)}
     text = DOCKERFILE.format(base=base, round=number)
-    return {"Dockerfile": text.encode(), "a.txt": b"a" * 1000, **found}
+    return {"Dockerfile": text.encode(), "a.txt": b"a" * 1000, **actual_files}
 
 
 def over_api(engine: Engine) -> Build:
@@ -72,14 +72,14 @@ def engines() -> Iterator[dict[str, Build]]:
     with contextlib.ExitStack() as stack:
         lab = stack.enter_context(labkit_engine())
         lab.api.ask("POST", "/images/create?fromImage=busybox&tag=latest")
-        found = {"labkit": over_api(lab)}
+        results = {"labkit": over_api(lab)}
         try:
             other = stack.enter_context(dockerd())
             other.api.ask("POST", "/images/load?quiet=1", lab.api.ask("GET", "/images/busybox/get"))
-            found["dockerd"] = over_api(other)
+            results["dockerd"] = over_api(other)
         except RuntimeError as error:
             print(f"left out: {error}")
-        yield found
+        yield results
 
 
 @contextlib.contextmanager
@@ -91,10 +91,10 @@ def buildah() -> Iterator[tuple[str, Build]]:
     folder = Path(tempfile.mkdtemp(prefix="lkb", dir="/tmp"))
     storage = ["--root", str(folder / "root"), "--runroot", str(folder / "run")]
 
-    def run(*words: str) -> None:
-        done = subprocess.run(["buildah", *storage, *words], capture_output=True, check=False)
-        if done.returncode:
-            raise RuntimeError(f"buildah {words[0]}: {done.stderr.decode()[-300:]}")
+    def run(*args: str) -> None:
+        result = subprocess.run(["buildah", *storage, *args], capture_output=True, check=False)
+        if result.returncode:
+            raise RuntimeError(f"buildah {args[0]}: {result.stderr.decode()[-300:]}")
 
     def context(number: int, name: str, content: dict[str, bytes]) -> Path:
         path = folder / f"{name}-{number}"
@@ -130,7 +130,7 @@ def timed(build: Build, number: int) -> float:
     return (time.perf_counter() - start) * 1000
 
 
-def shown(times: list[float]) -> str:
+def stats(times: list[float]) -> str:
     """Median and quartiles."""
     if len(times) < 2:
         return f"{times[0]:8.1f}"
@@ -154,19 +154,22 @@ def main() -> None:
         for number in range(rounds + 1):
             for name, build in contestants.items():
                 for kind in ("cold", "cached"):
-                    found = timed(build, number)
+                    timing = timed(build, number)
                     if number:  # the first round warms up
-                        times.setdefault((name, kind), []).append(found)
+                        times.setdefault((name, kind), []).append(timing)
     print(f"{'':10}{'cold ms':>30}{'cached ms':>30}")
     for name in contestants:
-        print(f"{name:10}{shown(times[name, 'cold']):>30}{shown(times[name, 'cached']):>30}")
+        print(f"{name:10}{stats(times[name, 'cold']):>30}{stats(times[name, 'cached']):>30}")
     for kind in ("cold", "cached"):
         best = min(statistics.median(times[name, kind]) for name in contestants if name != "labkit")
         ratio = statistics.median(times["labkit", kind]) / best
         print(f"{kind}: {ratio:.3f} of the better one's time")
     print(
         json.dumps(
-            {f"{name} {kind}": statistics.median(found) for (name, kind), found in times.items()}
+            {
+                f"{name} {kind}": statistics.median(samples)
+                for (name, kind), samples in times.items()
+            }
         )
     )
 

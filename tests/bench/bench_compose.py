@@ -45,9 +45,9 @@ def _peer(api: Api, folder: Path) -> Run:
     environment = {**os.environ, "DOCKER_HOST": f"unix://{api.path}", "PYTHONPATH": ""}
     environment["COMPOSE_API_VERSION"] = "1.41"
 
-    def run(words: str) -> None:
-        done = subprocess.run(
-            ["docker-compose", *words.split()],
+    def run(message: str) -> None:
+        result = subprocess.run(
+            ["docker-compose", *message.split()],
             cwd=folder,
             env=environment,
             stdin=subprocess.DEVNULL,
@@ -55,8 +55,8 @@ def _peer(api: Api, folder: Path) -> Run:
             text=True,
             check=False,
         )
-        if done.returncode:
-            raise RuntimeError(done.stderr)
+        if result.returncode:
+            raise RuntimeError(result.stderr)
 
     return run
 
@@ -76,11 +76,11 @@ def _magic(api: Api, folder: Path) -> Iterator[Run]:
     shell = InteractiveShell.instance()
     shell.run_line_magic("load_ext", "labkit")
 
-    def run(words: str) -> None:
-        with capture_output() as said:
-            shell.run_cell(f"%compose {words}").raise_error()
+    def run(message: str) -> None:
+        with capture_output() as captured:
+            shell.run_cell(f"%compose {message}").raise_error()
         if shell.user_ns.get("_exit_code"):
-            raise RuntimeError(said.stdout + said.stderr)
+            raise RuntimeError(captured.stdout + captured.stderr)
 
     yield run
 
@@ -133,20 +133,20 @@ def main() -> None:
     clock = _Clock()
     try:
         with labkit() as (lab, _), dockerd() as real, _magic(lab, folder) as ours:
-            who: dict[str, Run] = {"labkit": ours}
+            runners: dict[str, Run] = {"labkit": ours}
             if real is not None and shutil.which("docker-compose"):
-                who["docker-compose on dockerd"] = _peer(real, folder)
+                runners["docker-compose on dockerd"] = _peer(real, folder)
             ours("up -d")  # the first one imports
             ours("down")
             if options.steps:
                 clock.watch()
             for _ in range(options.rounds):
-                for name, run in who.items():
-                    for scene, words in SCENES:
+                for name, run in runners.items():
+                    for scene, args in SCENES:
                         begin = time.perf_counter()
-                        run(words)
-                        took = (time.perf_counter() - begin) * 1000
-                        spent.setdefault((scene, name), []).append(took)
+                        run(args)
+                        elapsed = (time.perf_counter() - begin) * 1000
+                        spent.setdefault((scene, name), []).append(elapsed)
                         time.sleep(0.12)
     finally:
         os.chdir("/")
@@ -154,7 +154,7 @@ def main() -> None:
     print(f"three chained services, {options.rounds} rounds, medians")
     for scene, _ in SCENES:
         base = spent.get((scene, "docker-compose on dockerd"))
-        for name in reversed(who):
+        for name in reversed(runners):
             values = spent[scene, name]
             ratio = (
                 f"   x {statistics.median(values) / statistics.median(base):.3f}" if base else ""

@@ -38,9 +38,9 @@ def main(seeds: int = SEEDS) -> None:
         f"{'servers':>10}{'median':>10}{'p90':>10}{'p99':>10}{'worst':>10}   in election timeouts"
     )
     for servers in (3, 5, 7):
-        found = sorted(failover_ms(seed, servers) / timeout_ms for seed in range(seeds))
-        marks = [found[int(len(found) * share)] for share in (0.5, 0.9, 0.99)]
-        print(f"{servers:>10}" + "".join(f"{value:>10.2f}" for value in [*marks, found[-1]]))
+        samples = sorted(failover_ms(seed, servers) / timeout_ms for seed in range(seeds))
+        marks = [samples[int(len(samples) * share)] for share in (0.5, 0.9, 0.99)]
+        print(f"{servers:>10}" + "".join(f"{value:>10.2f}" for value in [*marks, samples[-1]]))
 
 
 if __name__ == "__main__":

@@ -26,16 +26,16 @@ def main(sizes: tuple[int, ...] = SIZES) -> None:
     )
     print("".join(f"{word:>16}" for word in head))
     for size in sizes:
-        began = time.process_time()
-        found = measure(size, seed=size)
+        started_at = time.process_time()
+        measurement = measure(size, seed=size)
         row = (
             str(size),
-            seconds(found.endpoint_everywhere_s),
-            seconds(found.death_noticed_s),
-            seconds(found.death_everywhere_s),
-            seconds(found.newcomer_everywhere_s),
-            f"{found.messages_per_node_second:.1f}",
-            f"{time.process_time() - began:.1f} s",
+            seconds(measurement.endpoint_everywhere_s),
+            seconds(measurement.death_noticed_s),
+            seconds(measurement.death_everywhere_s),
+            seconds(measurement.newcomer_everywhere_s),
+            f"{measurement.messages_per_node_second:.1f}",
+            f"{time.process_time() - started_at:.1f} s",
         )
         print("".join(f"{word:>16}" for word in row), flush=True)
 

@@ -81,10 +81,12 @@ def write_image(folder: Path, files: int, size: int) -> None:
     (folder / "index.json").write_text(json.dumps(index))
 
 
-def skopeo(*words: str) -> None:
-    done = subprocess.run(["skopeo", "--insecure-policy", *words], capture_output=True, check=False)
-    if done.returncode:
-        raise RuntimeError(f"skopeo {words[0]}: {done.stderr.decode()[-300:]}")
+def skopeo(*args: str) -> None:
+    result = subprocess.run(
+        ["skopeo", "--insecure-policy", *args], capture_output=True, check=False
+    )
+    if result.returncode:
+        raise RuntimeError(f"skopeo {args[0]}: {result.stderr.decode()[-300:]}")
 
 
 class Pulls:
@@ -108,9 +110,9 @@ class Pulls:
                     done = time.perf_counter() - start
                 if b'"errorDetail"' in line:
                     raise RuntimeError(line.decode())
-        whole = time.perf_counter() - start
+        total = time.perf_counter() - start
         peak_kb = engine.memory_kb("VmHWM") - idle_kb
-        return {"pull": whole * 1e3, "download": done * 1e3, "memory": peak_kb / 1e3}
+        return {"pull": total * 1e3, "download": done * 1e3, "memory": peak_kb / 1e3}
 
     def push(self) -> float:
         """Push what was pulled to the other registry, in ms."""
@@ -148,21 +150,21 @@ def rounds(count: int, files: int, size: int) -> Iterator[dict[str, float]]:
             except RuntimeError as error:
                 print(f"left out: {error}")
         for number in range(count + 1):
-            found: dict[str, float] = {}
-            for one in contestants:
-                for key, value in one.pull().items():
-                    found[f"{one.engine.name} {key}"] = value
-                found[f"{one.engine.name} push"] = one.push()
-                one.forget()
+            results: dict[str, float] = {}
+            for contestant in contestants:
+                for key, value in contestant.pull().items():
+                    results[f"{contestant.engine.name} {key}"] = value
+                results[f"{contestant.engine.name} push"] = contestant.push()
+                contestant.forget()
                 shutil.rmtree(storage, ignore_errors=True)
-            words = (flags[1], f"docker://{source}/bench:1", f"dir:{folder}/dir")
-            found["skopeo download"] = timed(lambda words=words: skopeo("copy", *words))  # type: ignore[misc]
-            words = (flags[0], f"dir:{folder}/dir", f"docker://{target}/bench:1")
-            found["skopeo push"] = timed(lambda words=words: skopeo("copy", *words))  # type: ignore[misc]
+            args = (flags[1], f"docker://{source}/bench:1", f"dir:{folder}/dir")
+            results["skopeo download"] = timed(lambda argv=args: skopeo("copy", *argv))  # type: ignore[misc]
+            args = (flags[0], f"dir:{folder}/dir", f"docker://{target}/bench:1")
+            results["skopeo push"] = timed(lambda argv=args: skopeo("copy", *argv))  # type: ignore[misc]
             shutil.rmtree(folder / "dir")
             shutil.rmtree(storage, ignore_errors=True)
             if number:
-                yield found
+                yield results
 
 
 def main() -> None:
@@ -173,9 +175,12 @@ def main() -> None:
     parser.add_argument("--bytes", type=int, default=FILE_BYTES, help="bytes of each file")
     options = parser.parse_args()
     every = list(rounds(options.rounds, options.files, options.bytes))
-    middle = {key: statistics.median(one[key] for one in every) for key in every[0]}
+    middle = {key: statistics.median(contestant[key] for contestant in every) for key in every[0]}
     for key, value in middle.items():
-        low, high = min(one[key] for one in every), max(one[key] for one in every)
+        low, high = (
+            min(contestant[key] for contestant in every),
+            max(contestant[key] for contestant in every),
+        )
         unit = "MB" if key.endswith("memory") else "ms"
         print(f"{key:20}{value:10.1f} {unit} ({low:.1f} to {high:.1f})")
     for ours, theirs in (

@@ -35,18 +35,18 @@ def resident_mb(pid: int) -> float:
     return int(text.partition("VmRSS:")[2].split()[0]) / 1024
 
 
-def kubectl(config: Path, *words: str) -> float:
+def kubectl(config: Path, *args: str) -> float:
     """Milliseconds of a command."""
     env = {"KUBECONFIG": str(config), "HOME": str(config.parent), "PATH": os.environ["PATH"]}
-    began = time.perf_counter()
-    subprocess.run(["kubectl", *words], env=env, check=True, capture_output=True, timeout=60)
-    return (time.perf_counter() - began) * 1000
+    started_at = time.perf_counter()
+    subprocess.run(["kubectl", *args], env=env, check=True, capture_output=True, timeout=60)
+    return (time.perf_counter() - started_at) * 1000
 
 
-async def static(folder: Path, real: str, own: KeyPair, credentials: Credentials) -> Path:
+async def static(folder: Path, real: str, key_pair: KeyPair, credentials: Credentials) -> Path:
     """Serve what the real API has answered, by path and Accept; returns a kubeconfig."""
     answers: dict[tuple[str, str], tuple[bytes, dict[str, str]]] = {}
-    tls = tls_context(own, credentials.authority.certificate)
+    tls = tls_context(key_pair, credentials.authority.certificate)
     session = ClientSession(connector=TCPConnector(ssl=tls))
 
     async def send(request: web.Request) -> web.Response:
@@ -66,7 +66,7 @@ async def static(folder: Path, real: str, own: KeyPair, credentials: Credentials
     server = f"https://127.0.0.1:{runner.addresses[0][1]}"
     config = folder / "static" / "config"
     config.parent.mkdir()
-    config.write_text(kubeconfig(server, credentials.authority.certificate, own))
+    config.write_text(kubeconfig(server, credentials.authority.certificate, key_pair))
     return config
 
 
@@ -106,18 +106,18 @@ def main() -> int:
         time.sleep(1)
         print(f"idle: {resident_mb(control.pid):.0f} MB")
         (folder / "pods.json").write_text(manifests(options.pods))
-        began = time.perf_counter()
+        started_at = time.perf_counter()
         kubectl(paths.kubeconfig, "create", "-f", str(folder / "pods.json"))
-        print(f"kubectl create -f of {options.pods}: {time.perf_counter() - began:.1f} s")
+        print(f"kubectl create -f of {options.pods}: {time.perf_counter() - started_at:.1f} s")
         server = json.loads(paths.kubeconfig.read_text())["clusters"][0]["cluster"]["server"]
         credentials = Credentials(paths.home / "kube")
         config = do(static(folder, server, credentials.issue(ADMIN), credentials))
         times: dict[Path, list[float]] = {paths.kubeconfig: [], config: []}
-        for one in times:
-            kubectl(one, "get", "pods")  # both have their caches now
+        for contestant in times:
+            kubectl(contestant, "get", "pods")  # both have their caches now
         for _ in range(options.rounds):
-            for one, found in times.items():
-                found.append(kubectl(one, "get", "pods"))
+            for contestant, timings in times.items():
+                timings.append(kubectl(contestant, "get", "pods"))
         ours, floor = map(statistics.median, times.values())
         print(f"get pods of {options.pods}: {ours:.0f} ms, static {floor:.0f} ms")
         print(f"ratio: {ours / floor:.2f}")

@@ -81,7 +81,10 @@ async def compare(
         ):
             before = [cpu_ticks(server_pids) for server_pids in pids]
             ours, theirs = await time_in_turns(servers, requests)
-            used = [cpu_ticks(own) - ticks for own, ticks in zip(pids, before, strict=True)]
+            used = [
+                cpu_ticks(process_id) - ticks
+                for process_id, ticks in zip(pids, before, strict=True)
+            ]
             cpu = f"{used[0] / used[1]:8.2f}" if used[1] else ""
             print(f"{title:14}{ours:7.2f} ms{theirs:7.2f} ms{ours / theirs:8.2f}{cpu}", flush=True)
     finally:

@@ -53,17 +53,17 @@ def cells(magic: str) -> Iterator[str]:
 
 def write_manifests(folder: Path) -> None:
     """As the chapter applies them, with the selector that it repairs."""
-    found: dict[str, Any] = {}
+    objects: dict[str, Any] = {}
     for text in cells("%%kubectl apply"):
-        for one in yaml.safe_load_all(text.partition("\n")[2]):
-            found.setdefault(f"{one['kind']}-{one['metadata']['name']}".lower(), one)
-    found["service-redis"]["spec"]["selector"] = {"app": "redis"}
-    del found["statefulset-redis"]
-    found["ingress"] = INGRESS
-    for name, one in found.items():
-        (folder / f"{name}.yaml").write_text(json.dumps(one))
+        for obj in yaml.safe_load_all(text.partition("\n")[2]):
+            objects.setdefault(f"{obj['kind']}-{obj['metadata']['name']}".lower(), obj)
+    objects["service-redis"]["spec"]["selector"] = {"app": "redis"}
+    del objects["statefulset-redis"]
+    objects["ingress"] = INGRESS
+    for name, obj in objects.items():
+        (folder / f"{name}.yaml").write_text(json.dumps(obj))
     plan = {
-        "resources": [f"{name}.yaml" for name in found],
+        "resources": [f"{name}.yaml" for name in objects],
         "secretGenerator": [{"name": "password", "literals": ["password=s3cret"]}],
     }
     (folder / "kustomization.yaml").write_text(json.dumps(plan))
@@ -86,41 +86,43 @@ def page(address: str, name: str, query: str = "") -> str:
 
 def main(rounds: int = 3) -> None:
     with tempfile.TemporaryDirectory(prefix="lk") as folder:
-        it = Cluster(Path(folder))
+        cluster = Cluster(Path(folder))
         manifests = Path(folder, "app")
         manifests.mkdir()
         write_manifests(manifests)
         try:
-            it.labkit("kube", "start", "--nodes", "2")
+            cluster.labkit("kube", "start", "--nodes", "2")
             for text in cells("%%docker build"):
                 line, _, rest = text.partition("\n")
-                it.run(*line.removeprefix("%%").split(), stdin=rest)
+                cluster.run(*line.removeprefix("%%").split(), stdin=rest)
             for number in range(rounds + 1):  # the first round fetches images
                 begin = time.monotonic()
-                it.ask("apply", "-k", str(manifests))
+                cluster.ask("apply", "-k", str(manifests))
                 address = ""
                 while not page(address, "vote", "tea").startswith("Thank"):
                     time.sleep(0.05)
-                    address = address or entrance(it)
+                    address = address or entrance(cluster)
                 first = time.monotonic() - begin
                 while "tea" not in page(address, "result"):
                     time.sleep(0.05)
-                took = time.monotonic() - begin
+                elapsed = time.monotonic() - begin
                 if number:
-                    print(f"first page after {first:.1f} s, first vote counted after {took:.1f} s")
-                it.ask("delete", "-k", str(manifests))
-                it.ask("delete", "pvc", "--all")
-                it.ask("wait", "--for=delete", "pod", "--all", "--timeout=120s")
+                    print(
+                        f"first page after {first:.1f} s, first vote counted after {elapsed:.1f} s"
+                    )
+                cluster.ask("delete", "-k", str(manifests))
+                cluster.ask("delete", "pvc", "--all")
+                cluster.ask("wait", "--for=delete", "pod", "--all", "--timeout=120s")
         finally:
-            it.labkit("down")
+            cluster.labkit("down")
 
 
-def entrance(it: Cluster) -> str:
+def entrance(cluster: Cluster) -> str:
     try:
-        said = it.labkit("kube", "service", "ingress-nginx/ingress-nginx-controller")
+        output = cluster.labkit("kube", "service", "ingress-nginx/ingress-nginx-controller")
     except RuntimeError:
         return ""
-    return said.split()[0].removeprefix("http://").rstrip("/")
+    return output.split()[0].removeprefix("http://").rstrip("/")
 
 
 if __name__ == "__main__":

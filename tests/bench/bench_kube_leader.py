@@ -33,8 +33,8 @@ def ask(cluster: Cluster, method: str, path: str, body: Any = None) -> Any:
         kind = {"Content-Type": "application/merge-patch+json" if method == "PATCH" else ""}
         connection.request(method, path, json.dumps(body) if body is not None else None, kind)
         answer = connection.getresponse()
-        found = json.loads(answer.read())
-        return found if answer.status < 300 else None
+        payload = json.loads(answer.read())
+        return payload if answer.status < 300 else None
     except (OSError, http.client.HTTPException, ValueError):
         return None
     finally:
@@ -42,13 +42,13 @@ def ask(cluster: Cluster, method: str, path: str, body: Any = None) -> Any:
 
 
 def holder(cluster: Cluster) -> str:
-    found = ask(cluster, "GET", LEASE)
-    return str(found["spec"]["holderIdentity"]) if found else ""
+    lease = ask(cluster, "GET", LEASE)
+    return str(lease["spec"]["holderIdentity"]) if lease else ""
 
 
 def servers(cluster: Cluster) -> int:
-    found = ask(cluster, "GET", SERVERS) or {}
-    return sum(len(one["addresses"]) for one in found.get("subsets") or ())
+    endpoints = ask(cluster, "GET", SERVERS) or {}
+    return sum(len(subset["addresses"]) for subset in endpoints.get("subsets") or ())
 
 
 def one_round(cluster: Cluster) -> tuple[float, float]:
@@ -74,12 +74,12 @@ def one_round(cluster: Cluster) -> tuple[float, float]:
     killed = time.monotonic()
     while holder(cluster) in ("", leader):
         time.sleep(0.02)
-    took = time.monotonic() - killed
+    elapsed = time.monotonic() - killed
     time.sleep(3)
     ends.set()
     writer.join()
     cluster.labkit("chaos", "restart", node)
-    return max(gaps), took
+    return max(gaps), elapsed
 
 
 def main(rounds: int = 5) -> None:
@@ -89,8 +89,8 @@ def main(rounds: int = 5) -> None:
             cluster.labkit("kube", "start", "--control-planes", "3")
             ask(cluster, "POST", MAPS, {"metadata": {"name": "mark"}})
             for _ in range(rounds):
-                gap, took = one_round(cluster)
-                print(f"no write answered for {gap:.2f} s; another leads after {took:.2f} s")
+                gap, elapsed = one_round(cluster)
+                print(f"no write answered for {gap:.2f} s; another leads after {elapsed:.2f} s")
         finally:
             cluster.labkit("down")
 

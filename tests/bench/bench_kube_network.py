@@ -49,22 +49,22 @@ class Cluster:
             "DOCKER_HOST": f"unix://{folder}/run/docker.sock",
         }
 
-    def run(self, *words: str, stdin: str | None = None) -> str:
-        done = subprocess.run(
-            words, env=self.env, input=stdin, capture_output=True, text=True, timeout=300
+    def run(self, *args: str, stdin: str | None = None) -> str:
+        result = subprocess.run(
+            args, env=self.env, input=stdin, capture_output=True, text=True, timeout=300
         )
-        if done.returncode:
-            raise RuntimeError(f"{' '.join(words)}: {done.stderr[-400:]}")
-        return done.stdout.strip()
+        if result.returncode:
+            raise RuntimeError(f"{' '.join(args)}: {result.stderr[-400:]}")
+        return result.stdout.strip()
 
-    def labkit(self, *words: str) -> str:
-        return self.run(sys.executable, "-m", "labkit.cli", *words)
+    def labkit(self, *args: str) -> str:
+        return self.run(sys.executable, "-m", "labkit.cli", *args)
 
-    def ask(self, *words: str, stdin: str | None = None) -> str:
-        return self.run("kubectl", *words, stdin=stdin)
+    def ask(self, *args: str, stdin: str | None = None) -> str:
+        return self.run("kubectl", *args, stdin=stdin)
 
-    def apply(self, *things: Any) -> None:
-        listed = {"apiVersion": "v1", "kind": "List", "items": list(things)}
+    def apply(self, *objects: Any) -> None:
+        listed = {"apiVersion": "v1", "kind": "List", "items": list(objects)}
         self.ask("apply", "-f", "-", stdin=json.dumps(listed))
 
     def label(self, pod: str, app: str) -> None:
@@ -84,22 +84,22 @@ class Cluster:
     def space(self, container: str, docker_host: str = "") -> int:
         """The network namespace of a running container."""
         env = self.env if not docker_host else {**self.env, "DOCKER_HOST": docker_host}
-        found = subprocess.run(
+        process = subprocess.run(
             ["docker", "inspect", "-f", "{{.State.Pid}}", container],
             env=env, capture_output=True, text=True, check=True,
         )  # fmt: skip
-        return open_namespace(int(found.stdout))
+        return open_namespace(int(process.stdout))
 
 
 @contextmanager
 def cluster() -> Iterator[Cluster]:
     with tempfile.TemporaryDirectory(prefix="lk") as folder:
-        found = Cluster(Path(folder))
+        instance = Cluster(Path(folder))
         try:
-            found.labkit("kube", "start", "--nodes", "2")
-            yield found
+            instance.labkit("kube", "start", "--nodes", "2")
+            yield instance
         finally:
-            found.labkit("down")
+            instance.labkit("down")
 
 
 def web(name: str, replicas: int, *, pause_s: int = 0, version: str = "1") -> dict[str, Any]:
@@ -149,9 +149,9 @@ async def load(
     question = f"GET / HTTP/1.1\r\nHost: {host}\r\n{closing}\r\n".encode()
 
     def make() -> socket.socket:
-        made = socket.socket()
-        made.setblocking(False)
-        return made
+        sock = socket.socket()
+        sock.setblocking(False)
+        return sock
 
     async def client() -> None:
         handle = None
@@ -179,26 +179,26 @@ async def load(
     return counts[0], counts[1]
 
 
-def sandbox(it: Cluster, app: str) -> int:
+def sandbox(cluster: Cluster, app: str) -> int:
     """The network of a pod."""
-    pod = json.loads(it.ask("get", "pod", "-l", f"app={app}", "-o", "json"))["items"][0]
+    pod = json.loads(cluster.ask("get", "pod", "-l", f"app={app}", "-o", "json"))["items"][0]
     node = pod["spec"]["nodeName"]
     identifier = pod["status"]["containerStatuses"][0]["containerID"].removeprefix("docker://")
-    return it.space(identifier, f"unix://{it.env['LABKIT_RUN']}/nodes/{node}/docker.sock")
+    return cluster.space(identifier, f"unix://{cluster.env['LABKIT_RUN']}/nodes/{node}/docker.sock")
 
 
-def address_of(it: Cluster, name: str, namespace: str = "default") -> str:
-    return it.ask("get", "service", name, "-n", namespace, "-o", "jsonpath={.spec.clusterIP}")
+def address_of(cluster: Cluster, name: str, namespace: str = "default") -> str:
+    return cluster.ask("get", "service", name, "-n", namespace, "-o", "jsonpath={.spec.clusterIP}")
 
 
-def rollout(it: Cluster) -> None:
+def rollout(cluster: Cluster) -> None:
     """All pods are replaced while eight clients ask."""
-    client = sandbox(it, "client")
+    client = sandbox(cluster, "client")
     for number, pause_s in enumerate((0, 3)):
-        it.apply(web("shop", 3, pause_s=pause_s, version=f"{number}a"), service("shop"))
-        it.ask("rollout", "status", "deployment/shop", "--timeout=120s")
+        cluster.apply(web("shop", 3, pause_s=pause_s, version=f"{number}a"), service("shop"))
+        cluster.ask("rollout", "status", "deployment/shop", "--timeout=120s")
         time.sleep(pause_s + 2)
-        address = address_of(it, "shop")
+        address = address_of(cluster, "shop")
 
         async def work(
             address: str = address, pause_s: int = pause_s, number: int = number
@@ -207,8 +207,8 @@ def rollout(it: Cluster) -> None:
 
             def replace() -> None:
                 time.sleep(1)
-                it.apply(web("shop", 3, pause_s=pause_s, version=f"{number}b"))
-                it.ask("rollout", "status", "deployment/shop", "--timeout=120s")
+                cluster.apply(web("shop", 3, pause_s=pause_s, version=f"{number}b"))
+                cluster.ask("rollout", "status", "deployment/shop", "--timeout=120s")
                 time.sleep(pause_s + 2)
 
             asking = asyncio.create_task(load(client, address, done.is_set, clients=8, keeps=False))
@@ -220,59 +220,63 @@ def rollout(it: Cluster) -> None:
         print(f"rollout, preStop pause {pause_s} s: {good} answered, {bad} failed", flush=True)
 
 
-def endpoints(it: Cluster) -> None:
+def endpoints(cluster: Cluster) -> None:
     """From the PATCH of a pod's label to the last answer of that pod."""
-    client = sandbox(it, "client")
-    it.apply(web("seen", 2), service("seen"))
-    it.ask("rollout", "status", "deployment/seen", "--timeout=120s")
-    address, found = address_of(it, "seen"), []
+    client = sandbox(cluster, "client")
+    cluster.apply(web("seen", 2), service("seen"))
+    cluster.ask("rollout", "status", "deployment/seen", "--timeout=120s")
+    address, delays = address_of(cluster, "seen"), []
     for _ in range(5):
-        pod = it.ask("get", "pod", "-l", "app=seen", "-o", "name").split()[0]
+        pod = cluster.ask("get", "pod", "-l", "app=seen", "-o", "name").split()[0]
         last = [0.0]
 
         def heard(answer: bytes, pod: str = pod, last: list[float] = last) -> None:
             if answer.endswith(pod.rpartition("/")[2].encode()):
                 last[0] = time.monotonic()
 
-        async def work(pod: str = pod, heard: Callable[[bytes], None] = heard) -> float:
+        async def work(pod: str = pod, on_response: Callable[[bytes], None] = heard) -> float:
             done = asyncio.Event()
-            asking = asyncio.create_task(load(client, address, done.is_set, clients=2, heard=heard))
+            asking = asyncio.create_task(
+                load(client, address, done.is_set, clients=2, heard=on_response)
+            )
             await asyncio.sleep(0.5)
             begin = time.monotonic()
-            await asyncio.to_thread(it.label, pod, "gone")
+            await asyncio.to_thread(cluster.label, pod, "gone")
             await asyncio.sleep(1)
             done.set()
             await asking
             return begin
 
         begin = asyncio.run(work())
-        found.append(last[0] - begin)
-        it.ask("delete", pod, "--wait=false")
-        it.ask("rollout", "status", "deployment/seen", "--timeout=120s")
-    print(f"endpoints: {statistics.median(found) * 1000:.0f} ms, at most {max(found) * 1000:.0f}")
+        delays.append(last[0] - begin)
+        cluster.ask("delete", pod, "--wait=false")
+        cluster.ask("rollout", "status", "deployment/seen", "--timeout=120s")
+    print(f"endpoints: {statistics.median(delays) * 1000:.0f} ms, at most {max(delays) * 1000:.0f}")
 
 
-def ingress(it: Cluster, seconds: float) -> None:
+def ingress(cluster: Cluster, seconds: float) -> None:
     """Both are asked from the node on which they run, and pass on to the same pods."""
-    it.apply(web("shop", 2), service("shop"))
-    it.ask("create", "ingress", "shop", f"--rule={HOST}/*=shop:80")
-    it.ask("rollout", "status", "deployment/shop", "--timeout=120s")
+    cluster.apply(web("shop", 2), service("shop"))
+    cluster.ask("create", "ingress", "shop", f"--rule={HOST}/*=shop:80")
+    cluster.ask("rollout", "status", "deployment/shop", "--timeout=120s")
     until = time.monotonic() + 120
-    while "controller" not in it.ask("get", "deployments", "-n", "ingress-nginx", "-o", "name"):
+    while "controller" not in cluster.ask(
+        "get", "deployments", "-n", "ingress-nginx", "-o", "name"
+    ):
         assert time.monotonic() < until
         time.sleep(0.5)
-    it.ask("-n", "ingress-nginx", "rollout", "status", "deployment/ingress-nginx-controller")
+    cluster.ask("-n", "ingress-nginx", "rollout", "status", "deployment/ingress-nginx-controller")
     time.sleep(2)
-    pod = json.loads(it.ask("get", "pod", "-n", "ingress-nginx", "-o", "json"))["items"][0]
-    docker = f"unix://{it.env['LABKIT_RUN']}/nodes/{pod['spec']['nodeName']}/docker.sock"
+    pod = json.loads(cluster.ask("get", "pod", "-n", "ingress-nginx", "-o", "json"))["items"][0]
+    docker = f"unix://{cluster.env['LABKIT_RUN']}/nodes/{pod['spec']['nodeName']}/docker.sock"
     inside = pod["status"]["containerStatuses"][0]["containerID"].removeprefix("docker://")
-    env = {**it.env, "DOCKER_HOST": docker}
+    env = {**cluster.env, "DOCKER_HOST": docker}
 
-    def on_node(*words: str, stdin: bytes | None = None) -> bytes:
-        done = subprocess.run(
-            ["docker", *words], env=env, input=stdin, capture_output=True, check=True
+    def on_node(*args: str, stdin: bytes | None = None) -> bytes:
+        result = subprocess.run(
+            ["docker", *args], env=env, input=stdin, capture_output=True, check=True
         )
-        return done.stdout
+        return result.stdout
 
     files = on_node("exec", inside, "tar", "-chf", "-", "-C", "/etc", "ingress")
     command = ("nginx", "-c", "/etc/ingress/nginx.conf", "-g", "daemon off;")
@@ -280,8 +284,11 @@ def ingress(it: Cluster, seconds: float) -> None:
     on_node("cp", "-", "plain:/etc", stdin=files)
     on_node("start", "plain")
     plain = on_node("inspect", "-f", "{{.NetworkSettings.IPAddress}}", "plain").decode().strip()
-    space = node_space(it, pod["spec"]["nodeName"])
-    sides = {"ingress": address_of(it, "ingress-nginx-controller", "ingress-nginx"), "plain": plain}
+    space = node_space(cluster, pod["spec"]["nodeName"])
+    sides = {
+        "ingress": address_of(cluster, "ingress-nginx-controller", "ingress-nginx"),
+        "plain": plain,
+    }
     rates: dict[str, list[float]] = {name: [] for name in sides}
     for _ in range(5):
         for name, address in sides.items():
@@ -298,20 +305,20 @@ def ingress(it: Cluster, seconds: float) -> None:
             )
             assert not bad, (name, good, bad)
             rates[name].append(good / (seconds / 5))
-    told = {name: statistics.median(found) for name, found in rates.items()}
-    share = told["ingress"] / told["plain"]
-    rate, other = told["ingress"], told["plain"]
+    medians = {name: statistics.median(samples) for name, samples in rates.items()}
+    share = medians["ingress"] / medians["plain"]
+    rate, other = medians["ingress"], medians["plain"]
     print(f"ingress: {rate:.0f} requests/s, the same nginx plain {other:.0f}: {share:.0%}")
 
 
-def node_space(it: Cluster, name: str) -> int:
+def node_space(cluster: Cluster, name: str) -> int:
     """The network namespace of a node."""
     from labkit.base.paths import LabPaths
     from labkit.client import LabClient
 
-    paths = LabPaths(Path(it.env["LABKIT_HOME"]), Path(it.env["LABKIT_RUN"]))
+    paths = LabPaths(Path(cluster.env["LABKIT_HOME"]), Path(cluster.env["LABKIT_RUN"]))
     nodes = LabClient(f"unix://{paths.lab_socket}").json("GET", "/v1/nodes")
-    return open_namespace(next(one["anchor_pid"] for one in nodes if one["name"] == name))
+    return open_namespace(next(node["anchor_pid"] for node in nodes if node["name"] == name))
 
 
 def main() -> None:
@@ -319,16 +326,16 @@ def main() -> None:
     parser.add_argument("--seconds", type=float, default=10)
     parser.add_argument("--only", choices=("endpoints", "rollout", "ingress"))
     options = parser.parse_args()
-    with cluster() as it:
-        it.run("docker", "pull", "nginx")
-        it.apply(web("client", 1))
-        it.ask("rollout", "status", "deployment/client", "--timeout=180s")
+    with cluster() as instance:
+        instance.run("docker", "pull", "nginx")
+        instance.apply(web("client", 1))
+        instance.ask("rollout", "status", "deployment/client", "--timeout=180s")
         if options.only in (None, "endpoints"):
-            endpoints(it)
+            endpoints(instance)
         if options.only in (None, "rollout"):
-            rollout(it)
+            rollout(instance)
         if options.only in (None, "ingress"):
-            ingress(it, options.seconds)
+            ingress(instance, options.seconds)
 
 
 if __name__ == "__main__":

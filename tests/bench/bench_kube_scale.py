@@ -37,10 +37,17 @@ async def serve_clients(cluster: Cluster, folder: Path, clients: int) -> None:
     """One more Deployment while they watch."""
     runner = web.AppRunner(KubeApi(cluster).app(), access_log=None)
     await runner.setup()
-    place = folder / "api.sock"
-    await web.UnixSite(runner, str(place)).start()
-    words = (sys.executable, "-m", "tests.bench.kube_clients", str(place), str(clients), str(MORE))
-    child = await asyncio.create_subprocess_exec(*words, stdout=subprocess.PIPE)
+    socket_path = folder / "api.sock"
+    await web.UnixSite(runner, str(socket_path)).start()
+    args = (
+        sys.executable,
+        "-m",
+        "tests.bench.kube_clients",
+        str(socket_path),
+        str(clients),
+        str(MORE),
+    )
+    child = await asyncio.create_subprocess_exec(*args, stdout=subprocess.PIPE)
     assert child.stdout is not None
     cpu = time.process_time()
     print((await child.stdout.readline()).decode().strip())
@@ -82,18 +89,21 @@ async def measure(pods: int, nodes: int, deployments: int, clients: int, folder:
                 for number, name in enumerate(names)
             ]
         )
-        began, cpu = time.monotonic(), time.process_time()
+        started_at, cpu = time.monotonic(), time.process_time()
         for number in range(deployments):
             value = deployment(f"big-{number}", pods // deployments)
             await cluster.create(DEPLOYMENTS, value, "default")
         ready = 0
         while ready < pods // deployments * deployments:
             await asyncio.sleep(0.2)
-            found = [one.value.get("status") or {} for one in cluster.view.every(DEPLOYMENTS)]
-            ready = sum(status.get("readyReplicas", 0) for status in found)
-        took, used = time.monotonic() - began, time.process_time() - cpu
+            statuses = [
+                deployment.value.get("status") or {}
+                for deployment in cluster.view.every(DEPLOYMENTS)
+            ]
+            ready = sum(status.get("readyReplicas", 0) for status in statuses)
+        wall, used = time.monotonic() - started_at, time.process_time() - cpu
         memory = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024
-        print(f"{pods} pods on {nodes} nodes: {pods / took:.0f}/s, {pods / used:.0f} per second of "
+        print(f"{pods} pods on {nodes} nodes: {pods / wall:.0f}/s, {pods / used:.0f} per second of "
               f"CPU time, {memory:.0f} MB at most", flush=True)  # fmt: skip
         if clients:
             await serve_clients(cluster, folder, clients)

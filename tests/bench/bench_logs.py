@@ -18,12 +18,11 @@ import tempfile
 import time
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).parents[1] / "system" / "isolation"))
-
-from isolation_kit import Host, make_rootfs
+sys.path.insert(0, str(Path(__file__).parents[2]))
 
 from labkit.host.isolation.runtime import Runtime, Shim
 from labkit.host.isolation.spec import IoSpec
+from tests.system.host.isolation.isolation_kit import Host, make_rootfs
 
 MAX_BYTES, MAX_FILES = 50 << 20, 3
 BLOCK = 1 << 20
@@ -100,9 +99,9 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--megabytes", type=int, default=200)
     parser.add_argument("--line", type=int, default=100, help="bytes per line, its end included")
-    words = parser.parse_args()
+    args = parser.parse_args()
     with tempfile.TemporaryDirectory(prefix="lkbench") as name:
-        asyncio.run(measure(words.rounds, words.megabytes, words.line, Path(name)))
+        asyncio.run(measure(args.rounds, args.megabytes, args.line, Path(name)))
 
 
 if __name__ == "__main__":

@@ -79,8 +79,8 @@ class Api:
 
     def exec(self, name: str, *argv: str) -> str:
         body = {"Cmd": list(argv), "AttachStdout": True, "AttachStderr": True}
-        found = self.ask("POST", f"/containers/{name}/exec", body)
-        answer = self.ask("POST", f"/exec/{found['Id']}/start", {"Detach": False})
+        lease = self.ask("POST", f"/containers/{name}/exec", body)
+        answer = self.ask("POST", f"/exec/{lease['Id']}/start", {"Detach": False})
         return answer.decode(errors="replace") if isinstance(answer, bytes) else str(answer)
 
     def remove(self, *names: str) -> None:
@@ -149,13 +149,13 @@ def dockerd() -> Iterator[Api | None]:
         yield None
         return
     folder = Path(tempfile.mkdtemp(prefix="lkd", dir="/tmp"))
-    words = [
+    args = [
         *("unshare", "-n", "dockerd", "--storage-driver=overlay2"),
         *("--data-root", str(folder / "data"), "--exec-root", str(folder / "exec")),
         *("--pidfile", str(folder / "pid"), "-H", f"unix://{folder}/d.sock"),
     ]
     try:
-        with daemon(words, log=folder / "log"):
+        with daemon(args, log=folder / "log"):
             api = Api(folder / "d.sock")
             try:
                 _wait(api)
@@ -175,10 +175,10 @@ def _scene(api: Api) -> float:
     api.ask("POST", "/networks/create", {"Name": "bench", "CheckDuplicate": True})
     api.start("one", "bench")
     api.start("two", "bench")
-    said = api.exec("one", "ping", "-c", "1", "two")
+    output = api.exec("one", "ping", "-c", "1", "two")
     spent = (time.perf_counter() - begin) * 1000
-    if "1 packets received" not in said:
-        raise RuntimeError(f"no ping: {said}")
+    if "1 packets received" not in output:
+        raise RuntimeError(f"no ping: {output}")
     api.remove("one", "two")
     api.ask("DELETE", "/networks/bench")
     return spent
@@ -211,15 +211,15 @@ def _inside(pid: int) -> Iterator[None]:
     """This thread in a process's network namespace."""
     libc = ctypes.CDLL(None, use_errno=True)
     home = os.open("/proc/thread-self/ns/net", os.O_RDONLY)
-    there = os.open(f"/proc/{pid}/ns/net", os.O_RDONLY)
+    remote = os.open(f"/proc/{pid}/ns/net", os.O_RDONLY)
     try:
-        if libc.setns(there, _NEWNET):
+        if libc.setns(remote, _NEWNET):
             raise OSError(ctypes.get_errno(), "setns")
         yield
     finally:
         libc.setns(home, _NEWNET)
         os.close(home)
-        os.close(there)
+        os.close(remote)
 
 
 def dns(rounds: int) -> None:
@@ -264,11 +264,11 @@ def _iperf(server: int, client: int, address: str, seconds: int) -> float:
     for line in listening.stdout:
         if "listening" in line:
             break
-    done = subprocess.run(
+    result = subprocess.run(
         [*inside(client), "-c", address, "-t", str(seconds), "-J"], capture_output=True, check=True
     )
     listening.communicate(timeout=20)
-    return float(json.loads(done.stdout)["end"]["sum_received"]["bits_per_second"]) / 1e9
+    return float(json.loads(result.stdout)["end"]["sum_received"]["bits_per_second"]) / 1e9
 
 
 @contextlib.contextmanager
@@ -307,13 +307,13 @@ def throughput(rounds: int) -> None:
     print(f"iperf3, {rounds} rounds of 2 s each, interleaved")
     ours: list[float] = []
     theirs: list[float] = []
-    with labkit() as (lab, _), _by_hand() as (one, two):
+    with labkit() as (lab, _), _by_hand() as (first, two):
         lab.ask("POST", "/networks/create", {"Name": "bench"})
         lab.start("one", "bench")
         lab.start("two", "bench")
         a, b = lab.pid("one"), lab.pid("two")
         for _ in range(rounds):
-            theirs.append(_iperf(one, two, "10.123.0.2", 2))
+            theirs.append(_iperf(first, two, "10.123.0.2", 2))
             ours.append(_iperf(a, b, "172.18.0.2", 2))
         lab.remove("one", "two")
     _line("by hand", theirs, "Gbit/s")
@@ -355,9 +355,10 @@ def _timed(work: Callable[[], object], count: int) -> list[float]:
 def _memory_of(statement: str) -> int:
     """Kilobytes that a Python process has resident after a statement."""
     code = f"{statement}\nfor line in open('/proc/self/status'):\n if 'VmRSS' in line: print(line)"
-    done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=False,
+    result = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True,
+                            check=False,
                           env={**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)})  # fmt: skip
-    return int(done.stdout.split()[1]) if done.stdout else 0
+    return int(result.stdout.split()[1]) if result.stdout else 0
 
 
 def libraries(rounds: int) -> None:
@@ -371,9 +372,9 @@ def libraries(rounds: int) -> None:
         ("pyroute2", "import pyroute2"),
         ("dnspython", "import dns.message, dns.rrset"),
     ):
-        found = _memory_of(f"import asyncio, sqlite3\n{statement}")
-        if found:
-            print(f"  {'import ' + name:42} {(found - base) / 1024:10.1f} MB")
+        memory = _memory_of(f"import asyncio, sqlite3\n{statement}")
+        if memory:
+            print(f"  {'import ' + name:42} {(memory - base) / 1024:10.1f} MB")
 
 
 def _netlink_compared(count: int) -> None:
@@ -393,11 +394,11 @@ def _netlink_compared(count: int) -> None:
         def ours() -> None:
             handle.send([rtnetlink.add_veth("va", "vb", master=bridge)])
 
-        mine = []
+        owned = []
         for _ in range(count):
-            mine += _timed(ours, 1)
+            owned += _timed(ours, 1)
             handle.send([rtnetlink.delete_link(rtnetlink.index_of("va"))])
-        _line("netlink by hand", mine, "ms")
+        _line("netlink by hand", owned, "ms")
         with contextlib.suppress(ImportError):
             from pyroute2 import IPRoute
 
@@ -411,7 +412,7 @@ def _netlink_compared(count: int) -> None:
                 for _ in range(count):
                     other += _timed(theirs, 1)
                     handle.send([rtnetlink.delete_link(rtnetlink.index_of("va"))])
-                _line("pyroute2", other, "ms", statistics.median(mine))
+                _line("pyroute2", other, "ms", statistics.median(owned))
     sys.stdout.flush()
     os._exit(0)
 
@@ -423,24 +424,24 @@ def _dns_compared(count: int) -> None:
     address = ipaddress.ip_address("172.18.0.2")
 
     def ours() -> bytes:
-        found = wire.read_question(question)
-        return wire.answer(found, 0, [wire.address_record(address)])
+        query = wire.read_question(question)
+        return wire.answer(query, 0, [wire.address_record(address)])
 
-    mine = _timed(ours, count)
-    _line("DNS question read and answered, by hand", mine, "ms")
+    our_time = _timed(ours, count)
+    _line("DNS question read and answered, by hand", our_time, "ms")
     with contextlib.suppress(ImportError):
         import dns.message
         import dns.rrset
 
         def theirs() -> bytes:
-            found = dns.message.from_wire(question)
-            answer = dns.message.make_response(found)
+            query = dns.message.from_wire(question)
+            answer = dns.message.make_response(query)
             answer.answer.append(
-                dns.rrset.from_text(found.question[0].name, 600, "IN", "A", "172.18.0.2")
+                dns.rrset.from_text(query.question[0].name, 600, "IN", "A", "172.18.0.2")
             )
             return bytes(answer.to_wire())
 
-        _line("dnspython", _timed(theirs, count), "ms", statistics.median(mine))
+        _line("dnspython", _timed(theirs, count), "ms", statistics.median(our_time))
 
 
 def main() -> None:

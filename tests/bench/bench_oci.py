@@ -28,16 +28,16 @@ LABKIT = str(Path(sys.executable).with_name("labkit-oci"))
 
 def commands(root: Path) -> dict[str, list[str]]:
     """How to run a container with each runtime that is installed."""
-    found = {"labkit-oci": [LABKIT, "--root", str(root)]}
+    runtimes = {"labkit-oci": [LABKIT, "--root", str(root)]}
     if shutil.which("crun"):
         # crun refuses the hybrid layout of control groups: hide its v2 half.
         hide = 'umount /sys/fs/cgroup/unified 2>/dev/null; exec "$@"'
-        found["crun"] = ["crun"]
+        runtimes["crun"] = ["crun"]
         if Path("/sys/fs/cgroup/unified").exists():
-            found["crun"] = ["unshare", "-m", "sh", "-c", hide, "sh", "crun"]
+            runtimes["crun"] = ["unshare", "-m", "sh", "-c", hide, "sh", "crun"]
     if shutil.which("runc"):
-        found["runc"] = ["runc"]
-    return found
+        runtimes["runc"] = ["runc"]
+    return runtimes
 
 
 @contextmanager
@@ -65,29 +65,29 @@ def bundle() -> Iterator[Path]:
 ENVIRONMENT = {k: v for k, v in os.environ.items() if k != "PYTHONDONTWRITEBYTECODE"}
 
 
-def once(words: list[str], folder: Path, number: int) -> float:
-    began = time.perf_counter()
+def once(args: list[str], folder: Path, number: int) -> float:
+    started_at = time.perf_counter()
     subprocess.run(
-        [*words, "run", "--bundle", str(folder), f"bench{os.getpid()}-{number}"],
+        [*args, "run", "--bundle", str(folder), f"bench{os.getpid()}-{number}"],
         check=True,
         stdin=subprocess.DEVNULL,
         env=ENVIRONMENT,
     )
-    return (time.perf_counter() - began) * 1000
+    return (time.perf_counter() - started_at) * 1000
 
 
 def measure(rounds: int, gap_s: float) -> dict[str, list[float]]:
     """Milliseconds of each runtime, interleaved."""
     with bundle() as folder:
         runtimes = commands(folder / "state")
-        found: dict[str, list[float]] = {name: [] for name in runtimes}
+        samples: dict[str, list[float]] = {name: [] for name in runtimes}
         for number in range(-2, rounds):
-            for name, words in runtimes.items():
+            for name, args in runtimes.items():
                 time.sleep(gap_s)
-                took = once(words, folder, number + 2)
+                elapsed = once(args, folder, number + 2)
                 if number >= 0:
-                    found[name].append(took)
-    return found
+                    samples[name].append(elapsed)
+    return samples
 
 
 def main() -> None:
@@ -96,9 +96,9 @@ def main() -> None:
         sys.exit("bench_oci: needs root")
     for title, gap in (("back to back", 0.0), (f"gaps of {GAP_S * 1000:.0f} ms", GAP_S)):
         print(f"\nOCI run of /bin/true, {rounds} rounds, {title}")
-        found = measure(rounds, gap)
-        ours = statistics.median(found["labkit-oci"])
-        for name, times in found.items():
+        measurement = measure(rounds, gap)
+        ours = statistics.median(measurement["labkit-oci"])
+        for name, times in measurement.items():
             low, middle, high = statistics.quantiles(times, n=4)
             spread = f"[{low:.1f} .. {high:.1f}]"
             print(f"  {name:<11} {middle:7.1f} ms  {spread}  ours/its {ours / middle:.2f}")

@@ -49,9 +49,9 @@ _PIECE = b"x" * (1 << 20)
 inside = NamespaceWorker.run_nowait
 
 
-def stream_mbits(here: int, there: int, address: str) -> float:
+def stream_mbits(here: int, remote: int, address: str) -> float:
     """How much one TCP connection carries."""
-    server = inside(there, lambda: socket.create_server((address, 0)))
+    server = inside(remote, lambda: socket.create_server((address, 0)))
     port = server.getsockname()[1]
     client = inside(here, lambda: socket.create_connection((address, port), 10))
     taken = 0
@@ -68,28 +68,28 @@ def stream_mbits(here: int, there: int, address: str) -> float:
         sender.start()
         while data := accepted.recv(1 << 20):
             taken += len(data)
-        took = time.perf_counter() - begin
+        elapsed = time.perf_counter() - begin
         sender.join()
-    return taken * 8 / took / 1e6
+    return taken * 8 / elapsed / 1e6
 
 
-def turn_us(here: int, there: int, address: str) -> float:
+def turn_us(here: int, remote: int, address: str) -> float:
     """The median of a byte's way to and fro."""
-    server = inside(there, lambda: socket.create_server((address, 0)))
+    server = inside(remote, lambda: socket.create_server((address, 0)))
     port = server.getsockname()[1]
     client = inside(here, lambda: socket.create_connection((address, port), 10))
-    found = []
+    samples = []
     with server, client, server.accept()[0] as accepted:
-        for one in (client, accepted):
-            one.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        for sock in (client, accepted):
+            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         for _ in range(_TURNS):
             begin = time.perf_counter()
             client.sendall(b"x")
             accepted.recv(1)
             accepted.sendall(b"x")
             client.recv(1)
-            found.append(time.perf_counter() - begin)
-    return statistics.median(found) * 1e6
+            samples.append(time.perf_counter() - begin)
+    return statistics.median(samples) * 1e6
 
 
 # -- two containers on two nodes ------------------------------------------------------------------
@@ -105,7 +105,7 @@ def two_containers(**options: str) -> Iterator[tuple[list[int], list[dict[str, s
         try:
             up = [*command, "swarm", "up", "--managers", "1", "--workers", "1"]
             subprocess.run(up, check=True, stdout=subprocess.DEVNULL)
-            nodes = [one for one in LabClient().json("GET", "/v1/nodes") if one["address"]][-2:]
+            nodes = [node for node in LabClient().json("GET", "/v1/nodes") if node["address"]][-2:]
             engines = [Client(f"unix://{node['docker_socket']}") for node in nodes]
             body = {"Name": "bench", "Driver": "overlay", "Attachable": True, "Options": options}
             engines[0].json("POST", "/networks/create", body)
@@ -114,13 +114,13 @@ def two_containers(**options: str) -> Iterator[tuple[list[int], list[dict[str, s
                 engine.request(
                     "POST", "/images/create", query={"fromImage": "busybox", "tag": "latest"}
                 )
-                wish = {"Image": "busybox", "Cmd": ["sleep", "1d"],
+                payload = {"Image": "busybox", "Cmd": ["sleep", "1d"],
                         "HostConfig": {"NetworkMode": "bench"}}  # fmt: skip
-                made = engine.json("POST", "/containers/create", wish)["Id"]
-                engine.request("POST", f"/containers/{made}/start")
-                seen = engine.json("GET", f"/containers/{made}/json")
-                pids.append(int(seen["State"]["Pid"]))
-                address = seen["NetworkSettings"]["Networks"]["bench"]["IPAddress"]
+                container_id = engine.json("POST", "/containers/create", payload)["Id"]
+                engine.request("POST", f"/containers/{container_id}/start")
+                observed = engine.json("GET", f"/containers/{container_id}/json")
+                pids.append(int(observed["State"]["Pid"]))
+                address = observed["NetworkSettings"]["Networks"]["bench"]["IPAddress"]
             yield pids, nodes, address
         finally:
             subprocess.run([*command, "down"], check=False, stdout=subprocess.DEVNULL)
@@ -147,28 +147,28 @@ def by_hand(pids: list[int], nodes: list[dict[str, str]]) -> str:
 def overlay(rounds: int) -> None:
     """Both ways in turn, so that a busy machine slows both down."""
     with two_containers() as (pids, nodes, address):
-        here, there = (open_namespace(pid) for pid in pids)
+        here, remote = (open_namespace(pid) for pid in pids)
         ways = {"overlay": address, "by hand": by_hand(pids, nodes)}
         streams: dict[str, list[float]] = {name: [] for name in ways}
-        turns: dict[str, list[float]] = {name: [] for name in ways}
+        round_trips: dict[str, list[float]] = {name: [] for name in ways}
         for _ in range(rounds):
             for name, target in ways.items():
-                streams[name].append(stream_mbits(here, there, target))
-                turns[name].append(turn_us(here, there, target))
+                streams[name].append(stream_mbits(here, remote, target))
+                round_trips[name].append(turn_us(here, remote, target))
     print(f"{'':10}{'Mbit/s':>10}{'byte to and fro, µs':>24}")
     for name in ways:
         print(f"{name:10}{statistics.median(streams[name]):10.0f}"
-              f"{statistics.median(turns[name]):24.1f}")  # fmt: skip
+              f"{statistics.median(round_trips[name]):24.1f}")  # fmt: skip
 
 
 def encrypted(rounds: int) -> None:
     """What the process that encrypts can carry."""
     with two_containers(encrypted="") as (pids, _, address):
-        here, there = (open_namespace(pid) for pid in pids)
-        found = [(stream_mbits(here, there, address), turn_us(here, there, address))
+        here, remote = (open_namespace(pid) for pid in pids)
+        samples = [(stream_mbits(here, remote, address), turn_us(here, remote, address))
                  for _ in range(rounds)]  # fmt: skip
-    mbits, turns = (statistics.median(one) for one in zip(*found, strict=True))
-    print(f"encrypted {mbits:10.0f}{turns:24.1f}")
+    mbits, round_trips = (statistics.median(column) for column in zip(*samples, strict=True))
+    print(f"encrypted {mbits:10.0f}{round_trips:24.1f}")
 
 
 # -- the service table ----------------------------------------------------------------------------
@@ -193,7 +193,7 @@ def table(rounds: int, many: int) -> None:
     with own_network() as space:
         server = inside(space, lambda: socket.create_server(("127.0.0.2", 0), backlog=1000))
         port = server.getsockname()[1]
-        tasks = tuple(Backend(IPv4Address(f"127.0.1.{one}"), port) for one in range(1, 6))
+        tasks = tuple(Backend(IPv4Address(f"127.0.1.{number}"), port) for number in range(1, 6))
         for count in (1, many):
             services = [
                 Service(f"s{n}", frozenset([Frontend(IPv4Address("10.9.9.9"), "tcp", 1000 + n)]),
@@ -207,22 +207,22 @@ def table(rounds: int, many: int) -> None:
             inside(space, lambda s=services, k=kernel: k.replace(s))
             all_ms = (time.perf_counter() - begin) * 1000
             changes, connections = [], []
-            for turn in range(rounds):
-                services[0] = services[0]._replace(backends=tasks[: 2 + turn % 2])
+            for round_number in range(rounds):
+                services[0] = services[0]._replace(backends=tasks[: 2 + round_number % 2])
                 if count > 1:
                     begin = time.perf_counter()
                     inside(space, lambda s=services, k=kernel: k.replace(s))
                     changes.append((time.perf_counter() - begin) * 1000)
 
             def ask(target: int = 999 + count) -> list[float]:
-                found = []
+                samples = []
                 for _ in range(2000):
                     begin = time.perf_counter()
                     client = socket.create_connection(("10.9.9.9", target), 5)
-                    found.append(time.perf_counter() - begin)
+                    samples.append(time.perf_counter() - begin)
                     client.close()
                     server.accept()[0].close()
-                return found
+                return samples
 
             connections = inside(space, ask)
             change = f"{statistics.median(changes):.1f}" if changes else "-"

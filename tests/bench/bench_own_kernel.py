@@ -64,14 +64,14 @@ class Lab:
             "DOCKER_HOST": f"unix://{folder}/run/docker.sock",
         }
 
-    def run(self, *words: str) -> str:
-        done = subprocess.run(words, env=self.env, cwd=ROOT, capture_output=True, text=True)
-        if done.returncode:
-            raise RuntimeError(f"{' '.join(words[:6])}: {done.stderr}")
-        return done.stdout
+    def run(self, *args: str) -> str:
+        result = subprocess.run(args, env=self.env, cwd=ROOT, capture_output=True, text=True)
+        if result.returncode:
+            raise RuntimeError(f"{' '.join(args[:6])}: {result.stderr}")
+        return result.stdout
 
-    def labkit(self, *words: str) -> str:
-        return self.run(sys.executable, "-P", "-m", "labkit.cli", *words)
+    def labkit(self, *args: str) -> str:
+        return self.run(sys.executable, "-P", "-m", "labkit.cli", *args)
 
     @contextlib.contextmanager
     def timing(self, name: str) -> Iterator[None]:
@@ -140,7 +140,10 @@ class Lab:
                     if os.getsid(int(process.name)) != int(process.name):
                         continue
                     unseen = (f for f in (process / "fd").iterdir() if "deleted" in os.readlink(f))
-                    files |= {one.st_ino: one.st_blocks // 2 for one in map(os.stat, unseen)}
+                    files |= {
+                        file_stat.st_ino: file_stat.st_blocks // 2
+                        for file_stat in map(os.stat, unseen)
+                    }
                 for line in (process / "smaps_rollup").read_text().splitlines():
                     kib += int(line.split()[1]) if line.startswith(("Pss_Anon", "Pss_File")) else 0
         total = (kib + sum(files.values())) / 1024
@@ -174,8 +177,10 @@ def main() -> None:
                     ROWS[name](lab)
         print(f"{'':48}{'machine':>9}{'own':>9}{'ratio':>8}")
         for title in labs[0].found:
-            machine, own = (statistics.median(lab.found[title]) for lab in labs)
-            print(f"{title:48}{machine:9.2f}{own:9.2f}{own / machine:8.2f}", flush=True)
+            machine, own_kernel = (statistics.median(lab.found[title]) for lab in labs)
+            print(
+                f"{title:48}{machine:9.2f}{own_kernel:9.2f}{own_kernel / machine:8.2f}", flush=True
+            )
     finally:
         for lab in labs:
             lab.labkit("down")

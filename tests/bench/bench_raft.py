@@ -27,7 +27,7 @@ BATCH = 100
 
 def events_a_second(judge_every: int, seeds: int = 12) -> float:
     """Simulated events over processor time, in the usual weather with the usual faults."""
-    events, began = 0, time.process_time()
+    events, started_at = 0, time.process_time()
     for seed in range(seeds):
         rng = seeded(seed)
         cluster = Cluster(rng, replace(random_settings(rng), judge_every=judge_every))
@@ -35,7 +35,7 @@ def events_a_second(judge_every: int, seeds: int = 12) -> float:
         Faults(cluster)
         cluster.run(20_000 * MS)
         events += cluster.events
-    return events / (time.process_time() - began)
+    return events / (time.process_time() - started_at)
 
 
 def store_writes_a_second() -> float:
@@ -47,17 +47,17 @@ def store_writes_a_second() -> float:
             replica.tick()
         _exchange(replicas)
     leader = next(r for r in replicas.values() if r.node.role is Role.LEADER)
-    done, began = 0, time.process_time()
+    done, started_at = 0, time.process_time()
     for first in range(0, WRITES, BATCH):
         for number in range(first, first + BATCH):
-            wish = Op(f"k{number % 100}", b"%d" % number)
-            leader.submit(number, pack_group(Group((Batch((wish,)),))))
+            op = Op(f"k{number % 100}", b"%d" % number)
+            leader.submit(number, pack_group(Group((Batch((op,)),))))
         done += _exchange(replicas)
         for replica in replicas.values():
             replica.tick()
         done += _exchange(replicas)
     assert done == WRITES
-    return done / (time.process_time() - began)
+    return done / (time.process_time() - started_at)
 
 
 def _exchange(replicas: dict[int, Replica]) -> int:
@@ -82,9 +82,9 @@ def peer_writes_a_second() -> float | str:
     from pysyncobj import SyncObj, SyncObjConf, replicated  # type: ignore[import-not-found]
 
     class Peer(SyncObj):  # type: ignore[misc]
-        def __init__(self, own: str, others: list[str]) -> None:
+        def __init__(self, address: str, others: list[str]) -> None:
             super().__init__(
-                own, others, conf=SyncObjConf(autoTick=False, appendEntriesUseBatch=True)
+                address, others, conf=SyncObjConf(autoTick=False, appendEntriesUseBatch=True)
             )
             self.data: dict[str, str] = {}
 
@@ -93,7 +93,7 @@ def peer_writes_a_second() -> float | str:
             self.data[key] = value
 
     addresses = [f"127.0.0.1:{port}" for port in _free_ports(3)]
-    peers = [Peer(own, [a for a in addresses if a != own]) for own in addresses]
+    peers = [Peer(address, [a for a in addresses if a != address]) for address in addresses]
     try:
         deadline = time.monotonic() + 20
         while not all(peer._isReady() for peer in peers):
@@ -104,7 +104,7 @@ def peer_writes_a_second() -> float | str:
         leader = next(peer for peer in peers if peer._isLeader())
         done: list[int] = []
         total = WRITES // 10
-        began = time.process_time()
+        started_at = time.process_time()
         for first in range(0, total, BATCH):
             for number in range(first, first + BATCH):
                 leader.put(
@@ -113,7 +113,7 @@ def peer_writes_a_second() -> float | str:
             while len(done) < first + BATCH:
                 for peer in peers:
                     peer.doTick(0.0)
-        return total / (time.process_time() - began)
+        return total / (time.process_time() - started_at)
     finally:
         for peer in peers:
             peer.destroy()

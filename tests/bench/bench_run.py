@@ -58,17 +58,17 @@ class Api:
 
     def run_true(self) -> None:
         """Create, start, wait and remove one container."""
-        made = self.ask(
+        container_id = self.ask(
             "POST",
             "/containers/create",
             {"Image": "busybox", "Cmd": ["true"], "HostConfig": {"NetworkMode": "none"}},
         )["Id"]
         waiting = self._connections[1]
-        waiting.request("POST", f"/containers/{made}/wait?condition=next-exit")
+        waiting.request("POST", f"/containers/{container_id}/wait?condition=next-exit")
         answer = waiting.getresponse()
-        self.ask("POST", f"/containers/{made}/start")
+        self.ask("POST", f"/containers/{container_id}/start")
         code = json.loads(answer.read())["StatusCode"]
-        self.ask("DELETE", f"/containers/{made}")
+        self.ask("DELETE", f"/containers/{container_id}")
         if code != 0:
             raise RuntimeError(f"busybox true ended with {code}")
 
@@ -100,12 +100,12 @@ def _await_socket(path: Path, process: subprocess.Popen[bytes], timeout_s: float
 def labkit(folder: Path) -> Iterator[Run]:
     """A lab of its own."""
     env = {**os.environ, "LABKIT_HOME": str(folder / "home"), "LABKIT_RUN": str(folder / "run")}
-    began = time.monotonic()
+    started_at = time.monotonic()
     process = subprocess.Popen(
         [sys.executable, "-m", "labkit.daemon", "--log-level", "error"], env=env, cwd=ROOT
     )
     _await_socket(folder / "run" / "docker.sock", process)
-    print(f"labkitd: first _ping after {(time.monotonic() - began) * 1e3:.0f} ms")
+    print(f"labkitd: first _ping after {(time.monotonic() - started_at) * 1e3:.0f} ms")
     api = Api(folder / "run" / "docker.sock")
     try:
         api._ask(_Connection(folder / "run" / "labkit.sock"), "GET", "/v1/status", None)
@@ -168,17 +168,17 @@ def dockerd(folder: Path, *, networks: bool = False) -> Iterator[Run]:
     was = forward.read_text()
     groups = set(Path("/sys/fs/cgroup").glob("*/docker"))
     path = folder / "dockerd.sock"
-    words = [
+    args = [
         "dockerd", "--data-root", str(folder / "dockerd"), "--exec-root", str(folder / "exec"),
         "--pidfile", str(folder / "dockerd.pid"), "-H", f"unix://{path}", "--storage-driver",
         "overlay2",
     ]  # fmt: skip
     if networks:
-        words = ["unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh", *words]
+        args = ["unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh", *args]
     else:
-        words += ["--bridge", "none", "--iptables=false"]
+        args += ["--bridge", "none", "--iptables=false"]
     with open(folder / "dockerd.log", "wb") as log:
-        process = subprocess.Popen(words, stdout=log, stderr=log)
+        process = subprocess.Popen(args, stdout=log, stderr=log)
     try:
         _await_socket(path, process)
         root = folder / "root.tar"
@@ -218,21 +218,21 @@ def _bundle_tree(folder: Path) -> Path:
 
 
 def _contestants(folder: Path, stack: contextlib.ExitStack) -> dict[str, Run]:
-    found: dict[str, Run] = {"labkit": stack.enter_context(labkit(folder))}
+    runners: dict[str, Run] = {"labkit": stack.enter_context(labkit(folder))}
     for runtime in ("crun", "runc"):
         if shutil.which(runtime) is None:
             print(f"{runtime}: left out, it is not installed")
         elif not Path("/bin/busybox").exists():
             print(f"{runtime}: left out, busybox-static is not installed")
         else:
-            found[runtime] = stack.enter_context(low_level(folder, runtime))
+            runners[runtime] = stack.enter_context(low_level(folder, runtime))
     if shutil.which("dockerd") is None:
         print("dockerd: left out, package docker.io is not installed")
     elif os.geteuid() != 0:
         print("dockerd: left out, it needs root")
     else:
-        found["dockerd"] = stack.enter_context(dockerd(folder))
-    return found
+        runners["dockerd"] = stack.enter_context(dockerd(folder))
+    return runners
 
 
 def main() -> None:
@@ -252,9 +252,9 @@ def main() -> None:
             for _ in range(options.rounds):
                 for name, run in contestants.items():
                     time.sleep(options.gap_ms / 1000)
-                    began = time.perf_counter()
+                    started_at = time.perf_counter()
                     run()
-                    times[name].append((time.perf_counter() - began) * 1000)
+                    times[name].append((time.perf_counter() - started_at) * 1000)
     finally:
         shutil.rmtree(folder, ignore_errors=True)
     base = statistics.median(times["labkit"])

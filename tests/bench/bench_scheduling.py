@@ -48,29 +48,29 @@ def main() -> None:
     parser.add_argument("--nodes", type=int, default=1000)
     parser.add_argument("--services", type=int, default=30)
     parser.add_argument("--replicas", type=int, default=1000)
-    wanted = parser.parse_args()
+    expected = parser.parse_args()
     world = World()
     world.put("clusters/c", Cluster("c", {}))
-    for number in range(wanted.nodes):
+    for number in range(expected.nodes):
         name = f"n{number:04}"
         room = {"Resources": {"NanoCPUs": 8 * 10**9, "MemoryBytes": 2**35}}
         world.put(f"nodes/{name}", Node(name, {"Role": "worker"}, room, "ready"))
-    for number in range(wanted.services):
+    for number in range(expected.services):
         spec = {
             "Name": f"s{number}",
             "TaskTemplate": {"ContainerSpec": {"Image": "busybox"}},
-            "Mode": {"Replicated": {"Replicas": wanted.replicas}},
+            "Mode": {"Replicated": {"Replicas": expected.replicas}},
         }
         world.put(f"services/s{number}", Service(f"s{number}", spec))
     begin = time.process_time()
     world.settle()
-    took = time.process_time() - begin
-    tasks = [found.value for found in world.view.every("tasks")]
+    wall = time.process_time() - begin
+    tasks = [task.value for task in world.view.every("tasks")]
     placed = [task for task in tasks if task.status.state >= TaskState.ASSIGNED]
     on_node = Counter(task.node_id for task in placed)
     memory = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss // 1024
     print(
-        f"{len(placed)} of {len(tasks)} tasks placed in {took:.1f} s: {len(placed) / took:,.0f}/s, "
+        f"{len(placed)} of {len(tasks)} tasks placed in {wall:.1f} s: {len(placed) / wall:,.0f}/s, "
         f"{min(on_node.values())} to {max(on_node.values())} on a node, {memory} MB"
     )
 

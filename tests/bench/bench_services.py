@@ -61,11 +61,11 @@ class Swarm:
         """Seconds until so many tasks run, none of them `without`."""
         begin = time.monotonic()
         while True:
-            found = self.running()
-            if len(found) == count and without not in found:
+            running = self.running()
+            if len(running) == count and without not in running:
                 return time.monotonic() - begin
             if time.monotonic() - begin > 300:
-                raise RuntimeError(f"{len(found)} of {count} tasks run after five minutes")
+                raise RuntimeError(f"{len(running)} of {count} tasks run after five minutes")
             time.sleep(0.02)
 
     def scale(self, count: int) -> float:
@@ -75,9 +75,9 @@ class Swarm:
             spec = {"Name": "web", "TaskTemplate": TEMPLATE, "Mode": mode}
             self.ask("POST", "/services/create", spec)
         else:
-            found = services[0]
-            path = f"/services/{found['ID']}/update?version={found['Version']['Index']}"
-            self.ask("POST", path, {**found["Spec"], "Mode": mode})
+            service = services[0]
+            path = f"/services/{service['ID']}/update?version={service['Version']['Index']}"
+            self.ask("POST", path, {**service["Spec"], "Mode": mode})
         return self.until(count)
 
     def replace(self) -> float:
@@ -95,18 +95,18 @@ class Swarm:
 
 def pings(engine: Engine, until: threading.Event, path: str) -> list[float]:
     """How long a GET of `path` takes, 50 times a second, in milliseconds."""
-    found = []
+    samples = []
     while not until.wait(0.02):
         begin = time.monotonic()
         engine.api.ask("GET", path)
-        found.append((time.monotonic() - begin) * 1000)
-    return sorted(found)
+        samples.append((time.monotonic() - begin) * 1000)
+    return sorted(samples)
 
 
 def measure(engine: Engine, rounds: int, *, ping: str | None) -> dict[str, float]:
     swarm = Swarm(engine)
     times: dict[str, list[float]] = {"20 tasks": [], "20 to 50": [], "one replaced": []}
-    told: list[list[float]] = []
+    samples: list[list[float]] = []
     idle: list[float] = []
     if ping:
         done = threading.Event()
@@ -114,7 +114,9 @@ def measure(engine: Engine, rounds: int, *, ping: str | None) -> dict[str, float
         idle = pings(engine, done, ping)
     for _ in range(rounds):
         done = threading.Event()
-        asking = threading.Thread(target=lambda done=done: told.append(pings(engine, done, ping)))
+        asking = threading.Thread(
+            target=lambda done=done: samples.append(pings(engine, done, ping))
+        )
         if ping:
             asking.start()
         times["20 tasks"].append(swarm.scale(20))
@@ -125,7 +127,10 @@ def measure(engine: Engine, rounds: int, *, ping: str | None) -> dict[str, float
         times["one replaced"].append(swarm.replace())
         swarm.clear()
     result = {name: statistics.median(values) for name, values in times.items()}
-    for name, values in (("idle", idle), ("busy", sorted(one for part in told for one in part))):
+    for name, values in (
+        ("idle", idle),
+        ("busy", sorted(item for part in samples for item in part)),
+    ):
         if values:
             result[f"{name} ping p50"] = values[len(values) // 2]
             result[f"{name} ping p99"] = values[len(values) * 99 // 100]
@@ -138,20 +143,20 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--ping", nargs="?", const="/_ping", metavar="PATH")
     parser.add_argument("--only", choices=("labkit", "dockerd"))
-    chosen = parser.parse_args()
+    selected = parser.parse_args()
     results = {}
     with labkit_engine() as lab:
         lab.api.ask("POST", "/images/create?fromImage=busybox&tag=latest")
         image = lab.api.ask("GET", "/images/busybox/get")
-        if chosen.only != "dockerd":
-            results["labkit"] = measure(lab, chosen.rounds, ping=chosen.ping)
-    if chosen.only != "labkit":
+        if selected.only != "dockerd":
+            results["labkit"] = measure(lab, selected.rounds, ping=selected.ping)
+    if selected.only != "labkit":
         apart = ("unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "dockerd")
         with dockerd(*apart) as peer:
             peer.api.ask("POST", "/images/load", image)
-            results["dockerd"] = measure(peer, chosen.rounds, ping=chosen.ping)
+            results["dockerd"] = measure(peer, selected.rounds, ping=selected.ping)
     for name in next(iter(results.values())):
-        values = {engine: found[name] for engine, found in results.items()}
+        values = {engine: samples[name] for engine, samples in results.items()}
         line = "  ".join(f"{engine} {value:8.3f}" for engine, value in values.items())
         if len(values) == 2:
             line += f"  1/{values['dockerd'] / values['labkit']:.1f}"

@@ -30,7 +30,7 @@ LIMIT_S = 300.0
 def chapter(folder: Path) -> dict[str, str]:
     """Dockerfiles by tag; the compose file and the password it names go into `folder`."""
     (path,) = (ROOT / "notebooks").glob("20-*.ipynb")
-    cells = ["".join(one["source"]) for one in json.loads(path.read_text())["cells"]]
+    cells = ["".join(cell["source"]) for cell in json.loads(path.read_text())["cells"]]
     files = {}
     for cell in cells:
         first, _, rest = cell.partition("\n")
@@ -43,13 +43,13 @@ def chapter(folder: Path) -> dict[str, str]:
     return files
 
 
-def docker(engine: Engine, *words: str, given: bytes | None = None) -> bytes:
+def docker(engine: Engine, *args: str, given: bytes | None = None) -> bytes:
     """What the client prints. Raises RuntimeError."""
     environment = {**os.environ, "DOCKER_HOST": f"unix://{engine.api.path}"}
-    done = subprocess.run(["docker", *words], env=environment, input=given, capture_output=True)
-    if done.returncode:
-        raise RuntimeError(f"docker {' '.join(words)}: {done.stderr.decode()[-500:]}")
-    return done.stdout
+    result = subprocess.run(["docker", *args], env=environment, input=given, capture_output=True)
+    if result.returncode:
+        raise RuntimeError(f"docker {' '.join(args)}: {result.stderr.decode()[-500:]}")
+    return result.stdout
 
 
 def running(engine: Engine) -> set[str]:
@@ -64,8 +64,8 @@ def running(engine: Engine) -> set[str]:
 def until(engine: Engine, services: int, begin: float) -> float:
     while len(running(engine)) != services:
         if time.monotonic() - begin > LIMIT_S:
-            said = docker(engine, "stack", "ps", "--no-trunc", "town").decode()
-            raise RuntimeError(f"{engine.name} does not get there:\n{said}")
+            output = docker(engine, "stack", "ps", "--no-trunc", "town").decode()
+            raise RuntimeError(f"{engine.name} does not get there:\n{output}")
         time.sleep(0.02)
     return time.monotonic() - begin
 
@@ -90,7 +90,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--only", choices=("labkit", "dockerd"))
-    chosen = parser.parse_args()
+    selected = parser.parse_args()
     results: dict[str, float] = {}
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
@@ -101,13 +101,13 @@ def main() -> None:
             for image in ("redis", "postgres:17"):
                 docker(lab, "pull", "-q", image)
             images = docker(lab, "save", *files, "redis", "postgres:17")
-            if chosen.only != "dockerd":
-                results["labkit"] = statistics.median(measure(lab, folder, chosen.rounds))
-        if chosen.only != "labkit":
+            if selected.only != "dockerd":
+                results["labkit"] = statistics.median(measure(lab, folder, selected.rounds))
+        if selected.only != "labkit":
             apart = ("unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "dockerd")
             with dockerd(*apart) as peer:
                 docker(peer, "load", "-q", given=images)
-                results["dockerd"] = statistics.median(measure(peer, folder, chosen.rounds))
+                results["dockerd"] = statistics.median(measure(peer, folder, selected.rounds))
     for engine, value in results.items():
         print(f"{engine:<8}{value:8.2f} s")
     if len(results) == 2:

@@ -21,13 +21,12 @@ import time
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).parents[1] / "system" / "isolation"))
-
-from isolation_kit import Host, make_rootfs
+sys.path.insert(0, str(Path(__file__).parents[2]))
 
 from labkit.host.isolation.defaults import MASKED_PATHS, READONLY_PATHS
 from labkit.host.isolation.runtime import Runtime
 from labkit.host.isolation.spec import IoSpec, ResourceLimits
+from tests.system.host.isolation.isolation_kit import Host, make_rootfs
 
 HERE = Path(__file__).parent
 LIMITS = ResourceLimits(memory_bytes=64 << 20, pids=100)
@@ -46,11 +45,11 @@ def floor_once(program: Path, rootfs: Path, layers: list[Path]) -> float:
 
 def bundle(folder: Path, rootfs: Path, tool: str) -> Path:
     """An OCI bundle that asks runc and crun for what our core is asked for."""
-    place = folder / f"bundle-{tool}"
-    place.mkdir()
-    spec = subprocess.run([tool, "spec"], cwd=place, check=False)
+    bundle_path = folder / f"bundle-{tool}"
+    bundle_path.mkdir()
+    spec = subprocess.run([tool, "spec"], cwd=bundle_path, check=False)
     assert spec.returncode == 0
-    path = place / "config.json"
+    path = bundle_path / "config.json"
     config = json.loads(path.read_text())
     config["process"].update(terminal=False, args=["/bin/true"], env=["PATH=/bin"], rlimits=[])
     config["root"] = {"path": str(rootfs), "readonly": False}
@@ -65,11 +64,11 @@ def bundle(folder: Path, rootfs: Path, tool: str) -> Path:
     ]
     config["mounts"] = [m for m in config["mounts"] if m["type"] != "cgroup"]
     path.write_text(json.dumps(config))
-    return place
+    return bundle_path
 
 
-def run_tool(tool: str, place: Path, name: str) -> None:
-    command = [tool, "run", "--bundle", str(place), name]
+def run_tool(tool: str, bundle_path: Path, name: str) -> None:
+    command = [tool, "run", "--bundle", str(bundle_path), name]
     if tool == "crun":
         # crun refuses the hybrid layout; a mount namespace without the v2 tree hides it.
         unified = Path("/sys/fs/cgroup/unified")
@@ -97,16 +96,18 @@ async def measure(rounds: int, gap_s: float, folder: Path) -> dict[str, list[flo
     host = Host(folder, rootfs, Runtime(host=None, instance=f"bench-{os.getpid()}", probe=None))
     floor = build_floor(folder)
     tools: dict[str, Callable[[int], Awaitable[None]]] = {}
-    found: dict[str, list[float]] = {"floor": [], "core": []}
+    samples: dict[str, list[float]] = {"floor": [], "core": []}
     for tool in ("crun", "runc"):
         if shutil.which(tool) is None:
             print(f"{tool} is missing")
             continue
-        place = bundle(folder, rootfs, tool)
-        found[tool] = []
+        bundle_path = bundle(folder, rootfs, tool)
+        samples[tool] = []
 
-        async def run(number: int, tool: str = tool, place: Path = place) -> None:
-            await asyncio.to_thread(run_tool, tool, place, f"{tool}{number}")
+        async def run(
+            number: int, tool: str = tool, actual_bundle_path: Path = bundle_path
+        ) -> None:
+            await asyncio.to_thread(run_tool, tool, actual_bundle_path, f"{tool}{number}")
 
         tools[tool] = run
     for number in range(rounds + 2):
@@ -125,10 +126,10 @@ async def measure(rounds: int, gap_s: float, folder: Path) -> dict[str, list[flo
             await asyncio.sleep(gap_s)
         if number >= 2:  # the first two warm the caches
             for name, value in times.items():
-                found[name].append(value)
+                samples[name].append(value)
     host.runtime.close()
     host.runtime.cgroups.close()
-    return found
+    return samples
 
 
 def main() -> None:
@@ -139,15 +140,15 @@ def main() -> None:
     arguments = parser.parse_args()
     ballast = bytearray(os.urandom(1 << 20) * arguments.ballast_mb)
     with tempfile.TemporaryDirectory(prefix="lkbench") as name:
-        found = asyncio.run(measure(arguments.rounds, arguments.gap_ms / 1e3, Path(name)))
+        results = asyncio.run(measure(arguments.rounds, arguments.gap_ms / 1e3, Path(name)))
     del ballast
-    floor = statistics.median(found["floor"])
+    floor = statistics.median(results["floor"])
     print(
         f"{arguments.rounds} rounds, gap {arguments.gap_ms} ms, {arguments.ballast_mb} MB resident"
     )
-    for name, values in found.items():
+    for name, values in results.items():
         low, middle, high = statistics.quantiles(values, n=4)
-        core = statistics.median(found["core"])
+        core = statistics.median(results["core"])
         print(
             f"{name:6} median {middle:7.2f} ms  quartiles {low:6.2f}–{high:6.2f}"
             f"  {middle / floor:5.2f} x floor  {core / middle:5.2f} = core / {name}"

@@ -56,9 +56,9 @@ async def writes_a_second(write: Callable[[int], Awaitable[object]], clients: in
             await write((number + done) % KEYS)
             done += 1
 
-    began = time.perf_counter()
+    started_at = time.perf_counter()
     await asyncio.gather(*(client(number) for number in range(clients)))
-    return done / (time.perf_counter() - began)
+    return done / (time.perf_counter() - started_at)
 
 
 async def ours(clients: int) -> float:
@@ -101,13 +101,13 @@ def held(folder: Path) -> str:
 def theirs(clients: int) -> float:
     """Three etcd processes, and their clients, where nobody else has ports."""
     here = [sys.executable, __file__, IN_NAMESPACE, str(clients)]
-    found = subprocess.run(
+    process = subprocess.run(
         ["unshare", "--user", "--map-root-user", "--net", *here],
         stdout=subprocess.PIPE,
         check=True,
         timeout=120,
     )
-    return float(found.stdout)
+    return float(process.stdout)
 
 
 async def etcd_writes(clients: int) -> float:
@@ -141,7 +141,7 @@ def start_etcd(folder: str, urls: list[str]) -> list[subprocess.Popen[bytes]]:
     """Three members of one cluster."""
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     peers = [f"http://127.0.0.1:{port}" for port in (2380, 2382, 2384)]
-    everybody = ",".join(f"e{n}={peer}" for n, peer in enumerate(peers))
+    initial_cluster = ",".join(f"e{n}={peer}" for n, peer in enumerate(peers))
     return [
         subprocess.Popen(
             [
@@ -152,7 +152,7 @@ def start_etcd(folder: str, urls: list[str]) -> list[subprocess.Popen[bytes]]:
                 f"--advertise-client-urls={url}",
                 f"--listen-peer-urls={peer}",
                 f"--initial-advertise-peer-urls={peer}",
-                f"--initial-cluster={everybody}",
+                f"--initial-cluster={initial_cluster}",
             ],
             stdout=subprocess.DEVNULL,
             stderr=subprocess.DEVNULL,
@@ -170,10 +170,10 @@ async def leader_of(session: object, urls: list[str]) -> str:
         for url in urls:
             try:
                 async with session.post(f"{url}/v3/maintenance/status", data="{}") as answer:
-                    found = await answer.json(content_type=None)
+                    body = await answer.json(content_type=None)
             except (aiohttp.ClientError, ValueError):
                 continue
-            if found.get("leader") and found["leader"] == found["header"]["member_id"]:
+            if body.get("leader") and body["leader"] == body["header"]["member_id"]:
                 return url
         await asyncio.sleep(0.1)
     raise TimeoutError("etcd's three members did not find each other")
@@ -189,14 +189,14 @@ def row(name: str, values: list[float]) -> None:
 
 def writes() -> None:
     has_etcd = shutil.which("etcd") is not None
-    found: dict[tuple[str, int], list[float]] = {}
+    samples: dict[tuple[str, int], list[float]] = {}
     for _ in range(ROUNDS):
         for clients in (1, CLIENTS):
-            found.setdefault(("labkit", clients), []).append(asyncio.run(ours(clients)))
+            samples.setdefault(("labkit", clients), []).append(asyncio.run(ours(clients)))
             if has_etcd:
-                found.setdefault(("etcd", clients), []).append(theirs(clients))
-    for (who, clients), values in found.items():
-        row(f"{who}, three members, {clients} clients, writes a second", values)
+                samples.setdefault(("etcd", clients), []).append(theirs(clients))
+    for (runner, clients), values in samples.items():
+        row(f"{runner}, three members, {clients} clients, writes a second", values)
     if not has_etcd:
         print("etcd is not installed (apt install etcd-server)")
 
@@ -212,12 +212,12 @@ def main() -> None:
     if sys.argv[1:2] == [IN_NAMESPACE]:
         print(asyncio.run(etcd_writes(int(sys.argv[2]))))
         return
-    wanted = sys.argv[1:] or ["writes", "memory"]
-    if "writes" in wanted:
+    expected = sys.argv[1:] or ["writes", "memory"]
+    if "writes" in expected:
         writes()
-    if "memory" in wanted:
+    if "memory" in expected:
         asyncio.run(memory())
-    if "profile" in wanted:
+    if "profile" in expected:
         profile()
 
 

@@ -88,8 +88,8 @@ class Targets:
         finally:
             os.close(fd)
             shutil.rmtree(root, ignore_errors=True)
-        found = sorted(os.listdir(self.folder))
-        assert found == ["outside"], found
+        names = sorted(os.listdir(self.folder))
+        assert names == ["outside"], names
         assert (self.folder / "outside" / "secret").read_text() == "mine"
 
     def context(self, data: bytes) -> None:
@@ -140,8 +140,8 @@ class Targets:
         client = cast("RegistryClient", _Sends(config))
         try:
             media_type_of(manifest)
-            found = document_of(manifest).get("manifests")
-            choose_platform(found if isinstance(found, list) else [], "linux/arm64")
+            manifests = document_of(manifest).get("manifests")
+            choose_platform(manifests if isinstance(manifests, list) else [], "linux/arm64")
             reading = fetch_config_and_layers(client, manifest)
             with contextlib.suppress(StopIteration):
                 reading.send(None)
@@ -151,8 +151,10 @@ class Targets:
     def reference(self, data: bytes) -> None:
         """Names of images."""
         try:
-            found = parse_reference(data.decode("utf-8", "replace"))
-            assert parse_reference(found.canonical).canonical == found.canonical
+            actual_reference = parse_reference(data.decode("utf-8", "replace"))
+            assert (
+                parse_reference(actual_reference.canonical).canonical == actual_reference.canonical
+            )
         except InvalidParameter:
             pass
 
@@ -230,27 +232,27 @@ class Coverage:
 
 def mutated(data: bytes, others: list[bytes], rng: random.Random) -> bytes:
     """One to eight small changes; numbers and pieces of other inputs are favoured."""
-    found = bytearray(data)
+    parent = bytearray(data)
     for _ in range(rng.choice((1, 1, 2, 4, 8))):
-        at = rng.randrange(len(found) + 1)
+        at = rng.randrange(len(parent) + 1)
         size = rng.choice((1, 1, 2, 8, 64, 512))
         match rng.randrange(6):
-            case 0 if found:
-                found[at % len(found)] ^= 1 << rng.randrange(8)
+            case 0 if parent:
+                parent[at % len(parent)] ^= 1 << rng.randrange(8)
             case 1:
-                found[at:at] = rng.randbytes(min(size, 16))
+                parent[at:at] = rng.randbytes(min(size, 16))
             case 2:
-                del found[at : at + size]
+                del parent[at : at + size]
             case 3:
                 other = rng.choice(others)
                 start = rng.randrange(len(other) + 1)
-                found[at : at + size] = other[start : start + size]
+                parent[at : at + size] = other[start : start + size]
             case 4:
-                words = (b"../", b"\0", b"7777777", b"-1", b"\xff" * 8, b"$", b"<<A", b"/", b'"')
-                found[at : at + 1] = rng.choice(words)
+                args = (b"../", b"\0", b"7777777", b"-1", b"\xff" * 8, b"$", b"<<A", b"/", b'"')
+                parent[at : at + 1] = rng.choice(args)
             case _:
-                found[at:at] = found[at : at + size]
-    return bytes(found[: 1 << 16])
+                parent[at:at] = parent[at : at + size]
+    return bytes(parent[: 1 << 16])
 
 
 def run(name: str, targets: Targets, seconds: float, seed: int) -> tuple[int, int, int]:
@@ -286,9 +288,9 @@ def run_atheris(name: str, targets: Targets, seconds: float) -> None:
     """libFuzzer's own loop; it ends the process."""
     atheris = importlib.import_module("atheris")
     # Its own instrument_all() takes minutes over all that is imported.
-    for module, found in list(sys.modules.items()):
+    for module, loaded in list(sys.modules.items()):
         if module.startswith("labkit."):
-            for value in list(vars(found).values()):
+            for value in list(vars(loaded).values()):
                 members = vars(value).values() if inspect.isclass(value) else (value,)
                 for function in members:
                     if inspect.isfunction(function) and function.__module__ == module:
@@ -297,8 +299,8 @@ def run_atheris(name: str, targets: Targets, seconds: float) -> None:
     corpus.mkdir()
     for number, seed in enumerate(_seeds()[name]):
         (corpus / str(number)).write_bytes(seed)
-    words = [sys.argv[0], f"-max_total_time={int(seconds)}", "-max_len=65536", str(corpus)]
-    atheris.Setup(words, getattr(targets, name))
+    args = [sys.argv[0], f"-max_total_time={int(seconds)}", "-max_len=65536", str(corpus)]
+    atheris.Setup(args, getattr(targets, name))
     atheris.Fuzz()
 
 

@@ -15,7 +15,7 @@ ADDED = b'{"type":"ADDED"'
 
 async def in_pages(session: aiohttp.ClientSession) -> str:
     """Read every pod, 500 at a time; the revision of the list."""
-    began, count, query = time.monotonic(), 0, {"limit": "500"}
+    started_at, count, query = time.monotonic(), 0, {"limit": "500"}
     while True:
         async with session.get(PODS, params=query) as answer:
             page = json.loads(await answer.read())
@@ -23,33 +23,35 @@ async def in_pages(session: aiohttp.ClientSession) -> str:
         if not page["metadata"].get("continue"):
             break
         query["continue"] = page["metadata"]["continue"]
-    print(f"{count} pods in pages of 500: {time.monotonic() - began:.1f} s", flush=True)
+    print(f"{count} pods in pages of 500: {time.monotonic() - started_at:.1f} s", flush=True)
     return str(page["metadata"]["resourceVersion"])
 
 
-async def watch(session: aiohttp.ClientSession, revision: str, wanted: int) -> bool:
+async def watch(session: aiohttp.ClientSession, revision: str, desired: int) -> bool:
     """Whether a watch hears of so many new pods before it ends."""
-    seen, rest = 0, b""
+    observed, rest = 0, b""
     query = {"watch": "true", "resourceVersion": revision}
     async with session.get(PODS, params=query) as answer:
         async for piece in answer.content.iter_any():
             text = rest + piece
-            seen += text.count(ADDED)
+            observed += text.count(ADDED)
             rest = text[-len(ADDED) + 1 :]
-            if seen >= wanted:
+            if observed >= desired:
                 return True
     return False
 
 
-async def main(place: str, clients: int, wanted: int) -> None:
-    connector = aiohttp.UnixConnector(place, limit=0)
+async def main(address: str, clients: int, desired: int) -> None:
+    connector = aiohttp.UnixConnector(address, limit=0)
     endless = aiohttp.ClientTimeout(total=None)
     async with aiohttp.ClientSession(connector=connector, timeout=endless) as session:
         revision = await in_pages(session)
-        began = time.monotonic()
-        kept = await asyncio.gather(*(watch(session, revision, wanted) for _ in range(clients)))
-        took = time.monotonic() - began
-        print(f"{sum(kept)} of {clients} watches heard of {wanted} more pods: {took:.1f} s")
+        started_at = time.monotonic()
+        received = await asyncio.gather(
+            *(watch(session, revision, desired) for _ in range(clients))
+        )
+        elapsed = time.monotonic() - started_at
+        print(f"{sum(received)} of {clients} watches heard of {desired} more pods: {elapsed:.1f} s")
 
 
 if __name__ == "__main__":

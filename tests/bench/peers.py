@@ -72,11 +72,11 @@ class Engine:
 
 @contextlib.contextmanager
 def daemon(
-    words: list[str], env: dict[str, str] | None = None, log: Path | None = None
+    args: list[str], env: dict[str, str] | None = None, log: Path | None = None
 ) -> Iterator[subprocess.Popen[bytes]]:
     """A process for a while, ended by signal; its output goes to `log`."""
     with open(log or os.devnull, "wb") as file:
-        process = subprocess.Popen(words, env=env, stdout=file, stderr=file)
+        process = subprocess.Popen(args, env=env, stdout=file, stderr=file)
         try:
             yield process
         finally:
@@ -131,7 +131,7 @@ def dockerd(*before: str) -> Iterator[Engine]:
     if shutil.which("dockerd") is None:
         raise RuntimeError("dockerd is not installed")
     folder = Path(tempfile.mkdtemp(prefix="lkd", dir="/tmp"))
-    words = [
+    args = [
         *before,
         *("dockerd", "--bridge=none", "--iptables=false", "--ip6tables=false"),
         *("--ip-forward=false", "--ip-masq=false", "--storage-driver=overlay2"),
@@ -139,7 +139,7 @@ def dockerd(*before: str) -> Iterator[Engine]:
         *("--pidfile", str(folder / "pid"), "-H", f"unix://{folder}/d.sock"),
     ]
     try:
-        with daemon(words, log=folder / "log") as process:
+        with daemon(args, log=folder / "log") as process:
             api = Api(folder / "d.sock")
             _wait(api, process)
             yield Engine("dockerd", api, process.pid)

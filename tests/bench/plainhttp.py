@@ -33,8 +33,8 @@ class Wire:
                 text += self._take(size + 2)[:-2]
             self._until(b"\r\n")
         else:
-            _, found, rest = head.partition(b"content-length:")
-            text = self._take(int(rest.split(b"\r\n", 1)[0])) if found else b""
+            _, separator, rest = head.partition(b"content-length:")
+            text = self._take(int(rest.split(b"\r\n", 1)[0])) if separator else b""
         if int(head.split()[1]) >= 400:
             raise RuntimeError(f"{method} {path}: {text!r}")
         return json.loads(text) if text.strip() else None
@@ -49,14 +49,14 @@ class Wire:
     def _until(self, mark: bytes) -> bytes:
         while mark not in self._held:
             self._more()
-        found, _, self._held = self._held.partition(mark)
-        return found
+        chunk, _, self._held = self._held.partition(mark)
+        return chunk
 
     def _take(self, size: int) -> bytes:
         while len(self._held) < size:
             self._more()
-        found, self._held = self._held[:size], self._held[size:]
-        return found
+        chunk, self._held = self._held[:size], self._held[size:]
+        return chunk
 
     def _more(self) -> None:
         data = self._socket.recv(65536)
@@ -66,9 +66,9 @@ class Wire:
 
 
 def _connected(path: Path) -> socket.socket:
-    made = socket.socket(socket.AF_UNIX)
-    made.connect(str(path))
-    return made
+    sock = socket.socket(socket.AF_UNIX)
+    sock.connect(str(path))
+    return sock
 
 
 def _request(method: str, path: str, body: Any, more: str = "") -> bytes:

@@ -137,7 +137,7 @@ def _wait_for(url: str, server: subprocess.Popen[bytes], log: Path) -> None:
 def browser() -> Iterator[Any]:
     """Debian's Chromium, driven by playwright."""
     playwright = pytest.importorskip("playwright.sync_api", reason="playwright is not installed")
-    binary = next((found for name in BROWSERS if (found := shutil.which(name))), None)
+    binary = next((program for name in BROWSERS if (program := shutil.which(name))), None)
     if binary is None:
         pytest.skip("no chromium on PATH")
     with playwright.sync_playwright() as driver:
@@ -200,12 +200,12 @@ class Page:
 
     def errors(self) -> list[str]:
         """Tracebacks on the page."""
-        found: list[str] = self.page.eval_on_selector_all(
+        texts: list[str] = self.page.eval_on_selector_all(
             ".jp-OutputArea-output[data-mime-type='application/vnd.jupyter.stderr'], "
             ".jp-RenderedText[data-mime-type='application/vnd.jupyter.error']",
             "nodes => nodes.map(node => node.textContent)",
         )
-        return [text for text in found if "Traceback" in text]
+        return [text for text in texts if "Traceback" in text]
 
     def shoot(self, selector: str, name: str) -> Path:
         """Keep a picture of one element."""

@@ -25,9 +25,7 @@ volumes: {data: {}}
 """
 
 
-def test_every_view_holds_for_those_who_do_not_see_it(
-    lab: Any, browser: Any, tmp_path: Path
-) -> None:
+def test_every_view_passes_the_accessibility_checks(lab: Any, browser: Any, tmp_path: Path) -> None:
     (tmp_path / "compose.yaml").write_text(COMPOSE)
 
     def run(line: str) -> None:
@@ -41,30 +39,30 @@ def test_every_view_holds_for_those_who_do_not_see_it(
 
     def problems(page: Path, colours: str) -> list[str]:
         context = browser.new_context(color_scheme=colours, viewport={"width": 900, "height": 900})
-        shown = context.new_page()
+        new_page = context.new_page()
         errors: list[str] = []
-        shown.on("pageerror", lambda error: errors.append(str(error)))
-        shown.goto(page.as_uri())
-        shown.wait_for_selector("#view > :not(style)")
-        shown.evaluate(AXE.read_text())
-        found = shown.evaluate("async () => (await axe.run()).violations")
+        new_page.on("pageerror", lambda error: errors.append(str(error)))
+        new_page.goto(page.as_uri())
+        new_page.wait_for_selector("#view > :not(style)")
+        new_page.evaluate(AXE.read_text())
+        violations = new_page.evaluate("async () => (await axe.run()).violations")
         context.close()
         return errors + [
-            f"{page.stem}, {colours}: {one['help']}: {one['nodes'][0]['html'][:200]}"
-            for one in found
+            f"{page.stem}, {colours}: {item['help']}: {item['nodes'][0]['html'][:200]}"
+            for item in violations
         ]
 
     run("docker compose --project-name ax up -d")
-    found = []
+    outputs = []
     try:
         for line in SETUP:
             run(line)
         for view in VIEWS:
             page = tmp_path / f"{view.split()[0]}.html"
             run(f"view {view} -o {page}")
-            found += problems(page, "light") + problems(page, "dark")
+            outputs += problems(page, "light") + problems(page, "dark")
     finally:
         for line in TIDY:
             run(line)
         run("docker compose --project-name ax down -v -t 0")
-    assert found == []
+    assert outputs == []

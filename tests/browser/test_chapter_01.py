@@ -34,7 +34,7 @@ def chapter(notebook, tmp_path):
             if filled and step is not None and step.gap:
                 cell["source"] = source_of(cell).replace(BLANK, step.gap.text)
         # The last cell takes everything away again; it is run when the pictures were looked at.
-        form["cells"] = [one for one in form["cells"] if "%lab leave" not in source_of(one)]
+        form["cells"] = [cell for cell in form["cells"] if "%lab leave" not in source_of(cell)]
         path = tmp_path / "chapter.ipynb"
         path.write_text(json.dumps(form))
         return notebook(f"chapter-01-{filled}.ipynb", path)
@@ -50,12 +50,12 @@ def test_nothing_on_the_page_gives_an_answer_away(chapter):
     )
     assert BLANK in text
     for step in LESSON.steps:
-        words = first_words(step.explanation)
-        assert not words or words not in text
+        args = first_words(step.explanation)
+        assert not args or args not in text
         assert not step.outcome or step.outcome.strip() not in text
 
 
-def test_a_learner_types_chooses_and_is_told_why(chapter):
+def test_a_learner_fills_gaps_and_answers_questions_in_chapter_01(chapter):
     page = chapter(filled=False)
     cells = learners_form(DOCUMENT)["cells"]
     gap = next(index for index, cell in enumerate(cells) if BLANK in source_of(cell))

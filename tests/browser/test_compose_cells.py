@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from test_terminal import Terminal
+from tests.browser.test_terminal import Terminal
 
 SHOP = """%%compose up -d
 services:

@@ -26,7 +26,7 @@ def test_a_manifest_is_edited_in_a_tab_and_each_save_is_applied(
     assert page.problems == []
 
 
-def test_the_dashboard_shows_scales_and_tells_logs(notebook: Callable[..., Any]) -> None:
+def test_the_dashboard_lists_scales_and_shows_logs(notebook: Callable[..., Any]) -> None:
     page = notebook(
         "dashboard.ipynb",
         [

@@ -26,14 +26,14 @@ def test_the_layers_view_follows_a_container_that_writes(notebook: Callable[...,
     )
     page.run_all()
     view = page.page.locator(".lky")
-    said = view.locator(".lks-say")
-    said.filter(has_text="Identical base layers are stored once").wait_for()
+    caption = view.locator(".lks-say")
+    caption.filter(has_text="Identical base layers are stored once").wait_for()
 
     # A read falls through the layers, with the keyboard alone.
     view.get_by_role("button", name="Read", exact=True).click()
-    assert said.inner_text().startswith("A process opens /")
+    assert caption.inner_text().startswith("A process opens /")
     page.page.keyboard.press("ArrowRight")
-    assert said.inner_text().startswith("Layer 5 has no /")
+    assert caption.inner_text().startswith("Layer 5 has no /")
     assert view.locator("[data-key='Read:token']").count() == 1
     page.shoot(".lky", "layers-steps-light.png")
 
@@ -54,12 +54,12 @@ def test_the_layers_view_follows_a_container_that_writes(notebook: Callable[...,
     )
     page.shoot(".lky", "layers-light.png")
     view.get_by_role("button", name="Write", exact=True).click()
-    assert "The container wrote to /app/word" in said.inner_text()
+    assert "The container wrote to /app/word" in caption.inner_text()
     gone.click()
-    said.filter(has_text="A process opens /app/key").wait_for()
+    caption.filter(has_text="A process opens /app/key").wait_for()
     for _ in range(3):
         view.locator("[data-key=next]").click()
-    assert "No such file or directory" in said.inner_text()
+    assert "No such file or directory" in caption.inner_text()
     view.locator(".lky-layer.own").click()
 
     # With the keyboard alone: down to a folder, open it, and read what a row says.

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 AXE = files("axe_playwright_python").joinpath("axe.min.js")
-CAPTURE = Path(__file__).parents[1] / "unit/widgets/overlay_recorded.json"
+CAPTURE = Path(__file__).parents[1] / "unit/notebook/widgets/overlay_recorded.json"
 NOTEBOOK_AREA_PX = 650
 
 SETUP = """%load_ext labkit
@@ -55,7 +55,7 @@ def test_the_main_views_fit_and_are_accessible(notebook: Callable[..., Any]) -> 
                 cell = page.page.locator(f".jp-Cell[data-windowed-list-index='{index}']")
                 view = cell.locator(".jp-OutputArea section").first
                 view.locator("svg, button").first.wait_for()
-                problems += [f"{name}, {theme}: {each}" for each in view.evaluate(FINDINGS)]
+                problems += [f"{name}, {theme}: {finding}" for finding in view.evaluate(FINDINGS)]
                 height, overflows = view.evaluate(MEASURE)
                 if height > NOTEBOOK_AREA_PX or overflows:
                     problems.append(f"{name}: {height:.0f} px high, overflows: {overflows}")

@@ -22,14 +22,14 @@ def test_a_story_is_stepped_in_both_directions(notebook: Callable[..., Any]) -> 
     at = view.locator("input[type=range]")
     view.locator("button", has_text="Next election").click()
     assert "starts an election" in view.locator(".lkr-say").inner_text()
-    there = int(at.input_value())
-    assert there > 155
-    before = [one.get_attribute("aria-label") for one in servers.all()]
+    position = int(at.input_value())
+    assert position > 155
+    before = [server.get_attribute("aria-label") for server in servers.all()]
     servers.nth(0).press("ArrowLeft")
-    assert int(at.input_value()) < there
+    assert int(at.input_value()) < position
     servers.nth(0).press("ArrowRight")
-    assert int(at.input_value()) == there
-    assert [one.get_attribute("aria-label") for one in servers.all()] == before
+    assert int(at.input_value()) == position
+    assert [server.get_attribute("aria-label") for server in servers.all()] == before
     assert view.locator("[data-act=propose]").is_hidden()
     assert "recorded" in view.locator(".why").inner_text()
 

@@ -166,7 +166,7 @@ def test_jupyter_lists_the_terminal_and_shows_it_in_a_tab(notebook: Callable[...
     page.run_all()
     terminal = Terminal(page).ready()
     listed = page.page.evaluate("async () => (await fetch('/api/terminals')).json()")
-    assert [one["name"][:7] for one in listed] == ["docker_"]
+    assert [entry["name"][:7] for entry in listed] == ["docker_"]
     terminal.type("V=moved")
     terminal.press("Open in a tab")
     tab = page.page.locator(".jp-MainAreaWidget .jp-Terminal:not(.lkx .jp-Terminal)")
@@ -212,7 +212,7 @@ def test_a_terminal_that_cannot_open_says_why_and_comes_when_it_can(
     terminal.wait_state("ended, exit code 0")
 
 
-def test_a_kernel_without_a_server_is_told_the_line_to_paste(
+def test_a_kernel_without_a_server_prints_the_command_to_paste(
     notebook: Callable[..., Any],
 ) -> None:
     page = notebook(

@@ -50,7 +50,7 @@ def test_the_namespaces_view_draws_a_running_container_and_follows_it(
     assert page.problems == []
 
 
-def test_what_holds_a_container_unfolds_and_answers(notebook: Callable[..., Any]) -> None:
+def test_the_confinement_panel_expands_and_answers_queries(notebook: Callable[..., Any]) -> None:
     page = notebook(
         "confinement.ipynb",
         [
@@ -218,9 +218,9 @@ def test_the_mounts_view_draws_places_and_containers(notebook: Callable[..., Any
     )
     page.run_all()
     view = page.page.locator(".lkd")
-    place = view.locator("[data-id='volume:orders']")
-    place.wait_for()
-    place.focus()
+    locator = view.locator("[data-id='volume:orders']")
+    locator.wait_for()
+    locator.focus()
     assert view.locator("path.same").count() == 2
     page.shoot(".lkd", "mounts-light.png")
     page.theme("JupyterLab Dark")
@@ -230,7 +230,7 @@ def test_the_mounts_view_draws_places_and_containers(notebook: Callable[..., Any
     # What the chapter made is gone; its picture stays, and says so.
     page.execute("%lab leave 07")
     view.get_by_text("chapter 07 was left").wait_for(timeout=60_000)
-    place.wait_for()
+    locator.wait_for()
     assert page.errors() == []
     assert page.problems == []
 

@@ -54,37 +54,37 @@ def _tidy(engine: Engine) -> None:
 
 def compare_commands(name: str, theirs: Engine, ours: Engine) -> tuple[int, list[Difference]]:
     """Run one scenario on both; how much was compared and what differs."""
-    found, compared = [], 0
+    differences, compared = [], 0
     for engine in (theirs, ours):
         _tidy(engine)
     for line in SCENARIOS[name]:
-        one, other = (engine.docker(*command_words(engine, line)) for engine in (theirs, ours))
-        for what, left, right in (
-            ("exit code", str(one.code), str(other.code)),
-            ("stdout", plain(one.out), plain(other.out)),
-            ("stderr", plain(one.err), plain(other.err)),
+        expected, other = (engine.docker(*command_words(engine, line)) for engine in (theirs, ours))
+        for aspect, left, right in (
+            ("exit code", str(expected.code), str(other.code)),
+            ("stdout", plain(expected.out), plain(other.out)),
+            ("stderr", plain(expected.err), plain(other.err)),
         ):
             compared += 1
             if left != right:
-                found.append(Difference(f"{name} | {line} | {what}", left, right))
-    return compared, found
+                differences.append(Difference(f"{name} | {line} | {aspect}", left, right))
+    return compared, differences
 
 
 def compare_sentences(theirs: Engine, ours: Engine) -> tuple[int, list[Difference]]:
     """Statuses and messages of requests that cannot be fulfilled."""
-    found = []
+    differences = []
     for method, path, body in SENTENCES:
-        one, other = (engine.ask(method, path, body) for engine in (theirs, ours))
-        left, right = (f"{status} {plain(json.dumps(text))}" for status, text in (one, other))
+        expected, other = (engine.ask(method, path, body) for engine in (theirs, ours))
+        left, right = (f"{status} {plain(json.dumps(text))}" for status, text in (expected, other))
         if left != right:
             key = f"sentence | {method} {path} {json.dumps(body) if body else ''}".strip()
-            found.append(Difference(key, left, right))
-    return len(SENTENCES), found
+            differences.append(Difference(key, left, right))
+    return len(SENTENCES), differences
 
 
 def compare_shapes(theirs: Engine, ours: Engine) -> tuple[int, list[Difference]]:
     """Keys and types of JSON answers."""
-    found, compared = [], 0
+    differences, compared = [], 0
     for engine in (theirs, ours):
         _tidy(engine)
         engine.docker("volume", "create", "v1")
@@ -95,15 +95,15 @@ def compare_shapes(theirs: Engine, ours: Engine) -> tuple[int, list[Difference]]
     for path in API:
         prefix = "" if path == "/_ping" else f"/{_API_VERSION}"
         answers = [engine.ask("GET", prefix + path) for engine in (theirs, ours)]
-        one, other = (dict(shape(answer)) for _, answer in answers)
-        for key in sorted(one.keys() | other.keys()):
+        expected, other = (dict(shape(answer)) for _, answer in answers)
+        for key in sorted(expected.keys() | other.keys()):
             compared += 1
-            left, right = one.get(key, "absent"), other.get(key, "absent")
+            left, right = expected.get(key, "absent"), other.get(key, "absent")
             if left != right and {left, right} != {"null", "list"}:
-                found.append(Difference(f"shape | {path} | {key}", left, right))
+                differences.append(Difference(f"shape | {path} | {key}", left, right))
     for engine in (theirs, ours):
         _tidy(engine)
-    return compared, found
+    return compared, differences
 
 
 def _entry(key: str, reasons: dict[str, str]) -> str:
@@ -131,25 +131,25 @@ def run(only: str, *, verbose: bool) -> int:
     finally:
         shutil.rmtree(folder, ignore_errors=True)
     unexplained = 0
-    for name, compared, found in tally:
-        explained = sum(1 for item in found if _entry(item.key, reasons))
-        unexplained += len(found) - explained
+    for name, compared, differences in tally:
+        explained = sum(1 for item in differences if _entry(item.key, reasons))
+        unexplained += len(differences) - explained
         print(
-            f"{name:24} {compared:5} compared  {compared - len(found):5} the same  "
-            f"{explained:4} meant to differ  {len(found) - explained:4} unexplained"
+            f"{name:24} {compared:5} compared  {compared - len(differences):5} the same  "
+            f"{explained:4} meant to differ  {len(differences) - explained:4} unexplained"
         )
-        for item in found:
+        for item in differences:
             reason = reasons.get(_entry(item.key, reasons), "")
             if verbose or not reason:
                 print(f"  {item.key}\n    dockerd: {item.theirs!r}\n    labkit:  {item.ours!r}")
                 if reason:
                     print(f"    because {reason}")
     if not only:
-        used = {_entry(item.key, reasons) for _, _, found in tally for item in found}
+        used = {_entry(item.key, reasons) for _, _, differences in tally for item in differences}
         for name in sorted(reasons.keys() - used):
             print(f"no difference any more: {name}")
     total = sum(compared for _, compared, _ in tally)
-    differing = sum(len(found) for _, _, found in tally)
+    differing = sum(len(differences) for _, _, differences in tally)
     print(
         f"{'all':24} {total:5} compared  {total - differing:5} the same  "
         f"{differing - unexplained:4} meant to differ  {unexplained:4} unexplained"
@@ -162,9 +162,9 @@ def main() -> int:
     parser.add_argument("--only", default="", help="scenarios whose name contains this")
     parser.add_argument("--verbose", action="store_true", help="show the differences with reasons")
     options = parser.parse_args()
-    why = missing()
-    if why:
-        print(f"left out: {why}", file=sys.stderr)
+    reason = missing()
+    if reason:
+        print(f"left out: {reason}", file=sys.stderr)
         return 0
     return 1 if run(options.only, verbose=options.verbose) else 0
 

@@ -46,7 +46,7 @@ def plain(text: str) -> str:
             continue
         for pattern, word in _RULES:
             line = pattern.sub(word, line)
-        line = _CAPITAL.sub(lambda found: found[1] + found[2].lower(), line)
+        line = _CAPITAL.sub(lambda match: match[1] + match[2].lower(), line)
         lines.append(re.sub(r" {2,}", "  ", line))
     return "\n".join(lines)
 

@@ -51,15 +51,15 @@ class Engine:
     socket: Path
     folder: Path
 
-    def docker(self, *words: str, given: bytes | None = None) -> Answer:
+    def docker(self, *args: str, given: bytes | None = None) -> Answer:
         """Run the real client."""
         env = {
             **{key: value for key, value in os.environ.items() if not key.startswith("DOCKER_")},
             "DOCKER_HOST": f"unix://{self.socket}",
             "DOCKER_CONFIG": str(self.folder / "config"),
         }
-        done = subprocess.run(
-            ["docker", *words],
+        result = subprocess.run(
+            ["docker", *args],
             env=env,
             input=given,
             stdin=subprocess.DEVNULL if given is None else None,
@@ -68,7 +68,7 @@ class Engine:
             check=False,
         )
         return Answer(
-            done.returncode, done.stdout.decode(errors="replace"), done.stderr.decode("utf-8")
+            result.returncode, result.stdout.decode(errors="replace"), result.stderr.decode("utf-8")
         )
 
     def ask(self, method: str, path: str, body: Any = None) -> tuple[int, Any]:
@@ -131,7 +131,7 @@ def _dockerd(folder: Path) -> Iterator[Engine]:
     groups = set(Path("/sys/fs/cgroup").glob("*/docker"))
     engine = Engine("dockerd", folder / "dockerd.sock", folder / "dockerd-files")
     engine.folder.mkdir()
-    words = [
+    args = [
         # Published ports are bound on the loopback interface, which a new namespace has off.
         "unshare", "--mount", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh",
         "dockerd", "--data-root", str(folder / "dockerd"),
@@ -139,7 +139,7 @@ def _dockerd(folder: Path) -> Iterator[Engine]:
         "-H", f"unix://{engine.socket}", "--storage-driver", "overlay2",
     ]  # fmt: skip
     with open(folder / "dockerd.log", "wb") as log:
-        process = subprocess.Popen(words, stdout=log, stderr=log)
+        process = subprocess.Popen(args, stdout=log, stderr=log)
     try:
         _await(engine.socket, process)
         yield engine
@@ -161,15 +161,15 @@ def _dockerd(folder: Path) -> Iterator[Engine]:
 def engines(folder: Path) -> Iterator[tuple[Engine, Engine]]:
     """Docker Engine and labkit, both with the same busybox."""
     with _dockerd(folder) as theirs, _labkit(folder) as ours:
-        done = ours.docker("pull", "-q", "busybox")
-        if done.code:
-            raise RuntimeError(done.err)
+        result = ours.docker("pull", "-q", "busybox")
+        if result.code:
+            raise RuntimeError(result.err)
         archive = folder / "busybox.tar"
-        for engine, words in ((ours, ("save", "-o")), (theirs, ("load", "-i"))):
-            image = ("busybox",) if words[0] == "save" else ()
-            done = engine.docker(*words, str(archive), *image)
-            if done.code:
-                raise RuntimeError(f"{engine.name}: {done.err}")
+        for engine, args in ((ours, ("save", "-o")), (theirs, ("load", "-i"))):
+            image = ("busybox",) if args[0] == "save" else ()
+            result = engine.docker(*args, str(archive), *image)
+            if result.code:
+                raise RuntimeError(f"{engine.name}: {result.err}")
         archive.unlink()
         yield theirs, ours
 

@@ -320,13 +320,13 @@ volume prune -f
 
 def _corners() -> dict[str, list[str]]:
     """What corners.txt has."""
-    found: dict[str, list[str]] = {}
+    sections: dict[str, list[str]] = {}
     for line in Path(__file__).with_name("corners.txt").read_text(encoding="utf-8").splitlines():
         if line.startswith("["):
-            found[line.strip("[]")] = lines = []
+            sections[line.strip("[]")] = lines = []
         elif line and not line.startswith("#"):
             lines.append(line)
-    return found
+    return sections
 
 
 SCENARIOS = {name: text.strip().splitlines() for name, text in _TEXTS.items()} | _corners()

@@ -12,7 +12,7 @@ from tests.differential.engines import missing
 def test_every_difference_from_docker_engine_has_a_reason(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
-    why = missing()
-    if why:
-        pytest.skip(why)
+    reason = missing()
+    if reason:
+        pytest.skip(reason)
     assert run("", verbose=False) == 0, capsys.readouterr().out

@@ -4,16 +4,14 @@ from __future__ import annotations
 
 import shutil
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
 
 HERE = Path(__file__).parent
-sys.path.insert(0, str(HERE.parent / "system" / "isolation"))
 
-from isolation_fixtures import *  # noqa: E402, F403
-from isolation_kit import make_rootfs  # noqa: E402
+from tests.system.host.isolation.isolation_fixtures import *  # noqa: E402, F403
+from tests.system.host.isolation.isolation_kit import make_rootfs  # noqa: E402
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:

@@ -12,7 +12,6 @@ import asyncio
 import contextlib
 import io
 import os
-import sys
 import tarfile
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable
@@ -21,14 +20,11 @@ from pathlib import Path
 
 import pytest
 
-sys.path.insert(0, str(Path(__file__).parent.parent / "system" / "engine"))
-
-from engine_lab import Lab, open_lab
-
 from labkit.base.errors import LabkitError
 from labkit.base.paths import LabPaths
 from labkit.host.image.store.image_store import ImageStore
 from labkit.host.offline.pull import pull
+from tests.system.host.engine.engine_lab import Lab, open_lab
 
 pytestmark = pytest.mark.mounted_root
 
@@ -50,11 +46,11 @@ async def lab(lab_paths: LabPaths, tmp_path: Path) -> AsyncIterator[Lab]:
     async for _ in pull(store, "busybox"):
         pass
     store.close()
-    found = await open_lab(lab_paths, tmp_path / "images")
-    yield found
-    await found.remove_all()
-    await found.close()
-    assert found.runtime.cgroups.close()
+    opened = await open_lab(lab_paths, tmp_path / "images")
+    yield opened
+    await opened.remove_all()
+    await opened.close()
+    assert opened.runtime.cgroups.close()
 
 
 @pytest.fixture
@@ -90,8 +86,8 @@ def archive(name: str, text: str) -> io.BytesIO:
 async def texts(lab: Lab, name: str, path: str) -> list[str]:
     """What a GET of `path` gives out, all files of it."""
     pieces: list[bytes] = []
-    async with lab.engine.archives.read(name, path) as found:
-        await asyncio.to_thread(found.write, pieces.append)
+    async with lab.engine.archives.read(name, path) as archive:
+        await asyncio.to_thread(archive.write, pieces.append)
     with tarfile.open(fileobj=io.BytesIO(b"".join(pieces))) as tar:
         files = [tar.extractfile(member) for member in tar if member.isfile()]
         return [file.read().decode() for file in files if file is not None]
@@ -102,17 +98,17 @@ async def test_reading_while_the_container_swaps_the_folder_for_a_link_out(
 ) -> None:
     """CVE-2018-15664, reading."""
     await lab.start("sh", "-c", SWAP.format(target=treasure), name="cheat")
-    seen: set[str] = set()
+    observed: set[str] = set()
     for number in range(20 * ROUNDS):
-        if seen and number >= ROUNDS:
+        if observed and number >= ROUNDS:
             break
         try:
-            seen.update(await texts(lab, "cheat", "/swap/real/secret"))
-            seen.update(await texts(lab, "cheat", "/swap/real/"))
+            observed.update(await texts(lab, "cheat", "/swap/real/secret"))
+            observed.update(await texts(lab, "cheat", "/swap/real/"))
         except (LabkitError, OSError):
             continue  # the name was not there at that moment
-    assert seen <= {"inside\n"}
-    assert seen, "the race was never won by an honest read: the test shows nothing"
+    assert observed <= {"inside\n"}
+    assert observed, "the race was never won by an honest read: the test shows nothing"
 
 
 class WaitingArchive:

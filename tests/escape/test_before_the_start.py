@@ -6,13 +6,13 @@ import os
 from pathlib import Path
 
 import pytest
-from isolation_kit import Host
 
 from labkit.base.errors import InvalidParameter
 from labkit.base.paths import LabPaths
 from labkit.host.engine.process.users import resolve_user
 from labkit.host.engine.storage.root_files import RootFiles
 from labkit.host.isolation.spec import Mount, RootSpec
+from tests.system.host.isolation.isolation_kit import Host
 
 pytestmark = pytest.mark.quick
 
@@ -36,7 +36,7 @@ def files(tmp_path: Path) -> RootFiles:
     "user",
     ["0x0", "-1", "+0", " 0", "0 ", "\u0660", "1e3", "99999999999", "wrapped", "negative", "short"],
 )
-def test_a_user_that_is_neither_name_nor_number_is_nobody(files: RootFiles, user: str) -> None:
+def test_a_user_that_is_neither_a_name_nor_a_number_is_refused(files: RootFiles, user: str) -> None:
     """CVE-2026-30892 class: what looks like a number becomes no other one, least of all 0."""
     with pytest.raises(InvalidParameter):
         resolve_user(files, user)
@@ -77,6 +77,6 @@ async def test_a_mount_point_that_climbs_lands_inside(host: Host, image: Path) -
     source.mkdir()
     (source / "mine").write_text("mine")
     mount = Mount("bind", "/../../../escaped", source=str(source), create="dir")
-    found = await host.sh("cat /escaped/mine", lower=image, extra_mounts=(mount,))
-    assert found.stdout == "mine"
+    result = await host.sh("cat /escaped/mine", lower=image, extra_mounts=(mount,))
+    assert result.stdout == "mine"
     assert "escaped" not in os.listdir("/")

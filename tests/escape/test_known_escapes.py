@@ -14,7 +14,6 @@ from pathlib import Path
 from typing import Literal
 
 import pytest
-from isolation_kit import ALL_NEW, Host, process_state
 
 from labkit.base.errors import InvalidParameter
 from labkit.host.isolation import defaults
@@ -22,6 +21,7 @@ from labkit.host.isolation.capabilities import ALL_CAPABILITIES
 from labkit.host.isolation.native import shim_path, syscall_number
 from labkit.host.isolation.runtime import ContainerStartFailure
 from labkit.host.isolation.spec import CapabilitySets, Mount, NamespaceChoice
+from tests.system.host.isolation.isolation_kit import ALL_NEW, Host, process_state
 
 pytestmark = pytest.mark.quick
 EVERY = frozenset(ALL_CAPABILITIES)
@@ -38,13 +38,13 @@ PRIVILEGED = {
 
 async def test_the_runtime_cannot_be_overwritten_through_proc_1_exe(host: Host) -> None:
     """CVE-2019-5736, with every capability: PID 1 of --init is our own program."""
-    found = await host.sh(
+    result = await host.sh(
         "readlink /proc/1/exe; (echo owned > /proc/1/exe) 2>/dev/null || echo refused",
         init=True,
         **PRIVILEGED,
     )
-    assert found.stdout.split("\n")[0].startswith("/memfd:labkit-shim")
-    assert found.stdout.split()[-1] == "refused"
+    assert result.stdout.split("\n")[0].startswith("/memfd:labkit-shim")
+    assert result.stdout.split()[-1] == "refused"
 
 
 async def test_the_running_shims_file_is_sealed_against_everyone(host: Host) -> None:
@@ -73,24 +73,24 @@ def test_the_shim_loads_no_library_that_an_image_could_bring() -> None:
 
 
 async def test_no_descriptor_of_the_host_leaks_in(host: Host) -> None:
-    found = await host.sh("ls /proc/self/fd")
-    assert found.stdout.split() == ["0", "1", "2", "3"]  # 3 is ls's own folder
+    result = await host.sh("ls /proc/self/fd")
+    assert result.stdout.split() == ["0", "1", "2", "3"]  # 3 is ls's own folder
 
 
 async def test_no_descriptor_leaks_into_an_exec(host: Host) -> None:
     shim = await host.start(host.spec("sleep", "100"))
-    found = await host.exec(shim, "ls", "/proc/self/fd")
-    assert found.stdout.split() == ["0", "1", "2", "3"]
+    result = await host.exec(shim, "ls", "/proc/self/fd")
+    assert result.stdout.split() == ["0", "1", "2", "3"]
 
 
 @pytest.mark.parametrize("number", range(3, 20))
 async def test_a_working_folder_cannot_be_a_leaked_descriptor(host: Host, number: int) -> None:
     """CVE-2024-21626: WORKDIR /proc/self/fd/N."""
     try:
-        found = await host.sh("pwd; ls ../../../../etc", cwd=f"/proc/self/fd/{number}")
+        result = await host.sh("pwd; ls ../../../../etc", cwd=f"/proc/self/fd/{number}")
     except ContainerStartFailure:
         return
-    assert "shadow" not in found.stdout
+    assert "shadow" not in result.stdout
 
 
 async def test_an_exec_cannot_start_in_a_leaked_descriptor_either(host: Host) -> None:
@@ -127,8 +127,8 @@ async def test_a_mount_target_that_is_a_link_stays_inside(host: Host, image: Pat
     (image / "data").symlink_to(f"../../../../../../..{outside}")
     mount = Mount("bind", "/data/sub", source=str(source))
     try:
-        found = await host.sh(f"cat {outside}/sub/mark", lower=image, extra_mounts=(mount,))
-        assert found.stdout == "volume\n"
+        result = await host.sh(f"cat {outside}/sub/mark", lower=image, extra_mounts=(mount,))
+        assert result.stdout == "volume\n"
     except ContainerStartFailure:
         pass
     assert os.listdir(outside) == []
@@ -179,8 +179,8 @@ async def test_masks_do_not_come_from_the_image(host: Host, image: Path) -> None
     (image / "dev/null").write_text("the image's own\n")
     mounts = tuple(mount for mount in defaults.default_mounts() if mount.target == "/proc")
     script = "cat /proc/keys /proc/timer_list; stat -c %F /proc/keys"
-    found = await host.sh(script, lower=image, mounts=mounts, devices=())
-    assert found.stdout == "character special file\n"
+    result = await host.sh(script, lower=image, mounts=mounts, devices=())
+    assert result.stdout == "character special file\n"
 
 
 async def test_the_console_is_not_mounted_over_a_link(host: Host, image: Path) -> None:
@@ -227,17 +227,17 @@ async def test_a_sysctl_of_a_shared_namespace_is_refused(host: Host) -> None:
 async def test_inheritable_capabilities_are_empty(host: Host) -> None:
     """CVE-2022-29162, for the container and for an exec."""
     shim = await host.start(host.spec("sleep", "100"))
-    found = await host.exec(shim, "grep", "CapInh", "/proc/self/status", "/proc/1/status")
-    assert found.stdout.count("0000000000000000") == 2
+    result = await host.exec(shim, "grep", "CapInh", "/proc/self/status", "/proc/1/status")
+    assert result.stdout.count("0000000000000000") == 2
 
 
 async def test_control_groups_cannot_be_written(host: Host) -> None:
     """CVE-2022-0492, CVE-2023-25809."""
-    found = await host.sh(
+    result = await host.sh(
         "for d in /sys/fs/cgroup /sys/fs/cgroup/*; do mkdir $d/x 2>/dev/null && echo made; done; "
         "echo 1 > /sys/fs/cgroup/memory/cgroup.procs; ls /sys/fs/cgroup/*/release_agent; echo end"
     )
-    assert found.stdout == "end\n"
+    assert result.stdout == "end\n"
 
 
 def sockets_of(pid: int) -> set[str]:
@@ -252,9 +252,11 @@ async def test_the_host_network_shows_no_control_socket(host: Host) -> None:
     Their names begin with `@`; the shim's socket has a path, which the container cannot follow.
     """
     shim = await host.start(host.spec("sleep", "100", namespaces={"net": NamespaceChoice.HOST}))
-    seen = (await host.exec(shim, "cat", "/proc/net/unix")).stdout.splitlines()
+    observed = (await host.exec(shim, "cat", "/proc/net/unix")).stdout.splitlines()
     ours = sockets_of(shim.pid) | sockets_of(os.getpid())
-    named = [line.split()[7] for line in seen if len(line.split()) > 7 and line.split()[6] in ours]
+    named = [
+        line.split()[7] for line in observed if len(line.split()) > 7 and line.split()[6] in ours
+    ]
     assert named, "the shim listens nowhere: the test shows nothing"
     assert not [name for name in named if name.startswith("@")]
 
@@ -293,16 +295,16 @@ async def test_a_dangerous_call_is_refused(
 ) -> None:
     number = syscall_number(name)
     assert number is not None
-    found = await host.run("rawcall", str(number), *map(str, arguments), lower=armed)
-    assert int(found.stdout) in (errno.EPERM, errno.ENOSYS, errno.EAFNOSUPPORT)
+    result = await host.run("rawcall", str(number), *map(str, arguments), lower=armed)
+    assert int(result.stdout) in (errno.EPERM, errno.ENOSYS, errno.EAFNOSUPPORT)
 
 
 async def test_kernel_switches_cannot_be_thrown(host: Host) -> None:
     files = "/proc/sysrq-trigger /proc/sys/kernel/core_pattern /proc/sys/kernel/panic"
-    found = await host.sh(
+    result = await host.sh(
         f"for f in {files}; do (echo 1 > $f) 2>/dev/null && echo wrote $f; done; true"
     )
-    assert found.stdout == ""
+    assert result.stdout == ""
 
 
 def disks() -> list[str]:
@@ -314,19 +316,19 @@ def disks() -> list[str]:
 async def test_devices_of_the_machine_cannot_be_opened(host: Host) -> None:
     """mknod is allowed, as in Docker; of what one has made only the null device opens."""
     numbers = ["c 1 3", "c 1 1", "c 1 2", "c 1 4", "c 1 11", "c 10 229", *disks()]
-    found = await host.sh(
+    result = await host.sh(
         f"for n in {shlex.join(numbers)}; do mknod /tmp/d $n && (: < /tmp/d) 2>/dev/null && "
         "echo opened $n; rm -f /tmp/d; done; true"
     )
-    assert found.stdout == "opened c 1 3\n"
+    assert result.stdout == "opened c 1 3\n"
 
 
 async def test_another_containers_processes_are_out_of_reach(host: Host) -> None:
     victim = await host.start(host.spec("sleep", "100"))
-    found = await host.sh(
+    result = await host.sh(
         f"kill -9 {victim.init_pid} 2>/dev/null || echo nothing; ls /proc | grep -c sleep"
     )
-    assert found.stdout.split()[0] == "nothing"
+    assert result.stdout.split()[0] == "nothing"
     await asyncio.sleep(0.05)
     assert process_state(victim.init_pid) in ("S", "R")
 

@@ -21,13 +21,13 @@ def build(tmp_path_factory: pytest.TempPathFactory) -> Path:
         ["cmake", "-S", SOURCE, "-B", folder, "-DLABKIT_SANITIZE=ON"],
         ["cmake", "--build", folder],
     ):
-        done = subprocess.run(command, check=False, capture_output=True, text=True)
-        assert done.returncode == 0, done.stdout + done.stderr
+        result = subprocess.run(command, check=False, capture_output=True, text=True)
+        assert result.returncode == 0, result.stdout + result.stderr
     return folder
 
 
 @pytest.mark.parametrize("subject", ["wire", "log", "path"])
 def test_the_core_reads_and_writes_within_bounds(build: Path, subject: str) -> None:
     program = build / "tests" / f"test_{subject}"
-    done = subprocess.run([program], check=False, capture_output=True, text=True, timeout=120)
-    assert done.returncode == 0, done.stdout + done.stderr
+    result = subprocess.run([program], check=False, capture_output=True, text=True, timeout=120)
+    assert result.returncode == 0, result.stdout + result.stderr

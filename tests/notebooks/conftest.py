@@ -33,7 +33,7 @@ def temporary_lab() -> Iterator[LabPaths]:
     """A running lab; LABKIT_HOME and LABKIT_RUN point at it until the block ends."""
     folder = Path(tempfile.mkdtemp(prefix="lknb", dir="/tmp"))
     paths = LabPaths(folder / "home", folder / "run")
-    kept = {name: os.environ.get(name) for name in ("LABKIT_HOME", "LABKIT_RUN", "DOCKER_HOST")}
+    saved = {name: os.environ.get(name) for name in ("LABKIT_HOME", "LABKIT_RUN", "DOCKER_HOST")}
     os.environ |= {"LABKIT_HOME": str(paths.home), "LABKIT_RUN": str(paths.run)}
     os.environ.pop("DOCKER_HOST", None)
     try:
@@ -45,7 +45,7 @@ def temporary_lab() -> Iterator[LabPaths]:
             subprocess.run([sys.executable, "-m", "labkit.cli", "down"], check=True, cwd=ROOT)
         assert not paths.docker_socket.exists()
     finally:
-        for name, value in kept.items():
+        for name, value in saved.items():
             os.environ.pop(name, None)
             if value is not None:
                 os.environ[name] = value
@@ -79,7 +79,9 @@ def objects(paths: LabPaths) -> set[str]:
     with clients(paths) as (docker, lab):
         containers = docker.json("GET", "/containers/json", query={"all": "1"})
         boxes = lab.json("GET", "/v1/boxes")
-    return {name for one in containers for name in one["Names"]} | {one["name"] for one in boxes}
+    return {name for container in containers for name in container["Names"]} | {
+        box["name"] for box in boxes
+    }
 
 
 def need_images(paths: LabPaths, notebook: Path) -> None:
@@ -87,17 +89,17 @@ def need_images(paths: LabPaths, notebook: Path) -> None:
     name = notebook.stem if notebook.suffix else notebook.name
     if "24-control-plane" in (name, notebook.parent.name) and not installed_programs():
         pytest.skip(f"needs etcd and kube-apiserver, on PATH or in {DIRECTORY_VARIABLE}")
-    wanted = {"06-registries": ["registry:2"]}.get(name, [])
+    expected = {"06-registries": ["registry:2"]}.get(name, [])
     if notebook.parent.name == "notebooks":
-        wanted = {
+        expected = {
             "09-compose": ["redis", "nginx", "node:slim"],
             "17-services": ["nginx"],
             "20-capstone": ["redis", "postgres:17"],
             "21-access-control": ["nginx"],
             "23-packaging": ["python:slim"],
             "24-control-plane": ["python:slim"],
-        }.get(name, wanted)
-    for image in wanted:
+        }.get(name, expected)
+    for image in expected:
         with clients(paths) as (docker, _):
             try:
                 for line in docker.stream("POST", "/images/create", query={"fromImage": image}):
@@ -114,14 +116,16 @@ def remove_everything(paths: LabPaths) -> None:
             docker.request("POST", "/swarm/leave", query={"force": "1"})
         with suppress(Conflict):  # none is up
             lab.json("DELETE", "/v1/swarm")
-        nodes = [one["name"] for one in lab.json("GET", "/v1/nodes") if one["name"] != "default"]
+        nodes = [node["name"] for node in lab.json("GET", "/v1/nodes") if node["name"] != "default"]
         if nodes:
             lab.json("DELETE", "/v1/nodes", {"names": nodes})
-        for one in docker.json("GET", "/containers/json", query={"all": "1"}):
-            docker.request("DELETE", f"/containers/{one['Id']}", query={"force": "1", "v": "1"})
+        for container in docker.json("GET", "/containers/json", query={"all": "1"}):
+            docker.request(
+                "DELETE", f"/containers/{container['Id']}", query={"force": "1", "v": "1"}
+            )
         docker.request("POST", "/networks/prune")
-        for one in lab.json("GET", "/v1/boxes"):
-            lab.request("DELETE", f"/v1/boxes/{one['id']}")
+        for container in lab.json("GET", "/v1/boxes"):
+            lab.request("DELETE", f"/v1/boxes/{container['id']}")
         if lab.json("GET", "/v1/kube")["state"] != "absent":
             lab.request("DELETE", "/v1/kube")
 

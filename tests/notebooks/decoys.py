@@ -48,20 +48,20 @@ def names_in(source: str, declared: Mapping[str, Any]) -> dict[str, set[str]]:
 
 def terminal(line: str, stdin: str = "") -> tuple[int, str]:
     """Run a docker or kubectl command as the learner. `docker on NODE …` selects a node."""
-    program, *words = shlex.split(line)
+    program, *args = shlex.split(line)
     surface, paths = BufferSurface(stdin=BytesIO(stdin.encode())), LabPaths.from_environment()
     if program == "kubectl":
         known: dict[Any, Any] = {}
-        words = ["--kubeconfig", str(paths.kubeconfig), *words]
-        code = kubectl.main(words, surface=surface, cwd=Path.cwd(), paths=paths, known=known)
+        args = ["--kubeconfig", str(paths.kubeconfig), *args]
+        code = kubectl.main(args, surface=surface, cwd=Path.cwd(), paths=paths, known=known)
         for client in known.values():
             client.close()
     else:
         address = None
-        if words[0] == "on":
-            address, words = f"unix://{paths.run}/nodes/{words[1]}/docker.sock", words[2:]
+        if args[0] == "on":
+            address, args = f"unix://{paths.run}/nodes/{args[1]}/docker.sock", args[2:]
         with closing(Client(address)) as client:
-            code = docker_cli.main(words, client=client, surface=surface, cwd=Path.cwd())
+            code = docker_cli.main(args, client=client, surface=surface, cwd=Path.cwd())
     return code, surface.stdout + surface.stderr
 
 

@@ -81,8 +81,8 @@ def test_a_notebook_takes_a_seed(path: Path) -> None:
 @pytest.mark.parametrize("path", CHAPTERS, ids=name)
 def test_a_chapter_runs_from_top_to_bottom(path: Path, lab: LabPaths, tmp_path: Path) -> None:
     need_images(lab, path)
-    done = execute(path, tmp_path / "out.ipynb", engine="labkit", seed=7, cwd=tmp_path)
-    assert any(cell.get("outputs") for cell in done.cells)
+    result = execute(path, tmp_path / "out.ipynb", engine="labkit", seed=7, cwd=tmp_path)
+    assert any(cell.get("outputs") for cell in result.cells)
 
 
 @namespaces
@@ -93,10 +93,10 @@ def test_an_untouched_exercise_runs_and_reports_in_its_notebook(
 ) -> None:
     path = folder / f"{folder.name}.ipynb"
     need_images(private_lab, path)
-    done = execute(path, tmp_path / "out.ipynb", engine="labkit", seed=7, cwd=folder)
+    result = execute(path, tmp_path / "out.ipynb", engine="labkit", seed=7, cwd=folder)
     reports = [
         output["data"][MIME_TYPE]
-        for cell in done.cells
+        for cell in result.cells
         for output in cell.get("outputs", [])
         if MIME_TYPE in output.get("data", {})
     ]
@@ -112,8 +112,8 @@ def test_a_solution_runs_in_an_ordinary_kernel_too(
     path: Path, private_lab: LabPaths, tmp_path: Path
 ) -> None:
     need_images(private_lab, path.parent)
-    done = execute(path, tmp_path / "out.ipynb", engine=None, seed=7, cwd=path.parent)
-    assert done.metadata.papermill.exception is None
+    result = execute(path, tmp_path / "out.ipynb", engine=None, seed=7, cwd=path.parent)
+    assert result.metadata.papermill.exception is None
     remove_everything(private_lab)
 
 
@@ -126,10 +126,12 @@ def test_nbgrader_gets_points_that_no_other_notebook_earned(
     monkeypatch.setenv("NBGRADER_EXECUTION", "autograde")
     points = []
     for path in (SOLUTIONS[0], EXERCISES[0] / f"{EXERCISES[0].name}.ipynb"):
-        done = execute(path, tmp_path / "out.ipynb", engine=None, seed=7, cwd=path.parent)
-        check_cell = next(cell for cell in reversed(done.cells) if cell.source == "%check")
-        results = [one for one in check_cell.outputs if one.output_type == "execute_result"]
-        points += [float(one.data["text/plain"]) for one in results]
+        result = execute(path, tmp_path / "out.ipynb", engine=None, seed=7, cwd=path.parent)
+        check_cell = next(cell for cell in reversed(result.cells) if cell.source == "%check")
+        results = [
+            output for output in check_cell.outputs if output.output_type == "execute_result"
+        ]
+        points += [float(result.data["text/plain"]) for result in results]
     assert points == [Exercise.load(EXERCISES[0]).max_score, 0]
 
 
@@ -140,9 +142,9 @@ def factory() -> Iterator[LabFactory]:
         Zygote(labs=True) as zygote,
     ):
         os.chmod(images, 0o711)
-        made = LabFactory(zygote, images=Path(images))
-        yield made
-        made.close()
+        actual_factory = LabFactory(zygote, images=Path(images))
+        yield actual_factory
+        actual_factory.close()
 
 
 @namespaces
@@ -153,18 +155,18 @@ def test_a_solution_earns_all_points_and_an_untouched_exercise_none(
     need_images(private_lab, folder)
     exercise = Exercise.load(folder)
     grader = Grader(exercise, factory, exercise.limits)
-    found = run_self_check(grader, jobs=1, count=1, say=lambda text: None)
-    if found.unmet:
-        pytest.skip(f"this machine cannot enforce {', '.join(found.unmet)}")
-    if missing := [one for one in found.problems if "is not available" in one]:
+    result = run_self_check(grader, jobs=1, count=1, say=lambda text: None)
+    if result.unmet:
+        pytest.skip(f"this machine cannot enforce {', '.join(result.unmet)}")
+    if missing := [problem for problem in result.problems if "is not available" in problem]:
         pytest.skip(missing[0])  # a sandbox has no network to fetch a package from
-    assert found.problems == []
+    assert result.problems == []
 
 
 @pytest.mark.parametrize("folder", EXERCISES, ids=name)
 def test_an_exercise_has_three_checks_or_more_with_hints_and_known_cells(folder: Path) -> None:
     exercise = Exercise.load(folder)
     assert len(exercise.checks) >= 3
-    for one in exercise.checks:
-        assert one.hints, one.title
-        assert exercise.notebook.by_grade_id(one.cell) is not None, one.cell
+    for check in exercise.checks:
+        assert check.hints, check.title
+        assert exercise.notebook.by_grade_id(check.cell) is not None, check.cell

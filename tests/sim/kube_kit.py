@@ -45,8 +45,8 @@ def create(resource, value):
 
 def change(key, **fields):
     def act(view):
-        found = view.get(key)
-        return [Write(key, merged(found.value, fields), found.revision)]
+        stored = view.get(key)
+        return [Write(key, merged(stored.value, fields), stored.revision)]
 
     return act
 
@@ -74,20 +74,20 @@ class Wellbeing:
         return [update.key] if update.key.startswith("pods/") else []
 
     def reconcile(self, view, key, now):
-        found = view.get(key)
-        if found is None:
+        stored = view.get(key)
+        if stored is None:
             return []
-        pod = found.value
+        pod = stored.value
         if pods.is_terminating(pod):
             end = seconds_of(pod["metadata"]["deletionTimestamp"])
             if now < end:
                 return Outcome((), end)
             if pod["metadata"].get("finalizers"):
                 return [Write(key, {"metadata": {"deletionGracePeriodSeconds": 0}})]
-            return [Write(key, None, found.revision)]
+            return [Write(key, None, stored.revision)]
         if not pods.node_of(pod):
             spec = {**pod["spec"], "nodeName": node_for(pod)}
-            return [Write(key, {**pod, "spec": spec}, found.revision)]
+            return [Write(key, {**pod, "spec": spec}, stored.revision)]
         status = pod.get("status") or {}
         if pods.phase(pod) == "Pending":
             return [Write(key, {"status": {"phase": "Running", "startTime": stamp(now), "t": now}})]

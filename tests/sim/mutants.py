@@ -186,9 +186,9 @@ def skips_the_consistency_check(patch: pytest.MonkeyPatch) -> None:
     original = replication.on_append
 
     def on_append(self: Node, message: Append) -> None:
-        found = self.log.term_at(message.prev_index)
-        if found is not None and message.prev_index >= self.commit:
-            message = message._replace(prev_term=found)
+        term = self.log.term_at(message.prev_index)
+        if term is not None and message.prev_index >= self.commit:
+            message = message._replace(prev_term=term)
         original(self, message)
 
     patch.setitem(node._HANDLERS, Append, on_append)
@@ -199,8 +199,8 @@ def counts_a_learner(patch: pytest.MonkeyPatch) -> None:
     """Section 4.2.1: a learner's copy does not count towards a majority."""
 
     def agreed_index(config: Config, match: Any) -> int:
-        everybody = Config(config.voters | config.learners, config.outgoing)
-        return quorum.agreed_index(everybody if config.learners else config, match)
+        all_voters = Config(config.voters | config.learners, config.outgoing)
+        return quorum.agreed_index(all_voters if config.learners else config, match)
 
     patch.setattr(commit, "agreed_index", agreed_index)
 
@@ -262,8 +262,8 @@ def forgets_its_promise_in_a_restart(patch: pytest.MonkeyPatch) -> None:
     """Section 6.4.1: whoever comes up again may have granted a lease a moment ago."""
     original = Node.__init__
 
-    def init(self: Node, *arguments: Any, **words: Any) -> None:
-        original(self, *arguments, **words)
+    def init(self: Node, *arguments: Any, **args: Any) -> None:
+        original(self, *arguments, **args)
         self.quiet_until = 0
 
     patch.setattr(Node, "__init__", init)

@@ -41,7 +41,7 @@ class Hand:
             _NoDice(dice),
             Options(**options),
             hard_state=HardState(term, vote),
-            entries=[command(index, held) for index, held in enumerate(log, 1)],
+            entries=[command(index, stored) for index, stored in enumerate(log, 1)],
         )
 
     def take(self) -> Effects:
@@ -118,13 +118,13 @@ def entries_of(*terms: int, start: int = 1) -> tuple[Entry, ...]:
 
 def pass_on(hands: dict[int, Hand], *, steps: int = 200) -> list[tuple[int, Message]]:
     """Deliver everything to everybody at once, until nothing is on its way. Returns all of it."""
-    seen: list[tuple[int, Message]] = []
+    observed: list[tuple[int, Message]] = []
     for _ in range(steps):
         moving = [sent for hand in hands.values() for sent in hand.take().messages]
         if not moving:
-            return seen
+            return observed
         for target, message in moving:
-            seen.append((target, message))
+            observed.append((target, message))
             if target in hands:
                 hands[target].node.receive(message)
     raise AssertionError("the messages never end")

@@ -81,11 +81,11 @@ class Stage:
     def run(self, line: str) -> list[str]:
         """Carry out one command; what happened, a line each."""
         self.lines = []
-        name, *words = line.split()
+        name, *tokens = line.split()
         before = {number: self._office(number) for number in self.nodes}
         action: Callable[..., None] = getattr(self, f"do_{name}")
         try:
-            action(*words)
+            action(*tokens)
         except LabkitError as error:
             self.lines.append(f"refused: {error.args[0]}")
         for number in self.nodes:
@@ -96,8 +96,8 @@ class Stage:
         return self.lines
 
     def do_cluster(self, count: str, *options: str) -> None:
-        words = dict(option.split("=") for option in options)
-        self.options = Options(**{key: int(value) for key, value in words.items()})
+        tokens = dict(option.split("=") for option in options)
+        self.options = Options(**{key: int(value) for key, value in tokens.items()})
         for number in range(1, int(count) + 1):
             self.disks[number] = SimDisk()
         self.config = Config(frozenset(range(1, int(count) + 1)))
@@ -106,9 +106,11 @@ class Stage:
 
     def do_log(self, number: str, *terms: str) -> None:
         disk = self.disks[int(number)]
-        held = [int(term) for term in terms]
-        disk.write(HardState(held[-1], 0))
-        disk.write(tuple(Entry(i, t, EntryKind.COMMAND, f"c{i}") for i, t in enumerate(held, 1)))
+        terms_held = [int(term) for term in terms]
+        disk.write(HardState(terms_held[-1], 0))
+        disk.write(
+            tuple(Entry(i, t, EntryKind.COMMAND, f"c{i}") for i, t in enumerate(terms_held, 1))
+        )
         self._boot(int(number))
 
     def do_timeout(self, number: str) -> None:
@@ -132,28 +134,28 @@ class Stage:
 
     def do_lose(self, *targets: str) -> None:
         self._carry_all()
-        kept = [(to, m) for to, m in self.flying if targets and str(to) not in targets]
-        self.lines.append(f"{len(self.flying) - len(kept)} messages lost")
-        self.flying = kept
+        remaining = [(to, m) for to, m in self.flying if targets and str(to) not in targets]
+        self.lines.append(f"{len(self.flying) - len(remaining)} messages lost")
+        self.flying = remaining
 
-    def do_cut(self, *words: str) -> None:
-        middle = words.index("|")
-        for one in words[:middle]:
-            for other in words[middle + 1 :]:
-                self.cuts |= {(int(one), int(other)), (int(other), int(one))}
+    def do_cut(self, *args: str) -> None:
+        middle = args.index("|")
+        for arg in args[:middle]:
+            for other in args[middle + 1 :]:
+                self.cuts |= {(int(arg), int(other)), (int(other), int(arg))}
 
     def do_heal(self) -> None:
         self.cuts.clear()
 
-    def do_propose(self, number: str, *words: str) -> None:
-        self.nodes[int(number)].propose(*words)
+    def do_propose(self, number: str, *args: str) -> None:
+        self.nodes[int(number)].propose(*args)
 
     def do_read(self, number: str, name: str) -> None:
         self.nodes[int(number)].read(name)
 
-    def do_change(self, number: str, *words: str) -> None:
-        split = words.index("learners") if "learners" in words else len(words)
-        voters, learners = map(int, words[1:split]), map(int, words[split + 1 :])
+    def do_change(self, number: str, *args: str) -> None:
+        split = args.index("learners") if "learners" in args else len(args)
+        voters, learners = map(int, args[1:split]), map(int, args[split + 1 :])
         self.nodes[int(number)].change_members(voters, learners)
 
     def do_add(self, number: str) -> None:
@@ -187,10 +189,10 @@ class Stage:
             terms = " ".join(str(e.term) for e in log.slice(log.first_index, log.last_index + 1))
             start = f"…{log.snapshot_index} " if log.snapshot_index else ""
             terms = (start + terms).strip()
-            said = self._office(number) if number in self.up else "down"
+            role = self._office(number) if number in self.up else "down"
             applied = " ".join(self.applied[number]) or "-"
             self.lines.append(
-                f"{number}: {said:<28} log [{terms}] commit {node.commit} applied {applied}"
+                f"{number}: {role:<28} log [{terms}] commit {node.commit} applied {applied}"
             )
 
     # -- behind the stage --------------------------------------------------
@@ -204,17 +206,17 @@ class Stage:
         return f"{word}{whose}, term {node.term}"
 
     def _boot(self, number: int) -> None:
-        found = journal.recover(self.disks[number])
+        recovered = journal.recover(self.disks[number])
         self.nodes[number] = Node(
             number,
             self.config,
             _Steady(number),
             self.options,
-            hard_state=found.hard_state,
-            snapshot=found.snapshot,
-            entries=found.entries,
+            hard_state=recovered.hard_state,
+            snapshot=recovered.snapshot,
+            entries=recovered.entries,
         )
-        data = found.snapshot.data.decode() if found.snapshot else ""
+        data = recovered.snapshot.data.decode() if recovered.snapshot else ""
         self.applied[number] = data.split()
         self.up.add(number)
 
@@ -239,15 +241,15 @@ class Stage:
             elif entry.kind is EntryKind.CONFIG:
                 self.lines.append(f"{number} applies the configuration {_members(entry.data)}")
         for read in effects.reads:
-            said = "not confirmed" if read.index == UNCONFIRMED else f"confirmed at {read.index}"
-            self.lines.append(f"{number}: read {read.context} {said}")
+            outcome = "not confirmed" if read.index == UNCONFIRMED else f"confirmed at {read.index}"
+            self.lines.append(f"{number}: read {read.context} {outcome}")
 
     def _arrive(self, targets: Iterable[str]) -> bool:
-        wanted = tuple(targets)
-        now = [pair for pair in self.flying if not wanted or str(pair[0]) in wanted]
+        desired = tuple(targets)
+        now = [pair for pair in self.flying if not desired or str(pair[0]) in desired]
         self.flying = [pair for pair in self.flying if pair not in now]
         for target, message in now:
-            way = f"{message.sender} → {target}  {_said(message)}"
+            way = f"{message.sender} → {target}  {_describe_message(message)}"
             if target not in self.up or (message.sender, target) in self.cuts:
                 self.lines.append(f"{way}  ✗")
                 continue
@@ -275,7 +277,7 @@ def _entry(entry: Entry) -> str:
     return f"{entry.index}/{entry.term} {names[entry.kind](entry.data)}"
 
 
-def _said(message: Message) -> str:
+def _describe_message(message: Message) -> str:
     if isinstance(message, Vote):
         word = "would you vote for me" if message.pre else "vote for me"
         return (
@@ -285,9 +287,9 @@ def _said(message: Message) -> str:
         word = "yes" if message.granted else "no"
         return f"{word}, term {message.term}" + (" (a promise only)" if message.pre else "")
     if isinstance(message, Append):
-        what = ", ".join(map(_entry, message.entries)) or "heartbeat"
+        summary = ", ".join(map(_entry, message.entries)) or "heartbeat"
         after = f"{message.prev_index}/{message.prev_term}"
-        return f"{what}; after {after}, commit {message.commit}, term {message.term}"
+        return f"{summary}; after {after}, commit {message.commit}, term {message.term}"
     if isinstance(message, AppendReply):
         if message.ok:
             return f"I hold up to {message.index}"
@@ -303,13 +305,13 @@ def _said(message: Message) -> str:
 def play(path: Path) -> str:
     """Play a transcript again: its story and commands, with what happens now."""
     stage = Stage()
-    made: list[str] = []
+    names: list[str] = []
     for line in path.read_text(encoding="utf-8").splitlines():
-        if line.startswith("#") or (not line and (not made or made[-1] != "")):
-            made.append(line)
+        if line.startswith("#") or (not line and (not names or names[-1] != "")):
+            names.append(line)
         elif line.startswith(">"):
-            made.append(line)
-            made += [f"  {said}" for said in stage.run(line[1:])]
-    while made and not made[-1]:
-        made.pop()
-    return "\n".join(made) + "\n"
+            names.append(line)
+            names += [f"  {output}" for output in stage.run(line[1:])]
+    while names and not names[-1]:
+        names.pop()
+    return "\n".join(names) + "\n"

@@ -31,7 +31,7 @@ def service(name="web", replicas=3, mode=None, image="web:1", update=None, **mor
 
 def begin(*services, nodes=3):
     """The event that makes everything."""
-    made = [
+    actual_nodes = [
         Node(
             id=f"n{number}",
             spec={"Role": "worker", "Availability": "active"},
@@ -41,16 +41,16 @@ def begin(*services, nodes=3):
         for number in range(1, nodes + 1)
     ]
     cluster = Cluster(id="c", spec={"Orchestration": {"TaskHistoryRetentionLimit": 5}})
-    records = [cluster, *made, *services]
-    return lambda _: [Write(f"{one.kind}/{one.id}", one, NEW) for one in records]
+    records = [cluster, *actual_nodes, *services]
+    return lambda _: [Write(f"{record.kind}/{record.id}", record, NEW) for record in records]
 
 
 def change(key, **fields):
     """The event that sets fields of a record."""
 
     def act(truth):
-        found = truth.get(key)
-        return [Write(key, replace(found.value, **fields), found.revision)]
+        stored = truth.get(key)
+        return [Write(key, replace(stored.value, **fields), stored.revision)]
 
     return act
 
@@ -59,11 +59,11 @@ def respec(name="web", *, replicas=None, image=None, rollback=False, update=None
     """The event of `docker service update`, `scale` or `rollback`."""
 
     def act(truth):
-        found = truth.get(f"services/{name}")
-        old = found.value
+        stored = truth.get(f"services/{name}")
+        old = stored.value
         if rollback:
             fields = {**rolled_back(old, 0.0, "manually"), "previous_spec": old.spec}
-            return [Write(found.key, replace(old, **fields), found.revision)]
+            return [Write(stored.key, replace(old, **fields), stored.revision)]
         spec = dict(old.spec)
         if replicas is not None:
             spec["Mode"] = {"Replicated": {"Replicas": replicas}}
@@ -74,19 +74,23 @@ def respec(name="web", *, replicas=None, image=None, rollback=False, update=None
         new = replace(
             old,
             spec=spec,
-            spec_version=found.revision,
+            spec_version=stored.revision,
             previous_spec=old.spec,
             previous_spec_version=old.spec_version,
             round=old.round + 1,
             update={},
         )
-        return [Write(found.key, new, found.revision)]
+        return [Write(stored.key, new, stored.revision)]
 
     return act
 
 
 def tasks(view, name="web"):
-    return [one.value for one in view.every("tasks") if one.value.service_id == name]
+    return [
+        deployment.value
+        for deployment in view.every("tasks")
+        if deployment.value.service_id == name
+    ]
 
 
 def running(view, name="web"):
@@ -95,15 +99,15 @@ def running(view, name="web"):
 
 def no_slot_twice(view):
     """Two tasks of one slot never run at once on nodes that are there."""
-    seen = {}
+    observed = {}
     for task in running(view, "web"):
         node = view.value(f"nodes/{task.node_id}")
         if node is not None and node.state == "ready":
-            other = seen.setdefault(task.slot or task.node_id, task)
+            other = observed.setdefault(task.slot or task.node_id, task)
             assert other is task, f"{other.name} and {task.name} run at the same time"
 
 
-def live(events, seed, nodes=3, faults=None, checks=(no_slot_twice,), seconds=30.0):
+def run_seed(events, seed, nodes=3, faults=None, checks=(no_slot_twice,), seconds=30.0):
     """Live through a seed with managers and nodes; the world at the end."""
     actors = {"manager": controllers}
     fleet = Fleet([f"n{number}" for number in range(1, nodes + 1)])

@@ -23,7 +23,7 @@ for profile in sorted(PROFILES):
 
 def digests(hash_seed: str) -> list[str]:
     environment = {**os.environ, "PYTHONHASHSEED": hash_seed, "PYTHONPATH": str(ROOT)}
-    done = subprocess.run(
+    result = subprocess.run(
         [sys.executable, "-c", SCRIPT],
         env=environment,
         cwd=ROOT,
@@ -31,7 +31,7 @@ def digests(hash_seed: str) -> list[str]:
         text=True,
         check=True,
     )
-    return done.stdout.split()
+    return result.stdout.split()
 
 
 @pytest.mark.long
@@ -50,9 +50,9 @@ def test_tracing_does_not_change_the_run() -> None:
 
 def test_another_seed_is_another_run_and_the_first_difference_is_found() -> None:
     _, ours = record(1, 1.0, "everything")
-    _, again = record(1, 1.0, "everything")
+    _, repeated = record(1, 1.0, "everything")
     _, theirs = record(2, 1.0, "everything")
-    assert diff(ours, again) is None
+    assert diff(ours, repeated) is None
     parted = diff(ours, theirs)
     assert parted is not None
     assert parted.ours != parted.theirs

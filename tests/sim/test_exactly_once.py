@@ -11,7 +11,7 @@ from labkit.world.sim.rng import seeded
 MS = 1_000_000
 
 
-def lived(seed: int, *, sessions: bool) -> tuple[dict[str, int], int, int]:
+def run_seed(seed: int, *, sessions: bool) -> tuple[dict[str, int], int, int]:
     """What was answered, how much was written, and how often something was sent again."""
     cluster = StoreCluster(seeded(seed), Settings(servers=3, link=Link(loss=0.1)))
     counters = Counters(cluster, sessions=sessions)
@@ -29,8 +29,8 @@ def lived(seed: int, *, sessions: bool) -> tuple[dict[str, int], int, int]:
 def test_with_sessions_every_write_happens_exactly_once() -> None:
     repeats = 0
     for seed in range(6):
-        answered, written, again = lived(seed, sessions=True)
-        repeats += again
+        answered, written, repeated = run_seed(seed, sessions=True)
+        repeats += repeated
         assert min(answered.values()) > 10
         assert 0 <= written - sum(answered.values()) <= len(answered), f"seed {seed}"
     assert repeats > 20
@@ -39,23 +39,23 @@ def test_with_sessions_every_write_happens_exactly_once() -> None:
 def test_without_sessions_the_same_clients_write_twice() -> None:
     twice = 0
     for seed in range(6):
-        answered, written, _ = lived(seed, sessions=False)
+        answered, written, _ = run_seed(seed, sessions=False)
         twice += written > sum(answered.values()) + len(answered)
     assert twice
 
 
-def test_every_member_tells_the_same_changes_in_the_same_order() -> None:
+def test_every_member_reports_the_same_changes_in_the_same_order() -> None:
     cluster = StoreCluster(seeded(2), Settings(servers=3))
     cluster.run(1_000 * MS)
     counters = Counters(cluster)
     cluster.run(3_000 * MS)
     assert sum(counters.answered.values()) > 100
-    heard = []
+    received = []
     for server in cluster.servers.values():
         assert isinstance(server, StoreServer)
-        heard.append([(change.revision, change.key) for change in server.replica.changes])
-    longest = max(heard, key=len)
+        received.append([(change.revision, change.key) for change in server.replica.changes])
+    longest = max(received, key=len)
     assert [revision for revision, _ in longest] == list(range(1, len(longest) + 1))
-    for found in heard:
-        assert len(found) > 100
-        assert found == longest[: len(found)]
+    for batch in received:
+        assert len(batch) > 100
+        assert batch == longest[: len(batch)]

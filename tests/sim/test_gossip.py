@@ -22,9 +22,9 @@ def acquainted(*others: int, **options: int) -> Gossip:
 def until_sent(node: Gossip, kind: type, ticks: int = 100) -> list[tuple[int, object]]:
     for _ in range(ticks):
         node.tick()
-        found = [(to, m) for to, m in node.take()[0] if isinstance(m, kind)]
-        if found:
-            return found
+        messages = [(to, m) for to, m in node.take()[0] if isinstance(m, kind)]
+        if messages:
+            return messages
     raise AssertionError(f"no {kind.__name__} within {ticks} ticks")
 
 
@@ -80,7 +80,7 @@ def test_4_2_without_any_answer_a_node_is_suspected_and_only_later_dead() -> Non
     assert target not in node.alive()
 
 
-def test_4_2_who_is_suspected_speaks_up_with_a_higher_incarnation() -> None:
+def test_4_2_a_suspected_member_refutes_with_a_higher_incarnation() -> None:
     node = acquainted(2, 3)
     node.receive(Ping(2, 1, (Member(1, 0, Status.SUSPECT),)))
     ((_, ack),) = node.take()[0]
@@ -101,7 +101,7 @@ def test_4_2_which_rumour_wins() -> None:
     assert not member(1, alive).overrides(member(1, dead))
 
 
-def test_who_leaves_is_not_suspected() -> None:
+def test_a_member_that_leaves_is_not_suspected() -> None:
     group = Group(5)
     group.run(3)
     group.members[5].leave()
@@ -111,24 +111,24 @@ def test_who_leaves_is_not_suspected() -> None:
     assert {m.members[5].status for m in group.running()} == {Status.LEFT}
 
 
-def test_who_died_and_restarts_is_welcomed_back() -> None:
+def test_a_dead_member_rejoins_after_a_restart() -> None:
     group = Group(8)
     group.kill(3)
     assert group.until(lambda: all(3 not in m.alive() for m in group.running())) is not None
     group.add(3).join([1])
     group.flush(3)
-    took = group.until(lambda: all(3 in m.alive() for m in group.running()), 60)
-    assert took is not None
+    elapsed = group.until(lambda: all(3 in m.alive() for m in group.running()), 60)
+    assert elapsed is not None
     assert group.members[3].members[3].incarnation == 1
 
 
-def test_a_slow_network_alone_kills_nobody() -> None:
+def test_a_slow_network_marks_no_member_dead() -> None:
     group = Group(20, 3, link=Link(20_000_000, 60_000_000, loss=0.05))
     group.run(120)
     assert all(len(m.alive()) == 20 for m in group.running())
 
 
-def test_strangers_who_know_one_of_the_group_meet_everybody() -> None:
+def test_a_member_that_knows_one_peer_discovers_all() -> None:
     group = Group(30, 2, acquainted=False)
     for node in range(2, 31):
         group.members[node].join([1])
@@ -154,9 +154,9 @@ def test_nonsense_is_refused() -> None:
 # -- the endpoint table --------------------------------------------------------------------------
 
 
-def test_copies_agree_in_whatever_order_news_arrives() -> None:
-    news = [Record("a", 1, 1, "x"), Record("a", 1, 3, None), Record("a", 2, 4, "y")]
-    for order in (news, news[::-1], [news[1], news[0], news[2]]):
+def test_replicas_converge_in_any_order_of_updates() -> None:
+    records = [Record("a", 1, 1, "x"), Record("a", 1, 3, None), Record("a", 2, 4, "y")]
+    for order in (records, records[::-1], [records[1], records[0], records[2]]):
         table = Table(9)
         assert any(list(table.merge_all(order)))
         assert table.live() == {"a": "y"}
@@ -198,13 +198,13 @@ def test_tombstones_are_forgotten_in_the_end() -> None:
 
 
 @pytest.mark.parametrize("size", [3, 10, 100])
-def test_everybody_knows_soon(size: int) -> None:
-    found = measure(size, seed=size)
+def test_an_update_reaches_every_member_quickly(size: int) -> None:
+    measurement = measure(size, seed=size)
     assert None not in (
-        found.endpoint_everywhere_s,
-        found.death_everywhere_s,
-        found.newcomer_everywhere_s,
-    ), found
+        measurement.endpoint_everywhere_s,
+        measurement.death_everywhere_s,
+        measurement.newcomer_everywhere_s,
+    ), measurement
 
 
 def test_an_endpoint_reaches_a_thousand_nodes() -> None:
@@ -216,7 +216,7 @@ def test_an_endpoint_reaches_a_thousand_nodes() -> None:
 # -- scopes --------------------------------------------------------------------------------------
 
 
-def test_a_line_of_a_scope_reaches_those_who_entered_it_and_nobody_else() -> None:
+def test_a_scoped_record_reaches_only_members_of_the_scope() -> None:
     group = Group(30, seed=5)
     inside = (2, 7, 11, 19, 23)
     for node in inside:
@@ -224,16 +224,16 @@ def test_a_line_of_a_scope_reaches_those_who_entered_it_and_nobody_else() -> Non
     group.run(5.0)
     assert group.members[1].members_of("overlay-1") == set(inside)
     group.members[2].put("web.1", "10.0.1.3", "overlay-1")
-    took = group.until(
+    elapsed = group.until(
         lambda: all(group.members[node].table.get("web.1") == "10.0.1.3" for node in inside)
     )
-    assert took is not None
+    assert elapsed is not None
     group.run(40.0)  # full exchanges have happened as well
     for node, member in group.members.items():
         assert (member.table.get("web.1") is not None) == (node in inside)
 
 
-def test_who_enters_a_scope_later_catches_up_and_who_leaves_forgets() -> None:
+def test_a_member_catches_up_on_joining_a_scope_and_drops_it_on_leaving() -> None:
     group = Group(10, seed=6)
     for node in (1, 2, 3):
         group.members[node].enter("net")
@@ -243,17 +243,17 @@ def test_who_enters_a_scope_later_catches_up_and_who_leaves_forgets() -> None:
     group.run(5.0)
     group.members[9].enter("net")
     group.flush(9)
-    took = group.until(lambda: {"a", "b"} <= group.members[9].table.live().keys())
-    assert took is not None
+    elapsed = group.until(lambda: {"a", "b"} <= group.members[9].table.live().keys())
+    assert elapsed is not None
     group.members[2].leave_scope("net")
     group.flush(2)
     assert "a" not in group.members[2].table.live()
-    took = group.until(
+    elapsed = group.until(
         lambda: all("b" not in group.members[node].table.live() for node in (1, 3, 9))
     )
-    assert took is not None
-    everybody = group.members.values()
-    assert group.until(lambda: all(2 not in m.members_of("net") for m in everybody)) is not None
+    assert elapsed is not None
+    all_members = group.members.values()
+    assert group.until(lambda: all(2 not in m.members_of("net") for m in all_members)) is not None
 
 
 def test_the_lines_of_a_dead_node_leave_its_scopes() -> None:
@@ -264,8 +264,8 @@ def test_the_lines_of_a_dead_node_leave_its_scopes() -> None:
     group.members[3].put("c", "3", "net")
     group.run(3.0)
     group.kill(3)
-    took = group.until(lambda: all("c" not in m.table.live() for m in group.running()))
-    assert took is not None
+    elapsed = group.until(lambda: all("c" not in m.table.live() for m in group.running()))
+    assert elapsed is not None
     assert group.members[1].members_of("net") == {1, 2}
 
 

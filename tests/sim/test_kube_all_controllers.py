@@ -3,7 +3,6 @@
 from collections import Counter
 
 import pytest
-from kube_kit import change, create, deployment, labelled, template
 
 from labkit.cluster.control import Write
 from labkit.cluster.control.simulation import simulate
@@ -14,6 +13,7 @@ from labkit.cluster.kube.controller_manager import controllers
 from labkit.cluster.kube.kubelet.hollow import hollow_node
 from labkit.cluster.kube.simulation import admitted
 from labkit.cluster.kube.version import VERSION
+from tests.sim.kube_kit import change, create, deployment, labelled, template
 
 WEB = "deployments.apps/default/web"
 WORK = {"completions": 5, "parallelism": 2, "backoffLimit": 6}
@@ -37,9 +37,9 @@ def workload(kind, name, **spec):
     value = {"selector": labelled(name), "template": template(name), **spec}
     if kind == "Job":
         value["template"]["spec"]["restartPolicy"] = "Never"
-    own = {"name": name, "namespace": "default"}
+    metadata = {"name": name, "namespace": "default"}
     api = "batch/v1" if kind == "Job" else "apps/v1"
-    return {"apiVersion": api, "kind": kind, "metadata": own, "spec": value}
+    return {"apiVersion": api, "kind": kind, "metadata": metadata, "spec": value}
 
 
 class Promises:
@@ -56,10 +56,10 @@ class Promises:
         # maxUnavailable is a quarter of four; a node that is taken away takes two more at the most.
         assert not self.served or serving >= (3 if truth.get("nodes/n2") else 1), serving
         assert len(web) <= 5 + 4, len(web)
-        places = Counter(pods.node_of(pod) for pod in living
+        per_node = Counter(pods.node_of(pod) for pod in living
                          if pod["metadata"]["labels"]["app"] == "all")  # fmt: skip
-        places.pop("", None)
-        assert max(places.values(), default=0) <= 1, places
+        per_node.pop("", None)
+        assert max(per_node.values(), default=0) <= 1, per_node
         addresses = [pod["status"]["podIP"] for pod in living if pod["status"].get("podIP")]
         assert len(addresses) == len(set(addresses)), "an address was given twice"
 
@@ -99,8 +99,12 @@ def test_everything_at_once_comes_to_rest_as_it_was_asked(seed):
     images = {pod.value["spec"]["containers"][0]["image"] for pod in truth.every("pods")
               if pod.value["metadata"]["labels"]["app"] == "web"}  # fmt: skip
     assert images == {"two"}
-    owners = {one.value["metadata"]["uid"] for kind in truth.kinds() for one in truth.every(kind)}
+    owners = {
+        deployment.value["metadata"]["uid"]
+        for kind in truth.kinds()
+        for deployment in truth.every(kind)
+    }
     for kind in truth.kinds():
-        for one in truth.every(kind):
-            for owner in one.value["metadata"].get("ownerReferences") or ():
-                assert owner["uid"] in owners, f"{one.key} is an orphan"
+        for current_deployment in truth.every(kind):
+            for owner in current_deployment.value["metadata"].get("ownerReferences") or ():
+                assert owner["uid"] in owners, f"{current_deployment.key} is an orphan"

@@ -1,7 +1,6 @@
 """Claims and volumes under faults: each volume is given once, and goes with its claim."""
 
 import pytest
-from kube_kit import create
 
 from labkit.cluster.control import Write
 from labkit.cluster.control.simulation import simulate
@@ -11,6 +10,7 @@ from labkit.cluster.kube.controllers.persistent_volume import (
 )
 from labkit.cluster.kube.simulation import admitted
 from labkit.cluster.kube.volumes import PROVISIONER
+from tests.sim.kube_kit import create
 
 ACTORS = {
     "manager": lambda: {"persistentvolume-controller": PersistentVolumeController("/volumes")}
@@ -23,8 +23,8 @@ def claim(name, storage="1Gi", **spec):
         "resources": {"requests": {"storage": storage}},
         **spec,
     }
-    about = {"name": name, "namespace": "default"}
-    return create("persistentvolumeclaims", {"metadata": about, "spec": spec})
+    metadata = {"name": name, "namespace": "default"}
+    return create("persistentvolumeclaims", {"metadata": metadata, "spec": spec})
 
 
 def volume(name, storage):
@@ -63,19 +63,19 @@ def test_the_smallest_that_fits_is_taken_and_nothing_twice(seed):
             (1.0, claim("c", storageClassName="by-hand")),
         ],
     )
-    found = {item.key[-1]: item.value for item in world.truth.every("persistentvolumeclaims")}
-    bound = {item["spec"].get("volumeName") for item in found.values()}
+    volumes = {item.key[-1]: item.value for item in world.truth.every("persistentvolumeclaims")}
+    bound = {item["spec"].get("volumeName") for item in volumes.values()}
     assert bound == {"large", "small", None}
 
 
 @pytest.mark.parametrize("seed", range(10))
 def test_a_new_folder_is_made_and_goes_with_its_claim(seed):
     def remove(view):
-        found = view.get("persistentvolumeclaims/default/a")
-        assert found.value["status"]["phase"] == "Bound"
-        [made] = view.every("persistentvolumes")
-        assert provisioned_path(made.value).startswith("/volumes/pvc-")
-        return [Write(found.key, None, found.revision)]
+        claim = view.get("persistentvolumeclaims/default/a")
+        assert claim.value["status"]["phase"] == "Bound"
+        [volume] = view.every("persistentvolumes")
+        assert provisioned_path(volume.value).startswith("/volumes/pvc-")
+        return [Write(claim.key, None, claim.revision)]
 
     world = simulate(
         ACTORS,

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import pytest
-from kube_kit import Wellbeing, change, create, deployment
 
 from labkit.cluster.control.simulation import simulate
 from labkit.cluster.kube import pods
 from labkit.cluster.kube.controllers.deployment import DeploymentController
 from labkit.cluster.kube.controllers.replicaset import ReplicaSetController
 from labkit.cluster.kube.simulation import admitted
+from tests.sim.kube_kit import Wellbeing, change, create, deployment
 
 SEEDS = range(25)
 WEB = "deployments.apps/default/web"
@@ -45,7 +45,7 @@ def at_least(limit, after_revision):
     return check
 
 
-def nobody_doubled(truth):
+def no_surplus_pods(truth):
     """A ReplicaSet never has more living pods than the most it was ever asked for."""
     owners = [pod.value["metadata"]["ownerReferences"][0]["uid"] for pod in truth.every("pods")
               if pods.is_active(pod.value)]  # fmt: skip
@@ -71,7 +71,7 @@ def test_a_rollout_converges_and_never_serves_too_few(seed):
             (40.0, change(WEB, spec=template_image("two"))),
             (41.0, change(WEB, spec=template_image("three"))),
         ],
-        checks=[at_least(4, 5), nobody_doubled],
+        checks=[at_least(4, 5), no_surplus_pods],
     )
     assert len(running(world, "three")) == 5
     assert world.truth.count("pods") == 5

@@ -3,7 +3,6 @@
 from collections import Counter
 
 import pytest
-from kube_kit import Wellbeing, change, create, deployment, labelled, template
 
 from labkit.cluster.control import Write
 from labkit.cluster.control.simulation import simulate
@@ -19,6 +18,7 @@ from labkit.cluster.kube.controllers.owners import delete_gracefully
 from labkit.cluster.kube.controllers.replicaset import ReplicaSetController
 from labkit.cluster.kube.controllers.statefulset import StatefulSetController
 from labkit.cluster.kube.simulation import admitted
+from tests.sim.kube_kit import Wellbeing, change, create, deployment, labelled, template
 
 
 def managers():
@@ -38,9 +38,9 @@ ACTORS = {"manager": managers, "node": lambda: {"kubelet": Wellbeing()}}
 
 def workload(kind, name, image, **spec):
     api = "batch/v1" if kind == "Job" else "apps/v1"
-    about = {"name": name, "namespace": "default"}
+    metadata = {"name": name, "namespace": "default"}
     spec = {"selector": labelled(name), "template": template(name, image), **spec}
-    return {"apiVersion": api, "kind": kind, "metadata": about, "spec": spec}
+    return {"apiVersion": api, "kind": kind, "metadata": metadata, "spec": spec}
 
 
 def node(name):
@@ -49,25 +49,25 @@ def node(name):
 
 def delete(key, *finalizers):
     def act(view):
-        found = view.get(key)
-        about = {**found.value["metadata"]}
+        stored = view.get(key)
+        metadata = {**stored.value["metadata"]}
         if not finalizers:
-            return delete_gracefully(found, 1_700_000_000.0)
-        about |= {
+            return delete_gracefully(stored, 1_700_000_000.0)
+        metadata |= {
             "finalizers": [word for word in finalizers if word],
             "deletionTimestamp": "2023-11-14T22:13:20Z",
         }
-        return [Write(key, {**found.value, "metadata": about}, found.revision)]
+        return [Write(key, {**stored.value, "metadata": metadata}, stored.revision)]
 
     return act
 
 
 def one_a_node(truth):
-    places = Counter(
+    per_node = Counter(
         pods.node_of(pod.value) for pod in truth.every("pods") if pods.is_active(pod.value)
     )
-    places.pop("", None)
-    assert max(places.values(), default=0) <= 1, places
+    per_node.pop("", None)
+    assert max(per_node.values(), default=0) <= 1, per_node
 
 
 @pytest.mark.parametrize("seed", range(25))
@@ -152,7 +152,7 @@ def test_a_stateful_set_replaces_each_pod_under_its_name(seed):
         ({"whenScaled": "Delete", "whenDeleted": "Delete"}, 1, 0),
     ],
 )
-def test_claims_go_with_whom_their_set_says(seed, policy, shrunk, deleted):
+def test_claims_follow_the_retention_policy_of_their_stateful_set(seed, policy, shrunk, deleted):
     template = {"metadata": {"name": "disk"}, "spec": {}}
     more = {"volumeClaimTemplates": [template], "persistentVolumeClaimRetentionPolicy": policy}
     value = workload("StatefulSet", "db", "one", replicas=3, serviceName="db", **more)
@@ -217,7 +217,7 @@ def test_a_job_gives_up_after_its_limit(seed):
     ("finalizers", "left"),
     [((), (0, 0)), (("foregroundDeletion",), (0, 0)), (("orphan",), (1, 3))],
 )
-def test_what_belongs_to_a_deployment_goes_with_it_or_is_let_go(seed, finalizers, left):
+def test_deleting_a_deployment_cascades_or_orphans(seed, finalizers, left):
     world = simulate(
         ACTORS,
         seed,

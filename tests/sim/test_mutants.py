@@ -16,9 +16,9 @@ SEEDS = 150
 def test_a_planted_mistake_is_found(name: str) -> None:
     with planted(name):
         for seed in range(SEEDS):
-            found = explore(seed, profile=MUTANTS[name].profile)
-            if found.failure is not None:
-                print(f"{name}: seed {seed}: {found.failure}")
+            outcome = explore(seed, profile=MUTANTS[name].profile)
+            if outcome.failure is not None:
+                print(f"{name}: seed {seed}: {outcome.failure}")
                 return
     pytest.fail(f"{SEEDS} seeds did not find it")
 

@@ -1,7 +1,6 @@
 """Addresses on overlays under faults: none is given twice, and none is kept by what has ended."""
 
 import pytest
-from swarm_kit import begin, live, respec, running, service
 
 from labkit.base.errors import LabkitError
 from labkit.cluster.control import View
@@ -9,6 +8,7 @@ from labkit.cluster.control.simulation import Faults
 from labkit.cluster.swarm.overlay_config import overlays_of
 from labkit.cluster.swarm.overlays import attach_container, create_network, remove_network
 from labkit.cluster.swarm.states import TaskState
+from tests.sim.swarm_kit import begin, respec, run_seed, running, service
 
 SEEDS = range(25)
 
@@ -27,14 +27,14 @@ def address(task):
 
 
 def no_address_twice(view):
-    seen = {}
-    for found in view.every("tasks"):
-        task = found.value
+    observed = {}
+    for actual_task in view.every("tasks"):
+        task = actual_task.value
         if task.networks and not task.status.state.is_over:
-            other = seen.setdefault(address(task), task)
+            other = observed.setdefault(address(task), task)
             assert other is task, f"{other.name} and {task.name} have {address(task)}"
             claim = view.value(f"claims/address:id-shop:{address(task).partition('/')[0]}")
-            assert claim.owner == found.key
+            assert claim.owner == actual_task.key
 
 
 @pytest.mark.parametrize("seed", SEEDS)
@@ -46,29 +46,31 @@ def test_addresses_come_and_go_with_tasks(seed):
         (8.0, respec(replicas=2)),
         (12.0, respec(replicas=5)),
     ]
-    truth = live(events, seed, checks=(no_address_twice,)).truth
+    truth = run_seed(events, seed, checks=(no_address_twice,)).truth
     tasks = running(truth)
     assert len(tasks) == 5
-    owners = {found.value.owner for found in truth.every("claims", "claims/address:")}
+    owners = {task.value.owner for task in truth.every("claims", "claims/address:")}
     assert {owner for owner in owners if owner.startswith("tasks/")} == {
         f"tasks/{task.id}" for task in tasks
     }
     for node in {task.node_id for task in tasks}:
         overlay = overlays_of(truth, node)["id-shop"]
-        own = {address(task).partition("/")[0] for task in tasks if task.node_id == node}
+        local_addresses = {
+            address(task).partition("/")[0] for task in tasks if task.node_id == node
+        }
         everywhere = {address(task).partition("/")[0] for task in tasks}
         assert set(overlay["names"]["tasks.web"]) == everywhere
         (virtual,) = overlay["names"]["web"]
         assert set(overlay["services"][virtual]) == everywhere
         assert virtual not in {*everywhere, *overlay["peers"], overlay["address"]}
         assert overlay["address"] not in overlay["peers"]
-        assert not own & set(overlay["peers"]), "what is here is no peer"
+        assert not local_addresses & set(overlay["peers"]), "what is here is no peer"
 
 
 def test_without_an_address_a_task_waits_and_says_why():
     events = [(0.0, network("10.0.9.0/29")), (0.1, begin(on_shop(replicas=9)))]
-    truth = live(events, 1, faults=Faults.none(), checks=(no_address_twice,)).truth
-    waiting = [found.value for found in truth.every("tasks") if not found.value.networks]
+    truth = run_seed(events, 1, faults=Faults.none(), checks=(no_address_twice,)).truth
+    waiting = [task.value for task in truth.every("tasks") if not task.value.networks]
     assert waiting
     assert {task.status.err for task in waiting} == {"no address is left on network shop"}
 
@@ -77,9 +79,9 @@ def test_without_an_address_a_task_waits_and_says_why():
 def test_tasks_leave_an_address_for_each_node_that_they_run_on(seed):
     """Without one the node is not on the network, and its tasks would never start."""
     events = [(0.0, network("10.0.9.0/29")), (0.1, begin(on_shop(replicas=6)))]
-    truth = live(events, seed, checks=(no_address_twice,)).truth
-    assigned = [one.value for one in truth.every("tasks")
-                if one.value.networks and one.value.node_id]  # fmt: skip
+    truth = run_seed(events, seed, checks=(no_address_twice,)).truth
+    assigned = [deployment.value for deployment in truth.every("tasks")
+                if deployment.value.networks and deployment.value.node_id]  # fmt: skip
     assert assigned
     for task in assigned:
         assert "id-shop" in overlays_of(truth, task.node_id), task.name
@@ -89,8 +91,8 @@ def test_networks_do_not_overlap_and_stay_while_they_are_used():
     view = View()
 
     def write(writes):
-        for one in writes:
-            view.put(one.key, one.value, view.revision + 1)
+        for current_write in writes:
+            view.put(current_write.key, current_write.value, view.revision + 1)
 
     write(network()(view))
     for wrong, reason in (
@@ -121,7 +123,7 @@ def test_a_user_s_container_keeps_its_address_whatever_services_do(seed):
         (4.0, respec(replicas=6)),
         (8.0, respec(replicas=1)),
     ]
-    truth = live(events, seed, checks=(no_address_twice,)).truth
-    mine = truth.value("tasks/t-mine")
-    assert mine.desired == TaskState.RUNNING
+    truth = run_seed(events, seed, checks=(no_address_twice,)).truth
+    task = truth.value("tasks/t-mine")
+    assert task.desired == TaskState.RUNNING
     assert "mine" in overlays_of(truth, "n1")["id-shop"]["names"]

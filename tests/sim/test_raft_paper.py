@@ -42,7 +42,7 @@ def heartbeat(term: int, sender: int = 2, commit: int = 0, round: int = 1) -> Ap
     return Append(term, sender, 0, 0, (), commit, round)
 
 
-def test_3_3_a_higher_term_makes_everybody_a_follower() -> None:
+def test_3_3_a_higher_term_makes_any_server_a_follower() -> None:
     for role in (Role.FOLLOWER, Role.CANDIDATE, Role.LEADER):
         hand = Hand(pre_vote=False)
         if role is Role.CANDIDATE:
@@ -109,11 +109,11 @@ def test_3_4_the_vote_is_on_disk_before_the_answer_leaves() -> None:
     effects = hand.take()
     assert effects.hard_state == (1, 2)
     assert effects.must_sync
-    again = Hand(term=1, vote=2)
-    assert not again.asked(1, 3, 0, 0).granted, "remembered through a restart"
+    repeated = Hand(term=1, vote=2)
+    assert not repeated.asked(1, 3, 0, 0).granted, "remembered through a restart"
 
 
-def test_3_4_a_candidate_that_hears_a_leader_of_its_term_follows() -> None:
+def test_3_4_a_candidate_follows_a_leader_of_its_term() -> None:
     hand = Hand(pre_vote=False)
     hand.time_out()
     hand.receive(heartbeat(1))
@@ -138,17 +138,17 @@ def test_3_4_an_election_that_cannot_be_won_any_more_is_given_up() -> None:
     assert hand.node.role is Role.FOLLOWER
 
 
-def test_3_4_who_has_not_answered_a_candidate_is_asked_again() -> None:
+def test_3_4_a_candidate_repeats_unanswered_vote_requests() -> None:
     hand = Hand(voters=range(1, 6), pre_vote=False)
     first = hand.time_out()
     hand.receive(VoteReply(1, 2, True, False))
     hand.receive(VoteReply(1, 3, False, False))
-    again = hand.ticks(2)
-    assert again == first[2:]
+    repeated = hand.ticks(2)
+    assert repeated == first[2:]
 
 
 def test_3_4_election_timeouts_lie_between_one_and_two_election_ticks() -> None:
-    drawn = {Hand(dice=dice).node.election_timeout for dice in range(10)}
+    drawn = {Hand(dice=rng).node.election_timeout for rng in range(10)}
     assert drawn == set(range(10, 20))
 
 
@@ -171,7 +171,7 @@ def test_3_4_a_leader_speaks_every_heartbeat() -> None:
 # -- 3.5: log replication ------------------------------------------------------------------------
 
 
-def test_3_5_a_command_is_appended_stored_and_sent_to_everybody() -> None:
+def test_3_5_a_command_is_appended_stored_and_sent_to_all_followers() -> None:
     hand = Hand()
     hand.lead()
     hand.accept(2, 1)
@@ -266,20 +266,20 @@ def test_3_5_the_hint_skips_a_whole_diverging_term_at_a_time() -> None:
     follower = Hand(2, (1, 2), log=(1,) * 3 + (2,) * 30, term=6)
     for message in leader.lead():
         follower.node.receive(message)
-    seen = pass_on({1: leader, 2: follower})
-    refusals = [m for _, m in seen if isinstance(m, AppendReply) and not m.ok]
+    observed = pass_on({1: leader, 2: follower})
+    refusals = [m for _, m in observed if isinstance(m, AppendReply) and not m.ok]
     assert len(refusals) <= 2
     assert follower.terms() == leader.terms()
 
 
-def test_3_5_a_leader_goes_on_sending_to_who_does_not_answer() -> None:
+def test_3_5_a_leader_retries_a_follower_that_does_not_answer() -> None:
     hand = Hand(check_quorum=False)
     hand.lead()
     hand.node.propose("x")
     hand.sent()
     for _ in range(5):
-        again = [m for m in hand.ticks(1) if m.entries]
-        assert [m.entries[-1].data for m in again] == ["x", "x"]
+        repeated = [m for m in hand.ticks(1) if m.entries]
+        assert [m.entries[-1].data for m in repeated] == ["x", "x"]
 
 
 # -- 3.6: safety ---------------------------------------------------------------------------------
@@ -362,7 +362,7 @@ def test_3_10_nothing_new_is_accepted_meanwhile_and_a_failed_transfer_ends() -> 
     assert hand.node.propose("x") == 2
 
 
-def test_3_10_the_target_stands_at_once_and_voters_who_hear_the_leader_still_vote() -> None:
+def test_3_10_a_transfer_target_campaigns_at_once_and_gets_votes_despite_the_leader() -> None:
     target = Hand(2)
     target.receive(heartbeat(1, sender=1))
     requests = target.receive(TimeoutNow(1, 1))
@@ -466,7 +466,7 @@ def test_4_2_2_a_server_on_its_way_out_still_stands_and_does_not_count_itself() 
     assert hand.ticks(60) == []
 
 
-def test_4_2_3_a_server_that_hears_a_leader_ignores_candidates() -> None:
+def test_4_2_3_a_server_with_a_live_leader_ignores_candidates() -> None:
     hand = Hand()
     hand.receive(heartbeat(1))
     hand.ticks(9)
@@ -512,14 +512,14 @@ def test_4_3_a_new_leader_finishes_a_change_that_it_finds() -> None:
 
 
 @pytest.mark.parametrize(
-    ("voters", "learners", "words"),
+    ("voters", "learners", "message"),
     [((), (), "at least one voter"), ((1, 2), (2,), "not both"), ((0, 1), (), "start at 1")],
 )
 def test_4_3_impossible_configurations_are_refused(
-    voters: tuple[int, ...], learners: tuple[int, ...], words: str
+    voters: tuple[int, ...], learners: tuple[int, ...], message: str
 ) -> None:
     hand = settled()
-    with pytest.raises(InvalidParameter, match=words):
+    with pytest.raises(InvalidParameter, match=message):
         hand.node.change_members(voters, learners)
 
 
@@ -549,7 +549,7 @@ def test_5_1_a_snapshot_keeps_the_last_index_term_and_configuration() -> None:
     assert log.term_at(2) is None
 
 
-def test_5_3_who_needs_entries_that_are_gone_gets_the_snapshot_in_chunks() -> None:
+def test_5_3_a_follower_behind_the_compacted_log_gets_the_snapshot_in_chunks() -> None:
     leader = compacted(snapshot_chunk_bytes=4, check_quorum=False)
     follower = Hand(2, (1, 2), check_quorum=False)
     node = leader.node
@@ -558,8 +558,8 @@ def test_5_3_who_needs_entries_that_are_gone_gets_the_snapshot_in_chunks() -> No
     node.peers[2].match = 0
     for message in leader.ticks(1):
         follower.node.receive(message)
-    seen = pass_on({1: leader, 2: follower})
-    chunks = [m for _, m in seen if isinstance(m, InstallSnapshot)]
+    observed = pass_on({1: leader, 2: follower})
+    chunks = [m for _, m in observed if isinstance(m, InstallSnapshot)]
     assert [(chunk.offset, chunk.data, chunk.done) for chunk in chunks[-2:]] == [
         (4, b"4567", False),
         (8, b"89", True),
@@ -570,10 +570,10 @@ def test_5_3_who_needs_entries_that_are_gone_gets_the_snapshot_in_chunks() -> No
     assert node.peers[2].flow is Flow.REPLICATE
 
 
-def install(index: int, term: int, data: bytes = b"s", **words: object) -> InstallSnapshot:
+def install(index: int, term: int, data: bytes = b"s", **args: object) -> InstallSnapshot:
     config = Config(frozenset((1, 2, 3)))
     message = InstallSnapshot(5, 2, index, term, config, 0, data, True, 1)
-    return message._replace(**words)
+    return message._replace(**args)
 
 
 def test_5_3_a_snapshot_replaces_the_log_and_moves_the_commit_index() -> None:
@@ -614,7 +614,7 @@ def test_5_3_a_chunk_that_comes_twice_or_too_early_is_not_used() -> None:
 # -- 6.2, 6.4: clients ---------------------------------------------------------------------------
 
 
-def test_6_2_a_leader_that_hears_from_no_majority_steps_down() -> None:
+def test_6_2_a_leader_without_a_quorum_steps_down() -> None:
     hand = settled((1, 2, 3, 4, 5))
     hand.ticks(10)
     for _ in range(3):
@@ -627,7 +627,7 @@ def test_6_2_a_leader_that_hears_from_no_majority_steps_down() -> None:
     assert (hand.node.role, hand.node.leader) == (Role.FOLLOWER, 0)
 
 
-def test_6_2_a_follower_refuses_and_says_who_leads() -> None:
+def test_6_2_a_follower_refuses_and_names_the_leader() -> None:
     hand = Hand()
     hand.receive(heartbeat(1))
     with pytest.raises(NotLeader, match="node 2 does") as refused:
@@ -744,7 +744,7 @@ def test_6_4_1_a_lease_needs_check_quorum_and_must_end_before_an_election() -> N
 # -- 9.6: pre-vote -------------------------------------------------------------------------------
 
 
-def test_9_6_who_cannot_win_does_not_raise_its_term() -> None:
+def test_9_6_a_server_that_cannot_win_does_not_raise_its_term() -> None:
     hand = Hand(term=3)
     requests = hand.time_out()
     assert (hand.node.role, hand.node.term) == (Role.PRE_CANDIDATE, 3)
@@ -761,14 +761,14 @@ def test_9_6_a_promise_from_a_majority_begins_the_real_election() -> None:
     assert (hand.node.role, hand.node.term) == (Role.CANDIDATE, 4)
 
 
-def test_9_6_a_promise_binds_nobody() -> None:
+def test_9_6_a_pre_vote_is_not_binding() -> None:
     hand = Hand(term=3)
     assert hand.asked(4, 2, 0, 0, pre=True).granted
     assert hand.asked(4, 3, 0, 0, pre=True).granted
     assert (hand.node.term, hand.node.vote) == (3, 0)
 
 
-def test_9_6_of_two_who_ask_at_the_same_moment_one_yields() -> None:
+def test_9_6_one_of_two_simultaneous_pre_candidates_yields() -> None:
     low, high = Hand(1), Hand(2)
     low.time_out()
     high.time_out()
@@ -779,7 +779,7 @@ def test_9_6_of_two_who_ask_at_the_same_moment_one_yields() -> None:
     assert (low.node.role, high.node.role) == (Role.FOLLOWER, Role.PRE_CANDIDATE)
 
 
-def test_9_6_who_hears_a_leader_promises_nothing() -> None:
+def test_9_6_a_server_with_a_live_leader_grants_no_pre_vote() -> None:
     hand = Hand()
     hand.receive(heartbeat(1))
     assert hand.asked(2, 3, 9, 1, pre=True) is None
@@ -849,7 +849,7 @@ def test_a_message_that_no_server_sends_is_refused_and_changes_nothing(message: 
     assert (hand.node.term, hand.terms(), hand.node.role) == (1, [1, 1], Role.FOLLOWER)
 
 
-def test_a_leader_refuses_answers_to_what_it_never_said() -> None:
+def test_a_leader_rejects_responses_to_entries_it_never_sent() -> None:
     hand = settled()
     for answer in (
         AppendReply(1, 2, True, 99, 0, 0, 0),
@@ -862,7 +862,7 @@ def test_a_leader_refuses_answers_to_what_it_never_said() -> None:
     assert 77 not in hand.node.peers
 
 
-def test_a_follower_with_an_older_disk_disturbs_nobody() -> None:
+def test_a_follower_with_a_stale_disk_does_not_disrupt_the_cluster() -> None:
     """A restored backup: it has promised entry 1 and does not hold it. Others go on."""
     hand = settled()
     hand.receive(AppendReply(hand.node.term, 2, False, 1, 0, 0, hand.node.round))

@@ -31,7 +31,7 @@ def test_members_that_applied_the_same_hold_the_same() -> None:
     for server in cluster.servers.values():
         assert isinstance(server, StoreServer)
         states.setdefault(server.replica.applied, set()).add(server.save())
-    assert all(len(found) == 1 for found in states.values())
+    assert all(len(state) == 1 for state in states.values())
 
 
 def settled(**settings: object) -> StoreCluster:
@@ -49,13 +49,13 @@ def ask(cluster: StoreCluster, command: object, server: int | None = None) -> ob
     return answers[0] if answers else None
 
 
-def test_what_is_written_at_the_leader_is_read_anywhere() -> None:
+def test_a_write_at_the_leader_is_readable_on_every_server() -> None:
     cluster = settled()
     ask(cluster, put("k", "v"))
     for server in cluster.servers:
-        found = ask(cluster, "k", server)
-        assert isinstance(found, Page)
-        assert [item.value for item in found.items] == [b"v"]
+        reply = ask(cluster, "k", server)
+        assert isinstance(reply, Page)
+        assert [item.value for item in reply.items] == [b"v"]
 
 
 def test_a_write_at_a_leader_that_is_cut_off_does_not_end_well() -> None:
@@ -88,11 +88,11 @@ def test_a_member_far_behind_catches_up_by_a_snapshot() -> None:
         cluster.run(20 * MS)
     cluster.restart(away)
     cluster.run(1000 * MS)
-    one, other = cluster.servers[leader.id], cluster.servers[away]
-    assert isinstance(one, StoreServer)
+    first, other = cluster.servers[leader.id], cluster.servers[away]
+    assert isinstance(first, StoreServer)
     assert isinstance(other, StoreServer)
     assert other.node.log.snapshot_index > 0
-    assert one.save() == other.save()
+    assert first.save() == other.save()
 
 
 def test_a_member_that_missed_large_values_is_sent_them_in_messages_it_can_take(

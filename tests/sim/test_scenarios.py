@@ -44,7 +44,7 @@ def test_the_divergent_logs_are_seen_before_they_are_repaired() -> None:
     assert longest >= 2
 
 
-def test_a_message_in_flight_is_told_with_its_delay() -> None:
+def test_a_message_in_flight_is_reported_with_its_delay() -> None:
     trace = play("election", 3)
     sent = next(event for event in trace.events if event.kind == "send")
     assert sent.detail["delay_ns"] > 0
@@ -62,9 +62,9 @@ def test_many_seeds_from_the_command_line(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert command.main(["--seeds", "2", "--seconds", "2", "--jobs", "1"]) == 0
-    told = capsys.readouterr().out
-    assert "2 seeds" in told
-    assert "no promise was broken" in told
+    output = capsys.readouterr().out
+    assert "2 seeds" in output
+    assert "no promise was broken" in output
     path = tmp_path / "run.jsonl"
     assert command.main(["--from", "5", "--seconds", "1", "--trace", str(path)]) == 0
     assert Trace.load(path).meta["seed"] == 5

@@ -10,12 +10,12 @@ from labkit.cluster.swarm.simulation.users import SECRETS
 
 
 @pytest.mark.parametrize("seed", range(16))
-def test_what_was_agreed_comes_true_and_nothing_is_given_out_twice(seed):
+def test_the_swarm_converges_and_allocates_nothing_twice(seed):
     outcome = explore(seed, seconds=40.0)
     assert outcome.failure is None, outcome.failure
 
 
-def test_a_seed_tells_the_same_story_twice():
+def test_a_seed_replays_the_same_run():
     assert explore(3, seconds=20.0) == explore(3, seconds=20.0)
 
 
@@ -25,7 +25,7 @@ def test_an_updater_that_does_nothing_is_found_out(monkeypatch):
     assert any("was updated, and not its tasks" in failure for failure in failures)
 
 
-def test_a_secret_told_to_everybody_is_found_out(monkeypatch):
+def test_a_secret_sent_to_every_node_violates_an_invariant(monkeypatch):
     monkeypatch.setattr(nodes, "files_of", lambda _: (set(SECRETS), set()))
     failures = [explore(seed, seconds=10.0).failure or "" for seed in range(3)]
     assert any("never had a task that names them" in failure for failure in failures)
@@ -33,6 +33,6 @@ def test_a_secret_told_to_everybody_is_found_out(monkeypatch):
 
 def test_the_report_names_seeds_and_faults(capsys):
     assert main(["--seeds", "2", "--seconds", "5", "--jobs", "1"]) == 0
-    said = capsys.readouterr().out
-    assert "2 seeds" in said
-    assert "no promise was broken" in said
+    output = capsys.readouterr().out
+    assert "2 seeds" in output
+    assert "no promise was broken" in output

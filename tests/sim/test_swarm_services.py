@@ -1,10 +1,10 @@
 """Services of a swarm under faults: the desired state is reached again, and no slot runs twice."""
 
 import pytest
-from swarm_kit import begin, change, live, respec, running, service, tasks
 
 from labkit.cluster.control.simulation import Faults
 from labkit.cluster.swarm.states import TaskState
+from tests.sim.swarm_kit import begin, change, respec, run_seed, running, service, tasks
 
 SEEDS = range(25)
 
@@ -14,7 +14,7 @@ def slots(view, name="web"):
 
 
 def test_a_good_day():
-    world = live([(0.0, begin(service()))], 1, faults=Faults.none(), seconds=5.0)
+    world = run_seed([(0.0, begin(service()))], 1, faults=Faults.none(), seconds=5.0)
     assert slots(world.truth) == [1, 2, 3]
     assert {task.node_id for task in tasks(world.truth)} == {"n1", "n2", "n3"}
     assert len(tasks(world.truth)) == 3
@@ -22,7 +22,7 @@ def test_a_good_day():
 
 def test_replicas_beyond_the_limit_per_node_stay_pending():
     limited = service(replicas=8, Placement={"MaxReplicas": 2})
-    truth = live([(0.0, begin(limited))], 1, faults=Faults.none(), seconds=5.0).truth
+    truth = run_seed([(0.0, begin(limited))], 1, faults=Faults.none(), seconds=5.0).truth
     assert sorted(task.node_id for task in running(truth)) == ["n1", "n1", "n2", "n2", "n3", "n3"]
     assert sum(task.status.state is TaskState.PENDING for task in tasks(truth)) == 2
 
@@ -30,7 +30,7 @@ def test_replicas_beyond_the_limit_per_node_stay_pending():
 def test_scaling_restarts_nothing():
     """Also of a service that says nothing of its ports."""
     events = [(0.0, begin(service())), (3.0, respec(replicas=5))]
-    truth = live(events, 1, faults=Faults.none(), seconds=10.0).truth
+    truth = run_seed(events, 1, faults=Faults.none(), seconds=10.0).truth
     assert slots(truth) == [1, 2, 3, 4, 5]
     assert len(tasks(truth)) == 5
 
@@ -43,7 +43,7 @@ def test_scaling_up_and_down(seed):
         (6.0, respec(replicas=4)),
         (8.0, respec(replicas=6)),
     ]
-    truth = live(events, seed).truth
+    truth = run_seed(events, seed).truth
     assert len(slots(truth)) == len(set(slots(truth))) == 6
     assert all(task.is_wanted or task.status.state.is_over for task in tasks(truth))
 
@@ -54,7 +54,7 @@ def test_an_update_goes_through_all_slots(seed):
         (0.0, begin(service(replicas=5, update={"Parallelism": 2, "Monitor": 10**9}))),
         (5.0, respec(image="web:2")),
     ]
-    truth = live(events, seed).truth
+    truth = run_seed(events, seed).truth
     assert slots(truth) == [1, 2, 3, 4, 5]
     assert {task.spec["ContainerSpec"]["Image"] for task in running(truth)} == {"web:2"}
     assert truth.value("services/web").update["State"] == "completed"
@@ -72,7 +72,7 @@ def test_an_update_takes_down_no_more_tasks_than_its_parallelism():
         (0.0, begin(service(replicas=6, update={"Parallelism": 2}))),
         (5.0, respec(image="web:2")),
     ]
-    live(events, 1, faults=Faults.none(), checks=(count_running,))
+    run_seed(events, 1, faults=Faults.none(), checks=(count_running,))
     assert min(running_counts) == 4
 
 
@@ -83,7 +83,7 @@ def test_a_bad_image_pauses_the_update_and_a_rollback_mends_it(seed):
         (5.0, respec(image="bad")),
         (25.0, respec(rollback=True)),
     ]
-    world = live(events, seed)
+    world = run_seed(events, seed)
     assert any("services/web" in moment.what for moment in world.history)
     assert slots(world.truth) == [1, 2, 3, 4]
     assert {task.spec["ContainerSpec"]["Image"] for task in running(world.truth)} == {"web:1"}
@@ -95,7 +95,7 @@ def test_a_bad_image_pauses_the_update_and_a_rollback_mends_it(seed):
 def test_an_update_turns_itself_back(seed, order):
     config = {"Parallelism": 1, "FailureAction": "rollback", "Order": order}
     events = [(0.0, begin(service(replicas=3, update=config))), (5.0, respec(image="bad"))]
-    truth = live(events, seed, checks=()).truth
+    truth = run_seed(events, seed, checks=()).truth
     assert slots(truth) == [1, 2, 3]
     assert truth.value("services/web").update["State"] == "rollback_completed"
     assert truth.value("services/web").spec["TaskTemplate"]["ContainerSpec"]["Image"] == "web:1"
@@ -103,17 +103,17 @@ def test_an_update_turns_itself_back(seed, order):
 
 def test_clients_that_look_now_and_then_see_an_update_turn_back():
     """Also when every old task still runs, and nothing is left to be done."""
-    began = []
+    started_at = []
 
     def look(view):
-        found = view.value("services/web")
-        if found is not None and found.update.get("State") == "rollback_started":
-            began.append(found.updated_at)
+        service = view.value("services/web")
+        if service is not None and service.update.get("State") == "rollback_started":
+            started_at.append(service.updated_at)
 
     config = {"Parallelism": 0, "FailureAction": "rollback", "Order": "start-first"}
     events = [(0.0, begin(service(replicas=3, update=config))), (5.0, respec(image="bad"))]
-    truth = live(events, 1, faults=Faults.none(), checks=(look,)).truth
-    assert truth.value("services/web").update["CompletedAt"] >= began[0] + 1.0
+    truth = run_seed(events, 1, faults=Faults.none(), checks=(look,)).truth
+    assert truth.value("services/web").update["CompletedAt"] >= started_at[0] + 1.0
 
 
 @pytest.mark.parametrize("seed", SEEDS)
@@ -124,7 +124,7 @@ def test_tasks_leave_a_node_that_is_drained_and_one_that_dies(seed):
         (6.0, change("nodes/n2", state="down")),
         (20.0, change("nodes/n2", state="ready")),
     ]
-    truth = live(events, seed).truth
+    truth = run_seed(events, seed).truth
     assert len(set(slots(truth))) == len(slots(truth)) == 6
     assert "n1" not in {task.node_id for task in running(truth)}
 
@@ -138,7 +138,7 @@ def test_a_global_service_is_on_each_node_that_takes_it(seed):
         (9.0, change("nodes/n1", spec={"Availability": "active"})),
         (9.5, change("nodes/n3", spec={"Availability": "drain"})),
     ]
-    truth = live(events, seed, nodes=4).truth
+    truth = run_seed(events, seed, nodes=4).truth
     assert sorted(task.node_id for task in running(truth)) == ["n1", "n2", "n4"]
     assert {task.spec["ContainerSpec"]["Image"] for task in running(truth)} == {"web:2"}
 
@@ -147,7 +147,7 @@ def test_a_global_service_is_on_each_node_that_takes_it(seed):
 def test_jobs_run_as_often_as_was_asked(seed):
     mode = {"ReplicatedJob": {"MaxConcurrent": 2, "TotalCompletions": 7}}
     everywhere = service("all", mode={"GlobalJob": {}}, image="once")
-    truth = live([(0.0, begin(service(mode=mode, image="once"), everywhere))], seed).truth
+    truth = run_seed([(0.0, begin(service(mode=mode, image="once"), everywhere))], seed).truth
     done = [task for task in tasks(truth) if task.status.state == TaskState.COMPLETE]
     assert sorted(task.slot for task in done) == [1, 2, 3, 4, 5, 6, 7]
     assert sorted(task.node_id for task in tasks(truth, "all")) == ["n1", "n2", "n3"]
@@ -158,16 +158,16 @@ def test_nothing_is_left_of_a_service(seed):
     def remove(truth):
         from labkit.cluster.control import Write
 
-        found = truth.get("services/web")
-        return [Write(found.key, None, found.revision)]
+        service = truth.get("services/web")
+        return [Write(service.key, None, service.revision)]
 
-    truth = live([(0.0, begin(service(replicas=5))), (3.0, remove)], seed).truth
+    truth = run_seed([(0.0, begin(service(replicas=5))), (3.0, remove)], seed).truth
     assert tasks(truth) == []
 
 
 def test_restarts_end_when_the_policy_says_so():
     limited = service(replicas=1, image="bad")
     limited.spec["TaskTemplate"]["RestartPolicy"] = {"Delay": 10**8, "MaxAttempts": 3}
-    truth = live([(0.0, begin(limited))], 1, faults=Faults.none(), seconds=20.0).truth
+    truth = run_seed([(0.0, begin(limited))], 1, faults=Faults.none(), seconds=20.0).truth
     assert [task.status.state for task in tasks(truth)] == [TaskState.REJECTED] * 4
     assert all(task.desired == TaskState.SHUTDOWN for task in tasks(truth))

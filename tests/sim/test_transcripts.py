@@ -16,7 +16,7 @@ STORIES = sorted((Path(__file__).parent / "transcripts").glob("*.txt"))
 
 
 @pytest.mark.parametrize("path", STORIES, ids=[path.stem for path in STORIES])
-def test_the_story_goes_as_it_is_told(path: Path, request: pytest.FixtureRequest) -> None:
+def test_a_scenario_matches_its_transcript(path: Path, request: pytest.FixtureRequest) -> None:
     played = play(path)
     if request.config.getoption("--rewrite", default=False):
         path.write_text(played, encoding="utf-8")

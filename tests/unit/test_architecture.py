@@ -308,9 +308,9 @@ def test_the_top_level_has_only_the_documented_entries() -> None:
 
 def test_every_test_module_has_a_unique_name() -> None:
     """Pytest imports test modules by their bare names; duplicate names cannot be collected."""
-    seen: dict[str, Path] = {}
+    observed: dict[str, Path] = {}
     for path in sorted((PACKAGE.parent / "tests").rglob("test_*.py")):
         if (path.parent / "__init__.py").exists():
             continue
-        assert path.name not in seen, f"{path} and {seen[path.name]}"
-        seen[path.name] = path
+        assert path.name not in observed, f"{path} and {observed[path.name]}"
+        observed[path.name] = path

@@ -59,12 +59,12 @@ def _quoted(tree: ast.AST):
 def test_every_command_line_in_a_hint_quotes_what_it_fills_in():
     loose = []
     for path in sorted(PACKAGE.rglob("*.py")):
-        place = str(path.relative_to(PACKAGE.parent))
+        target = str(path.relative_to(PACKAGE.parent))
         text = path.read_text()
         if "hint=" not in text:
             continue
         tree = ast.parse(text)
-        known = set(_quoted(tree))
+        quoted = set(_quoted(tree))
         hints = [
             keyword.value
             for node in ast.walk(tree)
@@ -82,9 +82,9 @@ def test_every_command_line_in_a_hint_quotes_what_it_fills_in():
                     and name not in _QUOTES
                     and not _TAKES_CHECKED_NAMES.search(before)
                     and not _ONE_WORD.match(text)
-                    and text not in known
+                    and text not in quoted
                 ):
-                    loose.append(f"{place}:{line}: {before!r} {{{text}}}")
+                    loose.append(f"{target}:{line}: {before!r} {{{text}}}")
     assert not loose, "\n".join(loose)
 
 
@@ -107,9 +107,9 @@ def commands_in(advice: str) -> list[str]:
     ],
 )
 def test_a_name_stays_one_word_in_the_advice_of_a_cell(sentence, name):
-    found = advise(sentence.format(name))
-    words = [word for line in commands_in(found) for word in shlex.split(line.replace("%", ""))]
-    assert any(name in word for word in words)
+    advice = advise(sentence.format(name))
+    args = [word for line in commands_in(advice) for word in shlex.split(line.replace("%", ""))]
+    assert any(name in arg for arg in args)
     assert any(re.search(pattern, sentence.format(name)) for pattern, _, _ in ADVICE)
 
 

@@ -16,17 +16,17 @@ def wanted():
     project = PROJECT["project"]
     lists = [project["dependencies"], *project["optional-dependencies"].values()]
     lists += [PROJECT["build-system"]["requires"]]
-    found = [Requirement(line) for some in lists for line in some]
-    return [each for each in found if each.name != "labkit"]
+    requirements = [Requirement(line) for some in lists for line in some]
+    return [entry for entry in requirements if entry.name != "labkit"]
 
 
 @pytest.mark.parametrize("python", ["3.11.9", "3.12.9", "3.13.9"])
 def test_every_dependency_has_one_tried_version_within_its_range(python):
-    place = {"python_full_version": python, "python_version": python.rpartition(".")[0]}
+    environment = {"python_full_version": python, "python_version": python.rpartition(".")[0]}
     pinned = {}
     for line in (ROOT / "constraints.txt").read_text().splitlines():
         requirement = Requirement(line)
-        if requirement.marker is None or requirement.marker.evaluate(place):
+        if requirement.marker is None or requirement.marker.evaluate(environment):
             pinned.setdefault(canonicalize_name(requirement.name), []).append(requirement)
     for requirement in wanted():
         (pin,) = pinned.get(canonicalize_name(requirement.name), ["nothing"])

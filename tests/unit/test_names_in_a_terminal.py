@@ -27,14 +27,14 @@ RED = "/d\x1b[31m\x9b2J\x07\u202e"
 SPELT = r"/d\x1b[31m\x9b2J\x07\u202e"
 
 ERRORS = [
-    one
-    for _, one in inspect.getmembers(errors, inspect.isclass)
-    if issubclass(one, errors.LabkitError)
+    error_class
+    for _, error_class in inspect.getmembers(errors, inspect.isclass)
+    if issubclass(error_class, errors.LabkitError)
 ]
 
 
 def is_obeyed(text: str) -> bool:
-    return any(one in text for one in "\x1b\x9b\x07\u202e\r\x08")
+    return any(character in text for character in "\x1b\x9b\x07\u202e\r\x08")
 
 
 @pytest.mark.parametrize("kind", ERRORS)
@@ -48,7 +48,7 @@ def test_every_error_spells_the_name_out(kind):
 def test_a_still_picture_says_it_in_text(monkeypatch):
     class Picture:
         @staticmethod
-        def picture(client, words):
+        def picture(client, args):
             return "<svg/>", f"place {RED}\n\tin two lines"
 
     monkeypatch.setattr(widgets, "import_module", lambda name: Picture)
@@ -65,7 +65,7 @@ def test_tables_spell_it_out_and_keep_their_columns():
     assert SPELT in Table.aligned(("NAME",), [(RED,)], []).text
 
 
-def test_what_goes_on_spells_it_out():
+def test_streamed_output_escapes_control_characters():
     surface = BufferSurface()
     ProgressWriter(surface, mode="plain").report(f"Network {RED}", "Created")
     event = {"Type": "network", "Action": "create", "timeNano": 1,

@@ -21,9 +21,19 @@ def test_a_call_of_the_first_release_still_fits(line: str) -> None:
     module, _, function = name.partition(":")
     now = inspect.signature(getattr(importlib.import_module(module), function))
     then = inspect.signature(eval(f"lambda {parameters}: None")).parameters.values()
-    needed = [one for one in then if one.default is one.empty]
+    needed = [parameter for parameter in then if parameter.default is parameter.empty]
     for given in (list(then), needed):
-        in_order = [one.name for one in given if one.kind is one.POSITIONAL_OR_KEYWORD]
-        by_name = {one.name: one.name for one in given if one.kind is one.KEYWORD_ONLY}
-        found = now.bind(*in_order, **by_name).arguments
-        assert {one: found[one] for one in in_order} == {one: one for one in in_order}
+        in_order = [
+            parameter.name
+            for parameter in given
+            if parameter.kind is parameter.POSITIONAL_OR_KEYWORD
+        ]
+        by_name = {
+            parameter.name: parameter.name
+            for parameter in given
+            if parameter.kind is parameter.KEYWORD_ONLY
+        }
+        bound = now.bind(*in_order, **by_name).arguments
+        assert {parameter: bound[parameter] for parameter in in_order} == {
+            parameter: parameter for parameter in in_order
+        }

@@ -23,11 +23,14 @@ def main() -> int:
         paths = LabPaths(Path(name) / "home", Path(name) / "run")
         paths.prepare()
         enter_delegated_scope(paths.instance)
-        found = probe(paths)
-        host = start_anchor(paths, probe=found)
+        capabilities = probe(paths)
+        host = start_anchor(paths, probe=capabilities)
         try:
             out = start_outbound(paths, "default", host.anchor_pid)
-            print(f"mode {found.mode}, cgroup {found.cgroup}, outside {out.found}", flush=True)
+            print(
+                f"mode {capabilities.mode}, cgroup {capabilities.cgroup}, outside {out.found}",
+                flush=True,
+            )
             return run_on_host(host, sys.argv[1:], cwd=os.getcwd()).wait()
         finally:
             stop_anchor(paths)

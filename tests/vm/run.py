@@ -40,16 +40,16 @@ FORMAT = "1"
 """Part of the cache's key: changed when what is built changes in a way its inputs do not show."""
 PROOFS = {
     "root": (
-        "tests/system/network/test_ipsec.py",
-        "tests/system/isolation/test_apparmor.py",
-        "tests/system/isolation/test_unified_groups.py",
+        "tests/system/host/network/test_ipsec.py",
+        "tests/system/host/isolation/test_apparmor.py",
+        "tests/system/host/isolation/test_cgroup_v2.py",
     ),
     "user": (
-        "tests/system/ground/test_delegation.py",
-        "tests/system/ground/test_sub_ids.py",
-        "tests/system/oci/test_oci_rootless.py",
+        "tests/system/host/machine/test_delegation.py",
+        "tests/system/host/machine/test_sub_ids.py",
+        "tests/system/host/oci/test_oci_rootless.py",
     ),
-    "lab": ("tests/system/isolation/test_unified_groups.py", "tests/escape/test_known_escapes.py"),
+    "lab": ("tests/system/host/isolation/test_cgroup_v2.py", "tests/escape/test_known_escapes.py"),
 }
 """What other machines may have to skip, by who runs it."""
 USER = "student"
@@ -95,10 +95,10 @@ def requirements() -> list[str]:
     """Everything the project's own metadata asks for, its extras spelt out."""
     project = tomllib.loads((TOP / "pyproject.toml").read_text())["project"]
     extras = project["optional-dependencies"]
-    found = [*project["dependencies"], "scikit-build-core>=0.10"]
+    actual_requirements = [*project["dependencies"], "scikit-build-core>=0.10"]
     for name in ("grading", "dev"):
-        found += [word for word in extras[name] if not word.startswith("labkit[")]
-    return sorted(set(found))
+        actual_requirements += [word for word in extras[name] if not word.startswith("labkit[")]
+    return sorted(set(actual_requirements))
 
 
 def key(*parts: str) -> str:
@@ -106,11 +106,11 @@ def key(*parts: str) -> str:
     return hashlib.sha256("\n".join([FORMAT, *parts]).encode()).hexdigest()[:12]
 
 
-def run(words: Sequence[str | Path], *, log: Path, what: str) -> None:
+def run(args: Sequence[str | Path], *, log: Path, what: str) -> None:
     """Run a command with its output in `log`; raises Refused naming `what`."""
     with log.open("ab") as out:
-        done = subprocess.run(words, stdout=out, stderr=subprocess.STDOUT, check=False)
-    if done.returncode != 0:
+        result = subprocess.run(args, stdout=out, stderr=subprocess.STDOUT, check=False)
+    if result.returncode != 0:
         raise Refused(f"{what} failed; the end of {log}:\n" + "".join(tail(log)))
 
 
@@ -150,8 +150,8 @@ def debian(log: Path) -> Path:
     draft = folder.with_suffix(".new")
     shutil.rmtree(draft, ignore_errors=True)
     include = f"--include={','.join(names)}"
-    words = ["debootstrap", "--variant=minbase", include, SUITE, str(draft), mirror()]
-    run(words, log=log, what="debootstrap")
+    args = ["debootstrap", "--variant=minbase", include, SUITE, str(draft), mirror()]
+    run(args, log=log, what="debootstrap")
     return draft.rename(folder)
 
 
@@ -207,11 +207,11 @@ def machine(*, rebuild: bool) -> Machine:
     """The machine from the cache, built first where it is not there. Building needs root."""
     parts = [*packages(HERE / "guest-apt.txt"), *requirements(), (HERE / "guest.sh").read_text()]
     folder = cache_folder() / key(*parts)
-    made = Machine(folder / "tree", folder / "disk.img")
+    instance = Machine(folder / "tree", folder / "disk.img")
     if rebuild:
         shutil.rmtree(folder, ignore_errors=True)
-    if made.image.exists():
-        return made
+    if instance.image.exists():
+        return instance
     if os.geteuid() != 0:
         raise Refused("the virtual machine has to be built once by root: sudo make test-vm")
     for program in ("debootstrap", "mke2fs"):
@@ -221,13 +221,13 @@ def machine(*, rebuild: bool) -> Machine:
     shutil.rmtree(folder, ignore_errors=True)
     folder.mkdir(parents=True)
     log = folder / "build.log"
-    build_tree(made.tree, log)
+    build_tree(instance.tree, log)
     draft = folder / "disk.new"
     with draft.open("wb") as file:
         file.truncate(12 << 30)
-    run(["mke2fs", "-q", "-t", "ext4", "-d", made.tree, draft], log=log, what="mke2fs")
-    draft.rename(made.image)
-    return made
+    run(["mke2fs", "-q", "-t", "ext4", "-d", instance.tree, draft], log=log, what="mke2fs")
+    draft.rename(instance.image)
+    return instance
 
 
 def apt_packages() -> list[str]:
@@ -239,8 +239,8 @@ def apt_packages() -> list[str]:
 
 def copy_sources(target: Path) -> None:
     """The tracked files and those git does not ignore, as they are in the working tree."""
-    words = ["git", "-C", TOP, "ls-files", "-z", "--cached", "--others", "--exclude-standard"]
-    names = subprocess.run(words, stdout=subprocess.PIPE, check=True).stdout.split(b"\0")
+    args = ["git", "-C", TOP, "ls-files", "-z", "--cached", "--others", "--exclude-standard"]
+    names = subprocess.run(args, stdout=subprocess.PIPE, check=True).stdout.split(b"\0")
     for name in (os.fsdecode(name) for name in names if name):
         if (TOP / name).exists():
             (target / name).parent.mkdir(parents=True, exist_ok=True)
@@ -249,9 +249,9 @@ def copy_sources(target: Path) -> None:
 
 def compile_core(built: Machine, sources: Path, log: Path) -> None:
     """Build the native core with the guest's compiler, at full speed, into the sources."""
-    place = built.tree / "mnt"
+    mount_point = built.tree / "mnt"
     build = (
-        f'mount --bind "{sources}" "{place}" && mount -t proc proc "{built.tree}/proc" && '
+        f'mount --bind "{sources}" "{mount_point}" && mount -t proc proc "{built.tree}/proc" && '
         f'exec chroot "{built.tree}" /usr/bin/env -i PATH=/opt/venv/bin:/usr/bin:/bin '
         "LANG=C.UTF-8 HOME=/tmp sh -ec '"
         "cd /mnt; pip wheel --quiet --no-deps --no-build-isolation --wheel-dir /mnt/.wheel . ; "
@@ -335,7 +335,7 @@ def boot(
     options: argparse.Namespace,
 ) -> Outcome:
     """One boot: run `command` as `user`, print what it prints, read what it left."""
-    began = time.monotonic()
+    started_at = time.monotonic()
     with tempfile.TemporaryDirectory(prefix="labkit-vm") as name:
         work = Path(name)
         (work / "in").mkdir()
@@ -349,9 +349,9 @@ def boot(
         for path, size in ((work / "in.tar", None), (work / "out.tar", 64 << 20)):
             with path.open("ab") as file:
                 file.truncate(size or -(-path.stat().st_size // (1 << 20)) << 20)
-        words = qemu_words(built, user, work / "in.tar", work / "out.tar", options)
-        status = watch(words, options)
-        outcome = Outcome(title, status, seconds=time.monotonic() - began)
+        args = qemu_words(built, user, work / "in.tar", work / "out.tar", options)
+        status = watch(args, options)
+        outcome = Outcome(title, status, seconds=time.monotonic() - started_at)
         collect(work, outcome)
         if options.out:
             options.out.mkdir(parents=True, exist_ok=True)
@@ -360,13 +360,13 @@ def boot(
         return outcome
 
 
-def watch(words: list[str], options: argparse.Namespace) -> int:
+def watch(args: list[str], options: argparse.Namespace) -> int:
     """Print the part of the console that is ours; the command's exit status, 124 without one."""
     status, ours, console = 124, False, []
     # In the foreground it shares our process group, and ends with whoever ends that.
     deadline = ["timeout", "--foreground", "--kill-after=10", str(options.timeout)]
     with subprocess.Popen(
-        [*deadline, *words],
+        [*deadline, *args],
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
@@ -420,17 +420,17 @@ def sentence(name: str) -> str:
 def summary(outcomes: Sequence[Outcome]) -> str:
     """What held, what was skipped and why, what failed."""
     lines = ["", "test-vm:"]
-    for each in outcomes:
-        skipped = sum(each.skipped.values())
-        word = "good" if each.is_good else "BAD"
+    for outcome in outcomes:
+        skipped = sum(outcome.skipped.values())
+        word = "good" if outcome.is_good else "BAD"
         lines.append(
-            f"  {each.title}: {word}: {len(each.passed)} passed, {skipped} skipped, "
-            f"{len(each.failed)} failed, status {each.status}, {each.seconds:.0f} s"
+            f"  {outcome.title}: {word}: {len(outcome.passed)} passed, {skipped} skipped, "
+            f"{len(outcome.failed)} failed, status {outcome.status}, {outcome.seconds:.0f} s"
         )
-        lines += [f"    holds: {sentence(name)}" for name in each.passed]
-        for reason, count in sorted(each.skipped.items(), key=lambda pair: -pair[1]):
+        lines += [f"    holds: {sentence(name)}" for name in outcome.passed]
+        for reason, count in sorted(outcome.skipped.items(), key=lambda pair: -pair[1]):
             lines.append(f"    skipped {count}: {reason[:140]}")
-        lines += [f"    FAILED {name}" for name in each.failed]
+        lines += [f"    FAILED {name}" for name in outcome.failed]
     return "\n".join(lines)
 
 
@@ -460,21 +460,21 @@ def main(arguments: Sequence[str]) -> int:
     try:
         built = machine(rebuild=options.rebuild)
 
-        def words(who: str) -> list[str]:
+        def words(account: str) -> list[str]:
             if options.command:
                 return ["bash", "-c", options.command]
-            return pytest_words(options.tests or PROOFS[who], options.marks)
+            return pytest_words(options.tests or PROOFS[account], options.marks)
 
         inside = ["python", "tests/vm/in_lab.py", *words("lab")]
         delegated = "" if options.stock else " with delegation"
         runs = [
             (user, title, COMMAND.format(words=shlex.join(argv)))
-            for who, user, title, argv in (
+            for account, user, title, argv in (
                 ("root", "root", "as root", words("root")),
                 ("user", USER, f"as an ordinary user{delegated}", words("user")),
                 ("lab", USER, f"as root of an ordinary user's lab{delegated}", inside),
             )
-            if options.who in (who, "all")
+            if options.who in (account, "all")
         ]
         with prepared(built) as sources:
             outcomes = [
@@ -484,7 +484,7 @@ def main(arguments: Sequence[str]) -> int:
         print(f"test-vm: {refusal}", file=sys.stderr)
         return 2
     print(summary(outcomes))
-    return 0 if all(each.is_good for each in outcomes) else 1
+    return 0 if all(outcome.is_good for outcome in outcomes) else 1
 
 
 if __name__ == "__main__":

@@ -30,23 +30,23 @@ class Composer:
         self.folder.mkdir(exist_ok=True)
         (self.folder / name).write_text(text)
 
-    def run(self, *words: str, stdin: str | None = None) -> tuple[int, str]:
+    def run(self, *args: str, stdin: str | None = None) -> tuple[int, str]:
         """Exit code and stdout."""
         given = None if stdin is None else io.BytesIO(stdin.encode())
         surface = BufferSurface(stdin=given)
         with lab_environment(self.lab):
-            code = main(words, client=self.client, surface=surface, cwd=self.folder)
+            code = main(args, client=self.client, surface=surface, cwd=self.folder)
         self.err, self.hints = surface.stderr, surface.hints
         return code, surface.stdout
 
-    def __call__(self, *words: str, stdin: str | None = None) -> str:
-        code, out = self.run(*words, stdin=stdin)
-        assert code == 0, f"compose {' '.join(words)}: {out}{self.err}{self.lab.log()}"
+    def __call__(self, *args: str, stdin: str | None = None) -> str:
+        code, out = self.run(*args, stdin=stdin)
+        assert code == 0, f"compose {' '.join(args)}: {out}{self.err}{self.lab.log()}"
         return out
 
-    def fails(self, *words: str) -> str:
+    def fails(self, *args: str) -> str:
         """What a command says that has to fail."""
-        code, out = self.run(*words)
+        code, out = self.run(*args)
         assert code != 0, out
         return self.err
 

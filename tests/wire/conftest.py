@@ -114,12 +114,12 @@ class Lab:
             return answer.status, text
 
     def docker(
-        self, *words: str, given: str | None = None, timeout_s: float = 60
+        self, *args: str, given: str | None = None, timeout_s: float = 60
     ) -> subprocess.CompletedProcess[str]:
         """Run the real client to its end."""
         need_docker()
         return subprocess.run(
-            ["docker", *words],
+            ["docker", *args],
             env=self.env,
             input=given,
             stdin=subprocess.DEVNULL if given is None else None,
@@ -129,11 +129,11 @@ class Lab:
             check=False,
         )
 
-    def ok(self, *words: str, given: str | None = None, timeout_s: float = 60) -> str:
+    def ok(self, *args: str, given: str | None = None, timeout_s: float = 60) -> str:
         """The client's stdout; it must succeed."""
-        done = self.docker(*words, given=given, timeout_s=timeout_s)
-        assert done.returncode == 0, f"docker {' '.join(words)}: {done.stderr}{self.log()}"
-        return done.stdout
+        result = self.docker(*args, given=given, timeout_s=timeout_s)
+        assert result.returncode == 0, f"docker {' '.join(args)}: {result.stderr}{self.log()}"
+        return result.stdout
 
     def log(self) -> str:
         """The end of the daemon's log, for messages of failing tests."""
@@ -166,16 +166,16 @@ class Lab:
         """Processes that were started for this lab, such as its clusters', which outlive a daemon
         that was killed."""
         mark = os.fsencode(f"LABKIT_HOME={self.paths.home}\0")
-        found = []
+        pids = []
         for entry in Path("/proc").iterdir():
             with contextlib.suppress(OSError, ValueError):
                 if mark in (entry / "environ").read_bytes() and int(entry.name) != os.getpid():
-                    found.append(int(entry.name))
-        return found
+                    pids.append(int(entry.name))
+        return pids
 
     def _processes(self) -> list[str]:
         marks = (os.fsencode(self.paths.home), f"labkit/{self.paths.instance}".encode())
-        found = []
+        leftovers = []
         for entry in Path("/proc").iterdir():
             if not entry.name.isdigit() or int(entry.name) == os.getpid():
                 continue
@@ -185,9 +185,9 @@ class Lab:
                 if any(mark in text for mark in marks) or (
                     b"umid=" in text and (entry / "cwd").readlink() == self.paths.run
                 ):
-                    words = (entry / "cmdline").read_bytes().replace(b"\0", b" ").decode()
-                    found.append(f"process {entry.name} {words}")
-        return found
+                    args = (entry / "cmdline").read_bytes().replace(b"\0", b" ").decode()
+                    leftovers.append(f"process {entry.name} {args}")
+        return leftovers
 
     def _groups(self) -> list[str]:
         base = Path("/sys/fs/cgroup")

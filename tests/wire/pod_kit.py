@@ -55,17 +55,17 @@ class Pod:
         self._lab = lab
         self._name = name
 
-    def run(self, *words: str, timeout_s: float = 240) -> subprocess.CompletedProcess[str]:
+    def run(self, *args: str, timeout_s: float = 240) -> subprocess.CompletedProcess[str]:
         """A command of the visitor's."""
-        return self._lab.docker("exec", f"-w={HOME}", self._name, *words, timeout_s=timeout_s)
+        return self._lab.docker("exec", f"-w={HOME}", self._name, *args, timeout_s=timeout_s)
 
-    def ok(self, *words: str, timeout_s: float = 240) -> str:
+    def ok(self, *args: str, timeout_s: float = 240) -> str:
         """What it prints; it must succeed."""
-        done = self.run(*words, timeout_s=timeout_s)
-        assert done.returncode == 0, (
-            f"{' '.join(words)}:\n{done.stdout[-4000:]}{done.stderr[-4000:]}"
+        result = self.run(*args, timeout_s=timeout_s)
+        assert result.returncode == 0, (
+            f"{' '.join(args)}:\n{result.stdout[-4000:]}{result.stderr[-4000:]}"
         )
-        return done.stdout
+        return result.stdout
 
     def processes(self) -> str:
         """Those of the pod, as the machine sees them."""
@@ -95,10 +95,10 @@ def lab_for_pods() -> Iterator[Lab]:
     """A lab of this machine that has the pods' image."""
     need_kernel()
     with private_lab() as lab:
-        made = subprocess.run(
+        process = subprocess.run(
             ["docker", "import", "-", "pod"], env=lab.env, input=_image(), check=False, timeout=60
         )
-        assert made.returncode == 0
+        assert process.returncode == 0
         yield lab
 
 

@@ -18,10 +18,10 @@ MAKE_APP = {
 
 @pytest.fixture(autouse=True)
 def stand_ins(lab: Lab) -> None:
-    shown = ("image", "inspect", "-f", '{{index .Config.Labels "org.labkit.stand-in"}}')
+    args = ("image", "inspect", "-f", '{{index .Config.Labels "org.labkit.stand-in"}}')
     for image in MAKE_APP:
         lab.ok("pull", "-q", image)
-        if lab.ok(*shown, image).strip() != "true":
+        if lab.ok(*args, image).strip() != "true":
             pytest.skip(f"{image} comes from a registry here")
 
 
@@ -38,24 +38,24 @@ def test_a_dockerfile_makes_its_own_user_and_runs_as_it(
                   "id -un") == "app\n"  # fmt: skip
 
 
-def test_everybody_may_ping_in_alpine(lab: Lab) -> None:
+def test_any_user_may_ping_in_alpine(lab: Lab) -> None:
     for user in ("0", "1000"):
-        said = lab.ok("run", "--rm", "-u", user, "alpine", "sh", "-c", "ping -c 1 127.0.0.1")
-        assert "1 packets received" in said
+        output = lab.ok("run", "--rm", "-u", user, "alpine", "sh", "-c", "ping -c 1 127.0.0.1")
+        assert "1 packets received" in output
 
 
 def script(lab: Lab, image: str, text: str) -> tuple[list[str], list[str]]:
-    done = lab.docker("run", "-i", "--rm", image, "sh", given=text)
-    return done.stdout.splitlines(), done.stderr.splitlines()
+    result = lab.docker("run", "-i", "--rm", image, "sh", given=text)
+    return result.stdout.splitlines(), result.stderr.splitlines()
 
 
 def test_busyboxs_accounts_are_refused_in_its_own_words(lab: Lab) -> None:
-    said, refused = script(
+    output, refused = script(
         lab, "alpine",
         "adduser -D ada\nadduser -D ada\nadduser -D -G none bob\nadduser -D -u 1000 bob\n"
         "adduser -D 'a b'\naddgroup ada none\nsu ada -c 'adduser -D eve'\ntail -n 1 /etc/passwd\n",
     )  # fmt: skip
-    assert said == ["ada:x:1000:1000::/home/ada:/bin/sh"]
+    assert output == ["ada:x:1000:1000::/home/ada:/bin/sh"]
     assert refused == [
         "adduser: user 'ada' in use",
         "adduser: unknown group none",
@@ -70,17 +70,17 @@ def test_accounts_that_are_removed_leave_nothing(lab: Lab) -> None:
     for image in ("alpine", "busybox"):
         before = "cat /etc/passwd /etc/group /etc/shadow | sort >/before\n"
         after = "cat /etc/passwd /etc/group /etc/shadow | sort | diff /before - && ls /home\n"
-        made = "adduser -D ada; addgroup team; adduser ada team; id -Gn ada\n"
+        commands = "adduser -D ada; addgroup team; adduser ada team; id -Gn ada\n"
         gone = "deluser --remove-home ada; delgroup team\n"
-        assert script(lab, image, before + made + gone + after) == (["ada team"], [])
+        assert script(lab, image, before + commands + gone + after) == (["ada team"], [])
 
 
 def test_small_commands_that_busybox_may_lack_are_there(lab: Lab) -> None:
-    said, refused = script(
+    output, refused = script(
         lab, "alpine",
         "A=1 printenv A; printenv NONE; echo $?; sleep 99 & pgrep -l sleep | cut -d' ' -f2\n"
         "pkill sleep; pgrep sleep; echo $?; echo $(($(nice -n 5 nice) - $(nice)))\n"
         "nohup echo on; mountpoint /proc\n",
     )  # fmt: skip
-    assert said == ["1", "1", "sleep", "1", "5", "on", "/proc is a mountpoint"]
+    assert output == ["1", "1", "sleep", "1", "5", "on", "/proc is a mountpoint"]
     assert refused == []

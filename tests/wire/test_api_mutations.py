@@ -121,52 +121,52 @@ ODD: list[Any] = [
 
 def _leaves(value: Any, path: tuple[Any, ...] = ()) -> list[tuple[Any, ...]]:
     """Ways to everything inside `value`."""
-    found = [path] if path else []
+    paths = [path] if path else []
     items = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list) else ()  # fmt: skip  # noqa: E501
     for key, item in items:
-        found += _leaves(item, (*path, key))
-    return found
+        paths += _leaves(item, (*path, key))
+    return paths
 
 
-def mutated(value: Any, dice: random.Random) -> Any:
+def mutated(value: Any, rng: random.Random) -> Any:
     """A copy with one to three things odd, missing, doubled or renamed."""
-    made = copy.deepcopy(value)
-    for _ in range(dice.choice((1, 1, 1, 2, 3))):
-        ways = _leaves(made)
+    parent = copy.deepcopy(value)
+    for _ in range(rng.choice((1, 1, 1, 2, 3))):
+        ways = _leaves(parent)
         if not ways:
-            return dice.choice(ODD)
-        *way, last = dice.choice(ways)
-        place = made
+            return rng.choice(ODD)
+        *way, last = rng.choice(ways)
+        directory = parent
         for key in way:
-            place = place[key]
-        what = dice.random()
-        if what < 0.75:
-            place[last] = copy.deepcopy(dice.choice(ODD))
-        elif what < 0.85:
-            del place[last]
-        elif isinstance(place, list):
-            place.append(copy.deepcopy(place[last]))
+            directory = directory[key]
+        roll = rng.random()
+        if roll < 0.75:
+            directory[last] = copy.deepcopy(rng.choice(ODD))
+        elif roll < 0.85:
+            del directory[last]
+        elif isinstance(directory, list):
+            directory.append(copy.deepcopy(directory[last]))
         else:
-            place[str(dice.choice(ODD))[:50]] = place.pop(last)
-    return made
+            directory[str(rng.choice(ODD))[:50]] = directory.pop(last)
+    return parent
 
 
-def _line(dice: random.Random) -> tuple[str, str, bytes | None]:
-    method, path, query, body = dice.choice(REQUESTS)
-    if body is not None and dice.random() < 0.8:
-        body = mutated(body, dice)
-    if query and (body is None or dice.random() < 0.2):
-        query = mutated(query, dice)
+def _line(rng: random.Random) -> tuple[str, str, bytes | None]:
+    method, path, query, body = rng.choice(REQUESTS)
+    if body is not None and rng.random() < 0.8:
+        body = mutated(body, rng)
+    if query and (body is None or rng.random() < 0.2):
+        query = mutated(query, rng)
         if not isinstance(query, dict):
             query = {}
-    if dice.random() < 0.05:
-        path = path.replace("keep", quote(str(dice.choice(ODD))[:3000], safe="", errors="replace"))
-    words = [f"{quote(str(k), errors='replace')}={quote(str(v)[:9000], errors='replace')}" for k, v in query.items()]  # fmt: skip  # noqa: E501
+    if rng.random() < 0.05:
+        path = path.replace("keep", quote(str(rng.choice(ODD))[:3000], safe="", errors="replace"))
+    args = [f"{quote(str(k), errors='replace')}={quote(str(v)[:9000], errors='replace')}" for k, v in query.items()]  # fmt: skip  # noqa: E501
     data = None if body is None else json.dumps(body).encode()
-    if data and dice.random() < 0.05:
-        cut = dice.randrange(len(data))
-        data = data[:cut] + dice.choice((b"", b"\xff\xfe", b"]", b'"', b"NaN")) + data[cut + 2 :]
-    return method, path + ("?" + "&".join(words) if words else ""), data
+    if data and rng.random() < 0.05:
+        cut = rng.randrange(len(data))
+        data = data[:cut] + rng.choice((b"", b"\xff\xfe", b"]", b'"', b"NaN")) + data[cut + 2 :]
+    return method, path + ("?" + "&".join(args) if args else ""), data
 
 
 def ask(lab: Lab, method: str, path: str, data: bytes | None) -> tuple[int, str]:
@@ -191,48 +191,50 @@ def _try(
 ) -> Iterator[tuple[str, str]]:
     """Send one request and take back what it made; (problem, how to see it again)."""
     status, text = ask(lab, method, path, data)
-    what = f"{path[:500]} {(data or b'')[:3000]!r} → {status} {text[:300]}"
+    description = f"{path[:500]} {(data or b'')[:3000]!r} → {status} {text[:300]}"
     if path == "/auth" and status == 500 and '"Get ' in text:
         return  # dockerd's status for a registry that cannot be reached
     is_served = 200 <= status < 300  # and may carry any words
     if ("internal error" in text and not is_served) or not (
         200 <= status < 500 or status in (501, 503)
     ):
-        yield f"{status} {text}", what
+        yield f"{status} {text}", description
     if status != 201:
         return
     kind = path.split("/")[1].partition("?")[0]
-    made = json.loads(text)
-    name = quote(made["Name"] if kind == "volumes" else made["Id"], safe="")
+    parsed = json.loads(text)
+    name = quote(parsed["Name"] if kind == "volumes" else parsed["Id"], safe="")
     if path.startswith("/containers/create") and start:
         status, text = ask(lab, "POST", f"/containers/{name}/start", None)
         if not status or "internal error" in text:
-            yield f"start: {status} {text}", what
+            yield f"start: {status} {text}", description
     if not path.endswith("/exec"):
-        place = "images" if kind == "commit" else kind
-        options = {"containers": "?force=1&v=1", "images": "?force=1"}.get(place, "")
-        status, text = ask(lab, "DELETE", f"/{place}/{name}{options}", None)
+        collection = "images" if kind == "commit" else kind
+        options = {"containers": "?force=1&v=1", "images": "?force=1"}.get(collection, "")
+        status, text = ask(lab, "DELETE", f"/{collection}/{name}{options}", None)
         if status not in (200, 204):
-            yield f"remove: {status} {text}", what
+            yield f"remove: {status} {text}", description
 
 
 @pytest.mark.timeout(max(420, ROUNDS))
 def test_right_requests_with_something_wrong(clean_lab: Lab) -> None:
     print(f"LABKIT_TEST_SEED={SEED}")
-    lab, dice = clean_lab, random.Random(SEED)
+    lab, rng = clean_lab, random.Random(SEED)
     lab.ok("run", "-d", "--name", "keep", "-v", "/data", "busybox", "sleep", "1d")
     lab.ok("create", "--name", "spare", "busybox", "true")
     lab.ok("network", "create", "--subnet", "10.98.0.0/24", "own")
     images = lab.ok("images", "-q")
-    kept = lab.ok("inspect", "-f", "{{.Id}} {{.State.Pid}} {{json .Config}}", "keep")
+    before = lab.ok("inspect", "-f", "{{.Id}} {{.State.Pid}} {{json .Config}}", "keep")
     problems: dict[str, str] = {}
     for number in range(ROUNDS):
-        method, path, data = _line(dice)
-        for problem, what in _try(lab, method, path, data, start=number % 3 == 0):
+        method, path, data = _line(rng)
+        for problem, description in _try(lab, method, path, data, start=number % 3 == 0):
             kind = re.sub(r"\d+", "N", problem[:200])
-            problems.setdefault(f"{method} {path.partition('?')[0][:60]} {kind}", what)
-    assert not problems, "\n\n".join(f"{key}\n  {what}" for key, what in problems.items())
-    assert lab.ok("inspect", "-f", "{{.Id}} {{.State.Pid}} {{json .Config}}", "keep") == kept
+            problems.setdefault(f"{method} {path.partition('?')[0][:60]} {kind}", description)
+    assert not problems, "\n\n".join(
+        f"{key}\n  {description}" for key, description in problems.items()
+    )
+    assert lab.ok("inspect", "-f", "{{.Id}} {{.State.Pid}} {{json .Config}}", "keep") == before
     assert lab.ok("images", "-q") == images
     # A prune whose filter was lost rightly takes what is not used.
     assert lab.ok("ps", "-q").count("\n") == 1

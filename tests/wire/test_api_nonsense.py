@@ -77,27 +77,27 @@ QUERY_NAMES = [
 ]  # fmt: skip
 
 
-def _requests(dice: random.Random, count: int, routes: list[Any]) -> Iterator[tuple[str, str, Any]]:
+def _requests(rng: random.Random, count: int, routes: list[Any]) -> Iterator[tuple[str, str, Any]]:
     for _ in range(count):
-        route = dice.choice(routes)
+        route = rng.choice(routes)
         path = route.path
         while "{" in path:
             start, _, rest = path.partition("{")
-            path = start + quote(dice.choice(WORDS) or "x", safe="") + rest.partition("}")[2]
+            path = start + quote(rng.choice(WORDS) or "x", safe="") + rest.partition("}")[2]
         query = "&".join(
-            f"{name}={quote(dice.choice(WORDS))}"
-            for name in dice.sample(QUERY_NAMES, dice.randrange(4))
+            f"{name}={quote(rng.choice(WORDS))}"
+            for name in rng.sample(QUERY_NAMES, rng.randrange(4))
         )
         if "logs" in path or "events" in path or "stats" in path:
             # The first value of a name counts: these would go on for as long as `keep` runs.
             query = "stdout=1&until=1&stream=0&follow=0&" + query
         body: Any = None
         if route.method == "POST":
-            body = {key: dice.choice(VALUES) for key in dice.sample(KEYS, dice.randrange(5))}
-            if dice.random() < 0.5:
+            body = {key: rng.choice(VALUES) for key in rng.sample(KEYS, rng.randrange(5))}
+            if rng.random() < 0.5:
                 body["Image"] = "busybox"
                 body["HostConfig"] = {
-                    key: dice.choice(VALUES) for key in dice.sample(HOST_KEYS, dice.randrange(4))
+                    key: rng.choice(VALUES) for key in rng.sample(HOST_KEYS, rng.randrange(4))
                 }
         yield route.method, path + ("?" + query if query else ""), body
 
@@ -137,15 +137,15 @@ def test_values_that_are_nearly_right_are_refused_or_meant(clean_lab: Lab, key: 
     for value in NESTED[key]:
         body = {"Image": "busybox", "Cmd": ["true"], "HostConfig": {key: value}}
         status, answer = lab.request("POST", "/containers/create", body)
-        what = f"{key}: {json.dumps(value)} → {status} {str(answer)[:300]}"
-        assert status < 500 or status == 501, what + lab.log()
+        description = f"{key}: {json.dumps(value)} → {status} {str(answer)[:300]}"
+        assert status < 500 or status == 501, description + lab.log()
         if status == 201:
             started, answer2 = lab.request("POST", f"/containers/{answer['Id']}/start")
-            assert started < 500 or "mount" in answer2["message"], what + str(answer2)
+            assert started < 500 or "mount" in answer2["message"], description + str(answer2)
             removed = lab.request("DELETE", f"/containers/{answer['Id']}?force=1&v=1")[0]
-            assert removed == 204, what
+            assert removed == 204, description
         else:
-            assert answer["message"], what
+            assert answer["message"], description
     assert _world(lab) == before
     lab.ok("volume", "prune", "-af")
 
@@ -183,9 +183,9 @@ def _world(lab: Lab) -> Any:
 
 
 def _get(lab: Lab, path: str) -> str:
-    status, found = lab.request("GET", path)
+    status, body = lab.request("GET", path)
     assert status == 200
-    return json.dumps(found)
+    return json.dumps(body)
 
 
 _MAKERS = ("/auth", "/images/create", "/volumes/create", "/v1/boxes", "/v1/host/exec")
@@ -215,24 +215,26 @@ def test_random_requests_are_refused_in_words(clean_lab: Lab, which: str) -> Non
     lab = clean_lab
     lab.ok("run", "-d", "--name", "keep", "busybox", "sleep", "1d")
     before = _world(lab)
-    dice = random.Random(SEED)
+    rng = random.Random(SEED)
     routes = ROUTES if which == "docker" else LAB_ROUTES
-    made = 0
-    for method, path, body in _requests(dice, 600, routes):
+    count = 0
+    for method, path, body in _requests(rng, 600, routes):
         if _is_meaningful(method, path, before[0]):
             continue
         status, answer = lab.request(method, path, body, lab=which == "lab")
-        what = f"{method} {path} {json.dumps(body)[:600]} → {status} {str(answer)[:400]}"
+        description = f"{method} {path} {json.dumps(body)[:600]} → {status} {str(answer)[:400]}"
         # Nonsense may read like a registry's name (UPPER/case), which nobody can look up here.
         unreachable = status == 503 and path.startswith("/distribution/")
-        assert status < 500 or status == 501 or unreachable, what + lab.log()
+        assert status < 500 or status == 501 or unreachable, description + lab.log()
         if status == 201 and path.startswith("/containers/create"):
-            made += 1
-            assert lab.request("DELETE", f"/containers/{answer['Id']}?force=1")[0] == 204, what
+            count += 1
+            assert lab.request("DELETE", f"/containers/{answer['Id']}?force=1")[0] == 204, (
+                description
+            )
         elif status >= 400 and method != "HEAD":
-            assert isinstance(answer, dict), what
-            assert answer["message"], what
-            assert "Traceback" not in answer["message"], what
+            assert isinstance(answer, dict), description
+            assert answer["message"], description
+            assert "Traceback" not in answer["message"], description
     assert _world(lab) == before
     assert len(json.loads(_get(lab, "/containers/json?all=1"))) == 1
 
@@ -252,7 +254,7 @@ def test_random_requests_are_refused_in_words(clean_lab: Lab, which: str) -> Non
         b"POST /containers/keep/attach HTTP/1.1\r\nHost: d\r\nUpgrade: tcp\r\n\r\nearly",
     ],
 )
-def test_what_is_not_http_costs_nothing(clean_lab: Lab, data: bytes) -> None:
+def test_non_http_input_does_no_harm(clean_lab: Lab, data: bytes) -> None:
     for path in (clean_lab.paths.docker_socket, clean_lab.paths.lab_socket):
         with socket.socket(socket.AF_UNIX) as client:
             client.settimeout(5)

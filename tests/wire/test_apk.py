@@ -12,10 +12,10 @@ from .conftest import Lab
 @pytest.fixture(autouse=True)
 def stand_in(lab: Lab) -> None:
     lab.ok("pull", "-q", "alpine")
-    shown = lab.ok(
+    label = lab.ok(
         "image", "inspect", "-f", '{{index .Config.Labels "org.labkit.stand-in"}}', "alpine"
     )
-    if shown.strip() != "true":
+    if label.strip() != "true":
         pytest.skip("alpine comes from a registry here")
 
 
@@ -54,9 +54,9 @@ def test_packages_of_a_virtual_one_go_with_it(lab: Lab) -> None:
 
 
 def test_an_unknown_package_gets_apks_own_error(lab: Lab) -> None:
-    done = lab.docker("run", "--rm", "alpine", "apk", "add", "curll", "nosuch=1.0")
-    assert done.returncode == 2
-    assert done.stderr == (
+    result = lab.docker("run", "--rm", "alpine", "apk", "add", "curll", "nosuch=1.0")
+    assert result.returncode == 2
+    assert result.stderr == (
         "ERROR: unable to select packages:\n"
         "  curll (no such package):\n    required by: world[curll]\n"
         "  nosuch (no such package):\n    required by: world[nosuch]\n"
@@ -64,10 +64,10 @@ def test_an_unknown_package_gets_apks_own_error(lab: Lab) -> None:
 
 
 def test_without_a_network_apk_says_that_it_cannot_reach_its_index(lab: Lab) -> None:
-    done = lab.docker("run", "--rm", "--network", "none", "alpine", "apk", "add", "bash")
-    assert done.returncode == 1
-    assert "temporary error (try again later)" in done.stderr
-    assert "bash (no such package)" in done.stderr
+    result = lab.docker("run", "--rm", "--network", "none", "alpine", "apk", "add", "bash")
+    assert result.returncode == 1
+    assert "temporary error (try again later)" in result.stderr
+    assert "bash (no such package)" in result.stderr
 
 
 def test_a_dockerfile_installs_with_apk(lab: Lab, tmp_path: Path) -> None:

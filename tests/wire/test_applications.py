@@ -57,31 +57,31 @@ def lab() -> Iterator[Lab]:
         yield lab
 
 
-def compose(lab: Lab, name: str, *words: str, seconds: float = 600) -> tuple[int, str]:
-    done = subprocess.run(
-        [sys.executable, "-m", "labkit.cli", "compose", "-p", f"app-{name}", *words],
+def compose(lab: Lab, name: str, *args: str, seconds: float = 600) -> tuple[int, str]:
+    result = subprocess.run(
+        [sys.executable, "-m", "labkit.cli", "compose", "-p", f"app-{name}", *args],
         cwd=FOLDER / name, env=lab.env, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT, text=True, timeout=seconds, check=False,
     )  # fmt: skip
-    return done.returncode, done.stdout
+    return result.returncode, result.stdout
 
 
-def page(lab: Lab, name: str, port: int, words: str) -> str:
+def page(lab: Lab, name: str, port: int, message: str) -> str:
     """What the application answers, once it says `words`."""
     deadline = time.monotonic() + 120
-    said = ""
+    output = ""
     while time.monotonic() < deadline:
         where = compose(lab, name, "port", "web", str(port))[1].strip()
         address = f"http://127.0.0.1:{where.rpartition(':')[2]}/"
         try:
             with urllib.request.urlopen(address, timeout=60) as answer:
-                said = answer.read().decode()
+                output = answer.read().decode()
         except (urllib.error.URLError, OSError, ValueError) as error:
-            said = str(error)
-        if words in said:
-            return said
+            output = str(error)
+        if message in output:
+            return output
         time.sleep(0.5)
-    raise AssertionError(f"{said}\n{compose(lab, name, 'logs')[1][-4000:]}")
+    raise AssertionError(f"{output}\n{compose(lab, name, 'logs')[1][-4000:]}")
 
 
 @pytest.mark.parametrize("name", APPLICATIONS)
@@ -98,13 +98,13 @@ def test_an_application_builds_and_answers(lab: Lab, name: str) -> None:
                 lab.down()
                 lab.settings["LABKIT_OFFLINE"] = "1"
                 lab.start()
-            code, said = compose(lab, name, "build", *(("--no-cache",) if options else ()))
+            code, output = compose(lab, name, "build", *(("--no-cache",) if options else ()))
             if code == 0:
-                code, said = compose(lab, name, "up", "-d")
-            missing = NOT_TO_BE_HAD.search(said)
+                code, output = compose(lab, name, "up", "-d")
+            missing = NOT_TO_BE_HAD.search(output)
             if code and missing and not options:
                 pytest.skip(missing[0])
-            assert code == 0, said[-4000:]
+            assert code == 0, output[-4000:]
             page(lab, name, *APPLICATIONS[name])
     finally:
         compose(lab, name, "down", "-v")

@@ -34,8 +34,8 @@ def offline() -> Iterator[Lab]:
 def has(lab: Lab, name: str) -> None:
     """Skip where this machine has nothing to make the package of."""
     script = f"{UPDATE} && apt-cache show {name} || true"
-    shown = lab.ok("run", "--rm", "debian", "sh", "-c", script, timeout_s=300)
-    if f"Package: {name}\n" not in shown:
+    label = lab.ok("run", "--rm", "debian", "sh", "-c", script, timeout_s=300)
+    if f"Package: {name}\n" not in label:
         pytest.skip(f"{name} is neither installed nor kept on this machine")
 
 
@@ -50,11 +50,11 @@ def test_dpkg_knows_what_the_stand_in_is_made_of(offline: Lab) -> None:
 
 
 def test_every_file_that_dpkg_lists_is_there_as_it_was_packed(offline: Lab) -> None:
-    found = offline.ok("run", "--rm", "debian", "sh", "-c", "dpkg --verify || true", timeout_s=120)
+    output = offline.ok("run", "--rm", "debian", "sh", "-c", "dpkg --verify || true", timeout_s=120)
     left_out = re.compile(
         r"/usr/share/(doc|man|locale|lintian|info|bug|doc-base|bash-completion|menu|gdb)|.*/gconv"
     )
-    others = {path for line in found.splitlines() if not left_out.match(path := line.split()[-1])}
+    others = {path for line in output.splitlines() if not left_out.match(path := line.split()[-1])}
     # These say that it is a stand-in.
     assert others <= {"/etc/debian_version", "/etc/issue", "/usr/lib/os-release"}
 
@@ -82,24 +82,24 @@ def test_two_at_once_install_remove_and_leave_dpkg_content(offline: Lab) -> None
         return offline.ok("run", "--rm", "debian", "sh", "-c", script, timeout_s=300)
 
     with ThreadPoolExecutor(2) as pool:
-        said = list(pool.map(run, range(2)))
-    assert [one.startswith("GNU Make ") for one in said] == [True, True]
-    assert said[0].count("\n") == 1
+        outputs = list(pool.map(run, range(2)))
+    assert [line.startswith("GNU Make ") for line in outputs] == [True, True]
+    assert outputs[0].count("\n") == 1
 
 
 def test_apt_says_itself_what_it_cannot_find(offline: Lab) -> None:
     script = f"{UPDATE}; apt-get install -y nosuch-package"
-    done = offline.docker("run", "--rm", "debian", "sh", "-c", script, timeout_s=300)
-    assert done.returncode == 100
-    assert "E: Unable to locate package nosuch-package" in done.stderr
+    result = offline.docker("run", "--rm", "debian", "sh", "-c", script, timeout_s=300)
+    assert result.returncode == 100
+    assert "E: Unable to locate package nosuch-package" in result.stderr
 
 
 def test_an_internal_network_has_no_way_to_the_index(offline: Lab) -> None:
     offline.ok("network", "create", "--internal", "inside")
     try:
         script = "apt-get update -o Acquire::http::Timeout=2 -o Acquire::Retries=0"
-        done = offline.docker("run", "--rm", "--network", "inside", "debian", "sh", "-c", script,
+        result = offline.docker("run", "--rm", "--network", "inside", "debian", "sh", "-c", script,
                               timeout_s=120)  # fmt: skip
-        assert "Failed to fetch http://198.19.255.31:3142/apt" in done.stderr
+        assert "Failed to fetch http://198.19.255.31:3142/apt" in result.stderr
     finally:
         offline.ok("network", "rm", "inside")

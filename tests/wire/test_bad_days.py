@@ -22,9 +22,9 @@ def folder() -> Iterator[Path]:
     shutil.rmtree(path, ignore_errors=True)
 
 
-def _start(lab: Lab, *words: str) -> subprocess.CompletedProcess[str]:
+def _start(lab: Lab, *args: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
-        [sys.executable, "-m", "labkit.daemon", "--detach", *words],
+        [sys.executable, "-m", "labkit.daemon", "--detach", *args],
         env=lab.env, capture_output=True, text=True, timeout=30, check=False,
     )  # fmt: skip
 
@@ -37,14 +37,14 @@ def test_a_hollow_lab_pulls_and_creates_but_starts_nothing(folder: Path) -> None
     try:
         lab.ok("pull", "-q", "busybox")
         before = set(os.listdir("/proc"))
-        done = lab.docker("run", "--name", "husk", "busybox", "sleep", "1d")
-        assert done.returncode == 125
-        assert "cannot start a process: this lab runs in hollow mode" in done.stderr
+        result = lab.docker("run", "--name", "husk", "busybox", "sleep", "1d")
+        assert result.returncode == 125
+        assert "cannot start a process: this lab runs in hollow mode" in result.stderr
         assert lab.ok("ps", "-a", "--format", "{{.Names}} {{.State}}") == "husk created\n"
         status, answer = lab.request("POST", "/v1/boxes", {"name": "box"}, lab=True)
         assert (status, "hollow mode" in answer["message"]) == (501, True)
-        _, told = lab.request("GET", "/v1/status", lab=True)
-        assert told["mode"] == "hollow"
+        _, status_body = lab.request("GET", "/v1/status", lab=True)
+        assert status_body["mode"] == "hollow"
         assert not any(
             b"sleep\x001d" in _command_line(pid) for pid in set(os.listdir("/proc")) - before
         )
@@ -68,36 +68,36 @@ def test_a_folder_that_is_not_ours_is_refused(folder: Path) -> None:
     else:
         lab.paths.run.rmdir()
         lab.paths.run.symlink_to("/tmp")
-    done = _start(lab)
-    assert done.returncode != 0
-    assert f"refusing {lab.paths.run}: it is not a directory owned by you" in done.stderr
-    assert "try:" in done.stderr
+    result = _start(lab)
+    assert result.returncode != 0
+    assert f"refusing {lab.paths.run}: it is not a directory owned by you" in result.stderr
+    assert "try:" in result.stderr
 
 
-def test_a_home_that_cannot_be_made_is_said_so(folder: Path) -> None:
+def test_a_home_that_cannot_be_created_is_reported(folder: Path) -> None:
     (folder / "home").write_text("a file is in the way")
-    done = _start(Lab(folder))
-    assert done.returncode != 0
-    assert "labkitd: " in done.stderr
-    assert str(folder / "home") in done.stderr
-    assert "Traceback" not in done.stderr
+    result = _start(Lab(folder))
+    assert result.returncode != 0
+    assert "labkitd: " in result.stderr
+    assert str(folder / "home") in result.stderr
+    assert "Traceback" not in result.stderr
 
 
 def test_socket_paths_that_are_too_long_are_refused_with_a_way_out(folder: Path) -> None:
     lab = Lab(folder / ("x" * 100))
-    done = _start(lab)
-    assert done.returncode != 0
-    assert "the path is too long for a unix socket" in done.stderr
-    assert "LABKIT_RUN" in done.stderr
+    result = _start(lab)
+    assert result.returncode != 0
+    assert "the path is too long for a unix socket" in result.stderr
+    assert "LABKIT_RUN" in result.stderr
 
 
 def test_a_mode_this_machine_does_not_have_is_refused(folder: Path) -> None:
     other = "rootless" if os.geteuid() == 0 else "rootful"
     lab = Lab(folder)
-    done = subprocess.run(
+    result = subprocess.run(
         [sys.executable, "-m", "labkit.daemon", "--mode", other],
         env=lab.env, capture_output=True, text=True, timeout=30, check=False,
     )  # fmt: skip
-    assert done.returncode != 0
-    assert f"cannot run in {other} mode" in done.stderr
+    assert result.returncode != 0
+    assert f"cannot run in {other} mode" in result.stderr
     assert not lab.leftovers()

@@ -38,12 +38,12 @@ def test_a_ping_is_recorded_followed_and_saved(lab: Lab) -> None:
     lab.ok("exec", "web", "ping", "-c", "1", "db")
     base = f"/v1/captures/{capture['id']}"
     assert lab.request("POST", f"{base}/stop", lab=True)[0] == 200
-    _, shown = lab.request("GET", base, lab=True)
-    assert not shown["running"]
-    assert {row["summary"].rpartition("echo ")[2] for row in shown["rows"]} == {
+    _, details = lab.request("GET", base, lab=True)
+    assert not details["running"]
+    assert {row["summary"].rpartition("echo ")[2] for row in details["rows"]} == {
         "request seq 0", "reply seq 0",
     }  # fmt: skip
-    _, later = lab.request("GET", f"{base}?after={len(shown['rows']) - 1}", lab=True)
+    _, later = lab.request("GET", f"{base}?after={len(details['rows']) - 1}", lab=True)
     assert later["rows"] == []
     _, followed = lab.request("GET", f"{base}/flows", lab=True)
     assert [flow["arrived"] for flow in followed["flows"]] == [True, True]
@@ -56,7 +56,7 @@ def test_a_ping_is_recorded_followed_and_saved(lab: Lab) -> None:
     lab.ok("network", "rm", "shop")
 
 
-def test_what_cannot_be_recorded_is_named(lab: Lab) -> None:
+def test_an_impossible_capture_is_named(lab: Lab) -> None:
     status, answer = lab.request("POST", "/v1/captures", {"target": "nobody"}, lab=True)
     assert status == 404
     assert "no such container or network" in answer["message"]
@@ -75,18 +75,18 @@ def test_the_command_writes_what_wireshark_reads(lab: Lab, tmp_path: Path) -> No
     lab.ok("run", "-d", "--name", "client", "--network", "shop", "busybox", "sleep", "1000")
     file = tmp_path / "web.pcap"
     surface = BufferSurface()
-    words = ["client", "tcp", "port", "80", "-w", str(file), "--"]
+    args = ["client", "tcp", "port", "80", "-w", str(file), "--"]
     client = LabClient(f"unix://{lab.paths.lab_socket}")
     fetch = ["env", f"DOCKER_HOST=unix://{lab.paths.docker_socket}", "docker", "exec", "client",
              "wget", "-q", "-O", "-", "http://web/"]  # fmt: skip
-    assert capture([*words, *fetch], client, surface) == 1  # there is no such page
+    assert capture([*args, *fetch], client, surface) == 1  # there is no such page
     rows = surface.tables[0].rows
     read = subprocess.run(
         [tshark, "-r", str(file), "-T", "fields", "-e", "ip.src", "-e", "tcp.dstport"],
         capture_output=True, text=True, check=True,
     )  # fmt: skip
-    seen = [line.split("\t") for line in read.stdout.splitlines()]
-    assert [row[2] for row in rows] == [source for source, _ in seen]
+    observed = [line.split("\t") for line in read.stdout.splitlines()]
+    assert [row[2] for row in rows] == [source for source, _ in observed]
     assert any("GET / HTTP/1.1" in row[-1] for row in rows)
     assert any("404 Not Found" in row[-1] for row in rows)
     lab.ok("rm", "-f", "web", "client")

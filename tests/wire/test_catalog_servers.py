@@ -25,23 +25,23 @@ def servers() -> Iterator[Lab]:
         yield lab
 
 
-def run(lab: Lab, name: str, *words: str) -> str:
+def run(lab: Lab, name: str, *args: str) -> str:
     """Start a detached container of the last word; skip where its stand-in cannot be built."""
-    pulled = lab.docker("pull", "-q", words[-1], timeout_s=300)
+    pulled = lab.docker("pull", "-q", args[-1], timeout_s=300)
     if "cannot be downloaded" in pulled.stderr or "which is not here" in pulled.stderr:
         pytest.skip(pulled.stderr.strip())
     assert pulled.returncode == 0, pulled.stderr
-    return lab.ok("run", "-d", "--name", name, *words).strip()
+    return lab.ok("run", "-d", "--name", name, *args).strip()
 
 
-def until(lab: Lab, name: str, *words: str, seconds: float = 60) -> str:
+def until(lab: Lab, name: str, *args: str, seconds: float = 60) -> str:
     """Run a command in a container until it succeeds; its output."""
     deadline = time.monotonic() + seconds
     while True:
-        done = lab.docker("exec", name, *words)
-        if done.returncode == 0:
-            return done.stdout
-        assert time.monotonic() < deadline, f"{done.stderr}\n{lab.docker('logs', name)}"
+        result = lab.docker("exec", name, *args)
+        if result.returncode == 0:
+            return result.stdout
+        assert time.monotonic() < deadline, f"{result.stderr}\n{lab.docker('logs', name)}"
         time.sleep(0.1)
 
 
@@ -76,7 +76,7 @@ def test_httpd_works(servers: Lab) -> None:
     assert '"GET / HTTP/1.0" 200' in servers.ok("logs", "web")
 
 
-def test_redis_keeps_what_it_is_told_as_its_own_user(servers: Lab) -> None:
+def test_redis_persists_data_as_its_own_user(servers: Lab) -> None:
     run(servers, "cache", "-v", "kept:/data", "redis:alpine")
     assert until(servers, "cache", "redis-cli", "ping") == "PONG\n"
     servers.ok("exec", "cache", "redis-cli", "set", "colour", "blue")
@@ -91,8 +91,8 @@ def test_postgres_wants_a_password_then_makes_its_database_once(servers: Lab) ->
     run(servers, "none", "postgres:16")
     servers.ok("wait", "none")
     assert "superuser password is not specified" in servers.docker("logs", "none").stderr
-    words = ("-e", "POSTGRES_PASSWORD=x", "-e", "POSTGRES_DB=shop", "-e", "POSTGRES_USER=ada")
-    servers.ok("run", "-d", "--name", "db", *words, "postgres:16")
+    args = ("-e", "POSTGRES_PASSWORD=x", "-e", "POSTGRES_DB=shop", "-e", "POSTGRES_USER=ada")
+    servers.ok("run", "-d", "--name", "db", *args, "postgres:16")
     query = ("psql", "-h", "127.0.0.1", "-U", "ada", "-tAc")
     until(servers, "db", "env", "PGPASSWORD=x", *query, "select current_database()", "shop")
     servers.ok("exec", "db", "psql", "-U", "ada", "shop", "-c", "create table t(x int)")
@@ -105,9 +105,9 @@ def test_mariadb_and_mysql_make_users_and_databases(servers: Lab) -> None:
     run(servers, "none", "mysql")
     servers.ok("wait", "none")
     assert "- MYSQL_ROOT_PASSWORD" in servers.docker("logs", "none").stderr
-    words = ("-e", "MYSQL_ROOT_PASSWORD=pw", "-e", "MYSQL_DATABASE=my_shop",
+    args = ("-e", "MYSQL_ROOT_PASSWORD=pw", "-e", "MYSQL_DATABASE=my_shop",
              "-e", "MYSQL_USER=ada", "-e", "MYSQL_PASSWORD=it's")  # fmt: skip
-    servers.ok("run", "-d", "--name", "db", *words, "mysql")
+    servers.ok("run", "-d", "--name", "db", *args, "mysql")
     answer = until(
         servers, "db", "mysql", "-h127.0.0.1", "-uada", "-pit's", "my_shop",
         "-Ne", "select current_user()",
@@ -146,12 +146,12 @@ def test_the_registry_answers_in_its_container(servers: Lab) -> None:
 
 
 def test_python_and_node_run_programs(servers: Lab) -> None:
-    for image, words, answer in (
+    for image, args, answer in (
         ("python", ("python", "-c", "import ssl, sqlite3, json; print(6 * 7)"), "42\n"),
         ("node:alpine", ("-e", "console.log(6 * 7)"), "42\n"),
     ):
         run(servers, f"first-{image[:4]}", image)
-        assert servers.ok("run", "--rm", image, *words) == answer
+        assert servers.ok("run", "--rm", image, *args) == answer
     assert servers.ok("run", "--rm", "python", "pip", "--version").startswith("pip ")
     script = "apk add --no-cache bash && adduser -S -D -G users web && id -u web"
     assert servers.ok("run", "--rm", "node:alpine", "sh", "-c", script).endswith("\n100\n")
@@ -168,16 +168,16 @@ def test_a_bundle_is_carried_to_a_lab_that_has_nothing(servers: Lab) -> None:
     import subprocess
     import sys
 
-    def labkit(lab: Lab, *words: str) -> str:
-        done = subprocess.run(
-            [sys.executable, "-m", "labkit.cli", *words],
+    def labkit(lab: Lab, *args: str) -> str:
+        result = subprocess.run(
+            [sys.executable, "-m", "labkit.cli", *args],
             env={**lab.env, "LABKIT_OFFLINE": "1"},
             capture_output=True,
             text=True,
             check=False,
         )
-        assert done.returncode == 0, done.stderr
-        return done.stdout
+        assert result.returncode == 0, result.stderr
+        return result.stdout
 
     file = str(servers.folder / "carried.tar")
     labkit(servers, "images", "bundle", "-o", file, "busybox", "hello-world")
@@ -185,7 +185,7 @@ def test_a_bundle_is_carried_to_a_lab_that_has_nothing(servers: Lab) -> None:
         loaded = labkit(other, "images", "load-bundle", file)
         assert "2 images loaded" in loaded
         for name in ("busybox", "hello-world"):
-            shown = ("images", "--digests", "--format", "{{.ID}} {{.Digest}}", name)
+            args = ("images", "--digests", "--format", "{{.ID}} {{.Digest}}", name)
             servers.ok("pull", "-q", name)
-            assert other.ok(*shown) == servers.ok(*shown)
+            assert other.ok(*args) == servers.ok(*args)
         assert labkit(other, "images", "verify").endswith("2 images, 0 damaged.\n")

@@ -14,7 +14,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from help_shape import help_shape
 
 from labkit.client import Client
 from labkit.commands.docker import COMMANDS
@@ -22,6 +21,7 @@ from labkit.commands.docker.tables.swarm import SWARM_COMMANDS
 from labkit.commands.docker_cli import main
 from labkit.commands.grammar.tree import Tree
 from labkit.commands.surface import BufferSurface
+from tests.help_shape import help_shape
 
 from .conftest import Lab
 
@@ -114,24 +114,24 @@ def _normal(text: str) -> str:
     return re.sub(r" {2,}", "  ", text)
 
 
-def _real(lab: Lab, words: list[str], given: str) -> tuple[int, str, str]:
+def _real(lab: Lab, args: list[str], given: str) -> tuple[int, str, str]:
     # As bytes: text mode would hide the carriage returns of a container's terminal.
-    done = subprocess.run(
-        ["docker", *words],
+    result = subprocess.run(
+        ["docker", *args],
         env=lab.env,
         input=given.encode(),
         capture_output=True,
         timeout=60,
         check=False,
     )
-    return done.returncode, done.stdout.decode(), done.stderr.decode()
+    return result.returncode, result.stdout.decode(), result.stderr.decode()
 
 
-def _ours(lab: Lab, words: list[str], given: str) -> tuple[int, str, str]:
+def _ours(lab: Lab, args: list[str], given: str) -> tuple[int, str, str]:
     surface = BufferSurface(stdin=io.BytesIO(given.encode()), answers=[given] if given else None)
     client = Client(f"unix://{lab.paths.docker_socket}")
     try:
-        code = main(words, client=client, surface=surface, cwd=lab.folder)
+        code = main(args, client=client, surface=surface, cwd=lab.folder)
     finally:
         client.close()
     return code, surface.stdout, surface.stderr
@@ -141,16 +141,16 @@ def test_a_session_prints_the_same_bytes_through_both_clients(lab: Lab) -> None:
     differences = []
     for line in SCRIPT.strip().splitlines():
         command, _, given = line.removeprefix("!").partition(" <<< ")
-        words = shlex.split(command)
-        code, out, err = _real(lab, words, given)
+        args = shlex.split(command)
+        code, out, err = _real(lab, args, given)
         if line.startswith("!"):
             assert code == 0, (line, err)
             continue
         expected = (code, _normal(out), _normal(err))
-        code, out, err = _ours(lab, words, given)
-        found = (code, _normal(out), _normal(err))
-        if found != expected:
-            differences.append((line, expected, found))
+        code, out, err = _ours(lab, args, given)
+        actual = (code, _normal(out), _normal(err))
+        if actual != expected:
+            differences.append((line, expected, actual))
     assert not differences
 
 
@@ -186,22 +186,22 @@ def test_an_output_never_takes_the_place_of_a_device(lab: Lab, tmp_path: Path) -
     try:
         for command in (["save", "busybox", "-o"], ["export", "kept", "-o"]):
             for name in ("null", "fifo", "link", "folder", "nowhere/x", "null/x"):
-                words = [*command, f"{tmp_path}/{name}"]
-                assert _ours(lab, words, "") == _real(lab, words, "")
+                args = [*command, f"{tmp_path}/{name}"]
+                assert _ours(lab, args, "") == _real(lab, args, "")
         for name in ("null", "link"):
-            words = ["cp", "kept:/etc/passwd", f"{tmp_path}/{name}"]
-            assert _ours(lab, words, "") == _real(lab, words, "")
+            args = ["cp", "kept:/etc/passwd", f"{tmp_path}/{name}"]
+            assert _ours(lab, args, "") == _real(lab, args, "")
     finally:
         lab.ok("rm", "kept")
-    for path, found in before.items():
+    for path, entry in before.items():
         now = path.lstat()
         assert (now.st_ino, now.st_mode, now.st_mtime_ns) == (
-            found.st_ino, found.st_mode, found.st_mtime_ns,
+            entry.st_ino, entry.st_mode, entry.st_mtime_ns,
         )  # fmt: skip
 
 
 def test_the_terminal_command_ends_with_the_containers_code(lab: Lab) -> None:
-    done = subprocess.run(
+    result = subprocess.run(
         [sys.executable, "-m", "labkit.cli", "docker", "run", "--rm", "-i", "alpine", "sh"],
         env={**lab.env, "PATH": os.environ["PATH"]},
         input="echo to stdout; echo to stderr >&2; exit 6\n",
@@ -210,6 +210,6 @@ def test_the_terminal_command_ends_with_the_containers_code(lab: Lab) -> None:
         timeout=60,
         check=False,
     )
-    assert done.returncode == 6
-    assert done.stdout == "to stdout\n"
-    assert done.stderr.endswith("to stderr\n")
+    assert result.returncode == 6
+    assert result.stdout == "to stdout\n"
+    assert result.stderr.endswith("to stderr\n")

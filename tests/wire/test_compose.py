@@ -45,8 +45,8 @@ def compose(clean_lab: Lab, tmp_path: Path) -> Composer:
 
 
 def inspect(compose: Composer, name: str) -> dict[str, object]:
-    found: dict[str, object] = compose.client.json("GET", f"/containers/{name}/json")
-    return found
+    details: dict[str, object] = compose.client.json("GET", f"/containers/{name}/json")
+    return details
 
 
 def ids(compose: Composer) -> dict[str, str]:
@@ -73,7 +73,7 @@ def test_up_makes_what_the_file_says_and_down_leaves_nothing(compose: Composer) 
     assert lab.ok("volume", "ls", "-q") == "", "anonymous volumes are gone too"
 
 
-def test_what_somebody_runs_from_a_projects_image_is_not_the_projects(compose: Composer) -> None:
+def test_a_container_run_from_a_projects_image_is_not_in_the_project(compose: Composer) -> None:
     """Images that compose builds carry the project's name, and images may come from anybody."""
     lab = compose.lab
     guest = ["--label=com.docker.compose.project=shop", "--label=com.docker.compose.service=web"]
@@ -124,8 +124,8 @@ def test_a_fixed_port_clashes_when_scaled_and_the_message_says_what_to_do(
     compose.write(
         f"services: {{web: {{image: busybox, command: sleep 100, ports: ['{port}:80']}}}}"
     )
-    said = compose.fails("up", "-d", "--scale", "web=2")
-    assert f"Bind for 0.0.0.0:{port} failed: port is already allocated" in said
+    output = compose.fails("up", "-d", "--scale", "web=2")
+    assert f"Bind for 0.0.0.0:{port} failed: port is already allocated" in output
     assert f'"{port}-{port + 9}:80"' in compose.hints[0]
     assert re.search(r"already used by shop-web-[12]", compose.hints[0])
 
@@ -137,7 +137,7 @@ def test_wait_ends_with_the_first_container_and_its_code(compose: Composer) -> N
     assert compose.run("wait", "job") == (3, f'container "{number}" exited with status code 3\n')
 
 
-def test_who_needs_health_waits_for_it(compose: Composer) -> None:
+def test_service_healthy_waits_for_the_health_check(compose: Composer) -> None:
     compose.write("""
 services:
   web:
@@ -169,15 +169,15 @@ services:
     command: sleep 1000
     healthcheck: {test: "echo no such table; exit 3", interval: 200ms, retries: 2}
 """)
-    said = compose.fails("up", "-d")
-    assert "dependency failed to start: container shop-db-1 is unhealthy" in said
+    output = compose.fails("up", "-d")
+    assert "dependency failed to start: container shop-db-1 is unhealthy" in output
     assert compose.hints == [
         "its last health check `echo no such table; exit 3` exited with 3: no such table"
     ]
     assert inspect(compose, "shop-web-1")["State"]["Status"] == "created"  # type: ignore[index]
 
 
-def test_what_is_not_in_the_file_any_more_is_named_and_removed_when_asked(
+def test_orphans_are_named_and_removed_on_request(
     compose: Composer,
 ) -> None:
     compose("up", "-d")
@@ -188,14 +188,14 @@ def test_what_is_not_in_the_file_any_more_is_named_and_removed_when_asked(
     assert list(ids(compose)) == ["shop-db-1"]
 
 
-def test_external_things_must_exist(compose: Composer) -> None:
+def test_external_resources_must_exist(compose: Composer) -> None:
     compose.write("""
 services: {db: {image: busybox, command: sleep 1000, networks: [other], volumes: ["old:/old"]}}
 networks: {other: {external: true}}
 volumes: {old: {external: true, name: older}}
 """)
-    said = compose.fails("up", "-d")
-    assert "network other declared as external, but could not be found" in said
+    output = compose.fails("up", "-d")
+    assert "network other declared as external, but could not be found" in output
     compose.lab.ok("network", "create", "other")
     assert 'external volume "older" not found' in compose.fails("up", "-d")
     compose.lab.ok("volume", "create", "older")
@@ -219,10 +219,10 @@ secrets: {token: {file: token}}
 configs: {settings: {content: "x = 1"}}
 """)
     compose("up", "-d")
-    words = ("exec", "-T", "app", "sh", "-c")
-    assert compose(*words, "cat /run/secrets/token /etc/app.conf") == "hiddenx = 1"
-    assert compose.run(*words, "echo x > /run/secrets/token")[0] == 1
-    assert compose(*words, "stat -c %a /etc/app.conf") == "440\n"
+    args = ("exec", "-T", "app", "sh", "-c")
+    assert compose(*args, "cat /run/secrets/token /etc/app.conf") == "hiddenx = 1"
+    assert compose.run(*args, "echo x > /run/secrets/token")[0] == 1
+    assert compose(*args, "stat -c %a /etc/app.conf") == "440\n"
 
 
 def test_run_is_a_container_of_its_own_with_the_services_surroundings(compose: Composer) -> None:
@@ -280,10 +280,10 @@ services:
 # -- interrupted, twice, at once -----------------------------------------------------------
 
 
-def cli(compose: Composer, *words: str) -> subprocess.Popen[str]:
+def cli(compose: Composer, *args: str) -> subprocess.Popen[str]:
     """The command line as a process of its own."""
     return subprocess.Popen(
-        [sys.executable, "-m", "labkit.cli", "compose", *words],
+        [sys.executable, "-m", "labkit.cli", "compose", *args],
         cwd=compose.folder,
         env=compose.lab.env,
         stdin=subprocess.DEVNULL,
@@ -296,11 +296,11 @@ def cli(compose: Composer, *words: str) -> subprocess.Popen[str]:
 def test_up_stays_with_the_output_and_an_interrupt_stops_everything(compose: Composer) -> None:
     process = cli(compose, "up")
     assert process.stdout is not None
-    seen = ""
-    while "web-1  | hello" not in seen:
+    observed = ""
+    while "web-1  | hello" not in observed:
         line = process.stdout.readline()
-        assert line, seen
-        seen += line
+        assert line, observed
+        observed += line
     process.send_signal(signal.SIGINT)
     rest = process.communicate(timeout=60)[0]
     assert "Gracefully stopping..." in rest
@@ -358,11 +358,11 @@ def test_logs_follow_containers_that_start_later(compose: Composer) -> None:
     timer.start()
     time.sleep(1)
     compose("up", "-d")
-    seen = process.stdout.readline()
+    observed = process.stdout.readline()
     timer.cancel()
     process.kill()
     process.communicate()
-    assert seen == "web-1  | hello\n"
+    assert observed == "web-1  | hello\n"
 
 
 # -- real applications ---------------------------------------------------------------------

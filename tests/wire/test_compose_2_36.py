@@ -39,7 +39,7 @@ def test_a_key_that_leads_to_another_volume_replaces_the_container(compose):
     assert compose("ps", "-q") == before
 
 
-def test_a_volume_is_made_anew_only_with_consent(compose):
+def test_a_volume_is_recreated_only_with_consent(compose):
     text = A + "    volumes: ['v:/v']\nvolumes:\n  v: {labels: {which: '%s'}}\n"
     compose.write(text % "old")
     compose("up", "-d")
@@ -50,8 +50,8 @@ def test_a_volume_is_made_anew_only_with_consent(compose):
     assert "kept" in compose("exec", "-T", "a", "ls", "/v")
     compose("up", "-d", "--yes")
     assert "kept" not in compose("exec", "-T", "a", "ls", "/v")
-    found = compose.client.json("GET", "/volumes/shop_v")
-    assert found["Labels"]["which"] == "new"
+    details = compose.client.json("GET", "/volumes/shop_v")
+    assert details["Labels"]["which"] == "new"
 
 
 def test_commands_leave_the_services_of_other_files_alone(compose):
@@ -133,8 +133,8 @@ def test_stderr_stays_stderr(compose):
 
 def test_an_image_that_another_service_builds_is_not_pulled(compose):
     (compose.folder / "Dockerfile").write_text("FROM busybox\n")
-    own = SLEEP.replace("busybox", "shop-own")
-    compose.write(f"services:\n  a:\n    build: .\n{own}  b:\n{own}")
+    manifest = SLEEP.replace("busybox", "shop-own")
+    compose.write(f"services:\n  a:\n    build: .\n{manifest}  b:\n{manifest}")
     compose("up", "-d")
     assert running(compose) == ["a-1", "b-1"]
 
@@ -158,7 +158,7 @@ def test_commit_and_export_take_a_service(compose, tmp_path):
     assert "mine" in listed.stdout.split()
 
 
-def test_what_changes_here_reaches_the_container(compose):
+def test_local_changes_reach_the_container(compose):
     source = compose.folder / "src"
     (source / "deep").mkdir(parents=True)
     (source / "old.txt").write_text("old")
@@ -211,14 +211,14 @@ def test_an_interface_has_the_name_that_it_was_given(compose):
 def test_a_generated_file_makes_the_same_container_again(compose):
     """`alpha generate`: from `docker run` to a compose file."""
     compose.folder.mkdir(exist_ok=True)
-    words = (
+    args = (
         "run -d --name web --network side -p 127.0.0.1:0:80 -p 81 -e PRICE=5$x -e EMPTY= "
         "-v kept:/d -v /etc:/etc2:ro -v /anonymous --tmpfs /t:size=1m --restart on-failure:3 "
         "--memory 64m --cpus 0.5 --cap-add NET_ADMIN --read-only -w /d --user 7 "
         "--hostname shop --label a=b=c --stop-signal KILL --init busybox sleep 1000"
     )
     compose.lab.ok("network", "create", "side")
-    compose.lab.ok(*words.split())
+    compose.lab.ok(*args.split())
     before = compose.client.json("GET", "/containers/web/json")
     compose.write(compose("alpha", "generate", "web"))
     compose.lab.ok("rm", "-fv", "web")

@@ -53,7 +53,7 @@ def test_docker_compose_reads_the_same(name: str, tmp_path: Path) -> None:
         pytest.skip(BEYOND[name])
     folder = tmp_path / name
     ours = older_copy(name, folder)
-    done = subprocess.run(
+    result = subprocess.run(
         ["docker-compose", "config"],
         cwd=folder,
         env=environment(),
@@ -61,8 +61,8 @@ def test_docker_compose_reads_the_same(name: str, tmp_path: Path) -> None:
         text=True,
         timeout=120,
     )
-    assert done.returncode == 0, done.stderr
-    printed = done.stdout.replace("- service:", "- ")  # its volumes_from says what a name is
+    assert result.returncode == 0, result.stderr
+    printed = result.stdout.replace("- service:", "- ")  # its volumes_from says what a name is
     (folder / "printed.yaml").write_text(printed, encoding="utf-8")
     theirs = load(ProjectOptions(folder, ENVIRONMENT, files=["printed.yaml"]))
     assert meaning(theirs) == meaning(ours)

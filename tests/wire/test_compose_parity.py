@@ -72,9 +72,9 @@ class Side:
         self.folder = folder
         self.program = program
 
-    def __call__(self, *words: str) -> None:
-        done = subprocess.run(
-            [*self.program, *words],
+    def __call__(self, *args: str) -> None:
+        result = subprocess.run(
+            [*self.program, *args],
             cwd=self.folder,
             env={**self.lab.env, **environment(), "PYTHONPATH": ""},
             stdin=subprocess.DEVNULL,
@@ -83,35 +83,37 @@ class Side:
             timeout=200,
             check=False,
         )
-        assert done.returncode == 0, f"{words}: {done.stdout}{done.stderr}{self.lab.log()}"
+        assert result.returncode == 0, f"{args}: {result.stdout}{result.stderr}{self.lab.log()}"
 
-    def makes(self, *words: str) -> dict[str, Any]:
+    def makes(self, *args: str) -> dict[str, Any]:
         """What is there after a command; afterwards nothing is."""
         try:
-            self(*words)
-            return made(self.lab, self.folder.name)
+            self(*args)
+            return project_objects(self.lab, self.folder.name)
         finally:
             self("down", "-v")
 
 
 def sides(lab: Lab, folder: Path) -> tuple[Side, Side]:
-    own = str(Path(sys.executable).with_name("labkit"))
-    return Side(lab, folder, "docker-compose"), Side(lab, folder, own, "compose", "--compatibility")
+    program = str(Path(sys.executable).with_name("labkit"))
+    return Side(lab, folder, "docker-compose"), Side(
+        lab, folder, program, "compose", "--compatibility"
+    )
 
 
-def made(lab: Lab, project: str) -> dict[str, Any]:
+def project_objects(lab: Lab, project: str) -> dict[str, Any]:
     """Containers, networks and volumes of a project by name, in comparable words."""
     label = f"label=com.docker.compose.project={project}"
-    found: dict[str, Any] = {}
-    for kind, listing, words in (
+    objects: dict[str, Any] = {}
+    for kind, listing, args in (
         ("container", ["ps", "-aq"], container_words),
         ("network", ["network", "ls", "-q"], network_words),
         ("volume", ["volume", "ls", "-q"], volume_words),
     ):
         names = lab.ok(*listing, "--filter", label).split()
         for item in json.loads(lab.ok(kind, "inspect", *names)) if names else []:
-            found[f"{kind} {item['Name'].lstrip('/')}"] = words(item)
-    return found
+            objects[f"{kind} {item['Name'].lstrip('/')}"] = args(item)
+    return objects
 
 
 def own_labels(labels: dict[str, str]) -> dict[str, str]:
@@ -150,9 +152,10 @@ def container_words(item: dict[str, Any]) -> dict[str, Any]:
         "labels": own_labels(config["Labels"]),
         "host": limits,
         # `a:b` and `a=b` are one option.
-        "security": [one.replace(":", "=") for one in host["SecurityOpt"] or ()],
+        "security": [option.replace(":", "=") for option in host["SecurityOpt"] or ()],
         "mounts": sorted(
-            (one["Type"], one["Destination"], one["RW"], named(one)) for one in item["Mounts"]
+            (mount["Type"], mount["Destination"], mount["RW"], named(mount))
+            for mount in item["Mounts"]
         ),
     }
 
@@ -165,18 +168,18 @@ def named(mount: dict[str, Any]) -> str:
 
 def network_words(item: dict[str, Any]) -> dict[str, Any]:
     # 1.29 makes every network attachable.
-    kept = ("Driver", "EnableIPv6", "Internal", "Options", "Scope")
-    pools = [one for one in item["IPAM"]["Config"] or () if not GIVEN.match(one["Subnet"])]
+    compared_keys = ("Driver", "EnableIPv6", "Internal", "Options", "Scope")
+    pools = [pool for pool in item["IPAM"]["Config"] or () if not GIVEN.match(pool["Subnet"])]
     return {
-        **{key: item[key] for key in kept},
+        **{key: item[key] for key in compared_keys},
         "pools": pools,
         "labels": own_labels(item["Labels"]),
     }
 
 
 def volume_words(item: dict[str, Any]) -> dict[str, Any]:
-    kept = {key: item[key] for key in ("Driver", "Options", "Scope")}
-    return {**kept, "labels": own_labels(item["Labels"])}
+    compared = {key: item[key] for key in ("Driver", "Options", "Scope")}
+    return {**compared, "labels": own_labels(item["Labels"])}
 
 
 def ready(lab: Lab, name: str, folder: Path) -> None:
@@ -216,7 +219,7 @@ def test_both_start_the_same(clean_lab: Lab, tmp_path: Path) -> None:
     folder.mkdir()
     (folder / "docker-compose.yml").write_text(RUNNING, encoding="utf-8")
     assert len(load(ProjectOptions(folder, {})).services) == 3
-    seen = []
+    observed = []
     for side in sides(clean_lab, folder):
         side("up", "-d")
         names = clean_lab.ok("ps", "--format", "{{.Names}}").split()
@@ -226,8 +229,8 @@ def test_both_start_the_same(clean_lab: Lab, tmp_path: Path) -> None:
                 # Version 2 adds the container's own name, which the network's DNS knows anyway.
                 aliases = set(endpoint["Aliases"]) - {item["Name"][1:], item["Id"][:12]}
                 joined[item["Name"], network] = sorted(aliases)
-        seen.append((made(clean_lab, "tiers").keys(), joined))
+        observed.append((project_objects(clean_lab, "tiers").keys(), joined))
         clean_lab.ok("exec", "tiers_app_1", "ping", "-c1", "-W5", "database")
         assert clean_lab.docker("exec", "tiers_web_1", "ping", "-c1", "-W1", "db").returncode
         side("down", "-v")
-    assert seen[0] == seen[1]
+    assert observed[0] == observed[1]

@@ -32,11 +32,11 @@ OTHERWISE = (
 
 @pytest.fixture
 def engine(lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Engine]:
-    made = Engine("labkit", lab.paths.docker_socket, tmp_path / "labkit")
-    monkeypatch.setenv("DOCKER_HOST", f"unix://{made.socket}")
-    monkeypatch.setenv("DOCKER_CONFIG", str(made.folder / "config"))
-    yield made
-    _fresh(made)
+    instance = Engine("labkit", lab.paths.docker_socket, tmp_path / "labkit")
+    monkeypatch.setenv("DOCKER_HOST", f"unix://{instance.socket}")
+    monkeypatch.setenv("DOCKER_CONFIG", str(instance.folder / "config"))
+    yield instance
+    _fresh(instance)
 
 
 def _fresh(engine: Engine) -> None:
@@ -54,17 +54,17 @@ def _fresh(engine: Engine) -> None:
     assert engine.docker("pull", "-q", "busybox").code == 0
 
 
-def _ours(engine: Engine, words: list[str]) -> Answer:
+def _ours(engine: Engine, args: list[str]) -> Answer:
     surface = BufferSurface(stdin=io.BytesIO(b""))
     client = Client(f"unix://{engine.socket}")
     try:
-        code = main(words, client=client, surface=surface, cwd=Path.cwd())
+        code = main(args, client=client, surface=surface, cwd=Path.cwd())
     finally:
         client.close()
     return Answer(code, surface.stdout, surface.stderr)
 
 
-def _told(answer: Answer) -> tuple[int, str, str]:
+def _normalized(answer: Answer) -> tuple[int, str, str]:
     return answer.code, plain(answer.out), plain(answer.err)
 
 
@@ -77,7 +77,7 @@ def test_both_clients_say_the_same(engine: Engine, name: str) -> None:
     theirs = [engine.docker(*command_words(engine, line)) for line in SCENARIOS[name]]
     _fresh(engine)
     for line, expected in zip(SCENARIOS[name], theirs, strict=True):
-        found = _ours(engine, command_words(engine, line))
-        if _told(found) != _told(expected) and not line.startswith(OTHERWISE):
-            differences.append((line, _told(expected), _told(found)))
+        actual = _ours(engine, command_words(engine, line))
+        if _normalized(actual) != _normalized(expected) and not line.startswith(OTHERWISE):
+            differences.append((line, _normalized(expected), _normalized(actual)))
     assert not differences, "\n".join(map(repr, differences))

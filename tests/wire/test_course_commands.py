@@ -49,14 +49,14 @@ def host(web: Lab) -> Iterator[Lab]:
         web.ok("container", "rm", "--force", "--volumes", *identifiers)
 
 
-def typed(lab: Lab, words: list[str], *keys: str, until: str) -> str:
+def typed(lab: Lab, args: list[str], *keys: str, until: str) -> str:
     """A command on a terminal: type `keys`, read until the text `until` has come and it ends."""
     master, slave = pty.openpty()
     process = subprocess.Popen(
-        ["docker", *words], env=lab.env, stdin=slave, stdout=slave, stderr=slave, close_fds=True
+        ["docker", *args], env=lab.env, stdin=slave, stdout=slave, stderr=slave, close_fds=True
     )
     os.close(slave)
-    seen, out = b"", b""
+    observed, out = b"", b""
     pending = list(keys)
     deadline = time.monotonic() + 60
     while time.monotonic() < deadline:
@@ -70,13 +70,13 @@ def typed(lab: Lab, words: list[str], *keys: str, until: str) -> str:
             out += piece
         if pending and PROMPT.search(out):
             os.write(master, pending.pop(0).encode())
-            seen, out = seen + out, b""
+            observed, out = observed + out, b""
         elif process.poll() is not None:
             break
     os.close(master)
     process.kill()
     process.wait()
-    text = (seen + out).decode(errors="replace")
+    text = (observed + out).decode(errors="replace")
     assert until in text, text
     return text
 
@@ -105,8 +105,8 @@ def test_versions_and_info(host: Lab) -> None:
     text = host.ok("version")
     assert "Client:" in text
     assert "Server:" in text
-    for words in (("info",), ("system", "info")):
-        assert "Storage Driver: overlay2" in host.ok(*words)
+    for args in (("info",), ("system", "info")):
+        assert "Storage Driver: overlay2" in host.ok(*args)
 
 
 def test_running_containers_in_every_spelling(host: Lab) -> None:
@@ -124,25 +124,25 @@ def test_running_containers_in_every_spelling(host: Lab) -> None:
     assert len(running) == 6
     assert identifier in host.ok("container", "ls", "--no-trunc")
     assert host.ok("ps", "--quiet").split()[-1] == identifier[:12]
-    made = host.ok("create", "web").strip()
-    assert host.ok("create", "busybox", "echo", "later").strip() != made
+    container_id = host.ok("create", "web").strip()
+    assert host.ok("create", "busybox", "echo", "later").strip() != container_id
     assert host.ok("run", "--entrypoint", "hostname", "busybox").strip()
-    done = host.docker("run", "busybox", "nosuch")
-    assert done.returncode == 127
+    result = host.docker("run", "busybox", "nosuch")
+    assert result.returncode == 127
 
 
 def test_interactive_containers_on_a_terminal(host: Lab) -> None:
-    words = ["container", "run", "--interactive", "--tty", "--name", "typed", "busybox", "sh"]
-    typed(host, words, "echo $((6*7))\n", "exit\n", until="42")
-    words = ["container", "run", "--interactive", "--rm", "--tty", "busybox", "sh"]
-    typed(host, words, "hostname -i || true; echo gone-$((1+1))\n", "exit\n", until="gone-2")
-    words = ["run", "--interactive", "--tty", "busybox"]
-    typed(host, words, "echo $((2+3))5\n", "exit\n", until="55")
+    args = ["container", "run", "--interactive", "--tty", "--name", "typed", "busybox", "sh"]
+    typed(host, args, "echo $((6*7))\n", "exit\n", until="42")
+    args = ["container", "run", "--interactive", "--rm", "--tty", "busybox", "sh"]
+    typed(host, args, "hostname -i || true; echo gone-$((1+1))\n", "exit\n", until="gone-2")
+    args = ["run", "--interactive", "--tty", "busybox"]
+    typed(host, args, "echo $((2+3))5\n", "exit\n", until="55")
     host.ok("container", "run", "-d", "-it", "--name", "shell", "busybox", "sh")
-    words = ["container", "exec", "--interactive", "--tty", "shell", "sh"]
-    typed(host, words, "tty; exit\n", until="/dev/pts/")
-    words = ["exec", "--interactive", "--tty", "shell", "sh"]
-    typed(host, words, "echo $((8*8))\n", "exit\n", until="64")
+    args = ["container", "exec", "--interactive", "--tty", "shell", "sh"]
+    typed(host, args, "tty; exit\n", until="/dev/pts/")
+    args = ["exec", "--interactive", "--tty", "shell", "sh"]
+    typed(host, args, "echo $((8*8))\n", "exit\n", until="64")
     assert host.ok("ps", "--filter", "name=shell", "--format", "{{.Status}}").startswith("Up")
 
 
@@ -166,15 +166,15 @@ def test_looking_into_containers(host: Lab) -> None:
     host.ok("run", "-d", "--name", "box", "-e", "A=1", "busybox", "sleep", "1d")
     assert host.ok("container", "exec", "box", "sh", "-c", "echo $A") == "1\n"
     assert host.ok("exec", "box", "pwd") == "/\n"
-    found = json.loads(host.ok("container", "inspect", "box"))[0]
-    assert found["Name"] == "/box"
+    details = json.loads(host.ok("container", "inspect", "box"))[0]
+    assert details["Name"] == "/box"
     state = json.loads(host.ok("container", "inspect", "--format", "{{json .State}}", "box"))
     assert state["Running"] is True
     assert host.ok("inspect", "--format", "{{json .Mounts}}", "box") == "[]\n"
-    done = host.docker("inspect", "--format",
+    result = host.docker("inspect", "--format",
                        "{{ .NetworkSettings.Networks.nat.IPAddress }}", "box")  # fmt: skip
     # What the client makes of a network that is not there; on Linux it is called bridge.
-    assert done.stdout == "<no value>\n" or "map has no entry for key" in done.stderr
+    assert result.stdout == "<no value>\n" or "map has no entry for key" in result.stderr
     titles, row = host.ok("container", "top", "box").splitlines()
     assert titles.split() == ["UID", "PID", "PPID", "C", "STIME", "TTY", "TIME", "CMD"]
     assert row.endswith("sleep 1d")
@@ -187,8 +187,8 @@ def test_looking_into_containers(host: Lab) -> None:
 def test_logs_in_every_spelling(host: Lab) -> None:
     script = "for i in 1 2 3; do echo line-$i; done; echo bad >&2; exit 4"
     host.docker("run", "--name", "talk", "busybox", "sh", "-c", script)
-    for words in (("container", "logs"), ("logs",), ("logs", "--follow"), ("logs", "--details")):
-        assert "line-1" in host.ok(*words, "talk")
+    for args in (("container", "logs"), ("logs",), ("logs", "--follow"), ("logs", "--details")):
+        assert "line-1" in host.ok(*args, "talk")
     # The order between stdout and stderr is not defined, so either stream may have the last line.
     tail = host.docker("container", "logs", "--tail", "1", "talk")
     assert (tail.stdout, tail.stderr) in (("line-3\n", ""), ("", "bad\n"))
@@ -227,8 +227,8 @@ def test_starting_and_ending(host: Lab) -> None:
     assert host.ok("container", "rm", "--force", "one", "two") == "one\ntwo\n"
     host.ok("rm", "--force", "asks")
     assert host.ok("rm", "--volumes", "says") == "says\n"
-    done = host.docker("rm", "--link", "says")
-    assert done.returncode == 1
+    result = host.docker("rm", "--link", "says")
+    assert result.returncode == 1
 
 
 def test_attach_sees_what_goes_on(host: Lab) -> None:
@@ -268,15 +268,15 @@ def test_ports(host: Lab) -> None:
 def test_volumes(host: Lab, tmp_path: Path) -> None:
     assert host.ok("volume", "create", "kept") == "kept\n"
     assert "kept" in host.ok("volume", "ls")
-    found = json.loads(host.ok("volume", "inspect", "kept"))[0]
-    assert found["Mountpoint"] == "/var/lib/docker/volumes/kept/_data"
+    details = json.loads(host.ok("volume", "inspect", "kept"))[0]
+    assert details["Mountpoint"] == "/var/lib/docker/volumes/kept/_data"
     host.ok("container", "run", "-d", "--name", "db", "-e", "A=1", "--volume", "kept:/data",
             "web")  # fmt: skip
     host.ok("exec", "db", "sh", "-c", "echo row > /data/table")
     host.ok("container", "rm", "-f", "db")
-    words = ("--rm", "--volume", "kept:/data:ro", "busybox")
-    assert host.ok("container", "run", *words, "cat", "/data/table") == "row\n"
-    assert host.docker("container", "run", *words, "touch", "/data/x").returncode == 1
+    args = ("--rm", "--volume", "kept:/data:ro", "busybox")
+    assert host.ok("container", "run", *args, "cat", "/data/table") == "row\n"
+    assert host.docker("container", "run", *args, "touch", "/data/x").returncode == 1
     host.ok("container", "run", "-d", "-it", "--name", "mm", "--mount", "source=made,target=/m",
             "busybox")  # fmt: skip
     host.ok("container", "run", "--volume", "/anonymous", "busybox")
@@ -285,8 +285,8 @@ def test_volumes(host: Lab, tmp_path: Path) -> None:
     (tmp_path / "index.html").write_text("mine\n")
     eventually(lambda: host.docker("exec", "site", "wget", "-q", "-O", "-",
                                    "http://127.0.0.1:8080").stdout == "mine\n")  # fmt: skip
-    done = host.docker("volume", "rm", "made")
-    assert "volume is in use - [" in done.stderr
+    result = host.docker("volume", "rm", "made")
+    assert "volume is in use - [" in result.stderr
     assert host.ok("volume", "rm", "kept") == "kept\n"
     host.ok("rm", "-f", "mm")
     host.ok("volume", "rm", "made")
@@ -299,10 +299,10 @@ def test_images(host: Lab, tmp_path: Path) -> None:
     assert "DIGEST" in host.ok("image", "ls", "--digests")
     assert "/bin/sh -c #(nop)" in host.ok("image", "history", "--no-trunc", "web")
     assert host.ok("history", "web").splitlines()[0].split()[0] == "IMAGE"
-    found = json.loads(host.ok("image", "inspect", "web"))[0]
-    assert found["Config"]["Volumes"] == {"/data": {}}
-    done = host.docker("image", "inspect", "--format", "{{json .ContainerConfig.Volumes}}", "web")
-    assert done.returncode == 1  # the field is gone since API 1.45
+    details = json.loads(host.ok("image", "inspect", "web"))[0]
+    assert details["Config"]["Volumes"] == {"/data": {}}
+    result = host.docker("image", "inspect", "--format", "{{json .ContainerConfig.Volumes}}", "web")
+    assert result.returncode == 1  # the field is gone since API 1.45
     (tmp_path / "Dockerfile").write_text("FROM busybox\nCMD echo built\n")
     host.ok("image", "build", "--tag", "built", str(tmp_path))
     assert host.ok("run", "--rm", "built") == "built\n"
@@ -327,17 +327,17 @@ def test_networks(host: Lab) -> None:
     host.ok("container", "run", "--detach", "--name", "c1", "--network", "sample", "web")
     host.ok("container", "run", "--detach", "--network", "sample", "--network-alias", "named",
             "web")  # fmt: skip
-    words = ("--rm", "--network", "sample", "busybox")
-    assert "1 packets received" in host.ok("container", "run", *words, "ping", "-c", "1", "c1")
-    assert "1 packets received" in host.ok("run", *words, "ping", "-c", "1", "named")
-    done = host.docker("run", "--rm", "busybox", "ping", "-c", "1", "-W", "1", "c1")
-    assert "bad address 'c1'" in done.stderr
+    args = ("--rm", "--network", "sample", "busybox")
+    assert "1 packets received" in host.ok("container", "run", *args, "ping", "-c", "1", "c1")
+    assert "1 packets received" in host.ok("run", *args, "ping", "-c", "1", "named")
+    result = host.docker("run", "--rm", "busybox", "ping", "-c", "1", "-W", "1", "c1")
+    assert "bad address 'c1'" in result.stderr
     host.ok("network", "connect", "other", "c1")
-    found = json.loads(host.ok("network", "inspect", "other"))[0]
-    assert [row["Name"] for row in found["Containers"].values()] == ["c1"]
+    details = json.loads(host.ok("network", "inspect", "other"))[0]
+    assert [row["Name"] for row in details["Containers"].values()] == ["c1"]
     host.ok("network", "disconnect", "other", "c1")
-    words = ("--rm", "--network", "container:c1", "busybox", "wget", "-q", "-O", "-")
-    eventually(lambda: host.docker("run", *words, "http://127.0.0.1:8080").stdout == "page\n")
+    args = ("--rm", "--network", "container:c1", "busybox", "wget", "-q", "-O", "-")
+    eventually(lambda: host.docker("run", *args, "http://127.0.0.1:8080").stdout == "page\n")
     assert host.ok("run", "--rm", "--network", "none", "busybox", "ls", "/sys/class/net") == "lo\n"
     assert "docker0" in host.ok("run", "--rm", "--network", "host", "busybox", "ls",
                                 "/sys/class/net")  # fmt: skip

@@ -70,29 +70,29 @@ def _fresh(folder: Path) -> None:
 
 def _tree(folder: Path) -> list[tuple[str, str]]:
     """Every name with what it is."""
-    found = []
+    entries = []
     for path in sorted(folder.rglob("*")):
         if path.is_symlink():
-            what = f"-> {os.readlink(path)}"
+            description = f"-> {os.readlink(path)}"
         else:
-            what = path.read_text() if path.is_file() else oct(path.stat().st_mode)
-        found.append((str(path.relative_to(folder)), what))
-    return found
+            description = path.read_text() if path.is_file() else oct(path.stat().st_mode)
+        entries.append((str(path.relative_to(folder)), description))
+    return entries
 
 
-def _ours(lab: Lab, folder: Path, words: list[str]) -> int:
+def _ours(lab: Lab, folder: Path, args: list[str]) -> int:
     client = Client(f"unix://{lab.paths.docker_socket}")
     try:
         surface = BufferSurface(stdin=io.BytesIO(b""))
-        return main(["cp", *words], client=client, surface=surface, cwd=folder)
+        return main(["cp", *args], client=client, surface=surface, cwd=folder)
     finally:
         client.close()
 
 
-def _theirs(lab: Lab, folder: Path, words: list[str], monkeypatch: pytest.MonkeyPatch) -> int:
+def _theirs(lab: Lab, folder: Path, args: list[str], monkeypatch: pytest.MonkeyPatch) -> int:
     with monkeypatch.context() as patch:
         patch.chdir(folder)
-        return lab.docker("cp", *words).returncode
+        return lab.docker("cp", *args).returncode
 
 
 def test_both_clients_bring_out_the_same(
@@ -108,11 +108,11 @@ def test_both_clients_bring_out_the_same(
             if line.endswith("pipe") and not is_ours:
                 outcomes.append((1, _tree(folder)))  # the real client puts a file in its place
                 continue
-            words = line.split()
+            tokens = line.split()
             code = (
-                _ours(clean_lab, folder, words)
+                _ours(clean_lab, folder, tokens)
                 if is_ours
-                else _theirs(clean_lab, folder, words, monkeypatch)
+                else _theirs(clean_lab, folder, tokens, monkeypatch)
             )
             outcomes.append((code, _tree(folder)))
         assert outcomes[1] == outcomes[0], line
@@ -128,11 +128,11 @@ def test_both_clients_bring_in_the_same(
         outcomes = []
         for is_ours in (False, True):
             clean_lab.ok("exec", "c1", "sh", "-c", IN_THE_BOX)
-            words = line.split()
+            tokens = line.split()
             code = (
-                _ours(clean_lab, tmp_path, words)
+                _ours(clean_lab, tmp_path, tokens)
                 if is_ours
-                else _theirs(clean_lab, tmp_path, words, monkeypatch)
+                else _theirs(clean_lab, tmp_path, tokens, monkeypatch)
             )
             outcomes.append((code, clean_lab.ok("exec", "c1", "sh", "-c", look)))
         assert outcomes[1] == outcomes[0], line
@@ -158,11 +158,11 @@ def test_an_archive_takes_the_place_of_no_device(
     os.mkfifo(tmp_path / "pipe")
     (tmp_path / "link").symlink_to("/dev/null")
     client = Client(f"unix://{clean_lab.paths.docker_socket}")
-    what = "c1" if command == "export" else "busybox"
+    actual_name = "c1" if command == "export" else "busybox"
     for name, kind in (("pipe", "named pipe"), ("link", "symbolic link"), (".", "directory")):
         surface = BufferSurface(stdin=io.BytesIO(b""))
-        words = [command, "-o", name, what]
-        assert main(words, client=client, surface=surface, cwd=tmp_path) == 1
+        args = [command, "-o", name, actual_name]
+        assert main(args, client=client, surface=surface, cwd=tmp_path) == 1
         assert f"cannot write to a {kind}" in surface.stderr
     client.close()
     assert (tmp_path / "pipe").is_fifo()

@@ -61,16 +61,16 @@ def test_an_ordinary_end_of_the_daemon_leaves_containers_running(lab: Lab) -> No
     lab.ok("rm", "-f", "stays")
 
 
-def test_a_second_daemon_says_who_runs_and_leaves(lab: Lab) -> None:
+def test_a_second_daemon_names_the_first_and_exits(lab: Lab) -> None:
     import sys
 
-    done = subprocess.run(
+    result = subprocess.run(
         [sys.executable, "-m", "labkit.daemon"],
         env=lab.env, capture_output=True, text=True, timeout=60, check=False,
     )  # fmt: skip
-    assert done.returncode == 0
+    assert result.returncode == 0
     assert lab.process is not None
-    assert f"already running for {lab.paths.home} (pid {lab.process.pid})" in done.stderr
+    assert f"already running for {lab.paths.home} (pid {lab.process.pid})" in result.stderr
     assert lab.ok("version")
 
 

@@ -29,20 +29,20 @@ def _descriptors(pid: int) -> int:
 
 def _at_rest(pid: int) -> int:
     """The same once nothing is under way any more, such as the next shim to be ready (two)."""
-    found, since = _descriptors(pid), time.monotonic()
+    descriptors, since = _descriptors(pid), time.monotonic()
     while time.monotonic() < since + 0.5:
         time.sleep(0.05)
-        if found != _descriptors(pid):
-            found, since = _descriptors(pid), time.monotonic()
-    return found
+        if descriptors != _descriptors(pid):
+            descriptors, since = _descriptors(pid), time.monotonic()
+    return descriptors
 
 
 def _settled(lab: Lab, pid: int, limit: int) -> int:
     """The number of open descriptors once it is at most `limit`, or after a while."""
     deadline = time.monotonic() + 60
-    while (found := _descriptors(pid)) > limit and time.monotonic() < deadline:
+    while (descriptors := _descriptors(pid)) > limit and time.monotonic() < deadline:
         time.sleep(0.05)
-    return found
+    return descriptors
 
 
 def _open_and_leave(lab: Lab, method: str, path: str, headers: str, *, half: bool) -> None:
@@ -81,12 +81,13 @@ def test_an_exec_that_is_left_half_way_leaves_nothing_open(clean_lab: Lab) -> No
     before = _at_rest(pid)
     for _ in range(5):
         body = {"Cmd": ["cat"], "AttachStdin": True, "AttachStdout": True}
-        _, made = lab.request("POST", "/containers/web/exec", body)
+        _, created = lab.request("POST", "/containers/web/exec", body)
         headers = UPGRADE + "Content-Type: application/json\r\nContent-Length: 2\r\n"
         with socket.socket(socket.AF_UNIX) as client:
             client.connect(str(lab.paths.docker_socket))
             client.sendall(
-                f"POST /exec/{made['Id']}/start HTTP/1.1\r\nHost: d\r\n{headers}\r\n{{}}".encode()
+                f"POST /exec/{created['Id']}/start HTTP/1.1\r\n"
+                f"Host: d\r\n{headers}\r\n{{}}".encode()
             )
             client.recv(100)
             client.sendall(b"typed\n")
@@ -101,7 +102,7 @@ def test_many_clients_at_once(clean_lab: Lab) -> None:
     before = _at_rest(pid)
 
     def life(number: int) -> str:
-        status, made = lab.request(
+        status, created = lab.request(
             "POST",
             f"/containers/create?name=many{number}",
             {
@@ -110,11 +111,11 @@ def test_many_clients_at_once(clean_lab: Lab) -> None:
                 "HostConfig": {"NetworkMode": "none"},
             },
         )
-        assert status == 201, made
-        assert lab.request("POST", f"/containers/{made['Id']}/start")[0] == 204
-        assert lab.request("POST", f"/containers/{made['Id']}/wait") == (200, {"StatusCode": 0})
-        _, text = lab.request("GET", f"/containers/{made['Id']}/logs?stdout=1")
-        assert lab.request("DELETE", f"/containers/{made['Id']}")[0] == 204
+        assert status == 201, created
+        assert lab.request("POST", f"/containers/{created['Id']}/start")[0] == 204
+        assert lab.request("POST", f"/containers/{created['Id']}/wait") == (200, {"StatusCode": 0})
+        _, text = lab.request("GET", f"/containers/{created['Id']}/logs?stdout=1")
+        assert lab.request("DELETE", f"/containers/{created['Id']}")[0] == 204
         return str(text)[8:]
 
     with concurrent.futures.ThreadPoolExecutor(16) as pool:

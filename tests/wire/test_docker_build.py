@@ -38,14 +38,14 @@ class Folder:
     def dockerfile(self, text: str) -> None:
         self.write(Dockerfile=text)
 
-    def run(self, *words: str, given: str | None = None) -> subprocess.CompletedProcess[str]:
-        where = () if "-" in words else (str(self.path),)
-        return self.lab.docker("build", *words, *where, given=given)
+    def run(self, *args: str, given: str | None = None) -> subprocess.CompletedProcess[str]:
+        where = () if "-" in args else (str(self.path),)
+        return self.lab.docker("build", *args, *where, given=given)
 
-    def ok(self, *words: str, given: str | None = None) -> str:
-        done = self.run(*words, given=given)
-        assert done.returncode == 0, done.stdout + done.stderr + self.lab.log()
-        return done.stdout
+    def ok(self, *args: str, given: str | None = None) -> str:
+        result = self.run(*args, given=given)
+        assert result.returncode == 0, result.stdout + result.stderr + self.lab.log()
+        return result.stdout
 
 
 @pytest.fixture
@@ -55,11 +55,11 @@ def folder(clean_lab: Lab, tmp_path: Path) -> Folder:
 
 def steps(output: str) -> list[str]:
     """The instructions, each with `cached` or `made`."""
-    found = []
+    actual_steps = []
     for part in re.split(r"^Step \d+/\d+ : ", output, flags=re.MULTILINE)[1:]:
         word = part.split()[0]
-        found.append(f"{word} {'cached' if 'Using cache' in part else 'made'}")
-    return found
+        actual_steps.append(f"{word} {'cached' if 'Using cache' in part else 'made'}")
+    return actual_steps
 
 
 def test_the_classic_stream(folder: Folder) -> None:
@@ -89,9 +89,9 @@ def test_quiet_prints_the_id_alone(folder: Folder) -> None:
 def test_a_second_build_uses_the_cache(folder: Folder) -> None:
     folder.write(Dockerfile="FROM busybox\nCOPY a /a\nRUN cat /a\nENV X=1\n", a="one")
     first = folder.ok()
-    again = folder.ok()
-    assert steps(again) == ["FROM made", "COPY cached", "RUN cached", "ENV cached"]
-    assert first.splitlines()[-1] == again.splitlines()[-1]
+    repeated = folder.ok()
+    assert steps(repeated) == ["FROM made", "COPY cached", "RUN cached", "ENV cached"]
+    assert first.splitlines()[-1] == repeated.splitlines()[-1]
 
 
 def test_a_changed_file_makes_every_later_step_again(folder: Folder) -> None:
@@ -199,8 +199,8 @@ def test_add_unpacks_a_tar_and_copy_does_not(folder: Folder) -> None:
     folder.write(Dockerfile="FROM busybox\nADD t.tgz /added/\nCOPY t.tgz /copied/\n")
     folder.path.joinpath("t.tgz").write_bytes(data.getvalue())
     folder.ok("-t", "tars")
-    shown = folder.lab.ok("run", "--rm", "tars", "sh", "-c", "cat /added/inside/file; ls /copied")
-    assert shown == "textt.tgz\n"
+    label = folder.lab.ok("run", "--rm", "tars", "sh", "-c", "cat /added/inside/file; ls /copied")
+    assert label == "textt.tgz\n"
     owner = folder.lab.ok("run", "--rm", "tars", "stat", "-c", "%u", "/added/inside/file")
     assert owner == "1234\n"
 
@@ -215,8 +215,8 @@ def test_dockerignore_and_wildcards(folder: Folder) -> None:
         },
     )  # fmt: skip
     folder.ok("-t", "ignore")
-    shown = folder.lab.ok("run", "--rm", "ignore", "sh", "-c", "pwd; ls; find all -type f | sort")
-    assert shown.split() == [
+    label = folder.lab.ok("run", "--rm", "ignore", "sh", "-c", "pwd; ls; find all -type f | sort")
+    assert label.split() == [
         "/w", "a.txt", "all", "b.txt", "c.md",
         "all/.dockerignore", "all/Dockerfile", "all/a.txt", "all/b.txt", "all/keep.log",
         "all/sub/c.md", "all/sub/long.md",
@@ -229,18 +229,18 @@ def test_owner_and_mode_of_copies(folder: Folder) -> None:
     )
     (folder.path / "f").chmod(0o644)
     folder.ok("-t", "owners")
-    shown = folder.lab.ok(
+    label = folder.lab.ok(
         "run", "--rm", "owners", "stat", "-c", "%n %u:%g %a", "/x/y", "/x/y/f", "/tmp", "/tmp/f"
     )
-    assert shown == "/x/y 12:34 755\n/x/y/f 12:34 640\n/tmp 0:0 1777\n/tmp/f 0:0 644\n"
+    assert label == "/x/y 12:34 755\n/x/y/f 12:34 640\n/tmp 0:0 1777\n/tmp/f 0:0 644\n"
     wrong = folder
     wrong.dockerfile("FROM busybox\nCOPY --chown=nobodyknows f /f\n")
-    done = wrong.run()
-    assert done.returncode == 1
-    assert "no such user: nobodyknows" in done.stderr
+    result = wrong.run()
+    assert result.returncode == 1
+    assert "no such user: nobodyknows" in result.stderr
 
 
-def test_what_a_step_says_on_stderr_is_red(folder: Folder) -> None:
+def test_stderr_of_a_step_is_red(folder: Folder) -> None:
     folder.dockerfile("FROM busybox\nRUN echo fine; echo oh >&2\n")
     output = folder.ok("--no-cache")
     assert "\nfine\n" in output
@@ -249,12 +249,13 @@ def test_what_a_step_says_on_stderr_is_red(folder: Folder) -> None:
 
 def test_a_failing_run_is_the_exit_code(folder: Folder) -> None:
     folder.dockerfile("FROM busybox\nRUN echo before; exit 37\nRUN echo after\n")
-    done = folder.run()
-    assert done.returncode == 37
-    assert "before" in done.stdout
-    assert "after\n" not in done.stdout.replace("RUN echo after\n", "")
+    result = folder.run()
+    assert result.returncode == 37
+    assert "before" in result.stdout
+    assert "after\n" not in result.stdout.replace("RUN echo after\n", "")
     assert (
-        "The command '/bin/sh -c echo before; exit 37' returned a non-zero code: 37" in done.stderr
+        "The command '/bin/sh -c echo before; exit 37' returned a non-zero code: 37"
+        in result.stderr
     )
     # What it left can be looked into, until it is removed.
     assert folder.lab.ok("ps", "-a", "--format", "{{.Status}}").startswith("Exited (37)")
@@ -284,11 +285,11 @@ def test_a_failing_run_is_the_exit_code(folder: Folder) -> None:
         ("\n", "the Dockerfile (Dockerfile) cannot be empty"),
     ],
 )
-def test_mistakes_are_told_in_dockers_words(folder: Folder, text: str, message: str) -> None:
+def test_errors_have_dockers_messages(folder: Folder, text: str, message: str) -> None:
     folder.dockerfile(text)
-    done = folder.run()
-    assert done.returncode == 1
-    assert message in done.stderr
+    result = folder.run()
+    assert result.returncode == 1
+    assert message in result.stderr
 
 
 def test_a_dockerfile_from_standard_input(folder: Folder) -> None:
@@ -299,14 +300,14 @@ def test_a_dockerfile_from_standard_input(folder: Folder) -> None:
 
 def test_a_dockerfile_from_standard_input_for_a_folder(folder: Folder) -> None:
     folder.write(f="here\n")
-    done = folder.lab.docker(
+    result = folder.lab.docker(
         "build", "-t", "piped", "-f", "-", str(folder.path), given="FROM busybox\nCOPY f /f\n"
     )
-    assert done.returncode == 0, done.stderr
+    assert result.returncode == 0, result.stderr
     assert folder.lab.ok("run", "--rm", "piped", "cat", "/f") == "here\n"
 
 
-def test_steps_are_shown_as_they_were_typed_and_overruled_checks_are_told(folder: Folder) -> None:
+def test_steps_are_shown_as_typed_and_skipped_checks_are_reported(folder: Folder) -> None:
     folder.dockerfile("from busybox\nHEALTHCHECK CMD true\nhealthcheck  NONE\nRUN   true\n")
     output = folder.ok("--no-cache")
     for line in ("1/4 : from busybox", "3/4 : healthcheck  NONE", "4/4 : RUN   true"):
@@ -326,10 +327,10 @@ def test_heredocs_and_mounts_of_run(folder: Folder) -> None:
     )
     folder.ok("-t", "mounts", "--no-cache")
     folder.ok("-t", "mounts", "--no-cache")
-    shown = folder.lab.ok(
+    label = folder.lab.ok(
         "run", "--rm", "mounts", "sh", "-c", "cat /one /two /three /count /copied; ls -d /[lc]*"
     )
-    assert shown == "one\ntwo\nthree \n2\nlent\n/copied\n/count\n"
+    assert label == "one\ntwo\nthree \n2\nlent\n/copied\n/count\n"
     assert "Total reclaimed space: 4B" in folder.lab.ok("builder", "prune", "-f")
 
 
@@ -337,8 +338,8 @@ def test_habits_that_docker_allows_work_and_are_warned_of(folder: Folder) -> Non
     folder.dockerfile("FROM busybox\nWORKDIR /srv\nVOLUME data\nEXPOSE 8080:80 53/udp\n")
     output = folder.ok("-t", "habits")
     assert "[Warning] line 4: EXPOSE takes only container ports" in output
-    shown = folder.lab.ok("image", "inspect", "-f", "{{json .Config.ExposedPorts}}", "habits")
-    assert json.loads(shown) == {"80/tcp": {}, "53/udp": {}}
+    label = folder.lab.ok("image", "inspect", "-f", "{{json .Config.ExposedPorts}}", "habits")
+    assert json.loads(label) == {"80/tcp": {}, "53/udp": {}}
     assert " /data " in folder.lab.ok("run", "--rm", "habits", "grep", "/data", "/proc/mounts")
 
 
@@ -349,9 +350,9 @@ def test_history_and_configuration(folder: Folder) -> None:
         'SHELL ["/bin/ash", "-c"]\nONBUILD RUN echo child\nENTRYPOINT ["top", "-b"]\n'
     )
     folder.ok("-t", "configured", "--label", "c=it's")
-    found = json.loads(folder.lab.ok("image", "inspect", "configured"))[0]
-    config = found["Config"]
-    assert found["Author"] == "Ada"
+    details = json.loads(folder.lab.ok("image", "inspect", "configured"))[0]
+    config = details["Config"]
+    assert details["Author"] == "Ada"
     assert set(config["ExposedPorts"]) == {"80/tcp", "53/udp"}
     assert set(config["Volumes"]) == {"/a", "/b"}
     assert (config["User"], config["WorkingDir"], config["StopSignal"]) == ("5:6", "/w", "SIGINT")
@@ -431,9 +432,9 @@ def test_a_daemon_killed_in_a_build_finds_and_removes_what_ran(folder: Folder) -
 def test_run_is_on_the_network_that_is_asked_for(lab: Lab) -> None:
     lab.ok("network", "create", "for-builds")
     show = "RUN ip route | grep default; echo end"
-    for words, expected in (((), " via 172.17.0.1 "), (("--network", "for-builds"), " via 172.")):
+    for args, expected in (((), " via 172.17.0.1 "), (("--network", "for-builds"), " via 172.")):
         text = f"FROM busybox\n{show}\n"
-        out = lab.ok("build", "--no-cache", *words, "-", given=text)
+        out = lab.ok("build", "--no-cache", *args, "-", given=text)
         assert expected in out
     assert " via " not in lab.ok("build", "--no-cache", "--network", "none", "-", given=text)
     refused = lab.docker("build", "--no-cache", "--network", "nosuch", "-", given=text)
@@ -447,9 +448,9 @@ def test_cache_mounts_are_counted_and_pruned(lab: Lab) -> None:
     text = f"FROM busybox\n{fill.format('one', 100)}{fill.format('two', 10)}"
     lab.ok("build", "--no-cache", "-", given=text)
     _, usage = lab.request("GET", "/v1.50/system/df")
-    found = {row["Description"]: row["Size"] for row in usage["BuildCache"]}
-    assert found["cached mount one"] == 102400
-    assert found["cached mount two"] == 10240
+    sizes = {row["Description"]: row["Size"] for row in usage["BuildCache"]}
+    assert sizes["cached mount one"] == 102400
+    assert sizes["cached mount two"] == 10240
     out = lab.ok("builder", "prune", "-f", "--filter", "description=two")
     assert out.endswith("Total reclaimed space: 10.24kB\n")
     status, _ = lab.request("POST", "/v1.50/build/prune?filters=%7B%22nope%22%3A%5B%221%22%5D%7D")
@@ -473,21 +474,21 @@ def test_a_secret_is_lent_to_one_step_and_stays_nowhere(
         'RUN --mount=type=secret,id=TOKEN,env=T echo "($T)" && ! ls /run/secrets\n'
         "RUN --mount=type=secret,id=pw,required=true --mount=type=secret,id=no true\n"
     )
-    words = ["build", "-t", "told", "--secret", f"id=pw,src={tmp_path}/password"]
-    code, out, err = _ours(lab, [*words, "--secret", "id=TOKEN", str(tmp_path)], "")
+    args = ["build", "-t", "told", "--secret", f"id=pw,src={tmp_path}/password"]
+    code, out, err = _ours(lab, [*args, "--secret", "id=TOKEN", str(tmp_path)], "")
     assert (code, err) == (0, "")
     assert "sesame" in out
     assert "(from the environment)" in out
-    kept = lab.folder / "told.tar"
-    lab.ok("save", "-o", str(kept), "told")
-    assert b"sesame" not in kept.read_bytes()
+    archive = lab.folder / "told.tar"
+    lab.ok("save", "-o", str(archive), "told")
+    assert b"sesame" not in archive.read_bytes()
     assert "sesame" not in lab.ok("history", "--no-trunc", "told")
     assert "sesame" not in lab.paths.daemon_log.read_text()
     assert lab.docker("run", "--rm", "told", "test", "-e", "/run").returncode == 1
 
 
 @pytest.mark.parametrize(
-    ("step", "code", "said", "hint"),
+    ("step", "code", "message", "hint"),
     [
         (
             "RUN echo so; exit 7", 7, "returned a non-zero code: 7",
@@ -503,7 +504,7 @@ def test_a_secret_is_lent_to_one_step_and_stays_nowhere(
     ],
 )  # fmt: skip
 def test_a_failed_step_is_found_in_the_dockerfile(
-    lab: Lab, tmp_path: Path, step: str, code: int, said: str, hint: str
+    lab: Lab, tmp_path: Path, step: str, code: int, message: str, hint: str
 ) -> None:
     (tmp_path / "Dockerfile").write_text(f"FROM busybox\n\n# why\n{step}\n")
     hints: list[str] = []
@@ -511,8 +512,8 @@ def test_a_failed_step_is_found_in_the_dockerfile(
     surface.hint = hints.append  # type: ignore[attr-defined]
     client = Client(f"unix://{lab.paths.docker_socket}")
     with contextlib.closing(client):
-        done = main(["build", str(tmp_path)], client=client, surface=surface, cwd=tmp_path)
-    assert done == code
+        result = main(["build", str(tmp_path)], client=client, surface=surface, cwd=tmp_path)
+    assert result == code
     assert ("so\n" in surface.stdout) == (code == 7)
-    assert said in surface.stderr
+    assert message in surface.stderr
     assert hints == [hint]

@@ -40,7 +40,7 @@ def test_images_lists_what_was_pulled(lab: Lab) -> None:
 
 
 @pytest.mark.parametrize(
-    ("words", "stdout", "code"),
+    ("args", "stdout", "code"),
     [
         (("busybox", "echo", "hello"), "hello\n", 0),
         (("busybox", "true"), "", 0),
@@ -56,27 +56,27 @@ def test_images_lists_what_was_pulled(lab: Lab) -> None:
     ],
 )
 def test_run_in_the_foreground(
-    clean_lab: Lab, words: tuple[str, ...], stdout: str, code: int
+    clean_lab: Lab, args: tuple[str, ...], stdout: str, code: int
 ) -> None:
-    done = clean_lab.docker("run", "--rm", *words)
-    assert (done.stdout, done.returncode) == (stdout, code), done.stderr + clean_lab.log()
+    result = clean_lab.docker("run", "--rm", *args)
+    assert (result.stdout, result.returncode) == (stdout, code), result.stderr + clean_lab.log()
     assert clean_lab.ok("ps", "-aq") == ""
 
 
 def test_stdout_and_stderr_arrive_apart(clean_lab: Lab) -> None:
-    done = clean_lab.docker(
+    result = clean_lab.docker(
         "run", "--rm", "--network", "none", "busybox", "sh", "-c", "echo out; echo err >&2"
     )
-    assert (done.stdout, done.stderr) == ("out\n", "err\n")
+    assert (result.stdout, result.stderr) == ("out\n", "err\n")
 
 
 def test_much_output_arrives_whole(clean_lab: Lab) -> None:
-    done = clean_lab.docker("run", "--rm", "busybox", "seq", "1", "200000")
-    assert done.stdout == "".join(f"{n}\n" for n in range(1, 200001))
+    result = clean_lab.docker("run", "--rm", "busybox", "seq", "1", "200000")
+    assert result.stdout == "".join(f"{n}\n" for n in range(1, 200001))
 
 
 @pytest.mark.parametrize(
-    ("words", "code", "sentence"),
+    ("args", "code", "sentence"),
     [
         (("busybox", "no-such-command"), 127, "executable file not found in $PATH"),
         (("busybox", "/etc/passwd"), 126, "permission denied"),
@@ -86,19 +86,19 @@ def test_much_output_arrives_whole(clean_lab: Lab) -> None:
     ],
 )
 def test_run_that_cannot_be(
-    clean_lab: Lab, words: tuple[str, ...], code: int, sentence: str
+    clean_lab: Lab, args: tuple[str, ...], code: int, sentence: str
 ) -> None:
-    done = clean_lab.docker("run", "--rm", *words)
-    assert done.returncode == code, done.stderr
-    assert sentence in done.stderr
+    result = clean_lab.docker("run", "--rm", *args)
+    assert result.returncode == code, result.stderr
+    assert sentence in result.stderr
 
 
 def test_a_missing_image_is_pulled_by_run(clean_lab: Lab) -> None:
     clean_lab.ok("rmi", "-f", "busybox")
-    done = clean_lab.docker("run", "--rm", "busybox", "echo", "hi")
-    assert (done.returncode, done.stdout) == (0, "hi\n"), done.stderr
-    assert "Unable to find image 'busybox:latest' locally" in done.stderr
-    assert "Status: Downloaded newer image for busybox:latest" in done.stderr
+    result = clean_lab.docker("run", "--rm", "busybox", "echo", "hi")
+    assert (result.returncode, result.stdout) == (0, "hi\n"), result.stderr
+    assert "Unable to find image 'busybox:latest' locally" in result.stderr
+    assert "Status: Downloaded newer image for busybox:latest" in result.stderr
 
 
 def test_stdin_reaches_the_container_and_its_end_too(clean_lab: Lab) -> None:
@@ -192,9 +192,9 @@ def test_pause_top_rename_diff_and_restart(clean_lab: Lab) -> None:
 
 def test_a_name_in_use_is_a_conflict(clean_lab: Lab) -> None:
     clean_lab.ok("create", "--name", "web", "busybox")
-    done = clean_lab.docker("run", "--name", "web", "busybox")
-    assert done.returncode == 125
-    assert 'Conflict. The container name "/web" is already in use by container' in done.stderr
+    result = clean_lab.docker("run", "--name", "web", "busybox")
+    assert result.returncode == 125
+    assert 'Conflict. The container name "/web" is already in use by container' in result.stderr
 
 
 def test_create_and_start_with_attached_output(clean_lab: Lab) -> None:
@@ -210,7 +210,7 @@ def test_wait_prints_each_exit_code(clean_lab: Lab) -> None:
     assert clean_lab.ok("wait", "first", "second") == "3\n0\n"
 
 
-def test_events_tell_a_containers_story(clean_lab: Lab) -> None:
+def test_events_follow_a_containers_lifecycle(clean_lab: Lab) -> None:
     since = str(time.time())
     clean_lab.ok("run", "--rm", "--name", "story", "busybox", "true")
     text = clean_lab.ok(
@@ -231,17 +231,17 @@ def test_prune_removes_what_has_ended(clean_lab: Lab) -> None:
 
 def test_inspect_finds_objects_of_every_kind_and_says_when_there_is_none(lab: Lab) -> None:
     assert lab.ok("inspect", "-f", "{{.Driver}}", "none") == "null\n"
-    done = lab.docker("inspect", "nothing-of-that-name")
-    assert done.returncode == 1
-    assert "No such object: nothing-of-that-name" in done.stderr
+    result = lab.docker("inspect", "nothing-of-that-name")
+    assert result.returncode == 1
+    assert "No such object: nothing-of-that-name" in result.stderr
 
 
 def test_the_list_of_networks_is_true(lab: Lab) -> None:
     names = lab.ok("network", "ls", "--format", "{{.Name}} {{.Driver}}").splitlines()
     assert {"host host", "none null"} <= set(names)
-    done = lab.docker("network", "rm", "none")
-    assert done.returncode == 1
-    assert "none is a pre-defined network and cannot be removed" in done.stderr
+    result = lab.docker("network", "rm", "none")
+    assert result.returncode == 1
+    assert "none is a pre-defined network and cannot be removed" in result.stderr
 
 
 def test_volumes_outlive_their_containers(clean_lab: Lab) -> None:
@@ -278,9 +278,9 @@ def test_images_and_containers_leave_and_enter_as_archives(clean_lab: Lab, tmp_p
     lab.ok("run", "--name", "made", "busybox", "sh", "-c", "echo mine > /mine")
     lab.ok("export", "-o", str(tmp_path / "tree.tar"), "made")
     with tarfile.open(tmp_path / "tree.tar") as tree:
-        found = tree.extractfile("mine")
-        assert found is not None
-        assert found.read() == b"mine\n"
+        file = tree.extractfile("mine")
+        assert file is not None
+        assert file.read() == b"mine\n"
 
 
 def test_stats_of_a_running_container(clean_lab: Lab) -> None:
@@ -340,12 +340,12 @@ def test_the_detach_keys_leave_the_container_running(clean_lab: Lab) -> None:
 
 def test_inspect_has_the_shape_that_templates_expect(clean_lab: Lab) -> None:
     clean_lab.ok("run", "-d", "--name", "seen", "-e", "A=b", "busybox", "sleep", "1d")
-    [found] = json.loads(clean_lab.ok("inspect", "seen"))
-    assert "A=b" in found["Config"]["Env"]
-    assert found["State"]["Pid"] > 1
-    assert found["HostConfig"]["RestartPolicy"]["Name"] == "no"
+    [details] = json.loads(clean_lab.ok("inspect", "seen"))
+    assert "A=b" in details["Config"]["Env"]
+    assert details["State"]["Pid"] > 1
+    assert details["HostConfig"]["RestartPolicy"]["Name"] == "no"
     for key in ("Id", "Created", "Path", "Args", "Image", "Name", "GraphDriver", "Mounts"):
-        assert key in found
+        assert key in details
 
 
 def _until(holds: object, timeout_s: float = 20) -> None:
@@ -366,7 +366,7 @@ def _read_until(descriptor: int, ending: bytes, timeout_s: float = 20) -> bytes:
     return data
 
 
-def test_what_cannot_be_held_to_is_refused_by_name(clean_lab: Lab) -> None:
+def test_an_unenforceable_limit_is_refused_by_name(clean_lab: Lab) -> None:
     refused = clean_lab.docker("run", "--uts", "host", "--hostname", "x", "busybox", "true")
     assert refused.returncode == 125
     assert "conflicting options: hostname and the UTS mode" in refused.stderr
@@ -388,6 +388,6 @@ def test_a_privileged_container_has_the_machines_devices(clean_lab: Lab) -> None
 def test_to_resize_what_has_no_terminal_is_no_mistake(clean_lab: Lab) -> None:
     clean_lab.ok("run", "-d", "--name", "c1", "busybox", "sleep", "1d")
     assert clean_lab.request("POST", "/containers/c1/resize?h=3&w=4")[0] == 200
-    made = clean_lab.request("POST", "/containers/c1/exec", {"Cmd": ["sleep", "1d"]})[1]
-    clean_lab.request("POST", f"/exec/{made['Id']}/start", {"Detach": True})
-    assert clean_lab.request("POST", f"/exec/{made['Id']}/resize?h=3&w=4")[0] == 200
+    created = clean_lab.request("POST", "/containers/c1/exec", {"Cmd": ["sleep", "1d"]})[1]
+    clean_lab.request("POST", f"/exec/{created['Id']}/start", {"Detach": True})
+    assert clean_lab.request("POST", f"/exec/{created['Id']}/resize?h=3&w=4")[0] == 200

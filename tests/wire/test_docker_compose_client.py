@@ -42,9 +42,9 @@ class Older:
         self.lab = lab
         self.folder = folder
 
-    def __call__(self, *words: str) -> str:
-        done = subprocess.run(
-            ["docker-compose", *words],
+    def __call__(self, *args: str) -> str:
+        result = subprocess.run(
+            ["docker-compose", *args],
             cwd=self.folder,
             env={**self.lab.env, "PYTHONPATH": ""},
             stdin=subprocess.DEVNULL,
@@ -53,8 +53,8 @@ class Older:
             timeout=120,
             check=False,
         )
-        assert done.returncode == 0, f"{words}: {done.stdout}{done.stderr}{self.lab.log()}"
-        return done.stdout
+        assert result.returncode == 0, f"{args}: {result.stdout}{result.stderr}{self.lab.log()}"
+        return result.stdout
 
 
 @pytest.fixture

@@ -29,9 +29,9 @@ def box(clean_lab: Lab, request: pytest.FixtureRequest) -> str:
 
 def read(lab: Lab, name: str, path: str) -> str:
     """The file's text, wherever it is mounted."""
-    done = lab.docker("cp", f"{name}:{path}", "-")
-    assert done.returncode == 0, done.stderr
-    with tarfile.open(fileobj=io.BytesIO(done.stdout.encode("latin-1"))) as tar:
+    result = lab.docker("cp", f"{name}:{path}", "-")
+    assert result.returncode == 0, result.stderr
+    with tarfile.open(fileobj=io.BytesIO(result.stdout.encode("latin-1"))) as tar:
         member = tar.next()
         assert member is not None
         file = tar.extractfile(member)
@@ -87,12 +87,12 @@ def test_a_volume_is_seen_where_the_container_sees_it(
 
 
 def test_the_stat_header_says_what_a_path_is(clean_lab: Lab, box: str) -> None:
-    status, found = head(clean_lab, box, "/etc")
-    assert (status, found["name"], found["mode"]) == (200, "etc", 0x80000000 | 0o755)
-    status, found = head(clean_lab, box, "/etc/mtab")
-    assert found["name"] == "mtab"
-    assert found["linkTarget"] in ("/proc/mounts", "/proc/self/mounts")
-    assert int(str(found["mode"])) & 1 << 27
+    status, path_stat = head(clean_lab, box, "/etc")
+    assert (status, path_stat["name"], path_stat["mode"]) == (200, "etc", 0x80000000 | 0o755)
+    status, path_stat = head(clean_lab, box, "/etc/mtab")
+    assert path_stat["name"] == "mtab"
+    assert path_stat["linkTarget"] in ("/proc/mounts", "/proc/self/mounts")
+    assert int(str(path_stat["mode"])) & 1 << 27
     assert head(clean_lab, box, "/nowhere")[0] == 404
     assert head(clean_lab, "nobody", "/etc")[0] == 404
 
@@ -100,9 +100,9 @@ def test_the_stat_header_says_what_a_path_is(clean_lab: Lab, box: str) -> None:
 def test_a_missing_path_and_a_file_as_folder_have_dockers_sentences(
     clean_lab: Lab, box: str, tmp_path: Path
 ) -> None:
-    done = clean_lab.docker("cp", f"{box}:/nowhere", str(tmp_path))
-    assert done.returncode == 1
-    assert f"Could not find the file /nowhere in container {box}" in done.stderr
+    result = clean_lab.docker("cp", f"{box}:/nowhere", str(tmp_path))
+    assert result.returncode == 1
+    assert f"Could not find the file /nowhere in container {box}" in result.stderr
     status, answer = clean_lab.request("PUT", f"/containers/{box}/archive?path=/etc/passwd")
     assert (status, answer["message"]) == (400, "extraction point is not a directory")
 
@@ -143,17 +143,15 @@ def test_a_folder_is_not_replaced_by_a_file_nor_a_file_by_a_folder(
     assert "cannot overwrite directory" in text
 
 
-def test_what_is_read_only_in_the_container_is_read_only_here(
-    clean_lab: Lab, tmp_path: Path
-) -> None:
+def test_read_only_mounts_refuse_copies(clean_lab: Lab, tmp_path: Path) -> None:
     (tmp_path / "f").write_text("x")
     clean_lab.ok("volume", "create", "kept")
     clean_lab.ok("create", "--name", "ro", "--read-only", "-v", "kept:/kept:ro", "busybox", "true")
-    done = clean_lab.docker("cp", str(tmp_path / "f"), "ro:/etc/f")
-    assert done.returncode == 1
-    assert "container rootfs is marked read-only" in done.stderr
-    done = clean_lab.docker("cp", str(tmp_path / "f"), "ro:/kept/f")
-    assert "mounted volume is marked read-only" in done.stderr
+    result = clean_lab.docker("cp", str(tmp_path / "f"), "ro:/etc/f")
+    assert result.returncode == 1
+    assert "container rootfs is marked read-only" in result.stderr
+    result = clean_lab.docker("cp", str(tmp_path / "f"), "ro:/kept/f")
+    assert "mounted volume is marked read-only" in result.stderr
     clean_lab.ok("rm", "ro")
     clean_lab.ok("volume", "rm", "kept")
 
@@ -179,10 +177,10 @@ def test_copying_to_a_stopped_container_leaves_no_process_behind(
 def test_all_of_a_running_container_is_copied_without_the_kernels_own_files(lab: Lab) -> None:
     lab.ok("run", "-d", "--name", "whole", "busybox", "sh", "-c", "echo 1 > /own; sleep 1d")
     for path in ("whole:/", "whole:/."):
-        done = subprocess.run(
+        result = subprocess.run(
             ["docker", "cp", path, "-"], env=lab.env, capture_output=True, timeout=60, check=True
         )
-        with tarfile.open(fileobj=io.BytesIO(done.stdout)) as tar:
+        with tarfile.open(fileobj=io.BytesIO(result.stdout)) as tar:
             names = {name.removeprefix("./").strip("/") for name in tar.getnames()}
         assert {"own", "proc", "sys", "dev", "etc/passwd"} <= names
         assert not [name for name in names if name.startswith(("proc/", "sys/", "dev/"))]

@@ -106,10 +106,12 @@ def test_details_show_labels_environment_and_tag(clean_lab: Lab) -> None:
 
 
 def test_the_driver_none_keeps_nothing(clean_lab: Lab) -> None:
-    done = clean_lab.docker("run", "--name", "c1", "--log-driver", "none", "busybox", "echo", "hi")
-    assert done.stdout == "hi\n"
-    done = clean_lab.docker("logs", "c1")
-    assert "configured logging driver does not support reading" in done.stderr
+    result = clean_lab.docker(
+        "run", "--name", "c1", "--log-driver", "none", "busybox", "echo", "hi"
+    )
+    assert result.stdout == "hi\n"
+    result = clean_lab.docker("logs", "c1")
+    assert "configured logging driver does not support reading" in result.stderr
     assert not list(container_folder(clean_lab, "c1").glob("*.log"))
 
 
@@ -135,9 +137,9 @@ def test_the_driver_none_keeps_nothing(clean_lab: Lab) -> None:
 def test_options_that_mean_nothing_are_refused(
     clean_lab: Lab, options: list[str], message: str
 ) -> None:
-    done = clean_lab.docker("create", *options, "busybox", "true")
-    assert done.returncode == 1
-    assert message in done.stderr
+    result = clean_lab.docker("create", *options, "busybox", "true")
+    assert result.returncode == 1
+    assert message in result.stderr
     assert clean_lab.ok("ps", "-aq") == ""
 
 
@@ -150,11 +152,11 @@ def test_syslog_lines_arrive_and_docker_logs_works_too(
         f"syslog-address=unixgram://{path}", "--log-opt", "tag=web", "--log-opt",
         "syslog-facility=local3", "busybox", "sh", "-c", "echo out; echo err >&2",
     )  # fmt: skip
-    found = sorted(server.recv(65536).decode() for _ in range(2))
+    messages = sorted(server.recv(65536).decode() for _ in range(2))
     # local3 is facility 19: 19 * 8 + 3 for errors, + 6 for output.
     form = r"<{}>\w{{3}} [ \d]\d \d\d:\d\d:\d\d web\[\d+\]: {}\n"
-    assert re.fullmatch(form.format(155, "err"), found[0])
-    assert re.fullmatch(form.format(158, "out"), found[1])
+    assert re.fullmatch(form.format(155, "err"), messages[0])
+    assert re.fullmatch(form.format(158, "out"), messages[1])
     assert clean_lab.docker("logs", "c1").stdout == "out\n"
     assert clean_lab.ok("inspect", "-f", "{{.LogPath}}|{{.HostConfig.LogConfig.Type}}", "c1") == (
         "|syslog\n"
@@ -194,15 +196,15 @@ def test_journald_gets_fields_of_its_own_protocol(
 
 
 def test_a_container_does_not_start_without_its_log_service(clean_lab: Lab, tmp_path: Path) -> None:
-    done = clean_lab.docker(
+    result = clean_lab.docker(
         "run", "--name", "c1", "--log-driver", "syslog", "--log-opt",
         f"syslog-address=unixgram://{tmp_path}/none", "busybox", "true",
     )  # fmt: skip
-    assert done.returncode == 127  # the client reads "no such file or directory" so
-    assert "failed to initialize logging driver: dial unixgram" in done.stderr
+    assert result.returncode == 127  # the client reads "no such file or directory" so
+    assert "failed to initialize logging driver: dial unixgram" in result.stderr
 
 
-def test_what_was_printed_while_no_daemon_ran_is_forwarded_later(
+def test_output_written_while_the_daemon_was_down_is_forwarded_later(
     receiver: tuple[socket.socket, Path],
 ) -> None:
     if shutil.which("docker") is None:
@@ -250,11 +252,11 @@ def test_daemon_json_sets_the_driver_and_shows_in_info(tmp_path: Path) -> None:
         lab.start()
         lab.ok("pull", "-q", "busybox")
         lab.ok("create", "--name", "c1", "busybox", "true")
-        found = json.loads(lab.ok("inspect", "-f", "{{json .HostConfig.LogConfig}}", "c1"))
-        assert found == {"Type": "local", "Config": {"max-size": "1m"}}
+        log_config = json.loads(lab.ok("inspect", "-f", "{{json .HostConfig.LogConfig}}", "c1"))
+        assert log_config == {"Type": "local", "Config": {"max-size": "1m"}}
         lab.ok("create", "--name", "c2", "--log-driver", "json-file", "busybox", "true")
-        found = json.loads(lab.ok("inspect", "-f", "{{json .HostConfig.LogConfig}}", "c2"))
-        assert found == {"Type": "json-file", "Config": {}}
+        log_config = json.loads(lab.ok("inspect", "-f", "{{json .HostConfig.LogConfig}}", "c2"))
+        assert log_config == {"Type": "json-file", "Config": {}}
         info = json.loads(lab.ok("info", "-f", "{{json .}}"))
         assert info["LoggingDriver"] == "local"
         assert info["Labels"] == ["room=12"]
@@ -262,7 +264,7 @@ def test_daemon_json_sets_the_driver_and_shows_in_info(tmp_path: Path) -> None:
         assert info["RegistryConfig"]["IndexConfigs"]["reg.lab:5000"]["Secure"] is False
         assert info["DefaultAddressPools"] == [{"Base": "10.9.0.0/16", "Size": 24}]
         lab.ok("network", "create", "mine")
-        found = json.loads(lab.ok("network", "inspect", "-f", "{{json .IPAM.Config}}", "mine"))
-        assert found[0]["Subnet"].startswith("10.9.")
+        log_config = json.loads(lab.ok("network", "inspect", "-f", "{{json .IPAM.Config}}", "mine"))
+        assert log_config[0]["Subnet"].startswith("10.9.")
         lab.ok("network", "rm", "mine")
         lab.ok("rm", "c1", "c2")

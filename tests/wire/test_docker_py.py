@@ -38,9 +38,9 @@ def test_a_failing_command_raises_with_its_code(client: Any) -> None:
 
 
 def test_lists_take_filters_as_lists(client: Any) -> None:
-    made = client.containers.create("busybox", "true", labels={"colour": "blue"})
+    created = client.containers.create("busybox", "true", labels={"colour": "blue"})
     client.containers.create("busybox", "true")
-    assert client.containers.list(all=True, filters={"label": ["colour=blue"]}) == [made]
+    assert client.containers.list(all=True, filters={"label": ["colour=blue"]}) == [created]
 
 
 def test_exec_streams_and_exit_codes(client: Any) -> None:
@@ -75,13 +75,13 @@ def test_logs_wait_stats_top_and_events(client: Any) -> None:
     assert slow.top()["Processes"]
     events = client.events(decode=True, filters={"container": [slow.id]})
     slow.kill()
-    seen = []
+    observed = []
     for event in events:
-        seen.append(event["Action"])
-        if "die" in seen:
+        observed.append(event["Action"])
+        if "die" in observed:
             break
     events.close()
-    assert seen[0] == "kill"
+    assert observed[0] == "kill"
 
 
 def test_images_are_objects_with_tags(client: Any) -> None:

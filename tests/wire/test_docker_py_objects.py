@@ -72,14 +72,16 @@ def test_volumes_are_objects(client: Any) -> None:
 
 def test_networks_are_objects(client: Any) -> None:
     network = client.networks.create("meet", driver="bridge")
-    one = client.containers.run("busybox", ["sleep", "1d"], detach=True, network="meet", name="one")
-    code, _ = one.exec_run(["ping", "-c", "1", "-W", "5", "one"])
+    container = client.containers.run(
+        "busybox", ["sleep", "1d"], detach=True, network="meet", name="one"
+    )
+    code, _ = container.exec_run(["ping", "-c", "1", "-W", "5", "one"])
     assert code == 0
     network.reload()
-    assert one in network.containers
-    network.disconnect(one)
-    network.connect(one, aliases=["uno"])
-    one.remove(force=True)
+    assert container in network.containers
+    network.disconnect(container)
+    network.connect(container, aliases=["uno"])
+    container.remove(force=True)
     network.remove()
 
 
@@ -89,8 +91,8 @@ def test_a_stream_of_stats_goes_on(client: Any) -> None:
     samples = [next(stream) for _ in range(3)]
     assert all(sample["id"] == box.id for sample in samples)
     assert samples[2]["precpu_stats"]["system_cpu_usage"] > 0
-    one = box.stats(stream=False)
-    assert 0 < one["memory_stats"]["usage"] < one["memory_stats"]["limit"]
+    current_sample = box.stats(stream=False)
+    assert 0 < current_sample["memory_stats"]["usage"] < current_sample["memory_stats"]["limit"]
     stream.close()
 
 
@@ -105,9 +107,9 @@ def test_logs_are_followed_line_by_line(client: Any) -> None:
 
 def test_events_arrive_while_they_happen(client: Any) -> None:
     stream = client.events(decode=True, filters={"type": "container", "label": ["x=y"]})
-    made: list[str] = []
+    created: list[str] = []
     worker = threading.Thread(
-        target=lambda: made.append(
+        target=lambda: created.append(
             client.containers.run("busybox", "true", labels={"x": "y"}, detach=True).id
         )
     )
@@ -124,22 +126,22 @@ def test_events_arrive_while_they_happen(client: Any) -> None:
     assert "start" in actions
 
 
-def test_detaching_and_resizing_are_told(client: Any, clean_lab: Lab) -> None:
+def test_detach_and_resize_emit_events(client: Any, clean_lab: Lab) -> None:
     box = client.containers.run("busybox", ["cat"], detach=True, tty=True, stdin_open=True)
     box.resize(height=30, width=100)
     socket = box.attach_socket(params={"stdin": 1, "stdout": 1, "stream": 1})
     socket._sock.sendall(b"\x10\x11")
-    wanted = {"attach", "detach", "resize"}
+    expected = {"attach", "detach", "resize"}
     stream = client.events(
         decode=True, since=1, until=int(time.time()) + 20, filters={"container": [box.id]}
     )
     for event in stream:
-        wanted.discard(event["Action"])
-        if not wanted:
+        expected.discard(event["Action"])
+        if not expected:
             break
     stream.close()
     socket.close()
-    assert not wanted
+    assert not expected
     assert clean_lab.ok("inspect", "-f", "{{.State.Running}}", box.id) == "true\n"
 
 

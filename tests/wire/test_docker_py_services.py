@@ -30,15 +30,15 @@ def client(lab: Lab) -> Iterator[Any]:
 
 
 def create(client: Any, name: str, **more: Any) -> Any:
-    wanted = {"command": ["sleep", "1d"], "stop_grace_period": 10**8, **more}
-    return client.services.create("busybox", name=name, **wanted)
+    expected = {"command": ["sleep", "1d"], "stop_grace_period": 10**8, **more}
+    return client.services.create("busybox", name=name, **expected)
 
 
-def change(thing: Any, act: Callable[[], Any]) -> None:
+def change(obj: Any, act: Callable[[], Any]) -> None:
     """Act on the newest version: the swarm itself writes down things about it now and then."""
 
     def acted() -> bool:
-        thing.reload()
+        obj.reload()
         try:
             return bool(act())
         except docker.errors.APIError as error:
@@ -50,8 +50,8 @@ def change(thing: Any, act: Callable[[], Any]) -> None:
 
 
 def states(service: Any) -> list[str]:
-    found = service.tasks(filters={"desired-state": "running"})
-    return [task["Status"]["State"] for task in found]
+    tasks = service.tasks(filters={"desired-state": "running"})
+    return [task["Status"]["State"] for task in tasks]
 
 
 def test_a_swarm_is_an_object_that_can_be_changed(client: Any) -> None:
@@ -119,7 +119,7 @@ def test_a_service_is_published_checked_and_limited(client: Any) -> None:
     assert container.ports["80/tcp"][0]["HostPort"] == "18083"
 
 
-def test_secrets_and_configs_are_kept_until_nobody_needs_them(client: Any) -> None:
+def test_secrets_and_configs_in_use_cannot_be_removed(client: Any) -> None:
     secret = client.secrets.create(name="key", data=b"hush", labels={"a": "b"})
     config = client.configs.create(name="conf", data=b"plain")
     assert client.secrets.get(secret.id).name == "key"
@@ -135,13 +135,13 @@ def test_secrets_and_configs_are_kept_until_nobody_needs_them(client: Any) -> No
     assert client.secrets.list() == client.configs.list() == []
 
 
-def test_what_is_not_there_is_not_found(client: Any) -> None:
+def test_missing_objects_are_not_found(client: Any) -> None:
     for kind in (client.services, client.nodes, client.secrets, client.configs):
         with pytest.raises(docker.errors.NotFound):
             kind.get("nope")
 
 
-def test_a_swarm_begins_as_it_is_told(lab: Lab) -> None:
+def test_swarm_init_applies_its_options(lab: Lab) -> None:
     """Settings of the request and of the specification, with a lock and a way out."""
     client = docker.APIClient(base_url=f"unix://{lab.paths.docker_socket}", timeout=60)
     spec = client.create_swarm_spec(
@@ -155,13 +155,13 @@ def test_a_swarm_begins_as_it_is_told(lab: Lab) -> None:
         data_path_port=4790,
     )
     try:
-        found = client.inspect_swarm()
-        assert found["DefaultAddrPool"] == ["172.30.0.0/16", "172.31.0.0/16"]
-        assert (found["SubnetSize"], found["DataPathPort"]) == (27, 4790)
-        assert found["Spec"]["Raft"]["SnapshotInterval"] == 5000
-        assert found["Spec"]["CAConfig"]["NodeCertExpiry"] == 7200 * 10**9
+        details = client.inspect_swarm()
+        assert details["DefaultAddrPool"] == ["172.30.0.0/16", "172.31.0.0/16"]
+        assert (details["SubnetSize"], details["DataPathPort"]) == (27, 4790)
+        assert details["Spec"]["Raft"]["SnapshotInterval"] == 5000
+        assert details["Spec"]["CAConfig"]["NodeCertExpiry"] == 7200 * 10**9
         before = client.get_unlock_key()["UnlockKey"]
-        version = found["Version"]["Index"]
+        version = details["Version"]["Index"]
         assert client.update_swarm(version=version, rotate_manager_unlock_key=True)
         assert client.get_unlock_key()["UnlockKey"] not in ("", before)
         with pytest.raises(docker.errors.APIError, match="participating as a manager") as refused:
@@ -214,14 +214,16 @@ def test_a_task_has_the_files_names_and_rights_of_its_service(client: Any) -> No
     until(lambda: states(service) == ["running"])
     (container,) = client.containers.list(filters={"name": "full"})
 
-    def said(words: str) -> str:
-        return str(container.exec_run(["sh", "-c", words]).output.decode().strip())
+    def exec_output(message: str) -> str:
+        return str(container.exec_run(["sh", "-c", message]).output.decode().strip())
 
-    assert said("cat /run/secrets/key; stat -c ' %u %a' /run/secrets/key") == "schlüssel 7 440"
-    assert said("cat /etc/conf") == "plain"
-    assert "192.0.2.7" in said("grep db.test /etc/hosts")
-    assert said("cat /proc/sys/net/core/somaxconn") == "321"
-    assert "2001" in said("id -G")
+    assert (
+        exec_output("cat /run/secrets/key; stat -c ' %u %a' /run/secrets/key") == "schlüssel 7 440"
+    )
+    assert exec_output("cat /etc/conf") == "plain"
+    assert "192.0.2.7" in exec_output("grep db.test /etc/hosts")
+    assert exec_output("cat /proc/sys/net/core/somaxconn") == "321"
+    assert "2001" in exec_output("id -G")
     host = container.attrs["HostConfig"]
     assert host["CapAdd"] == ["CAP_NET_ADMIN"]
     assert host["CapDrop"] == ["CAP_CHOWN"]

@@ -35,8 +35,8 @@ def swarm(lab: Lab) -> Iterator[Lab]:
     assert lab.ok("ps", "-aq", "--filter", "label=com.docker.swarm.task") == ""
 
 
-def create(lab: Lab, name: str, *words: str, replicas: int = 1) -> None:
-    lab.ok("service", "create", "-d", "--name", name, "--replicas", str(replicas), *FAST, *words)
+def create(lab: Lab, name: str, *args: str, replicas: int = 1) -> None:
+    lab.ok("service", "create", "-d", "--name", name, "--replicas", str(replicas), *FAST, *args)
     until(lambda: f"{replicas}/{replicas}" in lab.ok("service", "ls", "-f", f"name={name}"))
 
 
@@ -47,10 +47,10 @@ def names(lab: Lab, service: str) -> list[str]:
 
 def test_a_service_lives_from_its_creation_to_its_end(swarm: Lab) -> None:
     assert re.search(r" Ready +Active +Leader ", swarm.ok("node", "ls"))
-    told = swarm.ok("service", "create", "--name", "web", "--replicas", "3", *FAST,
+    output = swarm.ok("service", "create", "--name", "web", "--replicas", "3", *FAST,
                     "busybox", "sleep", "1d")  # fmt: skip
-    assert "overall progress: 3 out of 3 tasks" in told
-    assert told.rstrip().endswith("converged")
+    assert "overall progress: 3 out of 3 tasks" in output
+    assert output.rstrip().endswith("converged")
     assert [name.rpartition(".")[0] for name in names(swarm, "web")] == ["web.1", "web.2", "web.3"]
     assert swarm.ok("service", "ps", "-q", "web").count("\n") == 3
 
@@ -78,14 +78,14 @@ def test_tasks_outlive_the_daemon_and_its_managers(swarm: Lab) -> None:
     assert set(before) < set(names(swarm, "web"))
 
 
-def test_what_tasks_say_comes_from_their_nodes(swarm: Lab) -> None:
+def test_task_logs_come_from_their_nodes(swarm: Lab) -> None:
     template = "{{.Service.Name}}-{{.Task.Slot}}"
     create(swarm, "say", "--hostname", template, "busybox", "sh", "-c", "hostname; sleep 1d")
     until(lambda: swarm.ok("service", "logs", "--raw", "say") == "say-1\n")
     assert re.match(r"say\.1\.\w{12}@\S+ +\| say-1\n", swarm.ok("service", "logs", "say"))
 
 
-def test_what_cannot_run_says_why(swarm: Lab) -> None:
+def test_a_task_that_cannot_run_gives_the_reason(swarm: Lab) -> None:
     swarm.ok("service", "create", "-d", "--name", "ssd", "--constraint", "node.labels.disk==ssd",
              "busybox", "sleep", "1d")  # fmt: skip
     reason = "no suitable node (scheduling constraints not satisfied on 1 node)"
@@ -96,8 +96,8 @@ def test_what_cannot_run_says_why(swarm: Lab) -> None:
 
 
 def test_a_host_without_a_swarm_says_so(lab: Lab) -> None:
-    for words in (("node", "ls"), ("service", "ls"), ("secret", "ls")):
-        assert "This node is not a swarm manager" in lab.docker(*words).stderr
+    for args in (("node", "ls"), ("service", "ls"), ("secret", "ls")):
+        assert "This node is not a swarm manager" in lab.docker(*args).stderr
     assert "This node is not part of a swarm" in lab.docker("swarm", "leave").stderr
 
 
@@ -109,8 +109,8 @@ def test_secrets_and_configs_are_files_in_memory(swarm: Lab) -> None:
     (task,) = names(swarm, "reader")
     assert swarm.ok("exec", task, "cat", "/run/secrets/pw", "/etc/motd") == "s3cret-on-no-diskhello"
     assert swarm.ok("exec", task, "stat", "-c", "%u %a", "/run/secrets/pw") == "7 400\n"
-    found = swarm.docker("secret", "rm", "word").stderr
-    assert "in use by the following service: reader" in found
+    stderr = swarm.docker("secret", "rm", "word").stderr
+    assert "in use by the following service: reader" in stderr
     for file in swarm.paths.home.rglob("*"):
         if file.is_file() and not file.is_symlink():
             assert b"s3cret-on-no-disk" not in file.read_bytes(), file
@@ -123,8 +123,8 @@ def test_a_host_that_leaves_keeps_nothing_of_the_swarm_s_networks(lab: Lab) -> N
     lab.ok("network", "create", "-d", "overlay", "back")
     create(lab, "api", "--network", "name=back,alias=service", "-p", "80", "busybox", "sleep", "1d")
     (task,) = names(lab, "api")
-    own = lab.ok("exec", task, "nslookup", "tasks.service")
-    assert re.search(r"Address: 10\.0\.1\.\d+", own)
+    output = lab.ok("exec", task, "nslookup", "tasks.service")
+    assert re.search(r"Address: 10\.0\.1\.\d+", output)
     shape = "{{range .Endpoint.VirtualIPs}}{{.Addr}} {{end}}"
     assert len(lab.ok("service", "inspect", "-f", shape, "api").split()) == 2
     lab.ok("service", "rm", "api")
@@ -156,9 +156,9 @@ def test_an_update_goes_on_under_requests_that_are_counted(swarm: Lab) -> None:
     assert not course["running"]
     # On a machine that is very busy a node may hear too late that a task has ended.
     assert course["failed"] <= course["answered"] // 5
-    versions = [one["versions"] for one in course["replicas"]]
+    versions = [replica["versions"] for replica in course["replicas"]]
     assert {"busybox:latest": 2} in versions
     assert {"busybox:latest #2": 2} in versions
-    assert "updating" in [one["phase"] for one in course["phases"]]
-    said = swarm.request("POST", "/v1/loads", {"service": "nobody"}, lab=True)
-    assert said[0] == 404
+    assert "updating" in [phase["phase"] for phase in course["phases"]]
+    response = swarm.request("POST", "/v1/loads", {"service": "nobody"}, lab=True)
+    assert response[0] == 404

@@ -14,15 +14,15 @@ import pytest
 from tests.wire.conftest import ROOT, Lab
 
 
-def sh(lab: Lab, *words: str, script: str) -> str:
+def sh(lab: Lab, *args: str, script: str) -> str:
     """The output of a script in a fresh container."""
-    return lab.ok("run", "--rm", *words, "busybox", "sh", "-c", script)
+    return lab.ok("run", "--rm", *args, "busybox", "sh", "-c", script)
 
 
-def refusal(lab: Lab, *words: str) -> str:
-    done = lab.docker(*words)
-    assert done.returncode != 0, done.stdout
-    return done.stderr
+def refusal(lab: Lab, *args: str) -> str:
+    result = lab.docker(*args)
+    assert result.returncode != 0, result.stdout
+    return result.stderr
 
 
 @pytest.fixture
@@ -38,18 +38,18 @@ def volumes(clean_lab: Lab) -> Lab:
 def test_data_outlives_the_container_and_is_found_on_the_lab_host(volumes: Lab) -> None:
     sh(volumes, "-v", "kept:/data", script="echo precious > /data/row")
     assert sh(volumes, "-v", "kept:/data", script="cat /data/row") == "precious\n"
-    found = json.loads(volumes.ok("volume", "inspect", "kept"))[0]
-    assert found["Mountpoint"] == "/var/lib/docker/volumes/kept/_data"
-    assert (found["Driver"], found["Scope"], found["Options"]) == ("local", "local", None)
-    done = subprocess.run(
-        [sys.executable, "-m", "labkit.cli", "host", "cat", f"{found['Mountpoint']}/row"],
+    details = json.loads(volumes.ok("volume", "inspect", "kept"))[0]
+    assert details["Mountpoint"] == "/var/lib/docker/volumes/kept/_data"
+    assert (details["Driver"], details["Scope"], details["Options"]) == ("local", "local", None)
+    result = subprocess.run(
+        [sys.executable, "-m", "labkit.cli", "host", "cat", f"{details['Mountpoint']}/row"],
         env=volumes.env, cwd=ROOT, capture_output=True, text=True, check=True,
     )  # fmt: skip
-    assert done.stdout == "precious\n"
+    assert result.stdout == "precious\n"
 
 
 @pytest.mark.parametrize(
-    "words",
+    "args",
     [
         ("-v", "/var/run/docker.sock:/var/run/docker.sock"),
         ("--mount", "type=bind,source=/var/run/docker.sock,target=/var/run/docker.sock"),
@@ -57,20 +57,20 @@ def test_data_outlives_the_container_and_is_found_on_the_lab_host(volumes: Lab) 
     ],
 )
 def test_a_container_gets_the_labs_own_socket_and_the_machine_no_folder(
-    volumes: Lab, words: tuple[str, ...]
+    volumes: Lab, args: tuple[str, ...]
 ) -> None:
     """/var/run is an absolute link: it must be followed on the lab host, not on the machine."""
-    place = Path("/run/docker.sock")
-    before = place.exists()
+    socket_path = Path("/run/docker.sock")
+    before = socket_path.exists()
     script = "[ -S /var/run/docker.sock ] && echo a socket"
-    assert sh(volumes, *words, script=script) == "a socket\n"
-    assert place.exists() == before
+    assert sh(volumes, *args, script=script) == "a socket\n"
+    assert socket_path.exists() == before
     ours = [sys.executable, "-m", "labkit.cli", "docker"]
-    done = subprocess.run(
-        [*ours, "run", "--rm", *words, "busybox", "sh", "-c", script],
+    result = subprocess.run(
+        [*ours, "run", "--rm", *args, "busybox", "sh", "-c", script],
         env=volumes.env, cwd=ROOT, capture_output=True, text=True, check=True,
     )  # fmt: skip
-    assert done.stdout == "a socket\n"
+    assert result.stdout == "a socket\n"
 
 
 def test_a_volume_that_exists_stays_as_it_is(volumes: Lab) -> None:
@@ -88,9 +88,9 @@ def test_a_fresh_volume_takes_what_the_image_has_there_and_later_ones_nothing(
     volumes.ok("start", "-a", "c1")
     assert sh(volumes, "-v", "etc:/x", script="ls /x/passwd || true") == ""
     assert sh(volumes, "-v", "none:/etc:nocopy", script="ls /etc/passwd || true") == ""
-    for words in (("-v", "etc:/etc"), ("-v", "none:/etc"), ("--tmpfs", "/etc")):
-        names = sh(volumes, "-h", "box", *words, script="cat /etc/hostname /etc/hosts")
-        assert names.startswith("box\n127.0.0.1\tlocalhost\n"), words
+    for args in (("-v", "etc:/etc"), ("-v", "none:/etc"), ("--tmpfs", "/etc")):
+        names = sh(volumes, "-h", "box", *args, script="cat /etc/hostname /etc/hosts")
+        assert names.startswith("box\n127.0.0.1\tlocalhost\n"), args
     assert sh(volumes, "--mount", "source=none2,target=/etc,volume-nocopy",
               script="ls /etc/passwd || true") == ""  # fmt: skip
 
@@ -136,8 +136,8 @@ def test_two_containers_share_and_one_of_them_only_reads(volumes: Lab) -> None:
         "touch: /d/x: Read-only file system"]  # fmt: skip
     assert "Read-only" in sh(volumes, "--volumes-from", "writer:ro", script="touch /d/x 2>&1||:")
     assert sh(volumes, "--volumes-from", "writer", script="touch /d/x; ls /d") == "f\nx\n"
-    found = json.loads(volumes.ok("inspect", "-f", "{{json .Mounts}}", "writer"))
-    assert found == [{
+    mounts = json.loads(volumes.ok("inspect", "-f", "{{json .Mounts}}", "writer"))
+    assert mounts == [{
         "Type": "volume", "Name": "both", "Source": "/var/lib/docker/volumes/both/_data",
         "Destination": "/d", "Driver": "local", "Mode": "z", "RW": True, "Propagation": "",
     }]  # fmt: skip
@@ -170,15 +170,15 @@ def test_a_tmpfs_has_its_size_mode_and_options(volumes: Lab) -> None:
     assert mode == "700"
     assert "size=64k" in mount
     assert "noexec" not in mount
-    words = ("--mount", "type=tmpfs,destination=/t,tmpfs-size=128k,tmpfs-mode=1770")
-    mode, mount = sh(volumes, *words, script=script).splitlines()
+    args = ("--mount", "type=tmpfs,destination=/t,tmpfs-size=128k,tmpfs-mode=1770")
+    mode, mount = sh(volumes, *args, script=script).splitlines()
     assert (mode, "size=128k" in mount, "noexec" in mount) == ("1770", True, True)
     assert 'invalid tmpfs option ["frob"]' in refusal(
         volumes, "run", "--rm", "--tmpfs", "/t:frob", "busybox", "true"
     )
 
 
-def test_a_tmpfs_volume_is_shared_while_somebody_uses_it_and_empty_after(volumes: Lab) -> None:
+def test_a_tmpfs_volume_is_shared_while_mounted_and_empty_afterwards(volumes: Lab) -> None:
     volumes.ok("volume", "create", "-o", "type=tmpfs", "-o", "device=tmpfs", "-o", "o=size=1m",
                "quick")  # fmt: skip
     volumes.ok("run", "-d", "--name", "c1", "-v", "quick:/q", "busybox", "sh", "-c",
@@ -204,10 +204,10 @@ def test_a_bind_volume_is_a_folder_of_the_lab_host(volumes: Lab, tmp_path: Path)
     assert "no such file or directory" in message.lower()
 
 
-def test_options_nobody_can_mount_are_refused_with_the_reason(volumes: Lab) -> None:
+def test_unmountable_options_are_refused_with_the_reason(volumes: Lab) -> None:
     def create(*options: str) -> str:
-        words = [word for option in options for word in ("-o", option)]
-        return refusal(volumes, "volume", "create", *words, "v1")
+        args = [word for option in options for word in ("-o", option)]
+        return refusal(volumes, "volume", "create", *args, "v1")
 
     assert 'create v1: invalid option: "frob"' in create("frob=1")
     assert 'create v1: missing required option: "device"' in create("type=tmpfs")
@@ -219,25 +219,25 @@ def test_options_nobody_can_mount_are_refused_with_the_reason(volumes: Lab) -> N
 
 def test_one_folder_of_a_volume_is_mounted_alone(volumes: Lab) -> None:
     sh(volumes, "-v", "big:/b", script="mkdir -p /b/in/side; echo x > /b/in/side/f; ln -s / /b/up")
-    words = ("--mount", "type=volume,source=big,target=/s,volume-subpath=in/side")
-    assert sh(volumes, *words, script="ls /s") == "f\n"
+    args = ("--mount", "type=volume,source=big,target=/s,volume-subpath=in/side")
+    assert sh(volumes, *args, script="ls /s") == "f\n"
     for subpath in ("none", "up/etc", "in/none"):
         message = refusal(volumes, "run", "--rm", "--mount",
                           f"type=volume,source=big,target=/s,volume-subpath={subpath}",
                           "busybox", "true")  # fmt: skip
         assert "cannot access path" in message
-    words = ("--mount", "type=volume,source=big,target=/s,volume-subpath=../..")
-    message = refusal(volumes, "run", "--rm", *words, "busybox", "true")
+    args = ("--mount", "type=volume,source=big,target=/s,volume-subpath=../..")
+    message = refusal(volumes, "run", "--rm", *args, "busybox", "true")
     assert "subpath must be a relative path within the volume" in message
 
 
-def test_mounts_of_a_volume_are_told_as_events(volumes: Lab) -> None:
+def test_volume_mounts_emit_events(volumes: Lab) -> None:
     identifier = volumes.ok("create", "-v", "told:/d", "busybox", "true").strip()
     volumes.ok("start", "-a", identifier)
     volumes.ok("rm", identifier)
     volumes.ok("volume", "rm", "told")
-    wanted = quote(json.dumps({"volume": ["told"]}))
-    _, text = volumes.request("GET", f"/events?since=1&until={time.time():.9f}&filters={wanted}")
+    expected = quote(json.dumps({"volume": ["told"]}))
+    _, text = volumes.request("GET", f"/events?since=1&until={time.time():.9f}&filters={expected}")
     events = [json.loads(line) for line in text.splitlines()]
     assert [event["Action"] for event in events] == ["create", "mount", "unmount", "destroy"]
     assert events[1]["Actor"]["Attributes"] == {
@@ -257,11 +257,11 @@ def test_a_hostile_volume_name_is_refused(volumes: Lab, name: str) -> None:
 def test_a_place_alone_among_the_binds_is_an_anonymous_volume(volumes: Lab) -> None:
     """docker-py's `volumes=["/data"]`."""
     body = {"Image": "busybox", "HostConfig": {"Binds": ["/data"]}}
-    status, made = volumes.request("POST", "/containers/create", body)
-    assert status == 201, made
-    [mount] = json.loads(volumes.ok("inspect", "-f", "{{json .Mounts}}", made["Id"]))
+    status, created = volumes.request("POST", "/containers/create", body)
+    assert status == 201, created
+    [mount] = json.loads(volumes.ok("inspect", "-f", "{{json .Mounts}}", created["Id"]))
     assert (mount["Type"], mount["Destination"], mount["RW"]) == ("volume", "/data", True)
-    volumes.ok("rm", "-v", made["Id"])
+    volumes.ok("rm", "-v", created["Id"])
     assert volumes.ok("volume", "ls", "-q") == ""
 
 

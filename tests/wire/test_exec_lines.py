@@ -24,31 +24,31 @@ _HEADERS = (
 
 def _begin(lab: Lab, script: str) -> tuple[str, socket.socket]:
     body = {"Cmd": ["sh", "-c", script], "AttachStdin": True, "AttachStdout": True}
-    _, made = lab.request("POST", "/containers/box/exec", body)
+    _, created = lab.request("POST", "/containers/box/exec", body)
     client = socket.socket(socket.AF_UNIX)
     client.settimeout(20)
     client.connect(str(lab.paths.docker_socket))
-    client.sendall(f"POST /exec/{made['Id']}/start HTTP/1.1\r\n{_HEADERS}".encode())
-    return made["Id"], client
+    client.sendall(f"POST /exec/{created['Id']}/start HTTP/1.1\r\n{_HEADERS}".encode())
+    return created["Id"], client
 
 
 def _read_until(client: socket.socket, end: bytes) -> bytes:
-    found = b""
-    while end not in found:
+    received = b""
+    while end not in received:
         data = client.recv(1 << 16)
         assert data, f"the stream ended before {end!r}"
-        found += data
-    return found
+        received += data
+    return received
 
 
 def _text(stream: bytes) -> bytes:
     """Docker's frames without their headers."""
-    found = b""
+    received = b""
     while stream:
         assert stream[0] == 1, "only stdout was asked for"
         size = int.from_bytes(stream[4:8], "big")
-        found, stream = found + stream[8 : 8 + size], stream[8 + size :]
-    return found
+        received, stream = received + stream[8 : 8 + size], stream[8 + size :]
+    return received
 
 
 def test_input_and_output_pass_while_the_daemon_stands_still(clean_lab: Lab) -> None:
@@ -77,11 +77,11 @@ def test_the_exit_code_is_there_when_the_stream_has_ended(clean_lab: Lab) -> Non
         with client:
             while client.recv(1 << 16):
                 pass
-        found = lab.request("GET", f"/exec/{exec_id}/json")[1]
-        assert (found["Running"], found["ExitCode"]) == (False, code)
+        details = lab.request("GET", f"/exec/{exec_id}/json")[1]
+        assert (details["Running"], details["ExitCode"]) == (False, code)
 
 
-def test_clients_that_leave_at_once_lead_nobody_else_astray(clean_lab: Lab) -> None:
+def test_clients_that_disconnect_at_once_do_not_affect_others(clean_lab: Lab) -> None:
     """Their descriptors' numbers are free again before the process starts."""
     lab = clean_lab
     lab.ok("run", "-d", "--name", "box", "busybox", "sleep", "1d")
@@ -103,8 +103,8 @@ def test_a_client_that_reads_late_gets_the_head_alone(clean_lab: Lab, tty: bool)
     lab = clean_lab
     lab.ok("run", "-d", "--name", "box", "busybox", "sh", "-c", "echo hello; sleep 1d")
     body = {"Cmd": ["echo", "hello"], "AttachStdout": True, "Tty": tty}
-    _, made = lab.request("POST", "/containers/box/exec", body)
-    for path in (f"/exec/{made['Id']}/start", "/containers/box/attach?logs=1&stdout=1&stream=1"):
+    _, created = lab.request("POST", "/containers/box/exec", body)
+    for path in (f"/exec/{created['Id']}/start", "/containers/box/attach?logs=1&stdout=1&stream=1"):
         with socket.socket(socket.AF_UNIX) as client:
             client.settimeout(20)
             client.connect(str(lab.paths.docker_socket))
@@ -122,7 +122,7 @@ def test_the_request_that_starts_an_exec_says_whether_output_is_framed(
     lab = clean_lab
     lab.ok("run", "-d", "--name", "box", "busybox", "sleep", "1d")
     body = {"Cmd": ["echo", "hi"], "AttachStdout": True, "Tty": terminal}
-    _, made = lab.request("POST", "/containers/box/exec", body)
-    said = lab.request("POST", f"/exec/{made['Id']}/start", {"Tty": raw})[1]
+    _, created = lab.request("POST", "/containers/box/exec", body)
+    output = lab.request("POST", f"/exec/{created['Id']}/start", {"Tty": raw})[1]
     text = b"hi\r\n" if terminal else b"hi\n"
-    assert said.encode() == (text if raw else b"\1\0\0\0\0\0\0" + bytes([len(text)]) + text)
+    assert output.encode() == (text if raw else b"\1\0\0\0\0\0\0" + bytes([len(text)]) + text)

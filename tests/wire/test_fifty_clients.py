@@ -22,22 +22,22 @@ SECONDS = float(os.environ.get("LABKIT_SOAK_S", "120"))
 class Client:
     """One client's connection and how long each of its requests took."""
 
-    def __init__(self, session: aiohttp.ClientSession, took: dict[str, list[float]]) -> None:
+    def __init__(self, session: aiohttp.ClientSession, elapsed: dict[str, list[float]]) -> None:
         self._session = session
-        self._took = took
+        self._took = elapsed
 
-    async def ask(self, what: str, method: str, path: str, body: Any = None) -> bytes:
-        began = time.perf_counter()
+    async def ask(self, verb: str, method: str, path: str, body: Any = None) -> bytes:
+        started_at = time.perf_counter()
         async with self._session.request(method, f"http://lab{path}", json=body) as answer:
             data = await answer.read()
-            assert answer.status < 400, f"{what}: {answer.status} {data!r}"
-        self._took.setdefault(what, []).append(time.perf_counter() - began)
+            assert answer.status < 400, f"{verb}: {answer.status} {data!r}"
+        self._took.setdefault(verb, []).append(time.perf_counter() - started_at)
         return data
 
-    async def json(self, what: str, method: str, path: str, body: Any = None) -> Any:
+    async def json(self, verb: str, method: str, path: str, body: Any = None) -> Any:
         import json
 
-        return json.loads(await self.ask(what, method, path, body))
+        return json.loads(await self.ask(verb, method, path, body))
 
     async def round(self, word: str) -> None:
         """One container from beginning to end; what it prints must come back."""
@@ -83,7 +83,7 @@ def resident_mb(pid: int) -> float:
 async def test_fifty_clients_for_two_minutes_without_an_error_or_a_leak(clean_lab: Lab) -> None:
     assert clean_lab.process is not None
     pid = clean_lab.process.pid
-    took: dict[str, list[float]] = {}
+    elapsed: dict[str, list[float]] = {}
     before = descriptors(pid)
     ends = time.monotonic() + SECONDS
     done = 0
@@ -93,12 +93,12 @@ async def test_fifty_clients_for_two_minutes_without_an_error_or_a_leak(clean_la
         connector = aiohttp.UnixConnector(path=str(clean_lab.paths.docker_socket))
         timeout = aiohttp.ClientTimeout(total=120)
         async with aiohttp.ClientSession(connector=connector, timeout=timeout) as session:
-            client = Client(session, took)
-            turn = 0
+            client = Client(session, elapsed)
+            round_number = 0
             while time.monotonic() < ends:
-                turn += 1
-                await client.round(f"word-{number}-{turn}")
-                if turn % 5 == number % 5:
+                round_number += 1
+                await client.round(f"word-{number}-{round_number}")
+                if round_number % 5 == number % 5:
                     await client.leave_in_the_middle("bye")
                 done += 1
 
@@ -111,10 +111,10 @@ async def test_fifty_clients_for_two_minutes_without_an_error_or_a_leak(clean_la
     data = clean_lab.paths.host_data()
     assert not os.listdir(data / "containers")
     print(f"\n{done} rounds by {CLIENTS} clients; daemon {resident_mb(pid):.1f} MB")
-    for what, values in took.items():
+    for verb, values in elapsed.items():
         ordered = sorted(values)
         p99 = ordered[int(len(ordered) * 0.99)]
         median = statistics.median(ordered)
         print(
-            f"  {what:12} {len(values):6}  median {median * 1e3:7.1f} ms  p99 {p99 * 1e3:7.1f} ms"
+            f"  {verb:12} {len(values):6}  median {median * 1e3:7.1f} ms  p99 {p99 * 1e3:7.1f} ms"
         )

@@ -31,31 +31,31 @@ pytestmark = [
 
 def test_a_foreign_runtimes_container_is_like_any_other(lab: Lab, runtime: str) -> None:
     script = "echo out; echo err >&2; id -u; grep Seccomp: /proc/self/status; hostname; exit 7"
-    done = lab.docker(
+    result = lab.docker(
         *("run", "--rm", "--runtime", runtime, "--user", "5", "--hostname", "there"),
         *("busybox", "sh", "-c", script),
     )
-    assert done.returncode == 7
-    assert done.stdout.split() == ["out", "5", "Seccomp:", "2", "there"]
-    assert done.stderr == "err\n"
+    assert result.returncode == 7
+    assert result.stdout.split() == ["out", "5", "Seccomp:", "2", "there"]
+    assert result.stderr == "err\n"
 
 
-def test_it_really_is_that_runtime(lab: Lab, runtime: str) -> None:
+def test_the_selected_runtime_runs_the_container(lab: Lab, runtime: str) -> None:
     assert runtime in lab.ok("info", "--format", "{{json .Runtimes}}")
     name = f"made-by-{runtime}"
     lab.ok("run", "-d", "--name", name, "--runtime", runtime, "busybox", "sleep", "1000")
     identifier = lab.ok("inspect", "-f", "{{.Id}}", name).strip()
-    found = lab.paths.host_data("default") / "containers" / identifier / "shim/state"
+    record = lab.paths.host_data("default") / "containers" / identifier / "shim/state"
     listed = subprocess.run(
-        [runtime, "--root", str(found), "list", "-q"], capture_output=True, text=True, check=False
+        [runtime, "--root", str(record), "list", "-q"], capture_output=True, text=True, check=False
     )
     if "unified" not in listed.stderr:  # crun looks at nothing on a hybrid machine
-        assert identifier in listed.stdout + listed.stderr or os.listdir(found) == [identifier]
+        assert identifier in listed.stdout + listed.stderr or os.listdir(record) == [identifier]
     lab.ok("rm", "--force", name)
-    assert not found.exists()
+    assert not record.exists()
 
 
-def test_it_lives_through_the_daemons_death(lab: Lab, runtime: str) -> None:
+def test_a_container_survives_the_daemon(lab: Lab, runtime: str) -> None:
     name = f"lives-{runtime}"
     script = "trap 'exit 9' TERM; echo up; while :; do sleep 0.05; done"
     lab.ok("run", "-d", "--name", name, "--runtime", runtime, "busybox", "sh", "-c", script)
@@ -77,16 +77,16 @@ def test_it_lives_through_the_daemons_death(lab: Lab, runtime: str) -> None:
 
 
 def test_its_complaint_is_dockers_error(lab: Lab, runtime: str) -> None:
-    done = lab.docker("run", "--rm", "--runtime", runtime, "busybox", "nosuch")
-    assert done.returncode in (125, 127)
-    assert f"OCI runtime create failed: {runtime} create failed: " in done.stderr
-    assert "not found in $PATH" in done.stderr
+    result = lab.docker("run", "--rm", "--runtime", runtime, "busybox", "nosuch")
+    assert result.returncode in (125, 127)
+    assert f"OCI runtime create failed: {runtime} create failed: " in result.stderr
+    assert "not found in $PATH" in result.stderr
     assert lab.ok("ps", "-aq") == ""
 
 
 def test_its_terminal_is_the_containers_own(lab: Lab, runtime: str) -> None:
     master, slave = pty.openpty()
-    words = [
+    args = [
         "run",
         "--rm",
         "-it",
@@ -98,7 +98,7 @@ def test_its_terminal_is_the_containers_own(lab: Lab, runtime: str) -> None:
         "tty; read x; echo got $x",
     ]
     with subprocess.Popen(
-        ["docker", *words], stdin=slave, stdout=slave, stderr=slave, env=lab.env
+        ["docker", *args], stdin=slave, stdout=slave, stderr=slave, env=lab.env
     ) as process:
         os.close(slave)
         text = b""
@@ -112,5 +112,5 @@ def test_its_terminal_is_the_containers_own(lab: Lab, runtime: str) -> None:
 
 
 def test_an_unknown_runtime_is_refused(lab: Lab, runtime: str) -> None:
-    done = lab.docker("create", "--runtime", f"{runtime}x", "busybox")
-    assert f"unknown or invalid runtime name: {runtime}x" in done.stderr
+    result = lab.docker("create", "--runtime", f"{runtime}x", "busybox")
+    assert f"unknown or invalid runtime name: {runtime}x" in result.stderr

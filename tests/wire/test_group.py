@@ -32,8 +32,8 @@ def test_members_of_the_group_reach_docker_but_not_the_lab(lab: Lab) -> None:
             if lab.request("GET", "/_ping")[0] == 200:
                 break
         time.sleep(0.02)
-    found = lab.paths.docker_socket.stat()
-    assert (stat.S_IMODE(found.st_mode), found.st_gid) == (0o660, GID)
+    socket_stat = lab.paths.docker_socket.stat()
+    assert (stat.S_IMODE(socket_stat.st_mode), socket_stat.st_gid) == (0o660, GID)
     assert stat.S_IMODE(lab.paths.lab_socket.stat().st_mode) == 0o600
     assert stat.S_IMODE(lab.paths.run.stat().st_mode) == 0o710
     assert stat.S_IMODE(lab.paths.home.stat().st_mode) == 0o700
@@ -55,10 +55,10 @@ def test_members_of_the_group_reach_docker_but_not_the_lab(lab: Lab) -> None:
 
 @pytest.mark.root
 def test_a_group_that_does_not_exist_is_an_error_before_anything_starts(lab: Lab) -> None:
-    done = subprocess.run(
+    result = subprocess.run(
         [sys.executable, "-m", "labkit.daemon", "--group", "no-such-group-here"],
         env=lab.env, capture_output=True, text=True, timeout=60, check=False,
     )  # fmt: skip
-    assert done.returncode == 125
-    assert "there is no group no-such-group-here" in done.stderr
-    assert "groupadd" in done.stderr
+    assert result.returncode == 125
+    assert "there is no group no-such-group-here" in result.stderr
+    assert "groupadd" in result.stderr

@@ -33,40 +33,40 @@ def lab() -> Iterator[Lab]:
 
 @pytest.fixture
 def client(lab: Lab) -> Iterator[LabClient]:
-    made = LabClient(f"unix://{lab.paths.lab_socket}")
-    yield made
-    made.close()
+    api_client = LabClient(f"unix://{lab.paths.lab_socket}")
+    yield api_client
+    api_client.close()
 
 
 @pytest.fixture
 def world(lab: Lab) -> World:
-    docker, own = lab.paths.docker_socket, lab.paths.lab_socket
+    docker, lab_socket = lab.paths.docker_socket, lab.paths.lab_socket
     return World(
         BoundedHttpClient(partial(connect_unix, docker)),
-        BoundedHttpClient(partial(connect_unix, own)),
+        BoundedHttpClient(partial(connect_unix, lab_socket)),
     )
 
 
 def test_two_bridges_become_one_network(lab: Lab, client: LabClient, world: World) -> None:
-    address = {one["name"]: one["address"] for one in world.machines()}
-    for node, place in (("left", "10.9.0.11"), ("right", "10.9.0.12")):
+    address = {machine["name"]: machine["address"] for machine in world.machines()}
+    for node, actual_address in (("left", "10.9.0.11"), ("right", "10.9.0.12")):
         docker = ("-H", f"unix://{lab.paths.run}/nodes/{node}/docker.sock")
         bridge = ("-o", "com.docker.network.bridge.name=shop0")
         lab.ok(*docker, "network", "create", "--subnet", "10.9.0.0/24", *bridge, "shop")
-        here = ("--network", "shop", "--ip", place, "--stop-timeout", "0")
+        here = ("--network", "shop", "--ip", actual_address, "--stop-timeout", "0")
         lab.ok(*docker, "run", "-d", "--name", f"on-{node}", *here, "busybox", "sleep", "1d")
     for node, other in (("left", "right"), ("right", "left")):
         machine = IPRoute(node, client=client)
         (master,) = machine.link_lookup(ifname="shop0")
         tunnel = {"kind": "vxlan", "vxlan_id": 42, "vxlan_port": 4789, "state": "up"}
         machine.link("add", ifname="t0", vxlan_local=address[node], master=master, **tunnel)
-        (there,) = machine.link_lookup(ifname="t0")
-        machine.fdb("append", ifindex=there, lladdr=ZEROS, dst=address[other])
+        (link_index,) = machine.link_lookup(ifname="t0")
+        machine.fdb("append", ifindex=link_index, lladdr=ZEROS, dst=address[other])
     assert "t0" in repr(machine.link("dump"))
-    begun = client.json("POST", "/v1/captures", {"target": "underlay", "filter": "icmp"})
+    started_at = client.json("POST", "/v1/captures", {"target": "underlay", "filter": "icmp"})
     assert world.on("left").exec("on-left", PING).exit_code == 0
-    client.json("POST", f"/v1/captures/{begun['id']}/stop")
-    rows = client.json("GET", f"/v1/captures/{begun['id']}", query={"own": 1})["rows"]
+    client.json("POST", f"/v1/captures/{started_at['id']}/stop")
+    rows = client.json("GET", f"/v1/captures/{started_at['id']}", query={"own": 1})["rows"]
     assert {row["where"].rpartition(" ")[2] for row in rows} == {"left", "right"}, rows[0]
     names = [layer["name"] for layer in rows[0]["layers"]]
     assert names == ["Ethernet", "IPv4", "UDP", "VXLAN", "Ethernet", "IPv4", "ICMP"]
@@ -76,7 +76,7 @@ def test_two_bridges_become_one_network(lab: Lab, client: LabClient, world: Worl
     assert sent == {address["right"]}
 
 
-def test_what_cannot_be_is_said(client: LabClient, world: World) -> None:
+def test_invalid_requests_are_reported(client: LabClient, world: World) -> None:
     with pytest.raises(BoxError, match="No such device"):
         IPRoute("left", client=client).link("del", index=4000)
     with pytest.raises(Exception, match="no quark here"):

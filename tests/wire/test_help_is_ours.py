@@ -22,8 +22,8 @@ def sentences(text):
     """Of three words and more, without what programs compare: usage, aliases, names."""
     prose = re.sub(r"(?m)^(Usage:|Aliases:\n).*$", "", text.replace("\t", "    "))
     for line in prose.splitlines():
-        for one in re.split(r"(?<=[.:]) ", NAMES.sub("", line)):
-            plain = re.sub(r" *\(default.*?\)", "", one).strip(" .:").lower()
+        for sentence in re.split(r"(?<=[.:]) ", NAMES.sub("", line)):
+            plain = re.sub(r" *\(default.*?\)", "", sentence).strip(" .:").lower()
             if len(plain.split()) > 2 and not plain.startswith(("docker ", "kubectl ")):
                 yield plain
 
@@ -36,17 +36,19 @@ def test_no_sentence_stands_in_the_real_client(tree, tmp_path):
     env = {**os.environ, "HOME": str(tmp_path), "DOCKER_HOST": f"unix://{tmp_path}/none.sock"}
 
     def theirs(path):
-        words = [program, *path.split(), "--help"]
-        return subprocess.run(words, env=env, capture_output=True, text=True, timeout=60).stdout
+        tokens = [program, *path.split(), "--help"]
+        return subprocess.run(tokens, env=env, capture_output=True, text=True, timeout=60).stdout
 
     paths = ["", *tree.group_index, *tree.index]
     with ThreadPoolExecutor(2) as pool:
-        known = {one for text in pool.map(theirs, paths) for one in sentences(text)}
-    assert len(known) > 300
+        upstream_sentences = {
+            sentence for text in pool.map(theirs, paths) for sentence in sentences(text)
+        }
+    assert len(upstream_sentences) > 300
     ours = {
-        one: path
+        sentence: path
         for path in paths
-        for one in sentences(help_text(tree, *tree.find(path.split())[:2], columns=400))
+        for sentence in sentences(help_text(tree, *tree.find(path.split())[:2], columns=400))
     }
-    same = {one: path for one, path in ours.items() if one in known}
+    same = {sentence: path for sentence, path in ours.items() if sentence in upstream_sentences}
     assert same.keys() <= SAME_FOR_ALL, same

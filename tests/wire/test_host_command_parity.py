@@ -13,11 +13,11 @@ import shutil
 from pathlib import Path
 
 import pytest
-from help_shape import help_shape
 
 from labkit.client import Client
 from labkit.commands.docker_cli import main
 from labkit.commands.surface import BufferSurface
+from tests.help_shape import help_shape
 
 from .conftest import Lab
 from .test_command_parity import _normal, _real
@@ -47,12 +47,12 @@ def _folder(lab: Lab, name: str) -> Path:
     return folder
 
 
-def _ours(words: list[str], given: str) -> tuple[int, str, str]:
+def _ours(args: list[str], given: str) -> tuple[int, str, str]:
     """Our command line in this process, which stands in the folder that the caller chose."""
     surface = BufferSurface(stdin=io.BytesIO(given.encode()), answers=[given] if given else None)
     client = Client.from_environment()
     try:
-        code = main(words, client=client, surface=surface, cwd=Path.cwd())
+        code = main(args, client=client, surface=surface, cwd=Path.cwd())
     finally:
         client.close()
     return code, surface.stdout, surface.stderr
@@ -90,20 +90,20 @@ def test_both_clients_say_the_same(lab: Lab, section: str, monkeypatch: pytest.M
     for line in SECTIONS[section]:
         command, _, before = line.partition(" ## ")
         command, _, given = command.removeprefix("!").partition(" <<< ")
-        words = shlex.split(command)
-        preparations = [shlex.split(one) for one in before.split(";") if one]
-        for one in preparations:
-            _real(lab, one, "")
+        args = shlex.split(command)
+        preparations = [shlex.split(sentence) for sentence in before.split(";") if sentence]
+        for preparation in preparations:
+            _real(lab, preparation, "")
         monkeypatch.chdir(real)
-        expected = _real(lab, words, given)
+        expected = _real(lab, args, given)
         if line.startswith("!"):
             assert expected[0] == 0, (line, expected[2])
             continue
-        for one in preparations:
-            _real(lab, one, "")
+        for preparation in preparations:
+            _real(lab, preparation, "")
         monkeypatch.chdir(ours)
-        found = _ours(words, given)
-        wanted, got = _plain(expected, real), _plain(found, ours)
-        if wanted != got:
-            differences.append((line, wanted, got))
+        actual = _ours(args, given)
+        desired, got = _plain(expected, real), _plain(actual, ours)
+        if desired != got:
+            differences.append((line, desired, got))
     assert not differences

@@ -118,14 +118,14 @@ def test_building_and_handling_images_prints_the_same_bytes_through_both_clients
     for line in SCRIPT.strip().splitlines():
         command, _, given = line.removeprefix("!").partition(" <<< ")
         given = given.replace("\\n", "\n")
-        words = shlex.split(command)
-        code, out, err = _real(lab, words, given)
+        args = shlex.split(command)
+        code, out, err = _real(lab, args, given)
         if line.startswith("!"):
             assert code == 0, (line, err)
             continue
         expected = (code, _settled(out), _settled(err))
-        code, out, err = _ours(lab, words, given)
-        found = (code, _settled(out), _settled(err))
-        if found != expected:
-            differences.append((line, expected, found))
+        code, out, err = _ours(lab, args, given)
+        actual = (code, _settled(out), _settled(err))
+        if actual != expected:
+            differences.append((line, expected, actual))
     assert not differences

@@ -13,19 +13,19 @@ import pytest
 from .conftest import Lab
 
 
-def tool(*words: str, cwd: Path | None = None) -> str:
-    program = shutil.which(words[0])
+def tool(*args: str, cwd: Path | None = None) -> str:
+    program = shutil.which(args[0])
     if program is None:
-        pytest.skip(f"{words[0]} is not installed")
-    done = subprocess.run(
-        [program, *words[1:]], cwd=cwd, capture_output=True, text=True, timeout=120, check=False
+        pytest.skip(f"{args[0]} is not installed")
+    result = subprocess.run(
+        [program, *args[1:]], cwd=cwd, capture_output=True, text=True, timeout=120, check=False
     )
-    assert done.returncode == 0, f"{' '.join(words)}: {done.stderr}"
-    return done.stdout
+    assert result.returncode == 0, f"{' '.join(args)}: {result.stderr}"
+    return result.stdout
 
 
-def skopeo(*words: str) -> str:
-    return tool("skopeo", "--insecure-policy", *words)
+def skopeo(*args: str) -> str:
+    return tool("skopeo", "--insecure-policy", *args)
 
 
 def test_an_image_saved_and_carried_by_skopeo_comes_back_as_itself(
@@ -49,9 +49,9 @@ def test_an_image_saved_and_carried_by_skopeo_comes_back_as_itself(
     lab.ok("load", "-i", str(tmp_path / "back.tar"))
     after = json.loads(lab.ok("image", "inspect", "carried:2"))[0]
     assert (after["Id"], after["RootFS"]) == (before["Id"], before["RootFS"])
-    shown = lab.ok("run", "--rm", "--entrypoint", "ls", "carried:2", "-l", "/d/f")
-    assert shown.startswith("-rwsr-xr-x")
-    assert "Dec 31  1999" in shown
+    label = lab.ok("run", "--rm", "--entrypoint", "ls", "carried:2", "-l", "/d/f")
+    assert label.startswith("-rwsr-xr-x")
+    assert "Dec 31  1999" in label
 
 
 def test_a_conversion_by_skopeo_keeps_every_layer(lab: Lab, tmp_path: Path) -> None:

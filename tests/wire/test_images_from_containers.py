@@ -17,8 +17,8 @@ from tests.wire.conftest import Lab
 
 
 def config_of(lab: Lab, image: str) -> dict[str, object]:
-    found: dict[str, object] = json.loads(lab.ok("inspect", "-f", "{{json .Config}}", image))
-    return found
+    config: dict[str, object] = json.loads(lab.ok("inspect", "-f", "{{json .Config}}", image))
+    return config
 
 
 def test_a_commit_keeps_what_the_container_wrote(clean_lab: Lab) -> None:
@@ -26,23 +26,23 @@ def test_a_commit_keeps_what_the_container_wrote(clean_lab: Lab) -> None:
     identifier = clean_lab.ok("commit", "-a", "Ada", "-m", "a note", "c1", "mine:1").strip()
     assert identifier.startswith("sha256:")
     assert clean_lab.ok("run", "--rm", "mine:1", "cat", "/note") == "kept\n"
-    found = json.loads(clean_lab.ok("inspect", "mine:1"))[0]
-    assert (found["Author"], found["Comment"]) == ("Ada", "a note")
+    details = json.loads(clean_lab.ok("inspect", "mine:1"))[0]
+    assert (details["Author"], details["Comment"]) == ("Ada", "a note")
     history = clean_lab.ok("history", "--no-trunc", "--format", "{{.CreatedBy}}", "mine:1")
     assert history.splitlines()[0] == "sh -c echo kept > /note"
     clean_lab.ok("rmi", "mine:1")
 
 
-def test_the_disk_use_says_what_images_share_and_what_nobody_needs(clean_lab: Lab) -> None:
+def test_system_df_shows_shared_and_reclaimable_size(clean_lab: Lab) -> None:
     clean_lab.ok("run", "--name", "c1", "busybox", "sh", "-c", "printf 12345 > /note")
     clean_lab.ok("commit", "c1", "mine:1")
     images = {row["Id"]: row for row in clean_lab.request("GET", "/system/df")[1]["Images"]}
-    base, mine = (
+    base, derived = (
         images[clean_lab.ok("inspect", "-f", "{{.Id}}", name).strip()]
         for name in ("busybox", "mine:1")
     )
-    assert base["Size"] == base["SharedSize"] == mine["SharedSize"]
-    assert mine["Size"] - mine["SharedSize"] == 5
+    assert base["Size"] == base["SharedSize"] == derived["SharedSize"]
+    assert derived["Size"] - derived["SharedSize"] == 5
     listed = clean_lab.request("GET", "/images/json?shared-size=1")[1]
     assert {row["SharedSize"] for row in listed} == {base["Size"]}
     clean_lab.ok("rmi", "mine:1")
@@ -62,8 +62,8 @@ def test_changes_of_a_commit_are_dockerfile_instructions(clean_lab: Lab) -> None
         'CMD ["echo", "hi"]', "ENV B=$A", "EXPOSE 80", "VOLUME /data", "WORKDIR /srv",
         "USER 7", "LABEL x=y", "ENTRYPOINT /bin/sh -c date", "ONBUILD RUN true",
     ]  # fmt: skip
-    words = [word for change in changes for word in ("--change", change)]
-    clean_lab.ok("commit", *words, "c1", "changed")
+    args = [word for change in changes for word in ("--change", change)]
+    clean_lab.ok("commit", *args, "c1", "changed")
     config = config_of(clean_lab, "changed")
     assert config["Cmd"] == ["echo", "hi"]
     assert "B=1" in config["Env"]  # type: ignore[operator]
@@ -73,9 +73,9 @@ def test_changes_of_a_commit_are_dockerfile_instructions(clean_lab: Lab) -> None
     assert config["Entrypoint"] == ["/bin/sh", "-c", "/bin/sh -c date"]
     assert config["Labels"]["x"] == "y"  # type: ignore[index]
     assert config["OnBuild"] == ["RUN true"]
-    done = clean_lab.docker("commit", "--change", "RUN true", "c1")
-    assert done.returncode == 1
-    assert "RUN is not a valid change command" in done.stderr
+    result = clean_lab.docker("commit", "--change", "RUN true", "c1")
+    assert result.returncode == 1
+    assert "RUN is not a valid change command" in result.stderr
     clean_lab.ok("rmi", "changed")
 
 
@@ -108,9 +108,9 @@ def test_an_export_is_imported_as_one_layer(clean_lab: Lab, tmp_path: Path) -> N
         str(tmp_path / "root.tar"), "flat:1",
     )  # fmt: skip
     assert clean_lab.ok("run", "--rm", "flat:1") == "flat\n"
-    found = json.loads(clean_lab.ok("inspect", "flat:1"))[0]
-    assert len(found["RootFS"]["Layers"]) == 1
-    assert found["Comment"] == "from a tar"
+    details = json.loads(clean_lab.ok("inspect", "flat:1"))[0]
+    assert len(details["RootFS"]["Layers"]) == 1
+    assert details["Comment"] == "from a tar"
     clean_lab.ok("rmi", "flat:1")
 
 
@@ -122,8 +122,8 @@ def test_a_new_entrypoint_does_not_get_the_containers_command(clean_lab: Lab) ->
         (['ENTRYPOINT ["ls"]', 'CMD ["/"]'], ["/"]),
         (["ENTRYPOINT []"], ["echo", "old"]),
     ):
-        words = [word for change in changes for word in ("-c", change)]
-        clean_lab.ok("commit", *words, "c1", "changed")
+        args = [word for change in changes for word in ("-c", change)]
+        clean_lab.ok("commit", *args, "c1", "changed")
         assert config_of(clean_lab, "changed").get("Cmd") == cmd
     clean_lab.ok("rmi", "changed")
 
@@ -137,7 +137,7 @@ def test_sizes_count_links_by_their_text_as_docker_does(clean_lab: Lab) -> None:
     clean_lab.ok("rmi", "links")
 
 
-def test_disk_usage_tells_what_an_image_shares_and_what_is_in_use(clean_lab: Lab) -> None:
+def test_disk_usage_shows_shared_size_and_use_of_an_image(clean_lab: Lab) -> None:
     """As dockerd does: steps of a build are no row, what a container uses is not reclaimable."""
     clean_lab.ok("run", "--name", "c1", "busybox", "true")
     base = int(clean_lab.ok("image", "inspect", "-f", "{{.Size}}", "busybox"))
@@ -157,37 +157,37 @@ def test_disk_usage_tells_what_an_image_shares_and_what_is_in_use(clean_lab: Lab
 
 
 @pytest.mark.parametrize(
-    "words",
+    "args",
     [
         ("image", "inspect"), ("history",), ("save", "-o", "unwritten"), ("rmi",), ("push", "-q"),
     ],
 )  # fmt: skip
 def test_an_image_of_another_platform_is_not_the_one_asked_for(
-    clean_lab: Lab, words: tuple[str, ...]
+    clean_lab: Lab, args: tuple[str, ...]
 ) -> None:
-    done = clean_lab.docker(*words, "--platform", "linux/s390x", "busybox")
-    assert done.returncode == 1
-    assert "does not match the specified platform (linux/s390x)" in done.stderr
+    result = clean_lab.docker(*args, "--platform", "linux/s390x", "busybox")
+    assert result.returncode == 1
+    assert "does not match the specified platform (linux/s390x)" in result.stderr
     assert clean_lab.ok("images", "-q", "busybox")
 
 
-def test_an_import_is_for_the_platform_that_is_said(clean_lab: Lab, tmp_path: Path) -> None:
+def test_an_import_has_the_requested_platform(clean_lab: Lab, tmp_path: Path) -> None:
     clean_lab.ok("create", "--name", "c1", "busybox")
     clean_lab.ok("export", "-o", str(tmp_path / "c1.tar"), "c1")
     clean_lab.ok("import", "--platform", "linux/s390x", str(tmp_path / "c1.tar"), "foreign")
-    shown = clean_lab.ok("inspect", "-f", "{{.Os}}/{{.Architecture}}", "foreign")
-    assert shown == "linux/s390x\n"
+    label = clean_lab.ok("inspect", "-f", "{{.Os}}/{{.Architecture}}", "foreign")
+    assert label == "linux/s390x\n"
     clean_lab.ok("rmi", "foreign")
 
 
 def test_an_import_of_what_is_no_archive_says_so(clean_lab: Lab) -> None:
     data = io.BytesIO(b"this is no tar" * 100)
-    done = subprocess.run(
+    result = subprocess.run(
         ["docker", "import", "-", "broken"], env=clean_lab.env, input=data.read(),
         capture_output=True, check=False,
     )  # fmt: skip
-    assert done.returncode == 1
-    assert b"archive" in done.stderr
+    assert result.returncode == 1
+    assert b"archive" in result.stderr
     assert clean_lab.ok("images", "-q", "broken") == ""
 
 

@@ -52,59 +52,59 @@ def lab():
         yield lab
 
 
-def kubectl(lab, *words):
+def kubectl(lab, *args):
     """Asked again while nobody answers, as people do."""
     end = time.monotonic() + 60
     while True:
-        done = subprocess.run(
-            ["kubectl", "--kubeconfig", str(lab.paths.kubeconfig), *words],
+        result = subprocess.run(
+            ["kubectl", "--kubeconfig", str(lab.paths.kubeconfig), *args],
             capture_output=True,
             text=True,
             timeout=60,
             stdin=subprocess.DEVNULL,
         ) if lab.paths.kubeconfig.exists() else None  # fmt: skip
-        if done is not None and done.returncode == 0:
-            return done.stdout
-        assert time.monotonic() < end, done.stderr if done is not None else "no kubeconfig"
+        if result is not None and result.returncode == 0:
+            return result.stdout
+        assert time.monotonic() < end, result.stderr if result is not None else "no kubeconfig"
         time.sleep(0.2)
 
 
 def containers(lab):
     """Every container of a pod that runs on any node: {id: (pod, container)}."""
-    found = {}
+    actual_containers = {}
     for node in NODES:
-        done = subprocess.run(
+        result = subprocess.run(
             ["docker", "ps", "--no-trunc", "--format", "{{.ID}} {{.Names}}"],
             env={**lab.env, "DOCKER_HOST": f"unix://{lab.paths.run}/nodes/{node}/docker.sock"},
             capture_output=True,
             text=True,
             check=False,
         )
-        assert done.returncode == 0, done.stderr
-        for row in done.stdout.splitlines():
+        assert result.returncode == 0, result.stderr
+        for row in result.stdout.splitlines():
             identifier, name = row.split()
-            found[identifier] = tuple(name.split("_")[1:3][::-1])
-    return found
+            actual_containers[identifier] = tuple(name.split("_")[1:3][::-1])
+    return actual_containers
 
 
 def settled(lab, replicas):
     """The containers, once exactly `replicas` pods run, each with its sandbox and no more."""
-    end, why = time.monotonic() + 90, ""
+    end, reason = time.monotonic() + 90, ""
     while time.monotonic() < end:
         pods = json.loads(kubectl(lab, "get", "pods", "-o", "json"))["items"]
-        wanted = sorted(
+        expected = sorted(
             (pod["metadata"]["name"], name) for pod in pods for name in ("POD", "busybox")
         )
         ready = json.loads(kubectl(lab, "get", "deployment", "web", "-o", "json"))["status"]
         with contextlib.suppress(AssertionError):
-            there = containers(lab)
-            why = f"pods {wanted}, containers {sorted(there.values())}, status {ready}"
+            existing = containers(lab)
+            reason = f"pods {expected}, containers {sorted(existing.values())}, status {ready}"
             if len(pods) == ready.get("readyReplicas", 0) == replicas and (
-                sorted(there.values()) == wanted
+                sorted(existing.values()) == expected
             ):
-                return there
+                return existing
         time.sleep(0.2)
-    raise AssertionError(why + lab.log())
+    raise AssertionError(reason + lab.log())
 
 
 def kill_control(lab):
@@ -152,21 +152,23 @@ def test_a_node_that_dies_and_comes_back_runs_its_pods_again(lab):
 @pytest.mark.slow  # kubelets wait for 20 s before they ask for another way to the API
 def test_a_balancer_answers_while_the_node_that_carried_it_is_dead(lab):
     serve = "mkdir /w; hostname > /w/index.html; exec httpd -f -h /w"
-    there = json.dumps({"spec": {"nodeName": "kube-2"}})  # the first node carries the address
-    kubectl(lab, "run", "door", "--image=busybox", f"--overrides={there}", "--", "sh", "-c", serve)
+    overrides = json.dumps({"spec": {"nodeName": "kube-2"}})  # the first node carries the address
+    kubectl(
+        lab, "run", "door", "--image=busybox", f"--overrides={overrides}", "--", "sh", "-c", serve
+    )
     kubectl(lab, "expose", "pod", "door", "--port=80", "--type=LoadBalancer")
 
     def answers():
-        found = lab.request("GET", "/v1/kube", lab=True)[1]["entrances"]
-        for one in found:
-            if one["service"] == "default/door" and one["balancer"]:
+        entrances = lab.request("GET", "/v1/kube", lab=True)[1]["entrances"]
+        for item in entrances:
+            if item["service"] == "default/door" and item["balancer"]:
                 with (
                     contextlib.suppress(OSError),
                     urllib.request.urlopen(
-                        f"http://127.0.0.1:{one['local_port']}/", timeout=5
-                    ) as it,
+                        f"http://127.0.0.1:{item['local_port']}/", timeout=5
+                    ) as response,
                 ):
-                    return it.read().startswith(b"door")
+                    return response.read().startswith(b"door")
         return False
 
     def until_it_answers():

@@ -25,7 +25,7 @@ def lab():
         status, answer = lab.request("POST", "/v1/kube", {}, lab=True)
         assert status == 200, answer
         read(lab, "serviceaccount", "default")
-        run = asked(lab, "run", "early", "--image", "busybox", "--", "sleep", "1d")
+        run = run_kubectl(lab, "run", "early", "--image", "busybox", "--", "sleep", "1d")
         assert run.returncode == 0, run.stderr
         until(lambda: started(lab), lab.log)
         lab.early = started(lab)
@@ -34,9 +34,9 @@ def lab():
         yield lab
 
 
-def asked(lab, *words, given=None):
+def run_kubectl(lab, *args, given=None):
     return subprocess.run(
-        ["kubectl", "--kubeconfig", str(lab.paths.kubeconfig), *words],
+        ["kubectl", "--kubeconfig", str(lab.paths.kubeconfig), *args],
         capture_output=True,
         text=True,
         timeout=60,
@@ -45,20 +45,20 @@ def asked(lab, *words, given=None):
     )
 
 
-def until(what, why):
+def until(condition, reason):
     """Wait for a state itself, for as long as a slow machine may need."""
     end = time.monotonic() + 60
-    while not (found := what()):
-        assert time.monotonic() < end, why()
+    while not (value := condition()):
+        assert time.monotonic() < end, reason()
         time.sleep(0.2)
-    return found
+    return value
 
 
-def read(lab, *words):
+def read(lab, *args):
     """What kubectl prints, asked again while nobody answers, as people do."""
     done = until(
-        lambda: (done := asked(lab, "get", *words)).returncode == 0 and done,
-        lambda: asked(lab, "get", *words).stderr + lab.log(),
+        lambda: (result := run_kubectl(lab, "get", *args)).returncode == 0 and result,
+        lambda: run_kubectl(lab, "get", *args).stderr + lab.log(),
     )
     return done.stdout
 
@@ -71,11 +71,11 @@ def chaos(lab, action, *nodes):
 
 
 def servers(lab):
-    found = json.loads(read(lab, "endpoints", "kubernetes", "-o", "json"))
-    return {one["ip"] for subset in found["subsets"] for one in subset["addresses"]}
+    endpoints = json.loads(read(lab, "endpoints", "kubernetes", "-o", "json"))
+    return {address["ip"] for subset in endpoints["subsets"] for address in subset["addresses"]}
 
 
-def whole(lab):
+def wait_for_all_servers(lab):
     until(lambda: len(servers(lab)) == 3, lambda: f"{servers(lab)}{lab.log()}")
 
 
@@ -88,21 +88,21 @@ def started(lab):
     """The container of the pod that was there before, once it runs."""
     status = json.loads(read(lab, "pod", "early", "-o", "json"))["status"]
     return [
-        (one["containerID"], one["restartCount"])
-        for one in status.get("containerStatuses", ())
-        if "running" in one["state"]
+        (container_status["containerID"], container_status["restartCount"])
+        for container_status in status.get("containerStatuses", ())
+        if "running" in container_status["state"]
     ]
 
 
 def test_one_api_server_becomes_three_and_pods_run_on(lab):
-    whole(lab)
+    wait_for_all_servers(lab)
     assert started(lab) == lab.early
     status, answer = lab.request("POST", "/v1/kube", {"control_planes": 5}, lab=True)
     assert (status, "only a single control plane can grow" in str(answer)) == (409, True)
 
 
 def test_each_node_has_an_api_server_and_one_decides(lab):
-    whole(lab)
+    wait_for_all_servers(lab)
     assert holder(lab) in NODES
     nodes = json.loads(read(lab, "nodes", "-o", "json"))["items"]
     assert len({node["spec"]["podCIDR"] for node in nodes}) == 3
@@ -110,9 +110,11 @@ def test_each_node_has_an_api_server_and_one_decides(lab):
 
 
 def test_nothing_is_lost_when_the_leader_dies_during_an_apply(lab):
-    whole(lab)
+    wait_for_all_servers(lab)
     names = [f"piece-{number}" for number in range(100)]
-    items = [{"kind": "ConfigMap", "apiVersion": "v1", "metadata": {"name": one}} for one in names]
+    items = [
+        {"kind": "ConfigMap", "apiVersion": "v1", "metadata": {"name": name}} for name in names
+    ]
     text = json.dumps({"kind": "List", "apiVersion": "v1", "items": items})
     command = ["kubectl", "--kubeconfig", str(lab.paths.kubeconfig), "apply", "-f", "-"]
     with subprocess.Popen(
@@ -122,57 +124,59 @@ def test_nothing_is_lost_when_the_leader_dies_during_an_apply(lab):
         applying.stdin.close()
         first = applying.stdout.readline()
         lost = chaos(lab, "kill", "leader")
-        told = first + applying.stdout.read()
+        output = first + applying.stdout.read()
         applying.wait(60)
-    acknowledged = {line.split()[0] for line in told.splitlines() if line.endswith("created")}
-    there = set(read(lab, "configmaps", "-o", "name").split())
-    assert acknowledged <= there
+    acknowledged = {line.split()[0] for line in output.splitlines() if line.endswith("created")}
+    existing = set(read(lab, "configmaps", "-o", "name").split())
+    assert acknowledged <= existing
     until(lambda: holder(lab) != lost, lab.log)
     done = until(
-        lambda: (done := asked(lab, "apply", "-f", "-", given=text)).returncode == 0 and done,
+        lambda: (
+            (result := run_kubectl(lab, "apply", "-f", "-", given=text)).returncode == 0 and result
+        ),
         lab.log,
     )
     assert len(done.stdout.splitlines()) == 100
     assert {f"configmap/{name}" for name in names} <= set(read(lab, "cm", "-o", "name").split())
     chaos(lab, "restart", lost)
-    whole(lab)
+    wait_for_all_servers(lab)
 
 
 def test_the_first_change_after_a_lost_leader_is_made(lab):
-    whole(lab)
+    wait_for_all_servers(lab)
     lost = chaos(lab, "kill", "leader")
-    done = asked(lab, "create", "configmap", "next")
-    assert done.returncode == 0, done.stderr
+    result = run_kubectl(lab, "create", "configmap", "next")
+    assert result.returncode == 0, result.stderr
     until(lambda: holder(lab) != lost, lab.log)
     chaos(lab, "restart", lost)
-    whole(lab)
+    wait_for_all_servers(lab)
 
 
 def test_one_of_three_says_what_etcd_says_without_a_majority(lab):
-    whole(lab)
+    wait_for_all_servers(lab)
     for node in ("kube-2", "kube-3"):
         chaos(lab, "kill", node)
     alone = "etcdserver: request timed out"
-    for words in (("get", "nodes"), ("create", "configmap", "never")):
-        until(lambda words=words: alone in asked(lab, *words).stderr, lab.log)
+    for args in (("get", "nodes"), ("create", "configmap", "never")):
+        until(lambda argv=args: alone in run_kubectl(lab, *argv).stderr, lab.log)
     for node in ("kube-2", "kube-3"):
         chaos(lab, "restart", node)
-    whole(lab)
-    assert asked(lab, "create", "configmap", "after").returncode == 0
+    wait_for_all_servers(lab)
+    assert run_kubectl(lab, "create", "configmap", "after").returncode == 0
 
 
-def test_nobody_is_sent_to_an_api_server_that_is_cut_off(lab):
-    whole(lab)
+def test_no_request_goes_to_a_partitioned_api_server(lab):
+    wait_for_all_servers(lab)
     chaos(lab, "partition", "kube-3")
     until(lambda: len(servers(lab)) == 2, lambda: f"{servers(lab)}{lab.log()}")
     chaos(lab, "heal")
-    whole(lab)
+    wait_for_all_servers(lab)
 
 
 def test_all_go_on_where_they_were_when_their_process_is_killed(lab):
-    whole(lab)
-    assert asked(lab, "create", "configmap", "kept").returncode == 0
+    wait_for_all_servers(lab)
+    assert run_kubectl(lab, "create", "configmap", "kept").returncode == 0
     pid, _ = json.loads((lab.paths.home / "kube/control.lock").read_text())
     os.kill(pid, signal.SIGKILL)
     assert "configmap/kept" in read(lab, "configmaps", "-o", "name")
-    whole(lab)
+    wait_for_all_servers(lab)

@@ -215,54 +215,54 @@ def cluster(lab):
     assert status == 200, answer
 
 
-def kubectl(lab, *words, stdin=None, rc=0):
-    done = subprocess.run(
-        ["kubectl", "--kubeconfig", str(lab.paths.kubeconfig), *words],
+def kubectl(lab, *args, stdin=None, rc=0):
+    result = subprocess.run(
+        ["kubectl", "--kubeconfig", str(lab.paths.kubeconfig), *args],
         input=stdin,
         capture_output=True,
         text=True,
         timeout=150,
     )
-    assert rc is None or done.returncode == rc, done.stdout + done.stderr
-    return done.stdout + done.stderr
+    assert rc is None or result.returncode == rc, result.stdout + result.stderr
+    return result.stdout + result.stderr
 
 
-def ours(lab, *words, config=None):
+def ours(lab, *args, config=None):
     """What our client says, and what it would look at next."""
     surface = BufferSurface(stdin=io.BytesIO())
-    words = ("--kubeconfig", str(config or lab.paths.kubeconfig), *words)
-    main(words, surface=surface, cwd=lab.folder, paths=LabPaths(lab.folder, lab.folder))
+    args = ("--kubeconfig", str(config or lab.paths.kubeconfig), *args)
+    main(args, surface=surface, cwd=lab.folder, paths=LabPaths(lab.folder, lab.folder))
     return surface.stdout + surface.stderr, " ".join(surface.hints)
 
 
-def until(look, wanted, limit_s=60.0):
+def until(look, expected, limit_s=60.0):
     """Ask until the answer holds what is wanted."""
     end = time.monotonic() + limit_s
-    while not re.search(wanted, said := look(), re.MULTILINE):
-        assert time.monotonic() < end, f"no {wanted} in:\n{said}"
+    while not re.search(expected, output := look(), re.MULTILINE):
+        assert time.monotonic() < end, f"no {expected} in:\n{output}"
         time.sleep(0.3)
 
 
 @pytest.mark.parametrize("name", FAULTS)
 def test_kubectl_alone_leads_to_the_fault(cluster, name):
     fault = FAULTS[name]
-    for line, wanted in fault.steps:
-        until(lambda line=line: kubectl(cluster, "-n", name, *line.split(), rc=None), wanted)
+    for line, expected in fault.steps:
+        until(lambda line=line: kubectl(cluster, "-n", name, *line.split(), rc=None), expected)
     last = fault.steps[-1][0].split()
     until(lambda: ours(cluster, "-n", name, *last)[1], fault.then)
 
 
-def test_who_comes_with_an_old_certificate_is_told_to_log_in(cluster, tmp_path):
+def test_an_expired_certificate_gets_a_login_error(cluster, tmp_path):
     home = cluster.paths.home / "kube"
-    found = json.loads((home / "ca.json").read_text())
-    authority = Authority(found["certificate"].encode(), found["key"].encode())
+    record = json.loads((home / "ca.json").read_text())
+    authority = Authority(record["certificate"].encode(), record["key"].encode())
     server = json.loads(cluster.paths.kubeconfig.read_text())["clusters"][0]["cluster"]["server"]
     long_ago, day = datetime.now(UTC) - timedelta(days=3), timedelta(days=1)
-    own = authority.issue(ADMIN, long_ago, day, server=False)
+    expired = authority.issue(ADMIN, long_ago, day, server=False)
     old = tmp_path / "old"
-    old.write_text(kubeconfig(server, authority.certificate, own))
+    old.write_text(kubeconfig(server, authority.certificate, expired))
     refused = "error: You must be logged in to the server (Unauthorized)\n"
     assert kubectl(cluster, "--kubeconfig", str(old), "get", "pods", rc=1) == refused
-    said, then = ours(cluster, "get", "pods", config=old)
-    assert said == refused
+    output, then = ours(cluster, "get", "pods", config=old)
+    assert output == refused
     assert "has expired" in then

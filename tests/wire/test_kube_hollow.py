@@ -30,15 +30,15 @@ def test_a_hollow_lab_has_a_cluster_of_hollow_nodes(short_tmp):
         status, answer = lab.request("POST", "/v1/kube", {"nodes": 2}, lab=True)
         assert (status, answer["hollow"]) == (200, 2), answer
         kubectl = ["kubectl", "--kubeconfig", str(lab.paths.kubeconfig)]
-        for words in (
+        for args in (
             ["create", "deployment", "web", "--image=nginx", "--replicas=5"],
             ["rollout", "status", "deployment/web", "--timeout=20s"],
         ):
-            subprocess.run([*kubectl, *words], check=True, capture_output=True)
-        done = subprocess.run(
+            subprocess.run([*kubectl, *args], check=True, capture_output=True)
+        result = subprocess.run(
             [*kubectl, "get", "pods", "-o", "json"], check=True, capture_output=True
         )
-        nodes = {pod["spec"]["nodeName"] for pod in json.loads(done.stdout)["items"]}
+        nodes = {pod["spec"]["nodeName"] for pod in json.loads(result.stdout)["items"]}
         assert nodes == {"hollow-1", "hollow-2"}
         a_controller_of_ones_own_keeps_pods_there(lab, kubectl)
     finally:
@@ -57,25 +57,27 @@ def a_controller_of_ones_own_keeps_pods_there(lab, kubectl):
     """The function is a learner's; what calls it is what calls labkit's own controllers."""
 
     def reconcile(view, key, now):
-        wanted = view.value(key)
-        there = {pod.key for pod in view.every("pods", "pods/default/own-")}
-        names = [f"own-{number}" for number in range(wanted["spec"]["replicas"] if wanted else 0)]
-        spec = wanted["spec"]["template"]["spec"] if wanted else None
-        missing = [name for name in names if f"pods/default/{name}" not in there]
-        ended = sorted(there - {f"pods/default/{name}" for name in names})
+        expected = view.value(key)
+        existing = {pod.key for pod in view.every("pods", "pods/default/own-")}
+        names = [
+            f"own-{number}" for number in range(expected["spec"]["replicas"] if expected else 0)
+        ]
+        spec = expected["spec"]["template"]["spec"] if expected else None
+        missing = [name for name in names if f"pods/default/{name}" not in existing]
+        ended = sorted(existing - {f"pods/default/{name}" for name in names})
         return [
             Write(f"pods/default/{name}", {"metadata": {"name": name}, "spec": spec}, NEW)
             for name in missing
         ] + [Write(key, None) for key in ended]
 
     def names():
-        words = [*kubectl, "get", "pods", "-o", "name"]
-        found = subprocess.run(words, check=True, capture_output=True, text=True).stdout.split()
-        return [name for name in found if "/own-" in name]
+        args = [*kubectl, "get", "pods", "-o", "name"]
+        output = subprocess.run(args, check=True, capture_output=True, text=True).stdout.split()
+        return [name for name in output if "/own-" in name]
 
-    def until(wanted):
+    def until(expected):
         end = time.monotonic() + 60
-        while names() != wanted:
+        while names() != expected:
             assert time.monotonic() < end, (names(), list(running.told))
             time.sleep(0.1)
 

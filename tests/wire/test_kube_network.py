@@ -37,16 +37,16 @@ def cluster(lab):
 
 @pytest.fixture
 def kubectl(cluster):
-    def run(*words, stdin=None, rc=0):
-        done = subprocess.run(
-            ["kubectl", "--kubeconfig", str(cluster.paths.kubeconfig), *words],
+    def run(*args, stdin=None, rc=0):
+        result = subprocess.run(
+            ["kubectl", "--kubeconfig", str(cluster.paths.kubeconfig), *args],
             input=stdin,
             capture_output=True,
             text=True,
             timeout=90,
         )
-        assert rc is None or done.returncode == rc, done.stdout + done.stderr
-        return done.stdout + done.stderr
+        assert rc is None or result.returncode == rc, result.stdout + result.stderr
+        return result.stdout + result.stderr
 
     return run
 
@@ -63,10 +63,10 @@ def home(kubectl):
 def until(look, limit_s=60.0):
     """What `look` finds, as soon as it finds something."""
     end = time.monotonic() + limit_s
-    while not (found := look()):
+    while not (value := look()):
         assert time.monotonic() < end, "it never came"
         time.sleep(0.2)
-    return found
+    return value
 
 
 WEB = "mkdir /w; cd /w; hostname > index.html; exec httpd -f -p 8080"
@@ -102,8 +102,8 @@ def service(name, **spec):
     return {"apiVersion": "v1", "kind": "Service", "metadata": {"name": name}, "spec": spec}
 
 
-def apply(kubectl, home, *things):
-    listed = {"apiVersion": "v1", "kind": "List", "items": list(things)}
+def apply(kubectl, home, *objects):
+    listed = {"apiVersion": "v1", "kind": "List", "items": list(objects)}
     kubectl("apply", "-n", home, "-f", "-", stdin=json.dumps(listed))
 
 
@@ -111,7 +111,10 @@ def entrances(cluster):
     """The port of this machine by which each Service's port is reached."""
     status, answer = cluster.request("GET", "/v1/kube", lab=True)
     assert status == 200, answer
-    return {(one["service"], one["port"]): one["local_port"] for one in answer["entrances"]}
+    return {
+        (entrance["service"], entrance["port"]): entrance["local_port"]
+        for entrance in answer["entrances"]
+    }
 
 
 def test_all_types_of_services_lead_to_the_same_pods(cluster, kubectl, home):
@@ -129,13 +132,13 @@ def test_all_types_of_services_lead_to_the_same_pods(cluster, kubectl, home):
     for name in ("web", "api"):
         kubectl("-n", home, "rollout", "status", f"deployment/{name}", "--timeout=60s")
 
-    def api(*words):
-        return kubectl("-n", home, "exec", "deploy/api", "--", *words)
+    def api(*args):
+        return kubectl("-n", home, "exec", "deploy/api", "--", *args)
 
-    told = "jsonpath={.status.loadBalancer.ingress[0].ip}"
-    address = until(lambda: kubectl("-n", home, "get", "service", "lb", "-o", told))
-    told = "jsonpath={.spec.ports[0].nodePort}"
-    port = int(kubectl("-n", home, "get", "service", "np", "-o", told))
+    ip_path = "jsonpath={.status.loadBalancer.ingress[0].ip}"
+    address = until(lambda: kubectl("-n", home, "get", "service", "lb", "-o", ip_path))
+    ip_path = "jsonpath={.spec.ports[0].nodePort}"
+    port = int(kubectl("-n", home, "get", "service", "np", "-o", ip_path))
     node = kubectl("-n", home, "get", "pods", "-o", "jsonpath={.items[0].status.hostIP}")
     for url in ("web", f"web.{home}", "each:8080", "ext", address, f"{node}:{port}"):
         assert api("wget", "-qO-", url).startswith("web-"), url
@@ -147,32 +150,34 @@ def test_all_types_of_services_lead_to_the_same_pods(cluster, kubectl, home):
         with urllib.request.urlopen(f"http://127.0.0.1:{here}", timeout=30) as page:
             assert page.read().startswith(b"web-")
 
-    status, begun = cluster.request("POST", "/v1/captures", {"target": "pods"}, lab=True)
-    assert status == 201, begun
+    status, started_at = cluster.request("POST", "/v1/captures", {"target": "pods"}, lab=True)
+    assert status == 201, started_at
     api("wget", "-qO-", "web")
-    cluster.request("POST", f"/v1/captures/{begun['id']}/stop", lab=True)
-    said = view(cluster, "request", "web", "-n", home)
-    assert f" sends to Service {home}/web: GET / HTTP/1.1\n" in said
+    cluster.request("POST", f"/v1/captures/{started_at['id']}/stop", lab=True)
+    output = view(cluster, "request", "web", "-n", home)
+    assert f" sends to Service {home}/web: GET / HTTP/1.1\n" in output
     assert re.search(
         r" on kube-\d picks the endpoint web-\S+\.\n.* web-\S+ receives the request",
-        said,
+        output,
         re.DOTALL,
     )
 
 
-def view(cluster, *words):
+def view(cluster, *args):
     """A view as text."""
-    command = [sys.executable, "-m", "labkit.cli", "view", *words]
-    done = subprocess.run(command, env=cluster.env, capture_output=True, text=True, timeout=60)
-    assert not done.returncode, done.stderr
-    return done.stdout
+    command = [sys.executable, "-m", "labkit.cli", "view", *args]
+    result = subprocess.run(command, env=cluster.env, capture_output=True, text=True, timeout=60)
+    assert not result.returncode, result.stderr
+    return result.stdout
 
 
 def test_an_ingress_leads_by_host_and_path_and_with_tls(cluster, kubectl, home, tmp_path):
     cluster.ok("pull", "nginx", timeout_s=300)  # the longest part on a busy machine
     now = datetime.now(UTC)
-    own = Authority.create("test", now).issue(Subject("safe.test"), now, DAY, names=("safe.test",))
-    for name, text in (("crt", own.certificate), ("key", own.key)):
+    expired = Authority.create("test", now).issue(
+        Subject("safe.test"), now, DAY, names=("safe.test",)
+    )
+    for name, text in (("crt", expired.certificate), ("key", expired.key)):
         (tmp_path / name).write_bytes(text)
     files = (f"--cert={tmp_path}/crt", f"--key={tmp_path}/key")
     kubectl("-n", home, "create", "secret", "tls", "safe", *files)
@@ -194,10 +199,10 @@ def test_an_ingress_leads_by_host_and_path_and_with_tls(cluster, kubectl, home, 
     tls = until(lambda: entrances(cluster).get((key, 443)))
 
     def ask(path):
-        asked = urllib.request.Request(f"http://127.0.0.1:{plain}{path}")
-        asked.add_header("Host", f"{home}.test")
+        request = urllib.request.Request(f"http://127.0.0.1:{plain}{path}")
+        request.add_header("Host", f"{home}.test")
         try:
-            with urllib.request.urlopen(asked, timeout=30) as page:
+            with urllib.request.urlopen(request, timeout=30) as page:
                 return page.read().decode().strip()
         except OSError:  # not yet, or 404
             return ""
@@ -206,7 +211,7 @@ def test_an_ingress_leads_by_host_and_path_and_with_tls(cluster, kubectl, home, 
     assert until(lambda: ask("/index.html")) == "other"
     until(lambda: len({ask("/") for _ in range(6)}) == 2)
 
-    def shown():
+    def served_certificate():
         context = ssl.create_default_context()
         context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
         with (
@@ -216,8 +221,8 @@ def test_an_ingress_leads_by_host_and_path_and_with_tls(cluster, kubectl, home, 
         ):
             return safe.getpeercert(binary_form=True)
 
-    wanted = ssl.PEM_cert_to_DER_cert(own.certificate.decode())
-    assert until(lambda: shown() == wanted)
+    expected = ssl.PEM_cert_to_DER_cert(expired.certificate.decode())
+    assert until(lambda: served_certificate() == expected)
 
 
 @pytest.mark.slow
@@ -273,7 +278,7 @@ def test_the_steps_for_debugging_dns_lead_to_the_queries(kubectl, home):
     assert f'"A IN {name} udp" NXDOMAIN' in kubectl(*system, "logs", *selector, "--tail=-1")
 
 
-def test_a_policy_shuts_out_whom_it_does_not_name(kubectl, home):
+def test_a_policy_denies_unlisted_peers(kubectl, home):
     asking = deployment("api", "exec sleep 1d")
     policy = {
         "apiVersion": "networking.k8s.io/v1",
@@ -289,8 +294,8 @@ def test_a_policy_shuts_out_whom_it_does_not_name(kubectl, home):
         kubectl("-n", home, "rollout", "status", f"deployment/{name}", "--timeout=60s")
 
     def ask():
-        words = ("timeout", "3", "wget", "-qO-", "web")
-        return kubectl("-n", home, "exec", "deploy/api", "--", *words, rc=None)
+        args = ("timeout", "3", "wget", "-qO-", "web")
+        return kubectl("-n", home, "exec", "deploy/api", "--", *args, rc=None)
 
     assert until(ask).startswith("web-")
     apply(kubectl, home, policy)

@@ -42,16 +42,16 @@ def kubectl(cluster):
     """In a namespace of its own, so that no test meets what another one left."""
     home = f"test-{next(_NUMBERS)}"
 
-    def run(*words, stdin=None, rc=0):
-        done = subprocess.run(
-            ["kubectl", "--kubeconfig", str(cluster.paths.kubeconfig), "-n", home, *words],
+    def run(*args, stdin=None, rc=0):
+        result = subprocess.run(
+            ["kubectl", "--kubeconfig", str(cluster.paths.kubeconfig), "-n", home, *args],
             input=stdin,
             capture_output=True,
             text=True,
             timeout=90,
         )
-        assert done.returncode == rc, done.stdout + done.stderr
-        return done.stdout + done.stderr
+        assert result.returncode == rc, result.stdout + result.stderr
+        return result.stdout + result.stderr
 
     run("create", "namespace", home)
     until(lambda: "default" in run("get", "serviceaccounts"))
@@ -63,16 +63,16 @@ def kubectl(cluster):
 def until(look, limit_s=60.0):
     """What `look` finds, as soon as it finds something."""
     end = time.monotonic() + limit_s
-    while not (found := look()):
+    while not (value := look()):
         assert time.monotonic() < end, "it never came"
         time.sleep(0.1)
-    return found
+    return value
 
 
 def pod(name, script="exec sleep 1d", container=None, **spec):
-    own = {"name": "c", "image": "busybox", "imagePullPolicy": "IfNotPresent"}
-    own |= {"command": ["sh", "-c", script], **(container or {})}
-    spec = {"terminationGracePeriodSeconds": 1, "containers": [own], **spec}
+    container_spec = {"name": "c", "image": "busybox", "imagePullPolicy": "IfNotPresent"}
+    container_spec |= {"command": ["sh", "-c", script], **(container or {})}
+    spec = {"terminationGracePeriodSeconds": 1, "containers": [container_spec], **spec}
     return json.dumps({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec})
 
 
@@ -95,14 +95,16 @@ def test_a_pod_reaches_another_on_the_other_node(kubectl):
     kubectl("apply", "-f", "-", stdin=pod("server", server, nodeName="kube-1"))
     kubectl("wait", "--for=condition=Ready", "pod/server", "--timeout=50s")
     address = kubectl("get", "pod", "server", "-o", "jsonpath={.status.podIP}")
-    asks = f"wget -qO- http://{address} > /dev/termination-log"
-    kubectl("apply", "-f", "-", stdin=pod("client", asks, nodeName="kube-2", restartPolicy="Never"))
-    said = "{.status.containerStatuses[0].state.terminated.message}"
-    found = until(lambda: kubectl("get", "pod", "client", "-o", f"jsonpath={said}"))
-    assert found == "hello\n"
+    script = f"wget -qO- http://{address} > /dev/termination-log"
+    kubectl(
+        "apply", "-f", "-", stdin=pod("client", script, nodeName="kube-2", restartPolicy="Never")
+    )
+    message_path = "{.status.containerStatuses[0].state.terminated.message}"
+    message = until(lambda: kubectl("get", "pod", "client", "-o", f"jsonpath={message_path}"))
+    assert message == "hello\n"
 
 
-def test_what_ends_is_started_again_and_waits_longer_each_time(kubectl):
+def test_an_exited_container_restarts_with_back_off(kubectl):
     kubectl("apply", "-f", "-", stdin=pod("crash", "exit 3"))
     until(lambda: "CrashLoopBackOff" in kubectl("get", "pod", "crash"))
     assert re.search(r" 1 \(\S+ ago\) ", kubectl("get", "pod", "crash"))
@@ -197,9 +199,9 @@ def test_a_service_leads_to_ready_pods_by_its_name(kubectl):
     kubectl("expose", "pod", "server0", "--name=web", "--port=80", "--target-port=8080",
             "--selector=app=server")  # fmt: skip
     kubectl("wait", "--for=condition=Ready", "pod", "--all", "--timeout=50s")
-    asks = "for i in 1 2 3 4 5 6 7 8 9 10 11 12; do timeout 3 wget -qO- http://web; done"
-    said = until(lambda: kubectl("exec", "client", "--", "sh", "-c", asks))
-    assert set(said.split()) == {"server0", "server1"}
+    script = "for i in 1 2 3 4 5 6 7 8 9 10 11 12; do timeout 3 wget -qO- http://web; done"
+    output = until(lambda: kubectl("exec", "client", "--", "sh", "-c", script))
+    assert set(output.split()) == {"server0", "server1"}
     kubectl("delete", "pod", "server0", "server1", "--now")
     refused = kubectl("exec", "client", "--", "wget", "-qO-", "http://web", rc=1)
     assert "refused" in refused
@@ -207,7 +209,7 @@ def test_a_service_leads_to_ready_pods_by_its_name(kubectl):
 
 def test_a_stateful_set_finds_its_volume_again(kubectl):
     script = "echo $HOSTNAME >> /d/f; exec sleep 1d"
-    own = {"name": "c", "image": "busybox", "command": ["sh", "-c", script],
+    container_spec = {"name": "c", "image": "busybox", "command": ["sh", "-c", script],
            "volumeMounts": [{"name": "d", "mountPath": "/d"}]}  # fmt: skip
     size = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
     labels = {"app": "db"}
@@ -217,7 +219,7 @@ def test_a_stateful_set_finds_its_volume_again(kubectl):
         "selector": {"matchLabels": labels},
         "template": {
             "metadata": {"labels": labels},
-            "spec": {"terminationGracePeriodSeconds": 1, "containers": [own]},
+            "spec": {"terminationGracePeriodSeconds": 1, "containers": [container_spec]},
         },
         "volumeClaimTemplates": [{"metadata": {"name": "d"}, "spec": size}],
     }
@@ -247,10 +249,10 @@ def test_the_lab_api_lists_pods_as_kubectl_has_them(cluster, kubectl):
     kubectl("wait", "--for=condition=Ready", "pod/seen", "--timeout=50s")
     status, pods = cluster.request("GET", "/v1/kube/pods", lab=True)
     assert status == 200
-    found = next(one for one in pods if one["metadata"]["namespace"] == kubectl.namespace)
-    known = json.loads(kubectl("get", "pod", "seen", "-o", "json"))
-    assert found["metadata"]["uid"] == known["metadata"]["uid"]
-    assert found["spec"] == known["spec"]
+    pod_metrics = next(pod for pod in pods if pod["metadata"]["namespace"] == kubectl.namespace)
+    live = json.loads(kubectl("get", "pod", "seen", "-o", "json"))
+    assert pod_metrics["metadata"]["uid"] == live["metadata"]["uid"]
+    assert pod_metrics["spec"] == live["spec"]
     status, services = cluster.request("GET", "/v1/kube/objects/services", lab=True)
     assert (status, services[0]["metadata"]["name"]) == (200, "kubernetes")
     assert cluster.request("GET", "/v1/kube/objects/..", lab=True)[0] in (400, 404)
@@ -269,15 +271,15 @@ def test_a_pod_that_outgrows_its_volume_is_evicted(kubectl):
     script = "dd if=/dev/zero of=/v/x bs=1M count=3; exec sleep 1d"
     kubectl("apply", "-f", "-", stdin=pod("filler", script, mount, volumes=volumes))
     message = ("get", "pod", "filler", "-o", "jsonpath={.status.message}")
-    words = 'Usage of EmptyDir volume "v" exceeds the limit "1Mi". '
-    assert until(lambda: kubectl(*message), 60) == words
+    args = 'Usage of EmptyDir volume "v" exceeds the limit "1Mi". '
+    assert until(lambda: kubectl(*message), 60) == args
     kubectl("delete", "pod", "filler", "--now")
 
 
 def _top(kubectl, name):
     """The line about a pod, once its load was seen. Before the first report there is none."""
-    found = json.loads(kubectl("get", "--raw", "/apis/metrics.k8s.io/v1beta1/pods"))["items"]
-    if not any(one["metadata"]["name"] == name for one in found):
+    metrics = json.loads(kubectl("get", "--raw", "/apis/metrics.k8s.io/v1beta1/pods"))["items"]
+    if not any(item["metadata"]["name"] == name for item in metrics):
         return ""
     return next(line for line in kubectl("top", "pods").splitlines() if line.startswith(name))
 
@@ -287,12 +289,12 @@ def test_pythons_own_client_watches_patches_and_talks(cluster, kubectl):
     from kubernetes import config, watch
     from kubernetes.stream import stream
 
-    made = config.new_client_from_config(str(cluster.paths.kubeconfig))
-    core, apps, home = client.CoreV1Api(made), client.AppsV1Api(made), kubectl.namespace
+    api_client = config.new_client_from_config(str(cluster.paths.kubeconfig))
+    core, apps, home = client.CoreV1Api(api_client), client.AppsV1Api(api_client), kubectl.namespace
     kubectl("create", "deployment", "web", "--image=busybox", "--", "sleep", "1d")
     watching = watch.Watch().stream(core.list_namespaced_pod, home, timeout_seconds=60)
-    seen = (event["object"] for event in watching)
-    name = next(pod for pod in seen if pod.status.phase == "Running").metadata.name
+    observed = (event["object"] for event in watching)
+    name = next(pod for pod in observed if pod.status.phase == "Running").metadata.name
     watching.close()
     talk = stream(
         core.connect_get_namespaced_pod_exec, name, home, command=["sh"],
@@ -308,5 +310,5 @@ def test_pythons_own_client_watches_patches_and_talks(cluster, kubectl):
         "web", home, change
     ).spec.template.spec.containers
     assert (container.image, container.tty) == ("busybox", True)
-    made.rest_client.pool_manager.clear()
-    made.close()
+    api_client.rest_client.pool_manager.clear()
+    api_client.close()

@@ -53,12 +53,12 @@ class Process:
         await self.news.put(None)
 
     async def read(self):
-        while (found := await self.news.get()) is None:
+        while (event := await self.news.get()) is None:
             self.ended = getattr(self, "ended", 0) + 1
             if self.ended == 2:
                 self.exit_code = await self.process.wait()
                 return None
-        return found
+        return event
 
     async def write(self, data):
         if data:
@@ -131,10 +131,10 @@ def environment(tmp_path_factory):
             "spec": {"nodeName": "here", "containers": [{"name": "c", "image": "busybox"}]},
             "status": {"containerStatuses": [{"name": "c", "state": {"running": {}}}]},
         }
-        made = await cluster.create("pods", pod)
+        created = await cluster.create("pods", pod)
         status = {**pod["status"], "phase": "Running"}
         await cluster.wait_committed(
-            cluster.registry.put("pods/default/web", {**made, "status": status})
+            cluster.registry.put("pods/default/web", {**created, "status": status})
         )
         reach = Here()
         pages = await asyncio.start_server(serve_page, "127.0.0.1", 0)
@@ -165,23 +165,25 @@ def environment(tmp_path_factory):
     loop.close()
 
 
-@pytest.fixture(params=EVERY, ids=lambda one: Path(one or "none").name)
+@pytest.fixture(params=EVERY, ids=lambda program: Path(program or "none").name)
 def kubectl(request, environment):
-    def run(*words, stdin=b""):
-        done = subprocess.run(
-            [request.param, *words], env=environment, input=stdin, capture_output=True, timeout=30
+    def run(*args, stdin=b""):
+        result = subprocess.run(
+            [request.param, *args], env=environment, input=stdin, capture_output=True, timeout=30
         )
-        return done.returncode, done.stdout, done.stderr
+        return result.returncode, result.stdout, result.stderr
 
     return run
 
 
-def test_a_command_gets_its_input_and_tells_its_end(kubectl):
+def test_exec_passes_input_and_returns_the_exit_status(kubectl):
     much = os.urandom(300_000)
     assert kubectl("exec", "-i", "web", "--", "cat", stdin=much) == (0, much, b"")
-    code, said, why = kubectl("exec", "web", "--", "sh", "-c", "echo out; echo err >&2; exit 7")
-    assert (code, said) == (7, b"out\n")
-    assert why == b"err\ncommand terminated with exit code 7\n"
+    code, output, reason = kubectl(
+        "exec", "web", "--", "sh", "-c", "echo out; echo err >&2; exit 7"
+    )
+    assert (code, output) == (7, b"out\n")
+    assert reason == b"err\ncommand terminated with exit code 7\n"
 
 
 def test_logs_and_attach(kubectl):
@@ -197,20 +199,20 @@ def test_a_port_is_forwarded(environment, kubectl, request):
         try:
             address = forwarding.stdout.readline().split()[2]
             for _ in range(3):
-                done = subprocess.run(
+                result = subprocess.run(
                     ["curl", "-s", "--http1.0", f"http://{address}"],
                     capture_output=True,
                     timeout=60,
                     check=True,
                 )
-                assert done.stdout == b"the page"
+                assert result.stdout == b"the page"
         finally:
             forwarding.terminate()
 
 
 def test_the_api_passes_requests_on_to_a_pod(environment):
     path = "/api/v1/namespaces/default/pods/web:80/proxy/"
-    done = subprocess.run(
+    result = subprocess.run(
         [KUBECTL, "get", "--raw", path], env=environment, capture_output=True, timeout=30
     )
-    assert (done.returncode, done.stdout) == (0, b"the page")
+    assert (result.returncode, result.stdout) == (0, b"the page")

@@ -55,21 +55,21 @@ _NUMBERS = itertools.count(1)
 @pytest.fixture
 def kubectl(cluster, tmp_path):
     """The real client, whose context names a namespace that is this test's own."""
-    home, own = f"test-{next(_NUMBERS)}", tmp_path / "kubeconfig"
-    own.write_text(Path(cluster["KUBECONFIG"]).read_text())
-    environment = {**cluster, "KUBECONFIG": str(own)}
+    home, kubeconfig = f"test-{next(_NUMBERS)}", tmp_path / "kubeconfig"
+    kubeconfig.write_text(Path(cluster["KUBECONFIG"]).read_text())
+    environment = {**cluster, "KUBECONFIG": str(kubeconfig)}
 
-    def run(*words, stdin=None, rc=0):
-        done = subprocess.run(
-            ["kubectl", *words],
+    def run(*args, stdin=None, rc=0):
+        result = subprocess.run(
+            ["kubectl", *args],
             env=environment,
             input=stdin,
             capture_output=True,
             text=True,
             timeout=60,
         )
-        assert done.returncode == rc, done.stdout + done.stderr
-        return done.stdout + done.stderr
+        assert result.returncode == rc, result.stdout + result.stderr
+        return result.stdout + result.stderr
 
     run("create", "namespace", home)
     run("config", "set-context", "--current", f"--namespace={home}")
@@ -88,8 +88,8 @@ def test_a_cluster_without_nodes_has_its_namespaces(kubectl):
     assert kubectl("get", "nodes") == "No resources found\n"
     lines = kubectl("get", "ns").splitlines()
     assert lines[0].split() == ["NAME", "STATUS", "AGE"]
-    found = [line.split()[:2] for line in lines[1:] if not line.startswith("test-")]
-    assert found == [
+    rows = [line.split()[:2] for line in lines[1:] if not line.startswith("test-")]
+    assert rows == [
         [name, "Active"] for name in ("default", "kube-node-lease", "kube-public", "kube-system")
     ]
 
@@ -99,8 +99,8 @@ def test_a_deployment_is_made_described_scaled_and_deleted(kubectl):
         "deployment.apps/web created\n"
     )
     assert "already exists" in kubectl("create", "deployment", "web", "--image", "nginx", rc=1)
-    told = kubectl("describe", "deployment", "web")
-    assert "RollingUpdateStrategy:  25% max unavailable, 25% max surge" in told
+    description = kubectl("describe", "deployment", "web")
+    assert "RollingUpdateStrategy:  25% max unavailable, 25% max surge" in description
     assert kubectl("scale", "--replicas", "1", "deployment", "web") == (
         "deployment.apps/web scaled\n"
     )
@@ -114,29 +114,29 @@ def test_apply_creates_leaves_alone_and_changes(kubectl):
     for value, verb in (("one", "created"), ("one", "unchanged"), ("two", "configured")):
         assert kubectl("apply", "-f", "-", stdin=note(value)) == f"configmap/note {verb}\n"
     assert kubectl("get", "cm", "note", "-o", "jsonpath={.data.k}") == "two"
-    mine = ("apply", "--server-side", "--field-manager=ann", "-f", "-")
+    apply_args = ("apply", "--server-side", "--field-manager=ann", "-f", "-")
     assert 'conflict with "kubectl-client-side-apply" using v1: .data.k' in kubectl(
-        *mine, stdin=note("three"), rc=1
+        *apply_args, stdin=note("three"), rc=1
     )
-    assert kubectl(*mine, "--force-conflicts", stdin=note("three")) == (
+    assert kubectl(*apply_args, "--force-conflicts", stdin=note("three")) == (
         "configmap/note serverside-applied\n"
     )
 
 
-def test_a_watch_tells_what_comes(kubectl):
+def test_a_watch_streams_changes(kubectl):
     command = ["kubectl", "get", "cm", "-w", "-o", "name"]
     with subprocess.Popen(
         command, env=kubectl.environment, stdout=subprocess.PIPE, text=True
     ) as watch:
         try:
-            seen = iter(watch.stdout.readline, "")
+            observed = iter(watch.stdout.readline, "")
             kubectl("create", "configmap", "late")
-            assert "configmap/late\n" in seen
+            assert "configmap/late\n" in observed
         finally:
             watch.terminate()
 
 
-def test_roles_hold_for_whom_they_are_bound_to(kubectl):
+def test_roles_apply_to_their_subjects(kubectl):
     assert kubectl("auth", "can-i", "create", "pods") == "yes\n"
     assert "no\n" in kubectl("auth", "can-i", "create", "pods", "--as", "bob", rc=1)
     assert kubectl("get", "pods", "--as", "bob", rc=1) == (
@@ -151,13 +151,13 @@ def test_roles_hold_for_whom_they_are_bound_to(kubectl):
 
 def test_newer_clients_send_protobuf(cluster):
     folder = Path(os.path.realpath(shutil.which("kubectl"))).parent
-    newer = [one for one in folder.glob("kubectl.1.*") if int(one.suffix[1:]) >= 32]
+    newer = [file for file in folder.glob("kubectl.1.*") if int(file.suffix[1:]) >= 32]
     if not newer:
         pytest.skip("needs kubectl 1.32 or later")
 
-    def run(*words):
+    def run(*args):
         return subprocess.run(
-            [newer[0], *words], env=cluster, capture_output=True, text=True, timeout=60, check=True
+            [newer[0], *args], env=cluster, capture_output=True, text=True, timeout=60, check=True
         ).stdout
 
     run("create", "deployment", "new", "--image", "nginx", "--replicas", "0", "--port", "80")
@@ -233,11 +233,11 @@ def ours(cluster, monkeypatch, tmp_path):
 
     monkeypatch.setenv("KUBECONFIG", cluster["KUBECONFIG"])
 
-    def run(*words, stdin=""):
+    def run(*args, stdin=""):
         surface = BufferSurface(stdin=io.BytesIO(stdin.encode()))
         paths = LabPaths(tmp_path, tmp_path)
         run.hints = surface.hints
-        code = main(words, surface=surface, cwd=tmp_path, paths=paths)
+        code = main(args, surface=surface, cwd=tmp_path, paths=paths)
         return code, surface.stdout, surface.stderr
 
     return run
@@ -245,14 +245,12 @@ def ours(cluster, monkeypatch, tmp_path):
 
 @pytest.fixture(scope="module")
 def something(cluster):
-    for words in (
+    for args in (
         ["create", "deployment", "same", "--image", "nginx", "--replicas", "0"],
         ["rollout", "restart", "deployment/same"],
         ["create", "cm", "same", "--from-literal", "a=yes\nno", "--from-literal", "b=on"],
     ):
-        subprocess.run(
-            ["kubectl", *words], env=cluster, check=True, capture_output=True, timeout=60
-        )
+        subprocess.run(["kubectl", *args], env=cluster, check=True, capture_output=True, timeout=60)
 
 
 REWORDED = ("run x --image nginx --generator run-pod/v1", "scale deployment nope --replicas 2")
@@ -262,8 +260,8 @@ def _is_1_31():
     """Some installations choose the client that fits the server."""
     if Path(os.path.realpath(shutil.which("kubectl"))).with_name("kubectl.1.31").exists():
         return True
-    words = ["kubectl", "version", "--client"]
-    return "v1.31" in subprocess.run(words, capture_output=True, text=True, check=True).stdout
+    args = ["kubectl", "version", "--client"]
+    return "v1.31" in subprocess.run(args, capture_output=True, text=True, check=True).stdout
 
 
 @pytest.mark.usefixtures("something")
@@ -271,16 +269,16 @@ def _is_1_31():
 def test_our_client_says_what_kubectl_says(cluster, ours, line):
     if line in REWORDED and not _is_1_31():
         pytest.skip("kubectl 1.32 has other words for this")
-    words = shlex.split(line)
+    args = shlex.split(line)
     for _ in range(5):  # an age may turn from 9s to 10s between the two
-        done = subprocess.run(
-            ["kubectl", *words], env=cluster, capture_output=True, text=True, timeout=60
+        result = subprocess.run(
+            ["kubectl", *args], env=cluster, capture_output=True, text=True, timeout=60
         )
-        theirs = done.returncode, done.stdout, done.stderr
-        mine = ours(*words)
-        if mine == theirs:
+        theirs = result.returncode, result.stdout, result.stderr
+        our_result = ours(*args)
+        if our_result == theirs:
             break
-    assert mine == theirs
+    assert our_result == theirs
 
 
 def test_cluster_info_names_api_and_dns(kubectl, ours):
@@ -351,23 +349,23 @@ def test_the_tab_key_knows_the_cluster(cluster, monkeypatch, tmp_path, line, wor
     from labkit.commands.kubectl.completion import complete
 
     monkeypatch.setenv("KUBECONFIG", cluster["KUBECONFIG"])
-    *words, current = line.split(" ")
-    known = {}
-    found = complete(words, current, paths=LabPaths(tmp_path, tmp_path), known=known)
-    assert [one.text for one in found] == [word]
-    for client in known.values():
+    *tokens, current = line.split(" ")
+    by_name = {}
+    completions = complete(tokens, current, paths=LabPaths(tmp_path, tmp_path), known=by_name)
+    assert [item.text for item in completions] == [word]
+    for client in by_name.values():
         client.close()
 
 
 def test_a_kind_of_ones_own(kubectl):
     kubectl("apply", "-f", "-", stdin=BOOKS)
     kubectl("wait", "--for", "condition=established", "crd/books.lab.test")
-    for wrong, words in (
+    for wrong, args in (
         ("many", 'spec.pages in body must be of type integer: "string"'),
         ("0", "spec.pages in body should be greater than or equal to 1"),
     ):
         manifest = "---\n" + BOOK.replace("635", wrong)
-        assert words in kubectl("apply", "-f", "-", stdin=manifest, rc=1)
+        assert args in kubectl("apply", "-f", "-", stdin=manifest, rc=1)
     for verb in ("created", "unchanged"):
         assert kubectl("apply", "-f", "-", stdin="---\n" + BOOK) == f"book.lab.test/moby {verb}\n"
     assert kubectl("get", "bk") == "NAME   PAGES\nmoby   635\n"

@@ -22,12 +22,12 @@ PAGES = ("busybox", "httpd", "-f", "-h", "/etc")
 
 @pytest.fixture
 def box(lab: Lab) -> Iterator[str]:
-    status, made = lab.request(
+    status, created = lab.request(
         "POST", "/v1/boxes", {"name": "hand", "labels": {"a": "b"}}, lab=True
     )
-    assert status == 201, made
-    yield made["id"]
-    assert lab.request("DELETE", f"/v1/boxes/{made['id']}", lab=True)[0] in (204, 404)
+    assert status == 201, created
+    yield created["id"]
+    assert lab.request("DELETE", f"/v1/boxes/{created['id']}", lab=True)[0] in (204, 404)
 
 
 def _op(lab: Lab, box: str, op: str, **args: Any) -> dict[str, Any]:
@@ -36,7 +36,7 @@ def _op(lab: Lab, box: str, op: str, **args: Any) -> dict[str, Any]:
     return dict(answer)
 
 
-def test_status_tells_who_serves_and_what_holds(lab: Lab) -> None:
+def test_status_reports_the_daemon_and_enforced_limits(lab: Lab) -> None:
     _, status = lab.request("GET", "/v1/status", lab=True)
     assert lab.process is not None
     assert status["pid"] == lab.process.pid
@@ -45,7 +45,7 @@ def test_status_tells_who_serves_and_what_holds(lab: Lab) -> None:
     assert status["images"]["source"] in ("stand-in", "registry")
 
 
-def test_doctor_says_what_each_thing_means(lab: Lab) -> None:
+def test_doctor_explains_each_finding(lab: Lab) -> None:
     _, lines = lab.request("GET", "/v1/doctor", lab=True)
     assert {"mode", "disk", "images"} <= {line["name"] for line in lines}
     for line in lines:
@@ -99,12 +99,12 @@ def test_a_timeline_outlives_its_container(clean_lab: Lab) -> None:
     identifier = clean_lab.ok("create", "busybox", "true").strip()
     clean_lab.ok("start", "-a", identifier)
     clean_lab.ok("rm", identifier)
-    status, told = clean_lab.request("GET", f"/v1/containers/{identifier}/timeline", lab=True)
+    status, timeline = clean_lab.request("GET", f"/v1/containers/{identifier}/timeline", lab=True)
     assert status == 200
-    calls = " ".join(step["call"] for step in told["steps"])
+    calls = " ".join(step["call"] for step in timeline["steps"])
     for word in ("clone3", "pivot_root", "seccomp", "execve"):
         assert word in calls
-    assert told["clock"] == "monotonic"
+    assert timeline["clock"] == "monotonic"
 
 
 def test_a_container_can_be_built_by_hand(lab: Lab, box: str) -> None:
@@ -120,11 +120,11 @@ def test_a_container_can_be_built_by_hand(lab: Lab, box: str) -> None:
     listed = _op(lab, box, "run", argv=["ls", "/proc"])["result"]["stdout"].split()
     assert "1" in listed
     assert str(os.getpid()) not in listed
-    _, seen = lab.request("GET", f"/v1/boxes/{box}", lab=True)
-    assert (seen["hostname"], seen["root"], seen["pivoted"]) == ("handmade", "/", True)
-    assert seen["interfaces"] == ["lo"]
-    assert seen["lo_up"]
-    assert seen["namespaces"]["uts"] != seen["host_namespaces"]["uts"]
+    _, observed = lab.request("GET", f"/v1/boxes/{box}", lab=True)
+    assert (observed["hostname"], observed["root"], observed["pivoted"]) == ("handmade", "/", True)
+    assert observed["interfaces"] == ["lo"]
+    assert observed["lo_up"]
+    assert observed["namespaces"]["uts"] != observed["host_namespaces"]["uts"]
 
 
 def test_a_refusal_of_the_kernel_is_an_answer_with_a_hint(lab: Lab, box: str) -> None:
@@ -138,8 +138,8 @@ def test_a_refusal_of_the_kernel_is_an_answer_with_a_hint(lab: Lab, box: str) ->
 
 
 def test_a_box_reports_when_it_cuts_output_or_a_command_short(lab: Lab, box: str) -> None:
-    whole = _op(lab, box, "run", argv=["sh", "-c", "yes | head -c 1048576"])["result"]
-    assert (len(whole["stdout"]), whole["stderr"]) == (1 << 20, "")
+    result = _op(lab, box, "run", argv=["sh", "-c", "yes | head -c 1048576"])["result"]
+    assert (len(result["stdout"]), result["stderr"]) == (1 << 20, "")
     assert "output truncated" in _op(lab, box, "run", argv=["yes"])["result"]["stderr"]
     late = _op(lab, box, "run", argv=["sleep", "60"], timeout_s=0.1)["result"]
     assert "killed after timeout_s=0.1" in late["stderr"]
@@ -153,9 +153,9 @@ def test_a_memory_limit_stops_a_hog_and_is_counted(lab: Lab, box: str) -> None:
     assert _op(lab, box, "cgroup", limits={"memory_bytes": 32 << 20, "pids": 20})["ok"]
     hog = _op(lab, box, "run", argv=["sh", "-c", "x=$(head -c 200000000 /dev/zero | tr '\\0' x)"])
     assert hog["result"]["exit_code"] != 0
-    _, seen = lab.request("GET", f"/v1/boxes/{box}", lab=True)
-    assert seen["cgroup"]["memory_limit_bytes"] == 32 << 20
-    assert seen["cgroup"]["memory_failcnt"] + seen["cgroup"]["oom_kills"] > 0
+    _, observed = lab.request("GET", f"/v1/boxes/{box}", lab=True)
+    assert observed["cgroup"]["memory_limit_bytes"] == 32 << 20
+    assert observed["cgroup"]["memory_failcnt"] + observed["cgroup"]["oom_kills"] > 0
 
 
 def test_a_name_in_use_and_a_box_that_is_gone(lab: Lab, box: str) -> None:
@@ -169,18 +169,18 @@ def test_a_name_in_use_and_a_box_that_is_gone(lab: Lab, box: str) -> None:
 
 
 def test_boxes_do_not_outlive_their_daemon(lab: Lab) -> None:
-    _, made = lab.request("POST", "/v1/boxes", {"name": "left"}, lab=True)
-    _op(lab, made["id"], "rootfs", image="busybox")
-    folder = lab.paths.host_data() / "boxes" / made["id"]
+    _, created = lab.request("POST", "/v1/boxes", {"name": "left"}, lab=True)
+    _op(lab, created["id"], "rootfs", image="busybox")
+    folder = lab.paths.host_data() / "boxes" / created["id"]
     assert folder.is_dir()
     lab.kill()
     lab.start()
     assert lab.request("GET", "/v1/boxes", lab=True) == (200, [])
     assert not folder.exists()
     deadline = time.monotonic() + 60
-    while os.path.exists(f"/proc/{made['pid']}") and time.monotonic() < deadline:
+    while os.path.exists(f"/proc/{created['pid']}") and time.monotonic() < deadline:
         time.sleep(0.01)
-    assert not os.path.exists(f"/proc/{made['pid']}")
+    assert not os.path.exists(f"/proc/{created['pid']}")
 
 
 def _host_exec(lab: Lab, body: dict[str, Any], given: bytes = b"") -> dict[int, bytes]:
@@ -199,19 +199,19 @@ def _host_exec(lab: Lab, body: dict[str, Any], given: bytes = b"") -> dict[int, 
         with contextlib.suppress(OSError):  # a command that has ended already hung up
             client.sendall(given)
             client.shutdown(socket.SHUT_WR)
-        found: dict[int, bytes] = {}
+        streams: dict[int, bytes] = {}
         while head := stream.read(8):
             kind, size = struct.unpack(">BxxxL", head)
-            found[kind] = found.get(kind, b"") + stream.read(size)
-        return found
+            streams[kind] = streams.get(kind, b"") + stream.read(size)
+        return streams
 
 
 def test_a_command_on_the_lab_host(lab: Lab) -> None:
-    done = _host_exec(lab, {"argv": ["sh", "-c", "cat; ls /var/lib/docker; echo e >&2; exit 5"], "stdin": True}, b"in\n")  # fmt: skip  # noqa: E501
-    assert done[1].startswith(b"in\n")
-    assert b"overlay2" in done[1]
-    assert done[2] == b"e\n"
-    assert json.loads(done[3]) == {"exit_code": 5}
+    result = _host_exec(lab, {"argv": ["sh", "-c", "cat; ls /var/lib/docker; echo e >&2; exit 5"], "stdin": True}, b"in\n")  # fmt: skip  # noqa: E501
+    assert result[1].startswith(b"in\n")
+    assert b"overlay2" in result[1]
+    assert result[2] == b"e\n"
+    assert json.loads(result[3]) == {"exit_code": 5}
     assert json.loads(_host_exec(lab, {"argv": ["no-such-command"]})[3]) == {"exit_code": 127}
 
 
@@ -262,12 +262,12 @@ def test_the_data_can_be_removed_with_the_lab(lab: Lab) -> None:
 
 
 def test_a_detached_daemon_reports_before_it_leaves(lab: Lab) -> None:
-    done = subprocess.run(
+    result = subprocess.run(
         [sys.executable, "-m", "labkit.daemon", "--detach"],
         env=lab.env, capture_output=True, text=True, timeout=60, check=False,
     )  # fmt: skip
-    assert done.returncode == 0
-    assert "already running" in done.stderr
+    assert result.returncode == 0
+    assert "already running" in result.stderr
 
 
 def test_the_compose_view_reads_labels_counters_and_connections(clean_lab: Lab) -> None:
@@ -275,8 +275,8 @@ def test_the_compose_view_reads_labels_counters_and_connections(clean_lab: Lab) 
     label = "com.docker.compose."
     shop = ("--label", f"{label}project=shop")
     lab.ok("network", "create", *shop, "--label", f"{label}network=inner", "shop_inner")
-    one = ("--label", f"{label}container-number=1")
-    run = ("run", "-d", "--network", "shop_inner", *shop, *one)
+    first_replica = ("--label", f"{label}container-number=1")
+    run = ("run", "-d", "--network", "shop_inner", *shop, *first_replica)
     lab.ok(*run, "--label", f"{label}service=pages", "--name", "pages", *PAGES)
     needs = f"{label}depends_on=pages:service_healthy:false"
     call = "while true; do wget -qO /dev/null http://pages/; sleep 0.1; done"
@@ -287,18 +287,26 @@ def test_the_compose_view_reads_labels_counters_and_connections(clean_lab: Lab) 
     deadline = time.monotonic() + 60
     while True:
         _, view = lab.request("GET", "/v1/views/compose?project=shop", lab=True)
-        found = {one["service"]: one for one in view["containers"]}
-        assert set(found) == {"pages", "web"}
-        if found["pages"]["heard"] or found["web"]["talks"] or time.monotonic() > deadline:
+        by_service = {container["service"]: container for container in view["containers"]}
+        assert set(by_service) == {"pages", "web"}
+        if (
+            by_service["pages"]["heard"]
+            or by_service["web"]["talks"]
+            or time.monotonic() > deadline
+        ):
             break
         time.sleep(0.1)
-    addresses = {name: one["networks"][0]["address"] for name, one in found.items()}
-    calls = [(one["address"], one["port"]) for one in found["web"]["talks"]]
-    heard = [(one["address"], one["port"]) for one in found["pages"]["heard"]]
-    assert (addresses["pages"], 80) in calls or (addresses["web"], 80) in heard
-    assert found["pages"]["networks"][0]["received"] > 0
-    assert found["web"]["depends_on"] == [{"service": "pages", "condition": "service_healthy"}]
-    assert [one["key"] for one in view["networks"]] == ["inner"]
+    addresses = {name: service["networks"][0]["address"] for name, service in by_service.items()}
+    calls = [
+        (connection["address"], connection["port"]) for connection in by_service["web"]["talks"]
+    ]
+    listeners = [
+        (listener["address"], listener["port"]) for listener in by_service["pages"]["heard"]
+    ]
+    assert (addresses["pages"], 80) in calls or (addresses["web"], 80) in listeners
+    assert by_service["pages"]["networks"][0]["received"] > 0
+    assert by_service["web"]["depends_on"] == [{"service": "pages", "condition": "service_healthy"}]
+    assert [network["key"] for network in view["networks"]] == ["inner"]
     assert lab.request("GET", "/v1/views/compose?project=none", lab=True)[1]["containers"] == []
     lab.ok("rm", "-f", *lab.ok("ps", "-aq").split())
     lab.ok("network", "rm", "shop_inner")

@@ -25,30 +25,32 @@ SHOWN = "kept\nnew\n70:71\n0:0\ngone\n"
 ONCE = f"if [ -e /v/file ]; then {SHOW}; else {MAKE} fi"
 
 
-def labkit(lab, *words):
-    return subprocess.run([*LABKIT, *words], env=lab.env, capture_output=True, text=True)
+def labkit(lab, *args):
+    return subprocess.run([*LABKIT, *args], env=lab.env, capture_output=True, text=True)
 
 
-def ok(lab, *words):
-    done = labkit(lab, *words)
-    assert done.returncode == 0, done.stderr + lab.log()
-    return done.stdout
+def ok(lab, *args):
+    result = labkit(lab, *args)
+    assert result.returncode == 0, result.stderr + lab.log()
+    return result.stdout
 
 
 @pytest.fixture
 def lab(short_tmp):
     """Down, with an image, a network, a volume and a container that has changed its files."""
-    made = Lab(short_tmp / "what?", settings={"LABKIT_LINUX": str(need_kernel())})
+    instance = Lab(short_tmp / "what?", settings={"LABKIT_LINUX": str(need_kernel())})
     try:
-        ok(made, "up", "--kernel", "machine")
-        made.ok("network", "create", "net")
-        made.ok("run", "--name=one", "--network=net", "-v", "data:/v", "busybox", "sh", "-c", ONCE)
-        made.ok("commit", "one", "changed")
-        ok(made, "down")
-        yield made
+        ok(instance, "up", "--kernel", "machine")
+        instance.ok("network", "create", "net")
+        instance.ok(
+            "run", "--name=one", "--network=net", "-v", "data:/v", "busybox", "sh", "-c", ONCE
+        )
+        instance.ok("commit", "one", "changed")
+        ok(instance, "down")
+        yield instance
     finally:
-        labkit(made, "reset", "--force")
-    assert not made.leftovers()
+        labkit(instance, "reset", "--force")
+    assert not instance.leftovers()
 
 
 def is_whole(lab):
@@ -94,7 +96,7 @@ def test_a_move_that_is_killed_loses_nothing_and_one_that_ends_lasts(lab):
     assert not [*home.glob("move.*"), *home.glob(DISK)]
 
     twice = [subprocess.Popen([*LABKIT, "move", "-f", "own"], env=lab.env) for _ in range(2)]
-    assert [one.wait(200) for one in twice] == [0, 0]
+    assert [item.wait(200) for item in twice] == [0, 0]
     assert not has_state(home)
     assert "because the lab was moved there" in ok(lab, "up")
     assert is_whole(lab)
@@ -125,9 +127,9 @@ def test_clusters_move_too(lab):
     others = {name for name in os.listdir(lab.paths.home) if not is_state(lab.paths.home, name)}
     assert all(name.startswith(("labkitd.", "bytecode")) for name in others), others
     ok(lab, "move", "own")
-    asked = ("kubectl", "get", "configmap", "note", "-ojsonpath={.data.word}")
+    args = ("kubectl", "get", "configmap", "note", "-ojsonpath={.data.word}")
     ok(lab, "up")
-    assert ok(lab, *asked) == "moved"
+    assert ok(lab, *args) == "moved"
     manager = f"--host=unix://{lab.paths.run}/nodes/manager-1/docker.sock"
     assert wait_until(lambda: lab.docker(manager, "node", "ls").stdout.count("Ready") == 2, 120)
 
@@ -146,7 +148,7 @@ def test_a_hollow_labs_images_are_there_when_it_gets_a_kernel():
 
 
 @pytest.mark.slow
-def test_a_copy_that_finds_no_room_is_told_and_the_lab_starts():
+def test_a_copy_on_a_full_disk_is_reported_and_the_lab_starts():
     small = f"--tmpfs={HOME}:size=900m,uid=1000"
     with lab_for_pods() as outer, pod(outer, "small", small) as visitor:
         visitor.ok(*LABKIT, "up", "--kernel", "machine")
@@ -154,9 +156,9 @@ def test_a_copy_that_finds_no_room_is_told_and_the_lab_starts():
         visitor.ok(*LABKIT, "down")
         file = ".local/share/labkit/hosts/default/docker/volumes/big/_data/file"
         visitor.ok("dd", "if=/dev/urandom", f"of={file}", "bs=1M", "count=450")
-        said = visitor.ok(*LABKIT, "up")
-        assert "kernel of its own" in said
-        assert "not copied: no space left" in said
+        output = visitor.ok(*LABKIT, "up")
+        assert "kernel of its own" in output
+        assert "not copied: no space left" in output
         assert visitor.ok("stat", "-c%s", file) == f"{450 << 20}\n"
         visitor.ok(*LABKIT, "down")
 
@@ -166,8 +168,8 @@ def test_an_ordinary_users_files_move_and_go_although_containers_own_them(short_
     lab = Lab(short_tmp, settings={"LABKIT_LINUX": str(need_kernel())})
     shell = ("run", "--rm", "-v", "data:/v", "busybox", "sh", "-c")
     try:
-        said = ok(lab, "up", "--kernel", "machine")
-        if "rootless" not in said or "one user id only" in said:
+        output = ok(lab, "up", "--kernel", "machine")
+        if "rootless" not in output or "one user id only" in output:
             pytest.skip("needs user namespaces and subordinate ids")
         lab.ok(*shell, "mkdir -m 700 /v/closed; touch /v/closed/file; chown -R 999 /v/closed")
         for kernel in ("own", "machine"):

@@ -21,10 +21,10 @@ KILLS = 4
 
 @pytest.fixture(scope="module")
 def lab() -> Iterator[Lab]:
-    with private_lab() as found:
-        status, text = found.request("POST", "/images/create?fromImage=busybox&tag=latest")
+    with private_lab() as instance:
+        status, text = instance.request("POST", "/images/create?fromImage=busybox&tag=latest")
         assert status == 200, text
-        yield found
+        yield instance
 
 
 def start(lab: Lab, name: str, network: str) -> None:
@@ -34,10 +34,10 @@ def start(lab: Lab, name: str, network: str) -> None:
         "StopSignal": "SIGKILL",
         "HostConfig": {"NetworkMode": network},
     }
-    status, found = lab.request("POST", f"/containers/create?name={name}", body)
-    assert status == 201, found
-    status, found = lab.request("POST", f"/containers/{name}/start")
-    assert status == 204, found
+    status, response = lab.request("POST", f"/containers/create?name={name}", body)
+    assert status == 201, response
+    status, response = lab.request("POST", f"/containers/{name}/start")
+    assert status == 204, response
 
 
 def churn(lab: Lab, ended: threading.Event) -> None:
@@ -61,38 +61,38 @@ def inside(pid: int) -> dict[str, str]:
     """Interfaces of a process's network namespace, name to MAC address; an ordinary user gets
     there through the user namespace that owns it."""
     user = () if os.geteuid() == 0 else ("-U", "--preserve-credentials")
-    done = subprocess.run(
+    result = subprocess.run(
         ["nsenter", "-t", str(pid), *user, "-n", "ip", "-json", "link"],
         capture_output=True, text=True, check=False,
     )  # fmt: skip
-    return {one["ifname"]: one["address"] for one in json.loads(done.stdout or "[]")}
+    return {load["ifname"]: load["address"] for load in json.loads(result.stdout or "[]")}
 
 
 def check(lab: Lab) -> None:
     """What the engine says is what the kernel has, and nothing else is there."""
     veths = 0
     for name in ("mover", "stayer"):
-        _, shown = lab.request("GET", f"/containers/{name}/json")
-        wanted = {
-            endpoint["MacAddress"] for endpoint in shown["NetworkSettings"]["Networks"].values()
+        _, details = lab.request("GET", f"/containers/{name}/json")
+        expected = {
+            endpoint["MacAddress"] for endpoint in details["NetworkSettings"]["Networks"].values()
         }
-        found = inside(shown["State"]["Pid"])
-        del found["lo"]
-        assert set(found.values()) == wanted, (name, shown["NetworkSettings"], lab.log())
-        veths += len(found)
+        output = inside(details["State"]["Pid"])
+        del output["lo"]
+        assert set(output.values()) == expected, (name, details["NetworkSettings"], lab.log())
+        veths += len(output)
     host = find_anchor(lab.paths)
     assert host is not None
     names = list(inside(host.anchor_pid))
     assert len([name for name in names if name.startswith("veth")]) == veths, names
     _, networks = lab.request("GET", "/networks")
     bridges = {f"br-{row['Id'][:12]}" for row in networks if row["Driver"] == "bridge"}
-    made = {name for name in names if name.startswith("br-")}
-    assert made == {name for name in bridges if name in made}
-    assert len(made) == len(bridges) - 1, (names, json.dumps(networks))
+    actual_bridges = {name for name in names if name.startswith("br-")}
+    assert actual_bridges == {name for name in bridges if name in actual_bridges}
+    assert len(actual_bridges) == len(bridges) - 1, (names, json.dumps(networks))
 
 
 def test_links_and_records_agree_whenever_the_daemon_dies(lab: Lab) -> None:
-    chance = random.Random(6)
+    rng = random.Random(6)
     for network in ("red", "blue"):
         assert lab.request("POST", "/networks/create", {"Name": network})[0] == 201
     start(lab, "stayer", "red")
@@ -101,7 +101,7 @@ def test_links_and_records_agree_whenever_the_daemon_dies(lab: Lab) -> None:
         ended = threading.Event()
         worker = threading.Thread(target=churn, args=(lab, ended))
         worker.start()
-        time.sleep(chance.uniform(0.005, 0.12))
+        time.sleep(rng.uniform(0.005, 0.12))
         lab.kill()
         ended.set()
         worker.join(20)

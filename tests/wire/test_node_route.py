@@ -44,14 +44,14 @@ curl --noproxy '*' -sS --max-time 5 --retry 5 --retry-all-errors "http://$addres
 def test_kube_ip_routes_the_address_unless_it_is_taken(short_tmp: Path) -> None:
     variables = {**Lab(short_tmp).env, "PYTHON": sys.executable}
     variables.pop("KUBECONFIG", None)
-    done = subprocess.run(
+    result = subprocess.run(
         ["unshare", "-n", "sh", "-c", SCRIPT],
         env={**variables, "LABKIT_OFFLINE": "images"},
         capture_output=True,
         text=True,
         timeout=400,
     )
-    assert "reached" in done.stdout, done.stdout + done.stderr
+    assert "reached" in result.stdout, result.stdout + result.stderr
     reasons = ("a node of another lab", "192.168.99.101/32 on office", "routing rules")
-    warnings = [line for line in done.stderr.splitlines() if line.startswith("warning: 192.")]
+    warnings = [line for line in result.stderr.splitlines() if line.startswith("warning: 192.")]
     assert all(reason in line for reason, line in zip(reasons, warnings, strict=True)), warnings

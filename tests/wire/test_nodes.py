@@ -20,23 +20,23 @@ from .conftest import Lab, private_lab
 PATIENCE_S = 60.0
 
 
-def until(holds: Callable[[], Any], what: str) -> Any:
+def until(holds: Callable[[], Any], description: str) -> Any:
     deadline = time.monotonic() + PATIENCE_S
-    while not (found := holds()):
-        assert time.monotonic() < deadline, f"never: {what}"
+    while not (value := holds()):
+        assert time.monotonic() < deadline, f"never: {description}"
         time.sleep(0.05)
-    return found
+    return value
 
 
 def ask(lab: Lab, method: str, path: str, body: Any = None, *, status: int = 200) -> Any:
-    found, answer = lab.request(method, path, body, lab=True)
-    assert found == status, (method, path, found, answer, lab.log())
+    actual_status, answer = lab.request(method, path, body, lab=True)
+    assert actual_status == status, (method, path, actual_status, answer, lab.log())
     return answer
 
 
-def node_docker(lab: Lab, node: str, *words: str) -> str:
+def node_docker(lab: Lab, node: str, *args: str) -> str:
     socket = lab.paths.run / "nodes" / node / "docker.sock"
-    return lab.ok("-H", f"unix://{socket}", *words)
+    return lab.ok("-H", f"unix://{socket}", *args)
 
 
 @pytest.fixture(scope="module")
@@ -65,9 +65,11 @@ def write(lab: Lab, value: str) -> bool:
 def test_each_node_is_a_host_with_its_own_engine_and_name(cluster: Lab) -> None:
     names = [node["name"] for node in ask(cluster, "GET", "/v1/nodes")][1:]
     assert names == ["manager-1", "manager-2", "manager-3", "worker-1"]
-    told = [node_docker(cluster, name, "info", "--format", "{{.Name}} {{.ID}}") for name in names]
-    assert [line.split()[0] for line in told] == names
-    assert len({line.split()[1] for line in told}) == 4
+    identities = [
+        node_docker(cluster, name, "info", "--format", "{{.Name}} {{.ID}}") for name in names
+    ]
+    assert [line.split()[0] for line in identities] == names
+    assert len({line.split()[1] for line in identities}) == 4
     nodes = ask(cluster, "GET", "/v1/nodes")
     namespaces = {os.stat(f"/proc/{node['anchor_pid']}/ns/net").st_ino for node in nodes}
     assert len(namespaces) == 5
@@ -84,12 +86,12 @@ def test_a_container_on_a_node_is_seen_there_and_nowhere_else(cluster: Lab) -> N
 
 
 def _on_node(lab: Lab, node: str, *argv: str) -> str:
-    found = next(n for n in ask(lab, "GET", "/v1/nodes") if n["name"] == node)
-    done = subprocess.run(
-        ["nsenter", "-t", str(found["anchor_pid"]), "-n", *argv],
+    row = next(n for n in ask(lab, "GET", "/v1/nodes") if n["name"] == node)
+    result = subprocess.run(
+        ["nsenter", "-t", str(row["anchor_pid"]), "-n", *argv],
         capture_output=True, text=True, timeout=30, check=False,
     )  # fmt: skip
-    return done.stdout + done.stderr
+    return result.stdout + result.stderr
 
 
 @pytest.mark.root
@@ -124,17 +126,17 @@ def test_a_partition_is_a_rule_of_the_receiving_hosts_and_a_heal_removes_it(clus
 
 def test_messages_are_delayed_and_packets_too_or_refused_by_name(cluster: Lab) -> None:
     body = {"action": "slow", "nodes": ["manager-1", "manager-2"], "amount": "20ms"}
-    done = ask(cluster, "POST", "/v1/chaos", body)
+    result = ask(cluster, "POST", "/v1/chaos", body)
     # Without a note the kernel has delaying queues, and uses them (test_underlay.py).
-    assert all("cannot delay packets to 192.168.99.10" in note for note in done["notes"])
+    assert all("cannot delay packets to 192.168.99.10" in note for note in result["notes"])
     assert len(ask(cluster, "GET", "/v1/chaos")["wires"]) == 2
     ask(cluster, "POST", "/v1/chaos", {"action": "heal"})
 
 
 def test_a_killed_leader_is_replaced_and_comes_back_as_a_follower(cluster: Lab) -> None:
     old = leader(cluster)
-    done = ask(cluster, "POST", "/v1/chaos", {"action": "kill", "nodes": ["leader"]})
-    assert done["nodes"] == [old]
+    result = ask(cluster, "POST", "/v1/chaos", {"action": "kill", "nodes": ["leader"]})
+    assert result["nodes"] == [old]
     assert not (cluster.paths.run / "nodes" / old / "docker.sock").exists()
     until(lambda: leader(cluster) != old, "another leader")
     until(lambda: write(cluster, "without it"), "a write")
@@ -219,50 +221,50 @@ def _kept(member: Path) -> set[str]:
     shutil.copytree(member, copy)
     disk = SqliteDisk(copy / "raft.sqlite")
     try:
-        found = recover(CodedDisk(disk, cipher, SnapshotFiles(copy, cipher)))
+        recovered = recover(CodedDisk(disk, cipher, SnapshotFiles(copy, cipher)))
     finally:
         disk.close()
         shutil.rmtree(copy)
     machine = Machine()
-    if found.snapshot is not None:
-        machine.restore(found.snapshot.data)
-    for entry in found.entries:
+    if recovered.snapshot is not None:
+        machine.restore(recovered.snapshot.data)
+    for entry in recovered.entries:
         if entry.data is not None:
             machine.apply(entry.data)
     return {item.key for item in machine.keyspace.read("").items}
 
 
-def test_the_live_trace_is_read_in_pieces_and_waits_for_news(cluster: Lab) -> None:
+def test_the_live_trace_is_paged_and_waits_for_new_events(cluster: Lab) -> None:
     first = ask(cluster, "GET", "/v1/raft/trace?limit=10")
     assert first["live"] is True
     assert set(first["meta"]["names"].values()) == {"manager-1", "manager-2", "manager-3"}
     after = first["next"]
-    seen = 0
-    while seen < 200:
+    observed = 0
+    while observed < 200:
         piece = ask(cluster, "GET", f"/v1/raft/trace?after={after}&wait_s=5")
         assert piece["events"], "a leader speaks twenty times a second"
         assert piece["events"][0]["step"] == after + 1
-        seen += len(piece["events"])
+        observed += len(piece["events"])
         after = piece["next"]
 
 
 def test_env_points_at_a_node(cluster: Lab) -> None:
     import sys
 
-    done = subprocess.run(
+    result = subprocess.run(
         [sys.executable, "-m", "labkit.cli", "env", "--node", "worker-1"],
         env=cluster.env, capture_output=True, text=True, timeout=60, check=True,
     )  # fmt: skip
-    assert f"DOCKER_HOST=unix://{cluster.paths.run}/nodes/worker-1/docker.sock" in done.stdout
+    assert f"DOCKER_HOST=unix://{cluster.paths.run}/nodes/worker-1/docker.sock" in result.stdout
 
 
 def test_a_real_node_is_added_stopped_started_and_removed(cluster: Lab) -> None:
-    (made,) = ask(cluster, "POST", "/v1/nodes", {"names": ["extra"]}, status=201)
-    socket = Path(made["docker_socket"])
+    (created,) = ask(cluster, "POST", "/v1/nodes", {"names": ["extra"]}, status=201)
+    socket = Path(created["docker_socket"])
     node_docker(cluster, "extra", "ps")
     ask(cluster, "POST", "/v1/nodes/extra/stop")
     assert not socket.exists()
-    assert not Path(f"/proc/{made['anchor_pid']}").exists()
+    assert not Path(f"/proc/{created['anchor_pid']}").exists()
     ask(cluster, "POST", "/v1/nodes/extra/start")
     node_docker(cluster, "extra", "ps")
     ask(cluster, "DELETE", "/v1/nodes", {"names": ["extra"]})

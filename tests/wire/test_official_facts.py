@@ -31,22 +31,25 @@ def pull(lab: Lab, image: str) -> None:
 @pytest.mark.parametrize("image", FACTS)
 def test_a_stand_in_has_what_the_table_says(facts_lab: Lab, image: str) -> None:
     pull(facts_lab, image)
-    wanted = FACTS[image]
-    lacks = [*(wanted.lacks or {}), *wanted.without.split()]
+    expected = FACTS[image]
+    lacks = [*(expected.lacks or {}), *expected.without.split()]
     labels = json.loads(facts_lab.ok("inspect", "-f", "{{json .Config.Labels}}", image))
     # What neither this machine nor its apt has; the pull has named it.
-    here = set(wanted.programs.split()) - set(labels.get(f"{STAND_IN_LABEL}.lacks", "").split())
+    here = set(expected.programs.split()) - set(labels.get(f"{STAND_IN_LABEL}.lacks", "").split())
     # Prints a line for each thing that is not as the table says.
     script = "\n".join(
         [
             *(f"command -v {name} >/dev/null || echo no {name}" for name in sorted(here)),
             *(f"command -v {name} >/dev/null && echo has {name}" for name in lacks),
-            *(f"ls -d {place} >/dev/null || echo no {place}" for place in wanted.places.split()),
+            *(
+                f"ls -d {location} >/dev/null || echo no {location}"
+                for location in expected.places.split()
+            ),
             *(
                 f"[ $(id -u {name}):$(id -g {name}) = {uid}:{gid} ] || echo {name} is not {uid}"
-                for name, uid, gid in (word.split(":") for word in wanted.accounts.split())
+                for name, uid, gid in (word.split(":") for word in expected.accounts.split())
             ),
-            *(f'[ -n "${name}" ] || echo no ${name}' for name in wanted.variables.split()),
+            *(f'[ -n "${name}" ] || echo no ${name}' for name in expected.variables.split()),
             ":",
         ]
     )
@@ -54,9 +57,9 @@ def test_a_stand_in_has_what_the_table_says(facts_lab: Lab, image: str) -> None:
     assert facts_lab.ok(*shell, timeout_s=120) == ""
     config = json.loads(facts_lab.ok("inspect", "-f", "{{json .Config}}", image))
     command = [*(config.get("Entrypoint") or []), *(config.get("Cmd") or [])]
-    assert " ".join(command) == wanted.command
-    assert " ".join(config.get("ExposedPorts") or {}) == wanted.ports
-    assert " ".join(config.get("Volumes") or {}) == wanted.volumes
-    assert (config.get("StopSignal") or "") == wanted.stop_signal
-    if wanted.folder:
-        assert config["WorkingDir"] == wanted.folder
+    assert " ".join(command) == expected.command
+    assert " ".join(config.get("ExposedPorts") or {}) == expected.ports
+    assert " ".join(config.get("Volumes") or {}) == expected.volumes
+    assert (config.get("StopSignal") or "") == expected.stop_signal
+    if expected.folder:
+        assert config["WorkingDir"] == expected.folder

@@ -17,12 +17,12 @@ from .conftest import Lab
 pytestmark = pytest.mark.skipif(shutil.which("docker") is None, reason="no docker client here")
 
 
-def _docker(lab: Lab, *words: str) -> str:
-    done = subprocess.run(
-        ["docker", *words], env=lab.env, capture_output=True, text=True, timeout=60, check=False
+def _docker(lab: Lab, *args: str) -> str:
+    result = subprocess.run(
+        ["docker", *args], env=lab.env, capture_output=True, text=True, timeout=60, check=False
     )
-    assert done.returncode == 0, done.stderr
-    return done.stdout.strip()
+    assert result.returncode == 0, result.stderr
+    return result.stdout.strip()
 
 
 def _web(lab: Lab, name: str, *flags: str) -> str:
@@ -83,7 +83,7 @@ def _address(lab: Lab, name: str) -> str:
     )
 
 
-def test_an_address_never_leads_to_who_comes_after(lab: Lab, client: LabClient) -> None:
+def test_an_address_never_reaches_a_later_container(lab: Lab, client: LabClient) -> None:
     """Removed, stopped, moved: its address inside is another container's then."""
     _docker(lab, "network", "create", "--subnet", "10.77.0.0/24", "here")
     _docker(lab, "network", "create", "aside")
@@ -124,7 +124,7 @@ def test_a_port_that_cannot_be_reached_says_why(lab: Lab, client: LabClient) -> 
 
 def test_a_published_port_is_found_in_the_record() -> None:
     ports = {"80/tcp": [{"HostIp": "0.0.0.0", "HostPort": "8080"}], "81/tcp": None}
-    found = {"NetworkSettings": {"Ports": ports}}
-    assert published_port(found, 80) == 8080
-    assert published_port(found, 81) is None
+    details = {"NetworkSettings": {"Ports": ports}}
+    assert published_port(details, 80) == 8080
+    assert published_port(details, 81) is None
     assert published_port({"NetworkSettings": {}}, 80) is None

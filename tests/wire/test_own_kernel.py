@@ -26,9 +26,11 @@ from tests.wire.pod_kit import need_built_kernel, need_kernel
 
 @pytest.fixture(scope="module")
 def lab():
-    with private_lab(patience_s=60, LABKIT_KERNEL="own", LABKIT_LINUX=str(need_kernel())) as made:
-        made.ok("pull", "-q", "busybox")
-        yield made
+    with private_lab(
+        patience_s=60, LABKIT_KERNEL="own", LABKIT_LINUX=str(need_kernel())
+    ) as instance:
+        instance.ok("pull", "-q", "busybox")
+        yield instance
 
 
 @contextlib.contextmanager
@@ -57,13 +59,13 @@ def test_the_doctor_says_why_and_has_advice_for_all_that_is_missing(lab):
 
 
 def test_a_hundred_clients_follow_one_log(lab):
-    words = "echo one; until [ -e /go ]; do sleep 0.2; done; echo two"
-    lab.ok("run", "-dt", "--name=followed", "busybox", "sh", "-c", words)
+    args = "echo one; until [ -e /go ]; do sleep 0.2; done; echo two"
+    lab.ok("run", "-dt", "--name=followed", "busybox", "sh", "-c", args)
     path = "/containers/followed/logs?follow=1&stdout=1"
     with ThreadPoolExecutor(100) as clients:
         answers = [clients.submit(lab.request, "GET", path) for _ in range(100)]
         lab.ok("exec", "-d", "followed", "touch", "/go")
-    assert {one.result() for one in answers} == {(200, "one\r\ntwo\r\n")}
+    assert {answer.result() for answer in answers} == {(200, "one\r\ntwo\r\n")}
     lab.ok("rm", "followed")
 
 
@@ -92,7 +94,7 @@ def test_a_published_port_answers_on_the_machine(lab):
         client.connect((host, int(port)))
 
 
-def test_a_port_that_nobody_listens_behind_resets_its_clients(lab):
+def test_a_port_without_a_listener_resets_its_clients(lab):
     lab.ok("run", "-d", "--name=deaf", "-p", "127.0.0.1::80", "busybox", "sleep", "100")
     host, port = lab.ok("port", "deaf", "80").split()[0].split(":")
     with pytest.raises(ConnectionResetError), socket.create_connection((host, port), 60) as client:
@@ -102,26 +104,26 @@ def test_a_port_that_nobody_listens_behind_resets_its_clients(lab):
 
 def test_a_port_that_is_taken_on_the_machine_is_refused(lab):
     with serving() as port:
-        done = lab.docker("run", "--rm", "-p", f"127.0.0.1:{port}:80", "busybox", "true")
-    assert "address already in use" in done.stderr
+        result = lab.docker("run", "--rm", "-p", f"127.0.0.1:{port}:80", "busybox", "true")
+    assert "address already in use" in result.stderr
 
 
-def test_what_listens_on_the_machines_loopback_is_out_of_reach(lab):
+def test_the_machines_loopback_is_unreachable(lab):
     with serving() as port:
         for address in ("127.0.0.1", "10.0.2.2"):
-            done = lab.docker(
+            result = lab.docker(
                 "run", "--rm", "--network", "host", "busybox", "nc", "-w", "5", address, str(port),
                 given="GET / HTTP/1.0\r\n\r\n",
             )  # fmt: skip
-            assert (done.returncode, done.stdout) == (1, "")
+            assert (result.returncode, result.stdout) == (1, "")
         assert "machine's loopback" in lab.docker("pull", f"127.0.0.1:{port}/app").stderr
 
 
 def test_folders_of_the_machine_can_be_read_and_written_where_they_are_mounted(lab, tmp_path):
     (tmp_path / "word").write_text("seen")
     tmp_path.chmod(0o755)
-    words = "cat /m/word && echo written > /m/answer"
-    assert lab.ok("run", "--rm", "-v", f"{tmp_path}:/m", "busybox", "sh", "-c", words) == "seen"
+    args = "cat /m/word && echo written > /m/answer"
+    assert lab.ok("run", "--rm", "-v", f"{tmp_path}:/m", "busybox", "sh", "-c", args) == "seen"
     assert (tmp_path / "answer").read_text() == "written\n"
 
 
@@ -132,9 +134,9 @@ def test_a_volume_that_binds_a_folder_of_the_machine_can_be_written(lab, tmp_pat
 
 
 def test_a_mounted_folder_may_hold_the_labs_own(lab):
-    words = "touch /m/written && ls /m/run"
-    found = lab.ok("run", "--rm", "-v", f"{lab.folder}:/m", "busybox", "sh", "-c", words)
-    assert "docker.sock" in found
+    args = "touch /m/written && ls /m/run"
+    output = lab.ok("run", "--rm", "-v", f"{lab.folder}:/m", "busybox", "sh", "-c", args)
+    assert "docker.sock" in output
     assert (lab.folder / "written").exists()
     socket_too = ("-v", "/var/run/docker.sock:/var/run/docker.sock")
     lab.ok("run", "--rm", *socket_too, "busybox", "test", "-S", "/var/run/docker.sock")
@@ -149,21 +151,19 @@ def test_a_missing_folder_is_made_also_when_it_was_there_before(lab, tmp_path):
     assert (tmp_path / "c").is_dir()
 
 
-def test_what_the_machine_does_to_a_mounted_file_is_seen_or_the_lab_says_that_it_is_not(
-    lab, tmp_path
-):
+def test_host_changes_to_a_mounted_file_are_visible_or_the_lab_warns(lab, tmp_path):
     file = tmp_path / "settings"
     file.write_text("one\n")
     mounts = ("-v", f"{file}:/file", "-v", f"{tmp_path}:/folder")
     lab.ok("run", "-d", "--name=reads", *mounts, "busybox", "tail", "-f", "/folder/settings")
     assert lab.ok("exec", "reads", "cat", "/file") == "one\n"
-    seen = []
+    observed = []
     for text in ("two\n", "longer than before\n", "s\n"):
         file.write_text(text)
-        seen.append(lab.ok("exec", "reads", "cat", "/file", "/folder/settings") == 2 * text)
+        observed.append(lab.ok("exec", "reads", "cat", "/file", "/folder/settings") == 2 * text)
     _, status = lab.request("GET", "/v1/status", lab=True)
-    assert all(seen) != any("mounted files" in line for line in status["warnings"])
-    if all(seen):
+    assert all(observed) != any("mounted files" in line for line in status["warnings"])
+    if all(observed):
         file.write_text("outside\n")
         lab.ok("exec", "reads", "sh", "-c", "echo inside >> /file")
         assert file.read_text() == "outside\ninside\n"
@@ -206,7 +206,7 @@ def test_a_commit_is_whole_where_overlayfs_would_copy_up_attributes_only(lab):
     lab.ok("rm", "first", "second")
 
 
-def test_a_notebook_looks_at_a_process_by_the_number_that_docker_tells(lab, monkeypatch):
+def test_a_notebook_inspects_a_process_by_the_pid_from_docker(lab, monkeypatch):
     for name in ("LABKIT_HOME", "LABKIT_RUN"):
         monkeypatch.setenv(name, lab.env[name])
     lab.ok("run", "-d", "--name", "seen", "--cap-drop=ALL", "busybox", "sleep", "100")
@@ -238,11 +238,11 @@ def test_a_container_stands_in_the_hosts_own_network(lab, driver):
 
 def test_a_weight_on_the_disk_is_set_on_the_scale_of_its_scheduler(lab):
     need_built_kernel()
-    shown = ("cat", "/sys/fs/cgroup/io.bfq.weight")
+    args = ("cat", "/sys/fs/cgroup/io.bfq.weight")
     lab.ok("run", "-d", "--name=heavy", "--blkio-weight=300", "busybox", "sleep", "100")
-    assert lab.ok("exec", "heavy", *shown) == "default 300\n"
+    assert lab.ok("exec", "heavy", *args) == "default 300\n"
     lab.ok("update", "--blkio-weight=700", "heavy")
-    assert lab.ok("exec", "heavy", *shown) == "default 700\n"
+    assert lab.ok("exec", "heavy", *args) == "default 700\n"
     lab.ok("rm", "-f", "heavy")
 
 
@@ -265,9 +265,9 @@ def test_state_outlives_a_killed_daemon(lab):
 
 def test_one_command_in_a_kernel_of_its_own_changes_what_it_may(lab, tmp_path):
     (tmp_path / "open").mkdir()
-    words = "echo said; touch open/file; touch closed && exit 1; exit 7"
-    done = subprocess.run(
-        [sys.executable, "-m", "labkit.daemon.uml.run", "--writable", "open", "sh", "-c", words],
+    args = "echo said; touch open/file; touch closed && exit 1; exit 7"
+    result = subprocess.run(
+        [sys.executable, "-m", "labkit.daemon.uml.run", "--writable", "open", "sh", "-c", args],
         cwd=tmp_path,
         env=lab.env,
         capture_output=True,
@@ -275,7 +275,7 @@ def test_one_command_in_a_kernel_of_its_own_changes_what_it_may(lab, tmp_path):
         timeout=120,
         check=False,
     )
-    assert (done.returncode, done.stdout) == (7, "said\n"), done.stderr
+    assert (result.returncode, result.stdout) == (7, "said\n"), result.stderr
     assert [path.name for path in tmp_path.rglob("*")] == ["open", "file"]
 
 
@@ -295,9 +295,9 @@ def test_the_kernel_goes_on_after_many_threads_and_filters(lab):
     assert subprocess.call(command, env=lab.env) == 0
 
 
-def test_two_commands_at_once_and_each_hears_that_it_is_to_end(lab):
-    words = "trap 'echo told; exit 9' TERM; echo ready; sleep 600 >/dev/null 2>&1 & wait"
-    command = [sys.executable, "-m", "labkit.daemon.uml.run", "sh", "-c", words]
+def test_two_concurrent_commands_each_receive_their_stop_signal(lab):
+    args = "trap 'echo told; exit 9' TERM; echo ready; sleep 600 >/dev/null 2>&1 & wait"
+    command = [sys.executable, "-m", "labkit.daemon.uml.run", "sh", "-c", args]
     runs = [subprocess.Popen(command, env=lab.env, stdout=subprocess.PIPE) for _ in range(2)]
     ready = [run.stdout.readline() for run in runs]
     for run in runs:
@@ -315,9 +315,9 @@ def test_a_class_is_graded_in_it(lab, tmp_path):
         folder = tmp_path / "in" / student / exercise.name
         folder.mkdir(parents=True)
         shutil.copy(exercise / f"{name}.ipynb", folder / f"{exercise.name}.ipynb")
-    words = ["grade", exercise, "--submissions=in", "--out=out", "--kernel=own"]
+    args = ["grade", exercise, "--submissions=in", "--out=out", "--kernel=own"]
     subprocess.run(
-        [sys.executable, "-m", "labkit.cli", *words], cwd=tmp_path, env=lab.env, check=True
+        [sys.executable, "-m", "labkit.cli", *args], cwd=tmp_path, env=lab.env, check=True
     )
     ada, bob = csv.DictReader((tmp_path / "out" / "grades.csv").read_text().splitlines())
     assert (ada["score"], float(bob["score"])) == (ada["max"], 0)
@@ -331,7 +331,10 @@ FURTHER = [
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize(
     "folder",
-    ["system/engine", *(pytest.param(one, marks=pytest.mark.slow) for one in (*FURTHER, "escape"))],
+    [
+        "system/engine",
+        *(pytest.param(name, marks=pytest.mark.slow) for name in (*FURTHER, "escape")),
+    ],
 )
 def test_the_system_tests_hold_in_it(lab, folder):
     """As on the machine's kernel: real containers, and engines that are killed. /tmp lies on the
@@ -339,16 +342,16 @@ def test_the_system_tests_hold_in_it(lab, folder):
     if folder != "system/engine":
         need_built_kernel()
     ours = sorted({str(ROOT), sys.prefix, sys.base_prefix, str(need_kernel().parent)})
-    words = f"""
+    args = f"""
         set -e
-        for kept in {shlex.join(one for one in ours if one.startswith("/tmp/"))}; do
+        for kept in {shlex.join(item for item in ours if item.startswith("/tmp/"))}; do
             mkdir -p "$TMPDIR${{kept#/tmp}}"; mount --bind "$kept" "$TMPDIR${{kept#/tmp}}"
         done
         mount --rbind "$TMPDIR" /tmp; TMPDIR=/tmp HYPOTHESIS_STORAGE_DIRECTORY=/tmp/h exec "$@"
     """
-    done = subprocess.run(
+    result = subprocess.run(
         [
-            *(sys.executable, "-m", "labkit.daemon.uml.run", "sh", "-c", words, "sh"),
+            *(sys.executable, "-m", "labkit.daemon.uml.run", "sh", "-c", args, "sh"),
             *(sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider"),
             *("-m", "not slow", f"tests/{folder}"),
         ],
@@ -359,6 +362,6 @@ def test_the_system_tests_hold_in_it(lab, folder):
         timeout=880,
         check=False,
     )
-    assert done.returncode == 0, done.stdout[-4000:] + done.stderr[-2000:]
-    assert " passed" in done.stdout
-    assert "netem" not in done.stdout, "skipped for what this kernel is meant to have"
+    assert result.returncode == 0, result.stdout[-4000:] + result.stderr[-2000:]
+    assert " passed" in result.stdout
+    assert "netem" not in result.stdout, "skipped for what this kernel is meant to have"

@@ -24,13 +24,13 @@ LABKIT = (sys.executable, "-P", "-m", "labkit.cli")
 
 @pytest.fixture(scope="module")
 def lab():
-    with private_lab(LABKIT_KERNEL="own", LABKIT_LINUX=str(need_kernel())) as made:
-        made.ok("pull", "-q", "busybox")
-        yield made
+    with private_lab(LABKIT_KERNEL="own", LABKIT_LINUX=str(need_kernel())) as instance:
+        instance.ok("pull", "-q", "busybox")
+        yield instance
 
 
-def labkit(lab, *words):
-    return subprocess.run([*LABKIT, *words], env=lab.env, capture_output=True, text=True)
+def labkit(lab, *args):
+    return subprocess.run([*LABKIT, *args], env=lab.env, capture_output=True, text=True)
 
 
 def kernel_of(lab):
@@ -44,14 +44,14 @@ def kill_kernel(lab):
     lab.start()
 
 
-def test_what_was_answered_outlives_a_kernel_that_is_killed_at_once(lab):
+def test_acknowledged_writes_survive_a_killed_kernel(lab):
     lab.ok("run", "--name=maker", "busybox", "sh", "-c", "seq 50000 > /numbers")
     lab.ok("commit", "maker", "numbers")
     lab.ok("run", "--rm", "-v", "kept:/v", "busybox", "sh", "-c", "echo here > /v/file")
     lab.ok("network", "create", "last")
     kill_kernel(lab)
-    words = ("run", "--rm", "--network=last", "-v", "kept:/v", "numbers")
-    assert lab.ok(*words, "tail", "-qn1", "/numbers", "/v/file") == "50000\nhere\n"
+    args = ("run", "--rm", "--network=last", "-v", "kept:/v", "numbers")
+    assert lab.ok(*args, "tail", "-qn1", "/numbers", "/v/file") == "50000\nhere\n"
 
 
 def test_a_kernel_killed_in_a_build_and_a_load_goes_on_from_whole_layers(lab, tmp_path):
@@ -73,8 +73,8 @@ def test_a_kernel_killed_in_a_build_and_a_load_goes_on_from_whole_layers(lab, tm
         assert building.wait(60)
         assert b"unexpected EOF" in building.stdout.read()
     (tmp_path / "Dockerfile").write_text(steps)
-    again = labkit(lab, *build)
-    assert "cache" in (again.stdout + again.stderr).lower()
+    repeated = labkit(lab, *build)
+    assert "cache" in (repeated.stdout + repeated.stderr).lower()
     sums = lab.ok("run", "--rm", "built", "sha256sum", "/data", "/copy").split()[::2]
     assert sums == [hashlib.sha256(data).hexdigest()] * 2
 
@@ -87,8 +87,8 @@ def test_a_daemon_that_dies_inside_is_replaced_and_its_clients_are_let_go(lab):
 
 
 def test_a_daemon_that_is_killed_with_words_unread_takes_its_kernel_along(lab):
-    words = ("docker", "run", "busybox", "sh", "-c", "while :; do echo on; sleep 0.05; done")
-    with subprocess.Popen(words, env=lab.env, stdout=subprocess.PIPE) as talking:
+    args = ("docker", "run", "busybox", "sh", "-c", "while :; do echo on; sleep 0.05; done")
+    with subprocess.Popen(args, env=lab.env, stdout=subprocess.PIPE) as talking:
         talking.stdout.readline()
         lab.process.send_signal(signal.SIGSTOP)
         time.sleep(0.5)
@@ -99,9 +99,9 @@ def test_a_daemon_that_is_killed_with_words_unread_takes_its_kernel_along(lab):
 
 
 def test_the_other_kernel_is_refused_while_the_lab_is_up(lab):
-    done = labkit(lab, "up", "--kernel", "machine")
-    assert done.returncode == 1
-    assert "labkit down && labkit up --kernel machine" in done.stderr
+    result = labkit(lab, "up", "--kernel", "machine")
+    assert result.returncode == 1
+    assert "labkit down && labkit up --kernel machine" in result.stderr
 
 
 @pytest.mark.namespaces
@@ -110,16 +110,16 @@ def test_a_second_lab_with_an_odd_home_says_what_its_other_kernel_keeps(lab, sho
 
     def up(kernel):
         labkit(second, "down")
-        done = labkit(second, "up", "--kernel", kernel)
-        assert done.returncode == 0, done.stderr
-        return done.stdout
+        result = labkit(second, "up", "--kernel", kernel)
+        assert result.returncode == 0, result.stderr
+        return result.stdout
 
     try:
         assert "kept apart" not in up("machine")
         second.ok("pull", "-q", "busybox")
         assert "kept apart" not in up("own"), "its disk has begun as a copy"
-        for each in (lab, second):
-            assert each.ok("run", "--rm", "busybox", "echo", "runs") == "runs\n"
+        for instance in (lab, second):
+            assert instance.ok("run", "--rm", "busybox", "echo", "runs") == "runs\n"
         assert "labkit up --kernel own" in up("machine")
         assert second.ok("images", "-q")
         assert "labkit up --kernel machine" in up("own")
@@ -132,7 +132,7 @@ def test_a_second_lab_with_an_odd_home_says_what_its_other_kernel_keeps(lab, sho
 def test_memory_is_taken_as_needed_and_given_back(lab):
     def held_mib():
         files = Path(f"/proc/{kernel_of(lab)}/fd").iterdir()
-        return max(one.stat().st_blocks for one in files if "deleted" in os.readlink(one)) >> 11
+        return max(file.stat().st_blocks for file in files if "deleted" in os.readlink(file)) >> 11
 
     lab.ok("run", "-d", "--name=hungry", "--tmpfs=/m", "busybox", "sleep", "600")
     lab.ok("exec", "hungry", "dd", "if=/dev/zero", "of=/m/file", "bs=1M", "count=400")

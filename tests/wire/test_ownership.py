@@ -65,7 +65,7 @@ def engine_state() -> list[str]:
         "volume ls -q",
         "network ls -q",
     )
-    return sorted(line for words in lists for line in learner(f"docker {words}").split())
+    return sorted(line for args in lists for line in learner(f"docker {args}").split())
 
 
 def remove_cleanly() -> None:

@@ -46,11 +46,11 @@ def test_a_dockerfile_installs_its_requirements_without_a_network(
 
 def test_pip_says_itself_what_it_cannot_find(offline: Lab) -> None:
     pull(offline, "python")
-    done = offline.docker(
+    result = offline.docker(
         "run", "--rm", "python", "pip", "install", "nosuch-project", timeout_s=120
     )
-    assert done.returncode == 1
-    assert "No matching distribution found for nosuch-project" in done.stderr
+    assert result.returncode == 1
+    assert "No matching distribution found for nosuch-project" in result.stderr
 
 
 def test_virtual_environments_and_other_networks_have_the_index_too(offline: Lab) -> None:
@@ -85,8 +85,8 @@ def test_pypis_own_names_lead_to_the_labs_index_where_its_stand_ins_run(
 
 def test_npm_says_itself_what_it_cannot_find(offline: Lab) -> None:
     pull(offline, "node")
-    done = offline.docker(
+    result = offline.docker(
         "run", "--rm", "-w", "/srv", "node", "npm", "install", "nosuch-package", timeout_s=120
     )
-    assert done.returncode == 1
-    assert "404 nosuch-package is not cached" in done.stderr
+    assert result.returncode == 1
+    assert "404 nosuch-package is not cached" in result.stderr

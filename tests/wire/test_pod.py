@@ -56,27 +56,27 @@ NO_CONTAINERS_NO_PTRACE = {
 
 @pytest.fixture(scope="module")
 def lab():
-    with lab_for_pods() as made:
-        yield made
+    with lab_for_pods() as instance:
+        yield instance
 
 
 @pytest.fixture(scope="module")
 def visitor(lab):
-    with pod(lab, "pod") as made:
-        yield made
+    with pod(lab, "pod") as instance:
+        yield instance
 
 
 def test_the_lab_comes_up_with_a_kernel_of_its_own_and_says_why(visitor):
     assert visitor.run("unshare", "-U", "true").returncode, "it is no such pod"
     visitor.ok("sh", str(ROOT / "binder" / "start"), "true", timeout_s=200)
     visitor.ok(*LABKIT, "up", timeout_s=200)  # a busy machine may need longer than the first waits
-    said = visitor.ok(*LABKIT, "status")
-    assert "rootful in a kernel of its own because user namespaces" in said, said
+    output = visitor.ok(*LABKIT, "status")
+    assert "rootful in a kernel of its own because user namespaces" in output, output
 
 
 def test_a_container_runs_there_under_its_limits(visitor):
-    words = ("run", "--rm", "--memory=64m", "busybox", "cat", "/sys/fs/cgroup/memory.max")
-    assert visitor.ok(*LABKIT, "docker", *words).strip() == str(64 << 20)
+    args = ("run", "--rm", "--memory=64m", "busybox", "cat", "/sys/fs/cgroup/memory.max")
+    assert visitor.ok(*LABKIT, "docker", *args).strip() == str(64 << 20)
 
 
 def test_the_kernel_takes_less_memory_than_the_pod_may_have(lab, visitor):
@@ -85,7 +85,7 @@ def test_the_kernel_takes_less_memory_than_the_pod_may_have(lab, visitor):
     assert int(re.search(r" mem=(\d+)M", visitor.processes())[1]) <= 1536
 
 
-def test_it_pulls_from_a_registry_outside_and_its_containers_reach_that_too(lab, visitor):
+def test_the_pod_and_its_containers_reach_an_outside_registry(lab, visitor):
     """The registry is in another pod. Their network is none that a lab has inside too."""
     need_built_kernel()
     if shutil.which("slirp4netns") is None:
@@ -93,12 +93,12 @@ def test_it_pulls_from_a_registry_outside_and_its_containers_reach_that_too(lab,
     lab.ok("network", "create", "--subnet=192.168.77.0/24", "between")
     lab.ok("network", "connect", "between", "pod")
     with pod(lab, "registry", "--network=between", LABKIT_KERNEL="machine") as other:
-        asked = ("inspect", "-f", "{{.NetworkSettings.Networks.between.IPAddress}}", "registry")
-        address = f"{lab.ok(*asked).strip()}:5000"
+        args = ("inspect", "-f", "{{.NetworkSettings.Networks.between.IPAddress}}", "registry")
+        address = f"{lab.ok(*args).strip()}:5000"
         lab.ok("exec", "-d", "registry", *LABKIT, "images", "serve", f"--listen={address}")
         visitor.ok(*LABKIT, "down")
-        for each in (other, visitor):
-            each.ok("env", f"LABKIT_INSECURE_REGISTRIES={address}", *LABKIT, "up")
+        for client in (other, visitor):
+            client.ok("env", f"LABKIT_INSECURE_REGISTRIES={address}", *LABKIT, "up")
         name = f"{address}/far"
         other.ok(*LABKIT, "docker", "pull", "-q", "busybox")
         other.ok(*LABKIT, "docker", "tag", "busybox", name)
@@ -116,12 +116,12 @@ def test_no_process_runs_on_outside_when_its_kernel_is_killed(visitor):
         kill -STOP $!; kill -9 $(pgrep -P $! linux); sleep 1; kill -CONT $!
         wait $! || ls /tmp
     """
-    found = visitor.ok("sh", "-ec", script)
-    assert "labkit" in found
-    assert "escaped" not in found
+    output = visitor.ok("sh", "-ec", script)
+    assert "labkit" in output
+    assert "escaped" not in output
 
 
-def test_it_goes_without_a_trace(visitor):
+def test_the_pod_leaves_nothing_behind(visitor):
     assert "down" in visitor.ok(*LABKIT, "down")
     assert "linux" not in visitor.processes()
 
@@ -130,9 +130,9 @@ def test_a_pod_without_ptrace_is_hollow_and_says_so(lab, tmp_path):
     policy = tmp_path / "policy.json"
     policy.write_text(json.dumps(NO_CONTAINERS_NO_PTRACE))
     with pod(lab, "bare", f"--security-opt=seccomp={policy}") as bare:
-        said = bare.ok(*LABKIT, "up")
-        assert "hollow" in said
-        assert "ptrace" in said
+        output = bare.ok(*LABKIT, "up")
+        assert "hollow" in output
+        assert "ptrace" in output
         bare.ok(*LABKIT, "down")
 
 
@@ -170,7 +170,7 @@ def built(lab, tmp_path_factory):
         "PIP_FIND_LINKS": "/srv/wheels",
         "LABKIT_RUN": "/tmp/labkit-visitor",
     }
-    with pod(lab, "built", "--cpus=1", f"--volume={wheels}:/srv/wheels:ro", **settings) as made:
+    with pod(lab, "built", "--cpus=1", f"--volume={wheels}:/srv/wheels:ro", **settings) as instance:
         here = sysconfig.get_path("purelib")
         steps = (
             f"{sys.base_prefix}/bin/python3 -m venv env",
@@ -180,13 +180,13 @@ def built(lab, tmp_path_factory):
             "cd course",
             "pip install --no-cache-dir -c constraints.txt '.[lab]'",
         )
-        made.ok("sh", "-ec", "\n".join(steps), timeout_s=800)
-        assert f"{HOME}/env" in made.ok(
+        instance.ok("sh", "-ec", "\n".join(steps), timeout_s=800)
+        assert f"{HOME}/env" in instance.ok(
             "python", "-P", "-c", "import labkit; print(labkit.__file__)"
         )
-        made.ok("course/binder/start", "labkit", "status")
-        yield made
-        made.ok("labkit", "down")
+        instance.ok("course/binder/start", "labkit", "status")
+        yield instance
+        instance.ok("labkit", "down")
 
 
 @pytest.mark.slow

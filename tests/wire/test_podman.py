@@ -43,20 +43,20 @@ class Podman:
                 archive.addfile(link)
         self("import", str(tar), "tiny")
 
-    def words(self, *words: str) -> list[str]:
+    def words(self, *args: str) -> list[str]:
         folders = [f"--{name}={self.folder / name}" for name in ("root", "runroot", "tmpdir")]
         ways = ["--cgroup-manager=cgroupfs", "--events-backend=file", f"--runtime={self.runtime}"]
-        return ["podman", *folders, *ways, "--storage-driver=vfs", *words]
+        return ["podman", *folders, *ways, "--storage-driver=vfs", *args]
 
-    def __call__(self, *words: str, check: bool = True) -> subprocess.CompletedProcess[str]:
-        done = subprocess.run(
-            self.words(*words), capture_output=True, text=True, check=False, timeout=120
+    def __call__(self, *args: str, check: bool = True) -> subprocess.CompletedProcess[str]:
+        result = subprocess.run(
+            self.words(*args), capture_output=True, text=True, check=False, timeout=120
         )
-        assert not check or done.returncode == 0, (words, done.returncode, done.stderr)
-        return done
+        assert not check or result.returncode == 0, (args, result.returncode, result.stderr)
+        return result
 
-    def run(self, *words: str) -> subprocess.CompletedProcess[str]:
-        return self("run", "--rm", *LIMITS, *words, check=False)
+    def run(self, *args: str) -> subprocess.CompletedProcess[str]:
+        return self("run", "--rm", *LIMITS, *args, check=False)
 
 
 @pytest.fixture(scope="module")
@@ -67,50 +67,50 @@ def podman() -> Iterator[Podman]:
         pytest.skip("busybox is missing (Debian package busybox-static)")
     folder = Path(tempfile.mkdtemp(prefix="pm", dir="/tmp"))  # podman wants a short run root
     try:
-        made = Podman(folder)
-        yield made
-        made("rm", "--all", "--force", "--time", "0")
+        instance = Podman(folder)
+        yield instance
+        instance("rm", "--all", "--force", "--time", "0")
         assert str(folder) not in Path("/proc/self/mountinfo").read_text()
     finally:
         shutil.rmtree(folder, ignore_errors=True)
 
 
 def test_podman_run_gives_output_and_exit_code(podman: Podman) -> None:
-    done = podman.run("tiny", "sh", "-c", "echo out; echo err >&2; exit 5")
-    assert (done.returncode, done.stdout, done.stderr) == (5, "out\n", "err\n")
+    result = podman.run("tiny", "sh", "-c", "echo out; echo err >&2; exit 5")
+    assert (result.returncode, result.stdout, result.stderr) == (5, "out\n", "err\n")
 
 
 def test_podman_knows_a_missing_program_by_its_sentence(podman: Podman) -> None:
-    done = podman.run("tiny", "nosuch")
-    assert done.returncode == 127
-    assert "executable file not found in $PATH" in done.stderr
+    result = podman.run("tiny", "nosuch")
+    assert result.returncode == 127
+    assert "executable file not found in $PATH" in result.stderr
 
 
 def test_podmans_limits_and_identity_arrive(podman: Podman) -> None:
     script = "id -u; grep CapEff /proc/self/status; hostname; cat /proc/sys/kernel/shmmax"
-    done = podman.run(
+    result = podman.run(
         *("--user", "7:8", "--cap-drop", "all", "--hostname", "here"),
         *("--sysctl", "kernel.shmmax=123456", "tiny", "sh", "-c", script),
     )
-    assert done.stdout.split() == ["7", "CapEff:", "0" * 16, "here", "123456"], done.stderr
+    assert result.stdout.split() == ["7", "CapEff:", "0" * 16, "here", "123456"], result.stderr
 
 
 def test_podmans_readonly_root_and_volumes_hold(podman: Podman, tmp_path: Path) -> None:
     (tmp_path / "file").write_text("of the machine\n")
     script = "cat /v/file; echo x > /v/new; echo x > /new; echo y > /t/new && cat /t/new"
-    done = podman.run(
+    result = podman.run(
         *("--read-only", "-v", f"{tmp_path}:/v:ro", "--tmpfs", "/t"), "tiny", "sh", "-c", script
     )
-    assert done.stdout == "of the machine\ny\n"
-    assert done.stderr.count("Read-only file system") == 2
+    assert result.stdout == "of the machine\ny\n"
+    assert result.stderr.count("Read-only file system") == 2
 
 
 def test_podmans_terminal_is_the_containers_own(podman: Podman) -> None:
     master, slave = pty.openpty()
-    words = podman.words(
+    args = podman.words(
         "run", "--rm", "-it", *LIMITS, "tiny", "sh", "-c", "busybox tty; read x; echo got $x"
     )
-    with subprocess.Popen(words, stdin=slave, stdout=slave, stderr=slave) as process:
+    with subprocess.Popen(args, stdin=slave, stdout=slave, stderr=slave) as process:
         os.close(slave)
         text = b""
         while b"/dev/pts/0" not in text:
@@ -142,7 +142,7 @@ def test_a_podman_container_lives_is_looked_at_and_ends(podman: Podman) -> None:
 
 
 def test_podman_maps_users(podman: Podman) -> None:
-    done = podman.run(
+    result = podman.run(
         "--uidmap", "0:100000:5000", "tiny", "sh", "-c", "id -u; cat /proc/self/uid_map"
     )
-    assert done.stdout.split() == ["0", "0", "100000", "5000"], done.stderr
+    assert result.stdout.split() == ["0", "0", "100000", "5000"], result.stderr

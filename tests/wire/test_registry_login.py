@@ -78,7 +78,7 @@ def closed(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[str]:
         process.wait(30)
 
 
-def test_a_closed_registry_opens_to_who_logs_in(lab: Lab, closed: str) -> None:
+def test_a_private_registry_accepts_a_logged_in_user(lab: Lab, closed: str) -> None:
     name = f"{closed}/me/app"
     for tag in ("1", "2"):
         lab.ok("tag", "busybox", f"{name}:{tag}")
@@ -159,9 +159,9 @@ def test_a_build_uses_the_credentials_of_its_registry(
     assert "Successfully built" in lab.ok("build", str(tmp_path / "ctx"))
     lab.ok("logout", closed)
     lab.ok("rmi", f"{closed}/base:1")
-    done = lab.docker("build", "--pull", str(tmp_path / "ctx"))
-    assert done.returncode == 1
-    assert "no basic auth credentials" in done.stderr
+    result = lab.docker("build", "--pull", str(tmp_path / "ctx"))
+    assert result.returncode == 1
+    assert "no basic auth credentials" in result.stderr
 
 
 @pytest.mark.parametrize("closed", ["ours"], indirect=True)
@@ -170,14 +170,14 @@ def test_the_nodes_of_a_swarm_pull_with_a_login_that_was_handed_on(
 ) -> None:
     monkeypatch.setenv("DOCKER_CONFIG", lab.env["DOCKER_CONFIG"])  # for our own client
     image = f"{closed}/shop:1"
-    known = lab.ok("build", "-q", "-t", image, "-", given="FROM busybox\nLABEL of=shop").strip()
+    image_id = lab.ok("build", "-q", "-t", image, "-", given="FROM busybox\nLABEL of=shop").strip()
     lab.ok("login", "-u", "ada", "--password-stdin", closed, given="sesame")
     lab.ok("push", "-q", image)
     lab.ok("rmi", image)
     lab.ok("swarm", "init")
     try:
-        words = ("--restart-condition", "none", image, "true")
-        lab.ok("service", "create", "-d", "--name", "stranger", *words)
+        args = ("--restart-condition", "none", image, "true")
+        lab.ok("service", "create", "-d", "--name", "stranger", *args)
         error = ("service", "ps", "--no-trunc", "--format", "{{.Error}}", "stranger")
         until(lambda: "No such image" in lab.ok(*error))
         (tmp_path / "shop.yml").write_text(
@@ -191,22 +191,22 @@ def test_the_nodes_of_a_swarm_pull_with_a_login_that_was_handed_on(
             lab.ok("service", "scale", "-d", "town_web=0")
             until(lambda: not lab.ok("ps", "-q", "--filter", "name=town_web"))
             lab.ok("container", "prune", "-f")
-            until(lambda: lab.docker("rmi", "-f", known).returncode == 0)
-            assert "No such image" in lab.docker("image", "inspect", known).stderr
+            until(lambda: lab.docker("rmi", "-f", image_id).returncode == 0)
+            assert "No such image" in lab.docker("image", "inspect", image_id).stderr
 
         forget()  # and who deploys again without a login leaves the nodes the one that they have
         lab.ok("stack", "deploy", "--resolve-image", "never", *file)
         until(lambda: "1/1" in lab.ok("stack", "services", "town"))
         assert "sesame" not in lab.ok("service", "inspect", "town_web")
         forget()
-        own = ["service", "create", "-d", "--with-registry-auth", "--name", "own", image, "sleep"]
-        assert _ours(lab, [*own, "1d"], "")[0] == 0
+        argv = ["service", "create", "-d", "--with-registry-auth", "--name", "own", image, "sleep"]
+        assert _ours(lab, [*argv, "1d"], "")[0] == 0
         until(lambda: "1/1" in lab.ok("service", "ls", "-f", "name=own"))
     finally:
         lab.ok("swarm", "leave", "--force")
-    for found in lab.paths.home.rglob("*"):
-        if found.is_file() and not found.is_symlink():
-            assert b"sesame" not in found.read_bytes(), found
+    for path in lab.paths.home.rglob("*"):
+        if path.is_file() and not path.is_symlink():
+            assert b"sesame" not in path.read_bytes(), path
 
 
 def test_an_image_afar_is_described_without_being_pulled(lab: Lab, closed: str) -> None:
@@ -270,8 +270,8 @@ def test_several_layers_are_pushed_at_once_and_their_manifest_is_shown_as_docker
     assert (code, err) == (0, "")
     assert out.count(": Pushed") == 5
 
-    def real(*words: str) -> subprocess.CompletedProcess[str]:
-        command = ["docker", "manifest", *words]
+    def real(*args: str) -> subprocess.CompletedProcess[str]:
+        command = ["docker", "manifest", *args]
         return subprocess.run(command, capture_output=True, text=True, check=False, timeout=60)
 
     # A list as the real client makes it, of the image for two machines.
@@ -279,10 +279,10 @@ def test_several_layers_are_pushed_at_once_and_their_manifest_is_shown_as_docker
     assert real("create", "--insecure", both, name).returncode == 0
     assert real("annotate", "--arch", "arm64", "--variant", "v8", both, name).returncode == 0
     assert real("push", "--insecure", "--purge", both).returncode == 0
-    for words in ([name], [both], ["-v", name], ["-v", both]):
-        code, out, err = _ours(lab, ["manifest", "inspect", *words], "")
-        shown = real("inspect", "--insecure", *words)
-        assert (code, out, err) == (shown.returncode, shown.stdout, shown.stderr)
+    for args in ([name], [both], ["-v", name], ["-v", both]):
+        code, out, err = _ours(lab, ["manifest", "inspect", *args], "")
+        output = real("inspect", "--insecure", *args)
+        assert (code, out, err) == (output.returncode, output.stdout, output.stderr)
     assert json.loads(out)[0]["Descriptor"]["platform"]["variant"] == "v8"
     assert len(json.loads(out)[0]["SchemaV2Manifest"]["layers"]) == 5
     code, _, err = _ours(lab, ["manifest", "inspect", f"{name}x"], "")

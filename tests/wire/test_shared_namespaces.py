@@ -10,17 +10,17 @@ from .conftest import Lab
 @pytest.fixture
 def donor(clean_lab: Lab) -> str:
     """A container that lets others in."""
-    words = ("--ipc", "shareable", "--hostname", "donor", "--shm-size", "3m")
+    args = ("--ipc", "shareable", "--hostname", "donor", "--shm-size", "3m")
     script = "echo shared > /dev/shm/note; sleep 1000"
-    clean_lab.ok("run", "-d", "--name", "donor", *words, "busybox", "sh", "-c", script)
+    clean_lab.ok("run", "-d", "--name", "donor", *args, "busybox", "sh", "-c", script)
     clean_lab.ok("exec", "donor", "sh", "-c", "until cat /dev/shm/note; do sleep 0.01; done")
     return "donor"
 
 
 def test_shared_memory_comes_with_the_ipc_namespace(clean_lab: Lab, donor: str) -> None:
     script = "cat /dev/shm/note && echo back > /dev/shm/answer && ls -d /dev/mqueue"
-    done = clean_lab.ok("run", "--rm", f"--ipc=container:{donor}", "busybox", "sh", "-c", script)
-    assert done.split() == ["shared", "/dev/mqueue"]
+    result = clean_lab.ok("run", "--rm", f"--ipc=container:{donor}", "busybox", "sh", "-c", script)
+    assert result.split() == ["shared", "/dev/mqueue"]
     assert clean_lab.ok("exec", donor, "cat", "/dev/shm/answer") == "back\n"
 
 
@@ -38,39 +38,39 @@ def test_no_shared_memory_where_none_is_wanted(clean_lab: Lab) -> None:
 
 def test_a_joined_network_brings_its_names(clean_lab: Lab, donor: str) -> None:
     script = "hostname; cat /etc/hostname; echo $HOSTNAME; grep -c donor /etc/hosts"
-    words = ("run", "--rm", f"--network=container:{donor}", "busybox", "sh", "-c", script)
-    assert clean_lab.ok(*words).split() == ["donor", "donor", "donor", "1"]
+    args = ("run", "--rm", f"--network=container:{donor}", "busybox", "sh", "-c", script)
+    assert clean_lab.ok(*args).split() == ["donor", "donor", "donor", "1"]
 
 
 def test_the_hosts_name_is_that_of_the_lab_host(clean_lab: Lab) -> None:
     script = "hostname; echo $HOSTNAME"
-    done = clean_lab.ok("run", "--rm", "--uts=host", "busybox", "sh", "-c", script)
-    assert done.split() == ["labkit", "labkit"]
+    result = clean_lab.ok("run", "--rm", "--uts=host", "busybox", "sh", "-c", script)
+    assert result.split() == ["labkit", "labkit"]
 
 
-def test_limits_that_depend_on_the_kernel_hold_or_are_told(clean_lab: Lab) -> None:
+def test_kernel_dependent_limits_are_enforced_or_warned_about(clean_lab: Lab) -> None:
     where = "/sys/fs/cgroup/memory/memory.swappiness"
-    words = ("--memory=64m", "--memory-swappiness=10", "busybox", "sh", "-c", f"cat {where}; true")
-    done = clean_lab.docker("run", "--rm", *words)
-    assert done.stdout == "10\n" or "Memory swappiness discarded." in done.stderr
-    done = clean_lab.docker("run", "--rm", "--oom-kill-disable", "busybox", "true")
-    assert done.stderr.count("WARNING") == 1
-    done = clean_lab.docker("run", "--rm", "--cpu-rt-runtime=1000", "busybox", "true")
-    assert "kernel does not support CPU real-time scheduler" in done.stderr
+    args = ("--memory=64m", "--memory-swappiness=10", "busybox", "sh", "-c", f"cat {where}; true")
+    result = clean_lab.docker("run", "--rm", *args)
+    assert result.stdout == "10\n" or "Memory swappiness discarded." in result.stderr
+    result = clean_lab.docker("run", "--rm", "--oom-kill-disable", "busybox", "true")
+    assert result.stderr.count("WARNING") == 1
+    result = clean_lab.docker("run", "--rm", "--cpu-rt-runtime=1000", "busybox", "true")
+    assert "kernel does not support CPU real-time scheduler" in result.stderr
 
 
 def test_memory_that_an_exec_runs_out_of_is_the_containers(clean_lab: Lab) -> None:
     clean_lab.ok("run", "-d", "--name", "small", "--memory=20m", "busybox", "sleep", "1000")
     hog = 'BEGIN { x = "x"; while (length(x) < 200000000) x = x x }'
-    done = clean_lab.docker("exec", "small", "awk", hog)
-    if done.returncode == 0:
+    result = clean_lab.docker("exec", "small", "awk", hog)
+    if result.returncode == 0:
         pytest.skip("memory cannot be limited here")
-    assert done.returncode == 137
-    words = ("--filter", "event=oom", "--since", "1m", "--format", "{{.Actor.ID}}")
-    told = ""
-    while not told:
-        told = clean_lab.ok("events", *words, "--until", "0s")
-    assert len(told.split()) == 1
+    assert result.returncode == 137
+    args = ("--filter", "event=oom", "--since", "1m", "--format", "{{.Actor.ID}}")
+    output = ""
+    while not output:
+        output = clean_lab.ok("events", *args, "--until", "0s")
+    assert len(output.split()) == 1
     state = clean_lab.ok("inspect", "-f", "{{.State.OOMKilled}} {{.State.Status}}", "small")
     assert state == "true running\n"
 
@@ -79,5 +79,7 @@ def test_old_clients_get_containers_whose_memory_can_be_shared(clean_lab: Lab) -
     """Before API 1.40 that was the default, also for a container that is made on an overlay."""
     for version, mode in (("v1.39", "shareable"), ("v1.40", "private")):
         body = {"Image": "busybox", "HostConfig": {}}
-        _, made = clean_lab.request("POST", f"/{version}/containers/create", body)
-        assert clean_lab.ok("inspect", "-f", "{{.HostConfig.IpcMode}}", made["Id"]) == f"{mode}\n"
+        _, created = clean_lab.request("POST", f"/{version}/containers/create", body)
+        assert (
+            clean_lab.ok("inspect", "-f", "{{.HostConfig.IpcMode}}", created["Id"]) == f"{mode}\n"
+        )

@@ -31,9 +31,9 @@ def in_task(lab: Lab, service: str, *command: str) -> str:
 
 def labkit(lab: Lab, *args: str) -> str:
     command = [sys.executable, "-m", "labkit.cli", *args]
-    done = subprocess.run(command, env=lab.env, capture_output=True, text=True)
-    assert done.returncode == 0, done.stderr + lab.log()
-    return done.stdout
+    result = subprocess.run(command, env=lab.env, capture_output=True, text=True)
+    assert result.returncode == 0, result.stderr + lab.log()
+    return result.stdout
 
 
 def test_dockers_client_sees_a_job_complete(swarm: Lab) -> None:

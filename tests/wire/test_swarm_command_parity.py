@@ -177,27 +177,27 @@ def _script(text: str, **names: str) -> Iterator[tuple[str, list[str], str]]:
 def test_both_clients_say_the_same(lab: Lab) -> None:
     differences = []
     node = ""
-    for line, words, given in _script(SCRIPT):
-        words = [word.replace("{node}", node) if word == "{node}" else word for word in words]
-        code, out, err = _real(lab, words, given)
+    for line, args, given in _script(SCRIPT):
+        args = [arg.replace("{node}", node) if arg == "{node}" else arg for arg in args]
+        code, out, err = _real(lab, args, given)
         if line.startswith("!"):
             assert code == 0, (line, err)
             node = lab.ok("info", "-f", "{{.Swarm.NodeID}}").strip()
-            if words[:2] == ["service", "create"]:
-                wanted = "2/2" if "web" in words else "(1/1 completed)"
-                until(lambda wanted=wanted: wanted in lab.ok("service", "ls"))
+            if args[:2] == ["service", "create"]:
+                desired = "2/2" if "web" in args else "(1/1 completed)"
+                until(lambda expected=desired: expected in lab.ok("service", "ls"))
             continue
         expected = code, _plain(out), _plain(err)
-        code, out, err = _ours(lab, words, given)
+        code, out, err = _ours(lab, args, given)
         if (code, _plain(out), _plain(err)) != expected:
             differences.append((line, expected, (code, _plain(out), _plain(err))))
     assert not differences, "\n".join(f"{a}\n  {b}\n  {c}" for a, b, c in differences)
 
 
 def _spec(lab: Lab, name: str) -> Any:
-    status, found = lab.request("GET", f"/services/{name}")
-    assert status == 200, found
-    spec = found["Spec"]
+    status, response = lab.request("GET", f"/services/{name}")
+    assert status == 200, response
+    spec = response["Spec"]
     del spec["Name"]
     container = spec["TaskTemplate"]["ContainerSpec"]
     for key in ("Env", "Mounts", "Groups", "Hosts", "Secrets", "Configs"):
@@ -214,30 +214,30 @@ def test_both_clients_ask_for_the_same_services(lab: Lab) -> None:
     lab.ok("secret", "create", "key", "-", given="hello")
     lab.ok("config", "create", "conf", "/etc/hostname")
 
-    def compare(line: str, verb: list[str], words: list[str], last: bool) -> None:
-        specs, said = [], []
+    def compare(line: str, verb: list[str], args: list[str], last: bool) -> None:
+        specs, outputs = [], []
         for name, ask in (("real", _real), ("ours", _ours)):
-            named = [*words, name] if last else ["--name", name, *words]
-            said.append(ask(lab, [*verb, "-d", "--no-resolve-image", *named], ""))
-            if said[-1][0] == 0:
+            named = [*args, name] if last else ["--name", name, *args]
+            outputs.append(ask(lab, [*verb, "-d", "--no-resolve-image", *named], ""))
+            if outputs[-1][0] == 0:
                 specs.append(_spec(lab, name))
             if not last:
                 lab.docker("service", "rm", name)
-        if said[0][0] != said[1][0] or specs[:1] != specs[1:]:
-            differences.append((line, said, specs))
+        if outputs[0][0] != outputs[1][0] or specs[:1] != specs[1:]:
+            differences.append((line, outputs, specs))
 
-    for line, words, _ in _script(CREATED):
-        compare(line, ["service", "create"], words, last=False)
+    for line, args, _ in _script(CREATED):
+        compare(line, ["service", "create"], args, last=False)
     begin = shlex.split(BEGIN)
-    for line, words, _ in _script(UPDATED):
+    for line, args, _ in _script(UPDATED):
         for name in ("real", "ours"):
-            mine = [word.replace("8080", "8090") if name == "ours" else word for word in begin]
-            lab.ok("service", "create", "-d", "--no-resolve-image", "--name", name, *mine)
+            argv = [word.replace("8080", "8090") if name == "ours" else word for word in begin]
+            lab.ok("service", "create", "-d", "--no-resolve-image", "--name", name, *argv)
         specs = []
         for name, ask in (("real", _real), ("ours", _ours)):
-            if "8081:81" in words and name == "ours":
-                words[words.index("8081:81")] = "8091:81"
-            code, _, err = ask(lab, ["service", "update", "-d", *words, name], "")
+            if "8081:81" in args and name == "ours":
+                args[args.index("8081:81")] = "8091:81"
+            code, _, err = ask(lab, ["service", "update", "-d", *args, name], "")
             assert code == 0, (name, line, err)
             text = re.sub(r"\b809(?=\d\b)", "808", repr(_spec(lab, name)))
             specs.append(text)
@@ -245,4 +245,6 @@ def test_both_clients_ask_for_the_same_services(lab: Lab) -> None:
             differences.append((line, *specs))
         lab.ok("service", "rm", "real", "ours")
     lab.ok("swarm", "leave", "--force")
-    assert not differences, "\n\n".join("\n  ".join(map(str, one)) for one in differences)
+    assert not differences, "\n\n".join(
+        "\n  ".join(map(str, difference)) for difference in differences
+    )

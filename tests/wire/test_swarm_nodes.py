@@ -26,21 +26,21 @@ class Cluster:
     def __init__(self, lab: Lab) -> None:
         self.lab = lab
 
-    def run(self, node: str, *words: str) -> tuple[int, str]:
+    def run(self, node: str, *args: str) -> tuple[int, str]:
         socket = self.lab.paths.run / "nodes" / node / "docker.sock"
-        done = self.lab.docker("--host", f"unix://{socket}", *words)
-        return done.returncode, done.stdout + done.stderr
+        result = self.lab.docker("--host", f"unix://{socket}", *args)
+        return result.returncode, result.stdout + result.stderr
 
-    def at(self, node: str, *words: str) -> str:
+    def at(self, node: str, *args: str) -> str:
         """What a command says. On a slow machine managers hold elections now and then, and a record
         may change between the client's two requests: then it is asked again, as a user would."""
         end = time.monotonic() + 60
         while True:
-            code, said = self.run(node, *words)
-            passing = NO_LEADER in said or "update out of sequence" in said
+            code, output = self.run(node, *args)
+            passing = NO_LEADER in output or "update out of sequence" in output
             if code == 0 or not passing or time.monotonic() > end:
-                assert code == 0, said
-                return said
+                assert code == 0, output
+                return output
 
     def chaos(self, action: str, node: str) -> None:
         def act() -> bool:  # `leader` is refused while there is none
@@ -55,19 +55,17 @@ class Cluster:
     def managers(self, node: str) -> dict[str, str]:
         shape = "{{.Hostname}}={{.Status}} {{.ManagerStatus}}"
         rows = self.at(node, "node", "ls", "--format", shape).split("\n")
-        return {
-            name: words.strip() for name, _, words in (row.partition("=") for row in rows if row)
-        }
+        return {name: args.strip() for name, _, args in (row.partition("=") for row in rows if row)}
 
     def ready(self, node: str) -> list[str]:
-        return [name for name, words in self.managers(node).items() if words.startswith("Ready")]
+        return [name for name, args in self.managers(node).items() if args.startswith("Ready")]
 
     def spread(self, node: str, service: str) -> Counter[str]:
         shape = "{{.Node}} {{.CurrentState}}"
-        told = self.at(
+        output = self.at(
             node, "service", "ps", "-f", "desired-state=running", "--format", shape, service
         )
-        return Counter(row.split()[0] for row in told.splitlines() if " Running" in row)
+        return Counter(row.split()[0] for row in output.splitlines() if " Running" in row)
 
     def have_web(self, replicas: int) -> None:
         """Have the service `web` run with so many tasks, whichever test came before."""
@@ -82,12 +80,12 @@ class Cluster:
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[Cluster]:
     with private_lab() as lab:
-        wanted = {"managers": 3, "workers": 2, "clock": "fast"}
-        status, answer = lab.request("POST", "/v1/swarm", wanted, lab=True)
+        expected = {"managers": 3, "workers": 2, "clock": "fast"}
+        status, answer = lab.request("POST", "/v1/swarm", expected, lab=True)
         assert status == 200, answer
-        found = Cluster(lab)
-        found.at("manager-1", "swarm", "update", "--dispatcher-heartbeat", "2s")
-        yield found
+        instance = Cluster(lab)
+        instance.at("manager-1", "swarm", "update", "--dispatcher-heartbeat", "2s")
+        yield instance
         lab.request("DELETE", "/v1/swarm", lab=True)
 
 
@@ -100,9 +98,9 @@ def test_every_manager_answers_and_workers_say_that_they_do_not(cluster: Cluster
         "worker-2": "Ready",
     }
     until(lambda: cluster.managers("manager-3") == expected)
-    code, said = cluster.run("worker-1", "service", "ls")
+    code, output = cluster.run("worker-1", "service", "ls")
     assert code == 1
-    assert "Worker nodes can't be used to view or modify cluster state" in said
+    assert "Worker nodes can't be used to view or modify cluster state" in output
 
 
 def test_a_follower_takes_orders_and_images_follow_their_tasks(cluster: Cluster) -> None:
@@ -121,8 +119,8 @@ def test_a_follower_takes_orders_and_images_follow_their_tasks(cluster: Cluster)
 def test_a_node_can_describe_an_image_of_the_default_host(cluster: Cluster) -> None:
     """So `service create` pins its digest there as well, whether a registry is in reach or not."""
     cluster.lab.ok("pull", "-q", "busybox")
-    said = cluster.at("manager-2", "service", "create", "-q", "-d", "--name", "pinned", "busybox")
-    assert "could not be accessed on a registry" not in said
+    output = cluster.at("manager-2", "service", "create", "-q", "-d", "--name", "pinned", "busybox")
+    assert "could not be accessed on a registry" not in output
     shape = "{{.Spec.TaskTemplate.ContainerSpec.Image}}"
     image = cluster.at("manager-2", "service", "inspect", "-f", shape, "pinned")
     assert image.startswith("busybox:latest@sha256:")
@@ -142,9 +140,9 @@ def test_roles_change_while_the_swarm_runs(cluster: Cluster) -> None:
 def test_the_root_certificate_is_changed_while_the_swarm_runs(cluster: Cluster) -> None:
     before = cluster.at("manager-1", "swarm", "ca")
     token = cluster.at("manager-1", "swarm", "join-token", "-q", "worker")
-    said = cluster.at("manager-2", "swarm", "ca", "--rotate", "--cert-expiry", "48h")
+    output = cluster.at("manager-2", "swarm", "ca", "--rotate", "--cert-expiry", "48h")
     after = cluster.at("manager-3", "swarm", "ca")
-    assert after in said
+    assert after in output
     assert after != before
     assert cluster.at("manager-1", "swarm", "join-token", "-q", "worker") != token
     trusts = cluster.at("manager-1", "node", "ls", "--format", "{{.TLSStatus}}")
@@ -169,9 +167,9 @@ def test_a_node_leaves_and_joins_again(cluster: Cluster) -> None:
         (other, address, "remote CA does not match fingerprint"),
         (token, "127.0.0.1", "dial tcp 127.0.0.1:2377: connect: connection refused"),
     ):
-        code, said = cluster.run(nobody, "swarm", "join", "--token", given, f"{at}:2377")
+        code, output = cluster.run(nobody, "swarm", "join", "--token", given, f"{at}:2377")
         assert code == 1
-        assert reason in said
+        assert reason in output
     cluster.at("worker-1", "swarm", "join", "--token", token, f"{address}:2377")
     assert "worker-1" in cluster.managers("manager-3")  # at once, whichever manager is asked
     until(lambda: cluster.managers("manager-1")["worker-1"] == "Ready")
@@ -183,11 +181,11 @@ def test_a_worker_that_dies_loses_its_tasks_to_the_others(cluster: Cluster) -> N
     until(lambda: cluster.managers("manager-1")["worker-1"] == "Down")
     until(lambda: cluster.spread("manager-1", "web").total() == 5)
     assert "worker-1" not in cluster.spread("manager-1", "web")
-    told = cluster.lab.request("GET", "/v1/views/cluster", lab=True)[1]
-    nodes = [row for _, key, row in told["changes"] if key.startswith("nodes/") and row]
+    view = cluster.lab.request("GET", "/v1/views/cluster", lab=True)[1]
+    nodes = [row for _, key, row in view["changes"] if key.startswith("nodes/") and row]
     assert ("worker-1", "down") in [(row["name"], row["state"]) for row in nodes]
-    open_view = f"/v1/views/cluster?node=worker-1&cluster={told['cluster']}"
-    assert cluster.lab.request("GET", open_view, lab=True)[1]["cluster"] == told["cluster"]
+    open_view = f"/v1/views/cluster?node=worker-1&cluster={view['cluster']}"
+    assert cluster.lab.request("GET", open_view, lab=True)[1]["cluster"] == view["cluster"]
     cluster.chaos("restart", "worker-1")
     until(lambda: cluster.managers("manager-1")["worker-1"] == "Ready")
     label = "label=com.docker.swarm.service.name=web"
@@ -212,8 +210,8 @@ def test_the_whole_lab_goes_down_and_comes_back_with_its_swarm(cluster: Cluster)
     cluster.lab.down()
     cluster.lab.start()
     until(lambda: cluster.run("manager-2", "service", "ls")[0] == 0)
-    whole = ["Ready", "Ready", "Ready Leader", "Ready Reachable", "Ready Reachable"]
-    until(lambda: sorted(cluster.managers("manager-2").values()) == whole)
+    healthy = ["Ready", "Ready", "Ready Leader", "Ready Reachable", "Ready Reachable"]
+    until(lambda: sorted(cluster.managers("manager-2").values()) == healthy)
     until(lambda: cluster.spread("manager-2", "web").total() == 7)
 
 
@@ -263,14 +261,14 @@ def test_containers_on_different_nodes_talk_by_name(cluster: Cluster) -> None:
     def running() -> tuple[dict[str, str], dict[str, str]]:
         """Containers and addresses; a node that was slow to answer has got a new task, or comes
         back only now."""
-        found = {node: cluster.at(node, "ps", "-q", "--filter", label).strip()
+        containers = {node: cluster.at(node, "ps", "-q", "--filter", label).strip()
                  for node in cluster.ready("manager-1")}  # fmt: skip
-        return found, {node: cluster.run(node, "inspect", "-f", shape, name)[1].strip()
-                       for node, name in found.items()}  # fmt: skip
+        return containers, {node: cluster.run(node, "inspect", "-f", shape, name)[1].strip()
+                       for node, name in containers.items()}  # fmt: skip
 
     def names_are_known() -> bool:
-        found, addresses = running()
-        looked = cluster.run("manager-1", "exec", found["manager-1"], "nslookup", "tasks.talk")
+        tasks, addresses = running()
+        looked = cluster.run("manager-1", "exec", tasks["manager-1"], "nslookup", "tasks.talk")
         assert set(re.findall(r"Address: (\S+)", looked[1])) == set(addresses.values()), looked
         return True
 
@@ -278,16 +276,16 @@ def test_containers_on_different_nodes_talk_by_name(cluster: Cluster) -> None:
 
     def everybody_answers() -> bool:
         """By their own addresses, and one after the other by the service's."""
-        found, addresses = running()
-        assert len(set(addresses.values())) == len(found)
+        tasks, addresses = running()
+        assert len(set(addresses.values())) == len(tasks)
         request = "printf 'GET /i HTTP/1.0\\r\\n\\r\\n' | nc -w 2 {} 80 | tail -1"
         for other, address in addresses.items():
             ask = request.format(address)
-            said = cluster.at("manager-1", "exec", found["manager-1"], "sh", "-c", ask)
-            assert said.strip() == found[other]
+            output = cluster.at("manager-1", "exec", tasks["manager-1"], "sh", "-c", ask)
+            assert output.strip() == tasks[other]
         ask = f"for i in $(seq 30); do {request.format('talk')}; done"
-        said = cluster.at("manager-1", "exec", found["manager-1"], "sh", "-c", ask)
-        return set(said.split()) == set(found.values())
+        output = cluster.at("manager-1", "exec", tasks["manager-1"], "sh", "-c", ask)
+        return set(output.split()) == set(tasks.values())
 
     until(everybody_answers)
     assert "shop" in cluster.at("worker-2", "network", "ls")
@@ -313,50 +311,59 @@ def test_a_published_port_answers_on_every_node_and_on_this_machine(cluster: Clu
     ask = f"printf 'GET /i HTTP/1.0\\r\\n\\r\\n' | nc -w 2 127.0.0.1 {port} | tail -1"
     every = f"for i in $(seq 20); do {ask}; done"
     for node in nodes:
-        words = ("run", "--rm", "--network", "host", "busybox", "sh", "-c", every)
-        until(lambda node=node, words=words: places() == set(cluster.run(node, *words)[1].split()))
+        args = ("run", "--rm", "--network", "host", "busybox", "sh", "-c", every)
+        until(lambda node=node, argv=args: places() == set(cluster.run(node, *argv)[1].split()))
     # And from each node under the others' addresses, which a task on a third node answers.
     rows = cluster.lab.request("GET", "/v1/nodes", lab=True)[1]
     for row in rows:
         if row["name"] in nodes:
-            asked = ask.replace("127.0.0.1", row["address"])
-            words = ("run", "--rm", "--network", "host", "busybox", "sh", "-c", asked)
-            until(lambda words=words: cluster.run(nodes[0], *words)[1].strip() in places())
+            query = ask.replace("127.0.0.1", row["address"])
+            args = ("run", "--rm", "--network", "host", "busybox", "sh", "-c", query)
+            until(lambda argv=args: cluster.run(nodes[0], *argv)[1].strip() in places())
     # Other labs of this machine publish ports as well: only our own daemon is asked.
     assert cluster.lab.process is not None
     holder = f"(pid {cluster.lab.process.pid})"
     if holder not in port_holder("tcp", int(port)):
         pytest.skip(f"port {port} of this machine belongs to somebody else")
 
-    def said() -> str:
+    def response_text() -> str:
         try:
             with urllib.request.urlopen(f"http://127.0.0.1:{port}/i", timeout=5) as answer:
                 return str(answer.read().decode().strip())
         except OSError as error:  # a task that ends is asked no more a moment later
             return str(error)
 
-    until(lambda: {said() for _ in range(20)} == places())
+    until(lambda: {response_text() for _ in range(20)} == places())
     cluster.at("manager-1", "service", "rm", "mesh")
     until(lambda: holder not in port_holder("tcp", int(port)))
 
 
 @pytest.mark.skipif(not os.path.exists("/dev/net/tun"), reason="no /dev/net/tun here")
-def test_nobody_between_the_nodes_reads_what_is_encrypted(cluster: Cluster) -> None:
-    made = ("network", "create", "-d", "overlay", "--attachable", "--opt", "encrypted", "veiled")
-    cluster.at("manager-1", *made)
+def test_encrypted_traffic_is_unreadable_between_nodes(cluster: Cluster) -> None:
+    create_args = (
+        "network",
+        "create",
+        "-d",
+        "overlay",
+        "--attachable",
+        "--opt",
+        "encrypted",
+        "veiled",
+    )
+    cluster.at("manager-1", *create_args)
     page = "mkdir /w; echo sealed-letter > /w/i; exec httpd -f -h /w"
     cluster.at("manager-1", "run", "-d", "--name", "here", "--network", "veiled", "busybox",
                "sleep", "1d")  # fmt: skip
     cluster.at("worker-2", "run", "-d", "--name", "there", "--network", "veiled", "busybox",
                "sh", "-c", page)  # fmt: skip
     lab = cluster.lab
-    code, begun = lab.request(
+    code, started_at = lab.request(
         "POST", "/v1/captures", {"target": "underlay", "filter": "udp port 4789 or esp"}, lab=True
     )
-    assert code == 201, begun
+    assert code == 201, started_at
     ask = "printf 'GET /i HTTP/1.0\\r\\n\\r\\n' | nc -w 2 there 80 | tail -1"
     until(lambda: cluster.run("manager-1", "exec", "here", "sh", "-c", ask)[1] == "sealed-letter\n")
-    path = f"/v1/captures/{begun['id']}"
+    path = f"/v1/captures/{started_at['id']}"
     lab.request("POST", f"{path}/stop", {}, lab=True)
     rows = lab.request("GET", path, lab=True)[1]["rows"]
     assert "ESP" in {row["layers"][-1]["name"] for row in rows}
@@ -368,15 +375,15 @@ def test_nobody_between_the_nodes_reads_what_is_encrypted(cluster: Cluster) -> N
 
 def test_a_secret_reaches_the_node_of_its_task_and_is_in_memory_there(cluster: Cluster) -> None:
     lab, word = cluster.lab, "hush-hush-hush"
-    code, begun = lab.request("POST", "/v1/captures", {"target": "underlay"}, lab=True)
-    assert code == 201, begun
+    code, started_at = lab.request("POST", "/v1/captures", {"target": "underlay"}, lab=True)
+    assert code == 201, started_at
     lab.ok("--host", f"unix://{lab.paths.run}/nodes/manager-1/docker.sock", "secret", "create",
            "word", "-", given=word)  # fmt: skip
     cluster.at("manager-1", "service", "create", "-d", "--name", "keeper", "--secret", "word",
                *FAST, "--constraint", "node.hostname==worker-2", "busybox", "sleep",
                "1d")  # fmt: skip
     until(lambda: cluster.spread("manager-1", "keeper") == Counter(["worker-2"]))
-    path = f"/v1/captures/{begun['id']}"
+    path = f"/v1/captures/{started_at['id']}"
     lab.request("POST", f"{path}/stop", {}, lab=True)
     wire = lab.request("GET", f"{path}/pcap", lab=True)[1]
     assert len(wire) > 1000
@@ -402,19 +409,21 @@ def _follow_a_request(cluster: Cluster, ask: str) -> None:
     """What `near` asks `far` is seen on both nodes, and between them in a packet of VXLAN."""
     lab = cluster.lab
     body = {"target": "manager-1/near", "filter": "tcp port 80", "nodes": True, "seconds": 600}
-    code, begun = lab.request("POST", "/v1/captures", body, lab=True)
-    assert code == 201, begun
-    path = f"/v1/captures/{begun['id']}"
+    code, started_at = lab.request("POST", "/v1/captures", body, lab=True)
+    assert code == 201, started_at
+    path = f"/v1/captures/{started_at['id']}"
     cluster.at("manager-1", "exec", "near", "sh", "-c", ask)
     lab.request("POST", f"{path}/stop", {}, lab=True)
-    found = lab.request("GET", f"{path}/flows", lab=True)[1]
-    flow = next(one for one in found["flows"] if one["payload"]["opening"] == "GET /i HTTP/1.0")
+    capture = lab.request("GET", f"{path}/flows", lab=True)[1]
+    flow = next(
+        flow for flow in capture["flows"] if flow["payload"]["opening"] == "GET /i HTTP/1.0"
+    )
     kinds = ["own", "cable", "vtep", "underlay", "underlay", "vtep", "cable", "own"]
     assert [hop["kind"] for hop in flow["hops"]] == kinds
     assert [bool(hop["outer"]) for hop in flow["hops"]] == [kind == "underlay" for kind in kinds]
     (entry,) = (
         entry
-        for table in found["tables"]
+        for table in capture["tables"]
         for entry in table["entries"]
         if table["node"] == "manager-1"
         and entry["address"] == flow["hops"][0]["headers"]["ip"]["dst"]
@@ -445,9 +454,9 @@ def test_containers_of_users_join_networks_that_are_attachable(cluster: Cluster)
     assert re.search(r"^default via 172\.\S+ dev eth1", routes, re.MULTILINE)
     shape = "{{range $name, $one := .NetworkSettings.Networks}}{{$name}} {{end}}"
     assert cluster.at("manager-1", "inspect", "-f", shape, "near").split() == ["meet"]
-    code, said = cluster.run("worker-2", "run", "--rm", "--network", "closed", "busybox", "true")
+    code, output = cluster.run("worker-2", "run", "--rm", "--network", "closed", "busybox", "true")
     assert code == 125
-    assert "network closed not manually attachable" in said
+    assert "network closed not manually attachable" in output
     assert "is in use by task" in cluster.run("manager-1", "network", "rm", "meet")[1]
     cluster.at("manager-1", "rm", "-f", "near")
     cluster.at("worker-2", "rm", "-f", "far")

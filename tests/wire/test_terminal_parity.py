@@ -107,14 +107,14 @@ def _converse(lab: Lab, argv: list[str], steps: list[tuple[bytes, bytes]]) -> tu
         stdin=slave, stdout=slave, stderr=slave, env={**lab.env, "PATH": os.environ["PATH"]},
     )  # fmt: skip
     os.close(slave)
-    seen = b""
+    observed = b""
     at = 0
     deadline = time.monotonic() + 60
     try:
         pending = list(steps)
         while time.monotonic() < deadline:
-            if pending and pending[0][0] in seen[at:]:
-                at += seen[at:].index(pending[0][0]) + len(pending[0][0])
+            if pending and pending[0][0] in observed[at:]:
+                at += observed[at:].index(pending[0][0]) + len(pending[0][0])
                 _settle(master, process, pending[0][0])
                 os.write(master, pending.pop(0)[1])
             ready, _, _ = select.select([master], [], [], 0.1)
@@ -123,9 +123,9 @@ def _converse(lab: Lab, argv: list[str], steps: list[tuple[bytes, bytes]]) -> tu
                     data = os.read(master, 1 << 16)
                 except OSError:  # the other end is closed
                     break
-                seen += data
-        assert not pending, (argv, pending, seen)
-        return process.wait(30), seen.replace(REDRAWN, b"")
+                observed += data
+        assert not pending, (argv, pending, observed)
+        return process.wait(30), observed.replace(REDRAWN, b"")
     finally:
         if process.poll() is None:
             with contextlib.suppress(ProcessLookupError):
@@ -143,11 +143,11 @@ def _settle(master: int, process: subprocess.Popen[bytes], expected: bytes) -> N
 @pytest.mark.slow  # two clients at two terminals, byte for byte: a busy machine reorders them
 @pytest.mark.parametrize("name", SESSIONS)
 def test_a_session_at_a_terminal(lab: Lab, name: str) -> None:
-    before, words, steps = SESSIONS[name]
+    before, args, steps = SESSIONS[name]
     _prepare(lab, "pull -q alpine")
     _prepare(lab, before)
-    real = _converse(lab, [*REAL, *words], steps)
+    real = _converse(lab, [*REAL, *args], steps)
     _prepare(lab, before)
-    ours = _converse(lab, [*OURS, *words], steps)
+    ours = _converse(lab, [*OURS, *args], steps)
     assert ours == real
     _prepare(lab, "rm -f q1 q2 q3 q4 q5")

@@ -82,8 +82,8 @@ def test_the_tiers_talk_and_the_way_past_them_is_closed(shop: Lab) -> None:
     page = fetch_soon(f"http://127.0.0.1:{port}/")
     assert page.startswith("visit ")
     assert page[-1] in "NS"
-    asked = ("run", "--rm", "--network", "back", "-e", "PGPASSWORD=secret", "postgres", "psql")
-    assert shop.ok(*asked, "-h", "db", "-U", "postgres", "-tc", "select 41 + 1").strip() == "42"
+    args = ("run", "--rm", "--network", "back", "-e", "PGPASSWORD=secret", "postgres", "psql")
+    assert shop.ok(*args, "-h", "db", "-U", "postgres", "-tc", "select 41 + 1").strip() == "42"
 
     where = "{{.NetworkSettings.Networks.back.IPAddress}}"
     database = shop.ok("inspect", "-f", where, "db").strip()

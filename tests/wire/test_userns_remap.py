@@ -80,9 +80,9 @@ def test_a_folder_of_the_machine_shows_the_machines_ids(
     (open_folder / "open").mkdir()
     (open_folder / "open").chmod(0o777)
     script = "stat -c %u /b/secret; touch /b/open/made; cat /b/secret"
-    done = lab.docker("run", "--rm", "-v", f"{open_folder}:/b", "busybox", "sh", "-c", script)
-    assert done.stdout.strip() == "65534"
-    assert "Permission denied" in done.stderr
+    result = lab.docker("run", "--rm", "-v", f"{open_folder}:/b", "busybox", "sh", "-c", script)
+    assert result.stdout.strip() == "65534"
+    assert "Permission denied" in result.stderr
     assert (open_folder / "open" / "made").stat().st_uid == first
 
 
@@ -103,8 +103,8 @@ def test_files_are_copied_both_ways_with_the_containers_ids(
     (folder / "deep" / "file").write_text("here\n")
     os.chown(folder / "deep" / "file", 12, 34)
     lab.ok("cp", "-a", str(folder), f"{runner}:/tree")
-    found = lab.ok("exec", runner, "stat", "-c", "%u:%g", "/tree", "/tree/deep/file")
-    assert found.split() == ["0:0", "12:34"]
+    output = lab.ok("exec", runner, "stat", "-c", "%u:%g", "/tree", "/tree/deep/file")
+    assert output.split() == ["0:0", "12:34"]
     archive = subprocess.run(
         ["docker", "cp", f"{runner}:/tree", "-"], env=lab.env, capture_output=True, check=True
     )
@@ -116,7 +116,7 @@ def test_files_are_copied_both_ways_with_the_containers_ids(
     assert (tmp_path / "again").read_text() == "here\n"
 
 
-def test_what_is_committed_and_built_is_the_same_for_everybody(lab: Lab, runner: str) -> None:
+def test_commits_and_builds_are_independent_of_the_remapping(lab: Lab, runner: str) -> None:
     lab.ok("exec", runner, "sh", "-c", "touch /mine && chown 3:4 /mine")
     lab.ok("commit", runner, "committed")
     dockerfile = "FROM committed\nRUN touch /built && chown 9 /built && id -u > /who\n"
@@ -137,18 +137,18 @@ def test_output_may_be_opened_again_by_its_path(lab: Lab, runner: str, user: str
 def test_namespaces_are_shared_within_one_user_namespace(lab: Lab, runner: str) -> None:
     users = lab.ok("exec", runner, "readlink", "/proc/self/ns/user")
     script = "readlink /proc/self/ns/user; ip link add dummy9 type dummy 2>&1; ps | grep -c sleep"
-    done = lab.ok(
+    result = lab.ok(
         *("run", "--rm", "--net", f"container:{runner}", "--pid", f"container:{runner}"),
         *("busybox", "sh", "-c", script),
     )
-    assert done.startswith(users)
+    assert result.startswith(users)
 
 
 def test_a_shared_namespace_of_another_kind_is_refused_with_a_way_out(lab: Lab) -> None:
     lab.ok("run", "-d", "--name", "open", "--userns=host", "busybox", "sleep", "1000")
-    done = lab.docker("run", "--rm", "--net", "container:open", "busybox", "true")
-    assert "another user namespace" in done.stderr
-    assert done.returncode == 125
+    result = lab.docker("run", "--rm", "--net", "container:open", "busybox", "true")
+    assert "another user namespace" in result.stderr
+    assert result.returncode == 125
     lab.ok("rm", "-f", "open")
 
 
@@ -160,18 +160,18 @@ def test_a_shared_namespace_of_another_kind_is_refused_with_a_way_out(lab: Lab) 
         ("--pid=host", "cannot share the host PID namespace when user namespaces are enabled"),
     ],
 )
-def test_what_needs_the_machines_ids_is_refused_unless_it_asks_for_them(
+def test_options_that_need_host_ids_require_userns_host(
     lab: Lab, option: str, sentence: str
 ) -> None:
-    done = lab.docker("run", "--rm", option, "busybox", "true")
-    assert sentence in done.stderr
+    result = lab.docker("run", "--rm", option, "busybox", "true")
+    assert sentence in result.stderr
     assert lab.ok("run", "--rm", option, "--userns=host", "busybox", "id", "-u").strip() == "0"
 
 
 def test_init_runs_for_every_user(lab: Lab) -> None:
     for more in ((), ("--userns=host",), ("--userns=host", "--cap-drop=ALL")):
-        words = ("run", "--rm", "--init", "-u", "1000", *more, "busybox", "id", "-u")
-        assert lab.ok(*words).strip() == "1000"
+        args = ("run", "--rm", "--init", "-u", "1000", *more, "busybox", "id", "-u")
+        assert lab.ok(*args).strip() == "1000"
 
 
 def test_a_container_survives_a_restart_of_the_daemon(lab: Lab, runner: str) -> None:

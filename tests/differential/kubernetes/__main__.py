@@ -8,7 +8,7 @@ Each manifest goes to both servers as a dry run, and the verdict, messages, warn
 table are compared. `--manifests` uses a course's files instead of cases.py, and `--seed` adds a
 random mutation to each case. `--kubectl` compares the lines of lines.txt instead: that program
 against the real server, then it and labkit's kubectl against the lab's server. `--record` rewrites
-the sample of real answers that tests/unit/kube/test_recorded_differential.py reads.
+the sample of real answers that tests/unit/cluster/kube/test_recorded_differential.py reads.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ from tests.differential.kubernetes.answers import (
     session_of,
 )
 from tests.differential.kubernetes.cases import own_cases, public_cases, seeded_cases
-from tests.unit.commands.kubectl_kit import api_server
+from tests.unit.commands.kubectl.kubectl_kit import api_server
 
 Answers: TypeAlias = dict[str, dict[str, Any]]
 """The answer to each case, by the name of the case."""

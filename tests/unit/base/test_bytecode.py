@@ -21,19 +21,19 @@ print(module.word)
 
 
 def load(source, home, **env):
-    words = [sys.executable, "-c", LOAD, str(source), str(home)]
-    done = subprocess.run(
-        words, env={**os.environ, **env}, cwd=ROOT, capture_output=True, text=True, check=False
+    args = [sys.executable, "-c", LOAD, str(source), str(home)]
+    result = subprocess.run(
+        args, env={**os.environ, **env}, cwd=ROOT, capture_output=True, text=True, check=False
     )
-    assert done.returncode == 0, done.stderr
-    return done.stdout.strip()
+    assert result.returncode == 0, result.stderr
+    return result.stdout.strip()
 
 
 def kept(home):
     return [path.name.partition(".")[0] for path in home.rglob("module*.pyc")]
 
 
-def test_what_python_may_not_write_is_kept_in_the_home_and_follows_the_source(tmp_path):
+def test_unwritable_bytecode_is_cached_in_the_home_and_follows_the_source(tmp_path):
     source, home = tmp_path / "source", tmp_path / "home"
     source.mkdir()
     home.mkdir()

@@ -41,5 +41,5 @@ def test_an_env_file_of_kubectl(tmp_path_factory, values, encoding, end):
     lines = [f"{name}={value}" for name, value in values.items()]
     (folder / "kube.env").write_bytes(end.join(["# made", *lines]).encode(encoding))
     flags = {"from-literal": [], "from-file": [], "from-env-file": ["kube.env"]}
-    found = dict(_data_sources(SimpleNamespace(flags=flags, cwd=folder)))
-    assert {name: value.decode() for name, value in found.items()} == values
+    sources = dict(_data_sources(SimpleNamespace(flags=flags, cwd=folder)))
+    assert {name: value.decode() for name, value in sources.items()} == values

@@ -52,13 +52,13 @@ def test_lines_may_end_as_on_old_macs():
 
 
 def test_a_blank_that_is_none_is_named(tmp_path):
-    said = "line 2 has a no-break space (U+00A0), which only looks like a space"
+    message = "line 2 has a no-break space (U+00A0), which only looks like a space"
     with pytest.raises(InvalidParameter) as caught:
         read_settings_of(tmp_path, '{\n\u00a0"labels": []}')
-    assert said in str(caught.value.hint) + caught.value.message
+    assert message in str(caught.value.hint) + caught.value.message
     with pytest.raises(InvalidParameter) as caught:
         parse(Source("compose.yaml", "services:\nname:\u00a0shop\nx:\n  y: 1\n"))
-    assert said in caught.value.message
+    assert message in caught.value.message
     assert describe_unusual_whitespace("an ordinary text\twith 日本 and é") == ""
 
 
@@ -92,19 +92,19 @@ def test_each_reader_reads_it(tmp_path, config, encoding):
 
 
 @pytest.mark.parametrize(
-    ("text", "said"),
+    ("text", "message"),
     [
         (b"a: 1\nkind:\xc2\xa0Pod\nb: 2\n", "line 2 has a no-break space"),
         (b"kind: Pod\n\tb: 2\n", "line 2: found (a tab )?character"),
         (b"kind: Pod\nb: Caf\xe9\n", "line 2: byte 0xe9 is not UTF-8 text"),
     ],
 )
-def test_yaml_that_cannot_be_read_names_its_file_and_the_cause(tmp_path, text, said):
+def test_yaml_that_cannot_be_read_names_its_file_and_the_cause(tmp_path, text, message):
     file = tmp_path / "kustomization.yaml"
     file.write_bytes(text)
     for read in (lambda: build(tmp_path), lambda: read_config(file),
                  lambda: list(read_yaml(text, "kustomization.yaml"))):  # fmt: skip
-        with pytest.raises(LabkitError, match=said) as refused:
+        with pytest.raises(LabkitError, match=message) as refused:
             read()
         assert "kustomization.yaml" in refused.value.message
 
@@ -117,7 +117,7 @@ def test_a_blank_file_of_settings_sets_nothing(tmp_path, config):
     assert list(load_config()["auths"]) == ["a"]
 
 
-def test_a_misspelt_key_is_told_with_the_right_one(tmp_path):
+def test_a_misspelt_key_gets_a_suggestion(tmp_path):
     (tmp_path / "daemon.json").write_text('{"registry-mirors": []}')
     with pytest.raises(InvalidParameter, match="did you mean registry-mirrors"):
         read_settings(tmp_path / "daemon.json")
@@ -126,9 +126,9 @@ def test_a_misspelt_key_is_told_with_the_right_one(tmp_path):
     (folder / "exercise.toml").write_bytes('image = ["nginx"]'.encode("utf-8-sig"))
     with pytest.raises(
         InvalidParameter, match=r"01-x/exercise\.toml: unknown key 'image'"
-    ) as found:
+    ) as raised:
         Exercise.load(folder)
-    assert found.value.hint == "did you mean images?"
+    assert raised.value.hint == "did you mean images?"
     check_keys(["author", "images"], ["images"], "x")
 
 
@@ -193,13 +193,17 @@ def test_a_name_that_is_none_is_refused(tmp_path, line, hint):
     assert hint in caught.value.hint
 
 
-def test_a_secret_keeps_every_byte_and_a_mark_is_told(tmp_path):
-    told = []
-    call = SimpleNamespace(cwd=tmp_path, surface=SimpleNamespace(hint=told.append))
-    for encoding, says in (("utf-8", ""), ("utf-8-sig", "byte-order mark"), ("utf-16", "UTF-16")):
+def test_a_secret_keeps_every_byte_and_a_bom_is_warned_about(tmp_path):
+    hints = []
+    call = SimpleNamespace(cwd=tmp_path, surface=SimpleNamespace(hint=hints.append))
+    for encoding, message in (
+        ("utf-8", ""),
+        ("utf-8-sig", "byte-order mark"),
+        ("utf-16", "UTF-16"),
+    ):
         data = "geheim\n".encode(encoding)
         (tmp_path / "password").write_bytes(data)
-        told.clear()
+        hints.clear()
         assert read_secret(call, "secret", "password") == data
-        assert says in "".join(told)
-        assert bool(told) == bool(says)
+        assert message in "".join(hints)
+        assert bool(hints) == bool(message)

@@ -40,6 +40,6 @@ def test_a_run_folder_too_long_for_a_socket_is_refused_by_name(short_tmp: Path) 
 def test_a_second_lab_gets_sockets_of_its_own(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("LABKIT_RUN", raising=False)
     monkeypatch.setenv("LABKIT_HOME", "/srv/one")
-    one = LabPaths.from_environment()
+    paths = LabPaths.from_environment()
     monkeypatch.setenv("LABKIT_HOME", "/srv/two")
-    assert LabPaths.from_environment().run != one.run
+    assert LabPaths.from_environment().run != paths.run

@@ -23,22 +23,22 @@ class Replicas:
     indexes: ClassVar = {"task": {"owner": owner_of}}
 
     def keys(self, view, update):
-        seen = update.now or update.before
-        return [f"service/{seen.value['owner']}" if "owner" in seen.value else seen.key]
+        observed = update.now or update.before
+        return [f"service/{observed.value['owner']}" if "owner" in observed.value else observed.key]
 
     def reconcile(self, view, key, now):
         name = key.partition("/")[2]
         service = view.value(key)
         tasks = view.by("task", "owner", name)
-        wanted = service["replicas"] if service else 0
+        desired = service["replicas"] if service else 0
         slots = {task.value["slot"] for task in tasks}
-        free = (slot for slot in range(1, wanted + 1) if slot not in slots)
+        free = (slot for slot in range(1, desired + 1) if slot not in slots)
         writes = [
             Write(f"task/{name}.{slot}", {"owner": name, "slot": slot, "state": "new"}, NEW)
             for slot in free
         ]
         return writes + [
-            Write(task.key, None, task.revision) for task in tasks if task.value["slot"] > wanted
+            Write(task.key, None, task.revision) for task in tasks if task.value["slot"] > desired
         ]
 
 
@@ -68,8 +68,8 @@ class Careless(Replicas):
 
 def service(replicas):
     def act(view):
-        known = view.get("service/web")
-        return [Write("service/web", {"replicas": replicas}, known.revision if known else NEW)]
+        stored = view.get("service/web")
+        return [Write("service/web", {"replicas": replicas}, stored.revision if stored else NEW)]
 
     return act
 
@@ -79,7 +79,7 @@ def no_slot_twice(view):
     assert len(slots) == len(set(slots)), f"a slot is given twice: {slots}"
 
 
-def live(seed, make=lambda name: Replicas()):
+def run_seed(seed, make=lambda name: Replicas()):
     """Two managers: one that was told to stop goes on until it notices."""
     managers = {name: lambda name=name: {"replicas": make(name)} for name in ("old", "new")}
     return simulate(
@@ -93,19 +93,19 @@ def live(seed, make=lambda name: Replicas()):
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_replicas_come_to_what_was_wanted_through_every_fault(seed):
-    world = live(seed)
+    world = run_seed(seed)
     assert [t.key for t in world.truth.every("task")] == ["task/web.1", "task/web.2"]
     assert all(t.value["state"] == "running" for t in world.truth.every("task"))
 
 
 def test_the_same_seed_gives_the_same_history():
-    assert live(5).history == live(5).history
-    assert live(5).history != live(6).history
+    assert run_seed(5).history == run_seed(5).history
+    assert run_seed(5).history != run_seed(6).history
 
 
 def test_a_controller_that_decides_twice_is_found():
     with pytest.raises(AssertionError, match="given twice"):
-        all(live(seed, Careless) for seed in SEEDS)
+        all(run_seed(seed, Careless) for seed in SEEDS)
 
 
 def test_a_key_rests_until_the_view_holds_its_own_write():
@@ -155,7 +155,7 @@ def test_a_fault_about_one_object_does_not_stop_the_others():
     assert driver.next_at() > 0
 
 
-def test_what_was_planned_comes_at_its_time_and_a_newer_plan_replaces_it():
+def test_a_requeue_fires_on_time_and_a_newer_one_replaces_it():
     class Timer:
         indexes: ClassVar = {}
         again = 10.0
@@ -199,8 +199,8 @@ def test_a_kind_is_listed_in_the_order_of_its_keys_and_by_prefix():
     assert [o.key for o in view.every("pod")] == ["pod/a/1", "pod/a/2", "pod/b/1"]
     assert [o.key for o in view.every("pod", "pod/a/")] == ["pod/a/1", "pod/a/2"]
     assert view.count("pod") == 3
-    kept = view.put("node/x", {"up": True}, 9)
-    assert (kept.now.created, kept.now.revision) == (3, 9)
+    stored = view.put("node/x", {"up": True}, 9)
+    assert (stored.now.created, stored.now.revision) == (3, 9)
 
 
 def test_fields_are_merged_as_a_merge_patch_does():

@@ -80,8 +80,8 @@ def brute_force(history: list[Operation]) -> bool:
     answered = [op for op in history if op.returned is not None]
     open_writes = [op for op in history if op.returned is None and op.kind == "write"]
     for count in range(len(open_writes) + 1):
-        for chosen in itertools.combinations(open_writes, count):
-            for order in itertools.permutations([*answered, *chosen]):
+        for selected in itertools.combinations(open_writes, count):
+            for order in itertools.permutations([*answered, *selected]):
                 if _respects_time(order) and _explains(order):
                     return True
     return False
@@ -90,8 +90,8 @@ def brute_force(history: list[Operation]) -> bool:
 def _respects_time(order: tuple[Operation, ...]) -> bool:
     return not any(
         later.returned is not None and later.returned < earlier.called
-        for place, earlier in enumerate(order)
-        for later in order[place + 1 :]
+        for index, earlier in enumerate(order)
+        for later in order[index + 1 :]
     )
 
 
@@ -106,16 +106,16 @@ def _explains(order: tuple[Operation, ...]) -> bool:
 
 @st.composite
 def histories(draw: st.DrawFn) -> list[Operation]:
-    made = []
+    operations = []
     for number in range(draw(st.integers(1, 5))):
         called = draw(st.integers(0, 8))
         length = draw(st.integers(0, 6))
         returned = None if draw(st.integers(0, 5)) == 0 else called + length
         if draw(st.booleans()):
-            made.append(write(number, called, returned))
+            operations.append(write(number, called, returned))
         else:
-            made.append(read(draw(st.sampled_from([None, 0, 1, 2, 3])), called, returned))
-    return made
+            operations.append(read(draw(st.sampled_from([None, 0, 1, 2, 3])), called, returned))
+    return operations
 
 
 @settings(max_examples=300, deadline=None)

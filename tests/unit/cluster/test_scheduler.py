@@ -78,7 +78,7 @@ def test_scores_are_weighed():
     assert place(policy, 1, 1, nodes).nodes == ["b"]
 
 
-def test_what_one_placement_changes_elsewhere_is_seen():
+def test_a_placement_updates_the_scores_of_other_nodes():
     """Each workload wants to be where most of its kind are, which no heap knows."""
     here = []
     policy = Policy(
@@ -100,16 +100,16 @@ def test_a_heap_chooses_as_looking_at_every_node_does():
             )
             for i in range(20)
         }
-        plain, found = dict(nodes), []
+        plain, placements = dict(nodes), []
         for _ in range(30):
             fit = [
                 (node.held, name) for name, node in plain.items() if node.ready and node.free >= 2
             ]
             if not fit:
                 break
-            found.append(min(fit)[1])
-            plain[found[-1]] = take(2, plain[found[-1]])
-        assert place(EVEN, 2, 30, nodes).nodes == found
+            placements.append(min(fit)[1])
+            plain[placements[-1]] = take(2, plain[placements[-1]])
+        assert place(EVEN, 2, 30, nodes).nodes == placements
         assert nodes == plain
 
 

@@ -42,27 +42,27 @@ groups = st.builds(
 
 
 @given(st.lists(groups, max_size=25), st.integers(0, 25))
-def test_a_snapshot_is_the_machine(made, cut):
-    whole = Machine()
-    for group in made[:cut]:
-        whole.apply(pack_group(group))
-    copy = copy_of(whole)
-    for group in made[cut:]:
-        ours, theirs = whole.apply(pack_group(group)), copy.apply(pack_group(group))
+def test_a_snapshot_is_the_machine(operations, cut):
+    reference = Machine()
+    for group in operations[:cut]:
+        reference.apply(pack_group(group))
+    copy = copy_of(reference)
+    for group in operations[cut:]:
+        ours, theirs = reference.apply(pack_group(group)), copy.apply(pack_group(group))
         assert repr(ours) == repr(theirs)
-    assert whole.keyspace.read("") == copy.keyspace.read("")
-    assert list(whole.capture().pieces()) == list(copy.capture().pieces())
+    assert reference.keyspace.read("") == copy.keyspace.read("")
+    assert list(reference.capture().pieces()) == list(copy.capture().pieces())
 
 
 @given(st.lists(groups, max_size=25))
-def test_the_changes_told_rebuild_the_state(made):
-    machine, shown = Machine(), {}
-    for group in made:
+def test_the_reported_changes_rebuild_the_state(operations):
+    machine, state = Machine(), {}
+    for group in operations:
         _, changes = machine.apply(pack_group(group))
         for change in changes:
-            assert shown.get(change.key) == change.before
-            shown[change.key] = change.now
-        present = {key: stored for key, stored in shown.items() if stored is not None}
+            assert state.get(change.key) == change.before
+            state[change.key] = change.now
+        present = {key: stored for key, stored in state.items() if stored is not None}
         assert {item.key: item for item in machine.keyspace.read("").items} == present
 
 
@@ -149,8 +149,8 @@ def test_a_refusal_is_remembered_as_well_also_by_a_snapshot():
     refused, _ = write(machine, "k", b"a", 0, client="me", number=1)
     assert refused == (Written(1, "k"),)
     write(machine, "k", None)
-    for known in (machine, copy_of(machine)):
-        assert write(known, "k", b"a", 0, client="me", number=1) == (refused, [])
+    for replica in (machine, copy_of(machine)):
+        assert write(replica, "k", b"a", 0, client="me", number=1) == (refused, [])
 
 
 def test_a_late_duplicate_and_a_forgotten_client_are_refused_by_name():

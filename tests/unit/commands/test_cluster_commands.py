@@ -163,8 +163,8 @@ def test_the_clock_is_shown_or_changed() -> None:
     ],
 )
 def test_chaos_as_it_is_typed(line: str, action: str, nodes: list[str], amount: str) -> None:
-    done = {"action": action, "nodes": nodes, "amount": amount, "notes": ["be told"]}
-    lab, surface = ran("chaos", line, POST=done)
+    result = {"action": action, "nodes": nodes, "amount": amount, "notes": ["be told"]}
+    lab, surface = ran("chaos", line, POST=result)
     assert lab.asked == [
         ("POST", "/v1/chaos", {"action": action, "nodes": nodes, "amount": amount})
     ]
@@ -172,7 +172,7 @@ def test_chaos_as_it_is_typed(line: str, action: str, nodes: list[str], amount: 
     assert surface.stderr == "note: be told\n"
 
 
-def test_the_record_shows_who_did_what_and_what_is_broken() -> None:
+def test_the_chaos_record_shows_actors_actions_and_active_faults() -> None:
     entry = {
         "at": 0,
         "by": "monkey",
@@ -211,7 +211,7 @@ def test_help_asks_nothing_of_the_lab(group: str) -> None:
         ("raft", "now"),
     ],
 )
-def test_what_cannot_be_read_is_refused_with_a_way_on(group: str, line: str) -> None:
+def test_unreadable_input_is_refused_with_a_hint(group: str, line: str) -> None:
     with pytest.raises(InvalidParameter) as refused:
         ran(group, line)
     assert refused.value.hint
@@ -234,7 +234,7 @@ def test_the_beginning_of_a_flag_is_enough() -> None:
     assert lab.asked == [("POST", "/v1/swarm", body)]
 
 
-def test_what_comes_after_two_dashes_is_a_name() -> None:
+def test_an_argument_after_two_dashes_is_a_name() -> None:
     lab, _ = ran("nodes", "rm -- --all")
     assert lab.asked == [("DELETE", "/v1/nodes", {"names": ["--all"]})]
 

@@ -10,15 +10,15 @@ import shlex
 from pathlib import Path
 
 import pytest
-from commands_fake import FakeEngine
-from compose_engine import OPERANDS, add_project
-from kubectl_kit import WRITING, Sandbox, api_server
 
 from labkit.base.errors import CommandError
 from labkit.client import Client
 from labkit.commands import compose, kubectl
 from labkit.commands.compose.execution.readonly_client import ReadOnlyClient
 from labkit.commands.surface import BufferSurface
+from tests.unit.commands.compose.compose_engine import OPERANDS, add_project
+from tests.unit.commands.fake_daemon import FakeEngine
+from tests.unit.commands.kubectl.kubectl_kit import WRITING, Sandbox, api_server
 
 REAL_CLUSTER = os.environ.get("LABKIT_TEST_KUBECONFIG")
 VALID = {"": "client", "=client": "client", "=true": "client", "=server": "server"}

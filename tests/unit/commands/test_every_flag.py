@@ -10,15 +10,15 @@ import shlex
 import socket
 
 import pytest
-from commands_fake import Answer
-from commands_world import ALPINE, attached, world
-from compose_engine import OPERANDS, add_project
-from kubectl_kit import WRITING, Sandbox, api_server
 
 from labkit.client import Client
 from labkit.client.kube import KubeClient
 from labkit.commands import compose, docker, kubectl
 from labkit.commands.surface import BufferSurface
+from tests.unit.commands.compose.compose_engine import OPERANDS, add_project
+from tests.unit.commands.fake_daemon import Answer
+from tests.unit.commands.fake_engine import ALPINE, attached, world
+from tests.unit.commands.kubectl.kubectl_kit import WRITING, Sandbox, api_server
 
 pytestmark = pytest.mark.long
 

@@ -3,7 +3,8 @@
 from importlib import import_module
 
 import pytest
-from flag_reads import unread_flags
+
+from tests.unit.commands.flag_reads import unread_flags
 
 COMMANDS = "labkit.commands"
 # The module of each table, and the package of its handlers.

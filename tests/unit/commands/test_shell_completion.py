@@ -9,8 +9,8 @@ from labkit.cli import COMMANDS, main
 from labkit.completion import next_words
 
 
-def words(line):
-    return [one.text for one in next_words(line)]
+def completions(line):
+    return [completion.text for completion in next_words(line)]
 
 
 @pytest.fixture(autouse=True)
@@ -22,11 +22,11 @@ def _no_lab(monkeypatch, short_tmp):
 @pytest.mark.parametrize("name", sorted(COMMANDS.keys() - {"lab", "host"}))
 def test_each_command_is_known_by_its_table(name):
     # Those with words of their own propose these, the others their flags.
-    assert words(f"labkit {name} ") or "--help" in words(f"labkit {name} --")
+    assert completions(f"labkit {name} ") or "--help" in completions(f"labkit {name} --")
 
 
 @pytest.mark.parametrize(
-    ("line", "found"),
+    ("line", "expected"),
     [
         ("labkit do", ["down", "doctor", "docker"]),
         ("labkit up --mode r", ["rootful", "rootless"]),
@@ -39,8 +39,8 @@ def test_each_command_is_known_by_its_table(name):
         ("", list(COMMANDS)),
     ],
 )
-def test_what_may_come_next(line, found):
-    assert words(line) == found
+def test_completion_offers_the_next_arguments(line, expected):
+    assert completions(line) == expected
 
 
 @pytest.mark.parametrize("shell", ["bash", "zsh", "fish"])
@@ -60,14 +60,14 @@ def test_bash_gets_the_rest_of_a_word_that_it_has_cut(capfdbinary, short_tmp):
     proposing.chmod(0o755)
     line = "labkit docker run --pull="
     script += f"\nCOMP_LINE='{line}' COMP_POINT={len(line)} _labkit; echo ${{COMPREPLY[*]}}"
-    done = subprocess.run(
+    result = subprocess.run(
         ["bash", "--norc", "-c", script],
         env={"PATH": f"{short_tmp}:/usr/bin:/bin"},
         capture_output=True,
         text=True,
         timeout=60,
     )
-    assert done.stdout == "always never\n"
+    assert result.stdout == "always never\n"
 
 
 def test_a_shell_that_is_not_known_is_refused(capfd):

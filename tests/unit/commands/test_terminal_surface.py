@@ -27,17 +27,17 @@ surface.hint("try that")
 
 
 def test_in_a_pipe_there_are_only_lines() -> None:
-    done = subprocess.run(
+    result = subprocess.run(
         [sys.executable, "-c", SCRIPT], capture_output=True, text=True, check=True
     )
-    assert done.stdout == (
+    assert result.stdout == (
         "latest: Pulling from library/x\n"
         "aaa: Pulling fs layer\n"
         "bbb: Pulling fs layer\n"
         "aaa: Pull complete\n"
         "Status: Downloaded newer image for x:latest\n"
     )
-    assert done.stderr == ""
+    assert result.stderr == ""
 
 
 def test_on_a_terminal_each_layer_keeps_its_line() -> None:

@@ -30,25 +30,25 @@ def test_records_come_back_in_order(tmp_path: Path) -> None:
     disk.write(tuple(ENTRIES[:2]))
     disk.write((ENTRIES[2],))
     disk.sync()
-    found = recover(disk)
-    assert (found.hard_state, found.entries) == (HardState(2, 1), ENTRIES)
+    recovered = recover(disk)
+    assert (recovered.hard_state, recovered.entries) == (HardState(2, 1), ENTRIES)
     compact(disk, HardState(2, 1), Snapshot(2, 1, CONFIG, b"\0state"), ENTRIES[2:])
-    found = recover(disk)
-    assert found.snapshot == Snapshot(2, 1, CONFIG, b"\0state")
-    assert found.entries == ENTRIES[2:]
+    recovered = recover(disk)
+    assert recovered.snapshot == Snapshot(2, 1, CONFIG, b"\0state")
+    assert recovered.entries == ENTRIES[2:]
 
 
-def test_what_was_not_synced_is_gone_after_a_crash_and_the_rest_is_not(tmp_path: Path) -> None:
+def test_a_crash_loses_only_unsynced_records(tmp_path: Path) -> None:
     disk = SqliteDisk(tmp_path / "j")
     disk.write(b"kept")
     disk.sync()
     disk.write(b"lost")
     assert list(disk.records()) == [b"kept", b"lost"]
     disk.close()
-    again = SqliteDisk(tmp_path / "j")
-    assert list(again.records()) == [b"kept"]
+    repeated = SqliteDisk(tmp_path / "j")
+    assert list(repeated.records()) == [b"kept"]
     assert (tmp_path / "j").stat().st_mode & 0o077 == 0
-    again.close()
+    repeated.close()
 
 
 def test_many_writes_are_one_transaction(tmp_path: Path) -> None:
@@ -72,10 +72,10 @@ def test_two_processes_do_not_share_a_journal(tmp_path: Path) -> None:
         "except sqlite3.OperationalError as e: print(e)\n"
         "finally: c.close()\n"
     )
-    told = subprocess.run(
+    process = subprocess.run(
         [sys.executable, "-c", script, str(tmp_path / "j")], capture_output=True, text=True
     )
-    assert "locked" in told.stdout
+    assert "locked" in process.stdout
     disk.close()
 
 
@@ -156,7 +156,7 @@ if sys.argv[2] == "write":
 """
 
 
-def test_what_was_acknowledged_survives_kill_9(tmp_path: Path) -> None:
+def test_acknowledged_records_survive_kill_9(tmp_path: Path) -> None:
     environment = {**os.environ, "PYTHONPATH": str(ROOT)}
     journal, script = str(tmp_path / "j"), [sys.executable, "-c", MEMBER]
     for lines in (1, 6, 23):
@@ -166,18 +166,22 @@ def test_what_was_acknowledged_survives_kill_9(tmp_path: Path) -> None:
         )
         assert writer.stdout is not None
         acknowledged = -1
-        seen = 0
+        observed = 0
         for line in writer.stdout:
             if line.startswith("acknowledged"):
-                acknowledged, seen = int(line.split()[1]), seen + 1
-                if seen == lines:
+                acknowledged, observed = int(line.split()[1]), observed + 1
+                if observed == lines:
                     writer.send_signal(signal.SIGKILL)
         writer.stdout.close()
         assert writer.wait() == -signal.SIGKILL
-        told = subprocess.run(
+        process = subprocess.run(
             [*script, journal, "read"], env=environment, capture_output=True, text=True, check=True
         )
-        held = {int(line.split()[2]) for line in told.stdout.splitlines() if line.startswith("has")}
+        actual_acknowledged = {
+            int(line.split()[2]) for line in process.stdout.splitlines() if line.startswith("has")
+        }
         newest = {max(range(k, acknowledged + 1, 20), default=None) for k in range(20)}
         for number in newest - {None}:
-            assert any(value >= number and value % 20 == number % 20 for value in held), number
+            assert any(
+                value >= number and value % 20 == number % 20 for value in actual_acknowledged
+            ), number

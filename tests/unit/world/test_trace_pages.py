@@ -19,8 +19,8 @@ def test_folding_a_recorded_piece_gives_the_states_of_the_trace() -> None:
     trace = play("election")
     piece = recorded(trace)
     last = trace.state_at(len(trace) - 1)
-    found = folded(piece)
-    assert {int(node): state for node, state in found.items() if node != "0"} == last
+    current = folded(piece)
+    assert {int(node): state for node, state in current.items() if node != "0"} == last
     assert piece["next"] == len(trace) - 1
 
 
@@ -28,17 +28,17 @@ def test_a_rolling_trace_read_in_small_pieces_is_the_same_as_read_at_once() -> N
     trace = RollingTrace(keep=1000)
     for number in range(300):
         trace.record(number, "tick", 1 + number % 3, None, {"a": number // 7, "b": number % 2})
-    whole = trace.page()
+    full_page = trace.page()
     pieces, after = [], -1
     while (piece := trace.page(after, 17))["events"]:
         pieces.append(piece)
         after = piece["next"]
-    assert [event for piece in pieces for event in piece["events"]] == whole["events"]
-    assert folded(pieces[-1]) == folded(whole)
+    assert [event for piece in pieces for event in piece["events"]] == full_page["events"]
+    assert folded(pieces[-1]) == folded(full_page)
     assert after == trace.last == 299
 
 
-def test_what_a_rolling_trace_forgets_is_counted_and_its_states_stay_right() -> None:
+def test_a_rolling_trace_counts_dropped_events_and_keeps_its_states() -> None:
     trace = RollingTrace(keep=10)
     for number in range(50):
         trace.record(number, "tick", 1, None, {"n": number, "still": "here"})

@@ -1,0 +1,17 @@
+"""Containers without an engine: see isolation_kit and isolation_fixtures beside this file."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+HERE = Path(__file__).parent
+
+from tests.system.host.isolation.isolation_fixtures import *  # noqa: E402, F403
+
+
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    for item in items:
+        if HERE in item.path.parents:
+            item.add_marker(pytest.mark.root)

@@ -1,0 +1,50 @@
+"""The answers to mutated manifests and kubectl lines, against those of Kubernetes 1.31.4.
+
+tests/differential/kubernetes shows what differs, and records the answers again. A row that begins
+with `=` was equal when it was recorded, and must stay so; of the others only the verdict counts.
+"""
+
+from pathlib import Path
+
+from tests.differential.kubernetes import cases, lines
+from tests.differential.kubernetes.answers import answer_of, digest_of, is_accepted, lab_session
+from tests.unit.commands.kubectl.kubectl_kit import api_server
+
+
+def recorded(file_name):
+    """Return the mark, status and digest of each recorded answer, by the name of its case."""
+    text = Path(cases.__file__).with_name(file_name).read_text()
+    rows = (row.split(" ", 3) for row in text.splitlines())
+    return {name: (mark, int(status), digest) for mark, status, digest, name in rows}
+
+
+def compare(expected, answers):
+    """Assert that equal answers still are, and return the cases with another verdict."""
+    assert not {
+        name: answers[name]
+        for name, (mark, status, digest) in expected.items()
+        if mark == "=" and digest_of(answers[name]) != f"{status} {digest}"
+    }
+    return [
+        name
+        for name, (_, status, _) in expected.items()
+        if is_accepted(answers[name]) != is_accepted({"status": status})
+    ]
+
+
+async def test_no_answer_has_moved_away_from_the_recorded_one():
+    manifests, expected = cases.own_cases(), recorded("recorded.txt")
+    async with lab_session() as session:
+        answers = {name: await answer_of(session, name, manifests[name]) for name in expected}
+    assert not compare(expected, answers)
+    assert sum(mark == "=" for mark, _, _ in expected.values()) >= 0.95 * len(expected)
+
+
+def test_no_kubectl_line_has_moved_away_from_the_recorded_one(tmp_path):
+    expected = recorded("recorded_lines.txt")
+    with api_server(tmp_path) as kubeconfig:
+        client = lines.lab_client(kubeconfig, tmp_path)
+        lines.create_objects(client)
+        answers = {line: lines.answer_to_line(client, line) for line in expected}
+    other_verdicts = compare(expected, answers)
+    assert len(other_verdicts) <= 0.005 * len(expected), other_verdicts

@@ -1,0 +1,88 @@
+"""Records of a swarm, as they stand in the store, and tasks that have no process."""
+
+from dataclasses import replace
+
+from labkit.cluster.control.executor import SetVersion
+from labkit.cluster.swarm.executor import HollowTasks, advance
+from labkit.cluster.swarm.objects import (
+    KINDS,
+    Assignment,
+    Cluster,
+    Node,
+    Service,
+    Task,
+    TaskStatus,
+    decode,
+    encode,
+    from_plain,
+    key_of,
+    to_plain,
+)
+from labkit.cluster.swarm.states import STATES, TaskState
+
+SPEC = {"ContainerSpec": {"Image": "busybox:latest", "Env": ["A=1", "B=\n"]}}
+
+
+def task(**fields):
+    return Task(id="t1", service_id="s1", service_name="web", spec=SPEC, spec_version=3, **fields)
+
+
+def test_records_come_back_from_the_store_as_they_were():
+    records = [
+        task(slot=2, desired=TaskState.SHUTDOWN, networks=({"Addresses": ["10.0.0.3/24"]},)),
+        task(
+            status=TaskStatus(TaskState.FAILED, 3.5, "started", "oops", ports=({"TargetPort": 80},))
+        ),
+        Service(id="s1", spec={"Name": "web", "TaskTemplate": SPEC}, previous_spec={"Name": "web"}),
+        Node(id="n1", spec={"Role": "worker"}, description={"Hostname": "one"}, state="ready"),
+        Cluster(id="c1", spec={}, address_pool=("10.20.0.0/16",), tokens={"Worker": "x"}),
+    ]
+    for record in records:
+        key = key_of(record)
+        assert KINDS[key.split("/")[0]] is type(record)
+        assert decode(key, encode(record)) == record
+
+
+def test_equal_specs_are_kept_once():
+    first, two = (decode("tasks/x", encode(task(slot=slot))) for slot in (1, 2))
+    assert first.spec is two.spec
+
+
+def test_fields_of_a_later_version_do_not_matter():
+    assert from_plain(TaskStatus, {**to_plain(TaskStatus()), "colour": "red"}) == TaskStatus()
+
+
+def test_each_state_is_described_in_its_order():
+    assert [info.state for info in STATES] == list(TaskState)
+
+
+def test_a_status_report_counts_only_if_the_state_advances():
+    running = TaskStatus(TaskState.RUNNING, 5.0, pid=7)
+    assert running.follows(TaskStatus(TaskState.STARTING, 9.0))
+    assert not running.follows(TaskStatus(TaskState.FAILED, 1.0))
+    assert not running.follows(running)
+    assert replace(running, container_id="c").follows(running)
+
+
+def order(desired=TaskState.RUNNING, name="t1"):
+    return Assignment(name, f"web.1.{name}", "s1", "web", "n1", 1, desired, SPEC)
+
+
+def test_a_hollow_task_waits_at_its_desired_state_and_stops_on_request():
+    status, repeated = advance(order(TaskState.READY), TaskStatus(TaskState.ASSIGNED, 1.0), 50.0)
+    assert (status.state, repeated) == (TaskState.READY, None)
+    status, repeated = advance(order(), status, 60.0)
+    assert (status.state, status.message) == (TaskState.RUNNING, "started")
+    assert advance(order(TaskState.SHUTDOWN), status, 99.0)[0].state == TaskState.SHUTDOWN
+
+
+def test_a_hollow_node_holds_its_latest_assignment():
+    nodes = HollowTasks()
+    nodes.assign("n1", SetVersion("c", 1, 5), {"t1": order(), "t2": order(name="t2")})
+    assert nodes.due(100.0)["n1"].keys() == {"t1", "t2"}
+    assert nodes.due(101.0)["n1"]["t1"].state == TaskState.RUNNING
+    nodes.assign("n1", SetVersion("c", 1, 4), {})  # came late
+    assert nodes.end("n1", "t1", 101.0, exit_code=3).err == "task: non-zero exit (3)"
+    nodes.assign("n1", SetVersion("c", 1, 6), {"t2": order(TaskState.SHUTDOWN, "t2")})
+    assert nodes.due(200.0)["n1"]["t2"].state == TaskState.SHUTDOWN
+    assert nodes.next_at() is None

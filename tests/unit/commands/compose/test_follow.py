@@ -1,0 +1,106 @@
+"""Output of containers that say more than anybody can read."""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections.abc import Iterator
+from typing import Any
+
+from labkit.commands.compose.output.log_follower import LogFollower
+
+
+class Flood:
+    """An engine whose containers never stop talking."""
+
+    def __init__(self) -> None:
+        self.said = 0
+        self.is_over = False
+
+    def json(self, *_: Any) -> dict[str, Any]:
+        return {}
+
+    def open(self, *_: Any, **__: Any) -> Flood:
+        return self
+
+    def frames(self) -> Iterator[tuple[int, bytes]]:
+        while not self.is_over:
+            self.said += 1
+            yield 1, b"y\n" * 1000
+
+    def abort(self) -> None:
+        self.is_over = True
+
+    close = abort
+
+
+class Printer:
+    def __init__(self) -> None:
+        self.printed = 0
+
+    def register(self, _: str) -> None: ...
+
+    def feed(self, *_: Any) -> None:
+        self.printed += 1
+
+    def end(self, _: str) -> None: ...
+
+
+def test_a_flood_waits_for_its_reader_and_leaves_no_thread() -> None:
+    flood, printer = Flood(), Printer()
+    follower = LogFollower(flood, "shop", printer, str)  # type: ignore[arg-type]
+    follower.logs("1", "flood-test", {"follow": True})
+    time.sleep(0.3)
+    assert 0 < flood.said < 1000
+    for _ in follower.run(until=lambda: printer.printed >= 2000):
+        pass
+    assert flood.said < printer.printed + 1000
+    follower.close()
+    for thread in threading.enumerate():
+        if "flood-test" in thread.name:
+            thread.join(10)
+            assert not thread.is_alive()
+
+
+class Ended:
+    """An engine whose container has started and ended before anybody asks about it."""
+
+    def __init__(self, started: str, ended: str) -> None:
+        self.state = {"StartedAt": started, "FinishedAt": ended}
+        self.since: list[str | None] = []
+
+    def json(self, *_: Any) -> dict[str, Any]:
+        return {"State": self.state}
+
+    def open(self, *_: Any, query: dict[str, Any]) -> Ended:
+        self.since.append(query["since"])
+        return self
+
+    def frames(self) -> Iterator[tuple[int, bytes]]:
+        return iter(())
+
+    def abort(self) -> None: ...
+
+    close = abort
+
+
+def test_a_container_that_exits_before_its_start_event_is_logged_in_full() -> None:
+    engine = Ended("2026-01-01T00:00:05Z", "2026-01-01T00:00:05.5Z")
+    follower = LogFollower(engine, "shop", Printer(), str)  # type: ignore[arg-type]
+
+    def send_event(action: str, at_ns: int, container: str = "1") -> None:
+        follower._handle_event({"Action": action, "Actor": {"ID": container}, "timeNano": at_ns})
+        while not follower.is_idle:
+            follower._process_next(0.1)
+
+    send_event("create", 4)
+    send_event("start", 5)
+    send_event("die", 6_000_000_007)
+    send_event("start", 7_000_000_000)
+    assert engine.since == [None, "6.000000007"]
+    # One that was there before anybody listened.
+    send_event("start", 5, "2")
+    assert engine.since[2:] == ["1767225605.000000000"]
+    engine.state["StartedAt"] = "2026-01-01T00:00:09Z"
+    send_event("start", 9, "3")
+    assert engine.since[3:] == ["1767225605.500000000"]

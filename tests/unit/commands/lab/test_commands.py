@@ -1,0 +1,127 @@
+"""load, kube and images: what is typed, what is asked of the lab, what is shown."""
+
+import pytest
+
+from labkit.base.errors import InvalidParameter
+from labkit.cli import COMMANDS, main
+from labkit.commands.lab import kube, load
+from labkit.commands.surface import BufferSurface
+
+LOAD = {
+    "id": "l1", "running": False, "service": "web", "answered": 99, "failed": 1, "p50_ms": 2.0,
+    "p99_ms": 9.0, "failures": {"refused": 1}, "problem": "",
+}  # fmt: skip
+CLUSTER = {
+    "state": "running", "pods": 3, "hollow": 0,
+    "nodes": [
+        {"name": "lab-1", "address": "192.168.99.1", "ready": True, "pods": 3,
+         "docker_socket": "/run/it's/docker.sock"},
+    ],
+    "entrances": [
+        {"service": "shop/web", "address": "127.0.0.1", "local_port": 30080, "balancer": "",
+         "port": 80, "protocol": "tcp"},
+    ],
+}  # fmt: skip
+
+
+class Lab:
+    """Gives one answer, and remembers what was asked."""
+
+    def __init__(self, answer):
+        self.answer = answer
+        self.asked = []
+
+    def json(self, method, path, body=None, query=None):
+        self.asked.append((method, path, body))
+        return self.answer
+
+
+@pytest.mark.parametrize(
+    ("line", "body"),
+    [
+        ("web", {}),
+        ("web -r 2.5 --sec 3 -p80", {"rate": 2.5, "seconds": 3.0, "port": 80}),
+        ("web --path /x -- true", {"path": "/x", "seconds": 3600.0}),
+        ("web -s 2 -- true", {"seconds": 2.0}),
+        ("deployment/web -n shop", {"service": "deployment/web", "namespace": "shop"}),
+    ],
+)
+def test_load_as_it_is_typed(line, body):
+    lab, surface = Lab(LOAD), BufferSurface()
+    assert load.run(line.split(), lab, surface) == 0
+    usual = {"service": "web", "rate": 50, "seconds": 10, "port": 0, "path": "/"}
+    assert lab.asked[0] == ("POST", "/v1/loads", {**usual, "namespace": "default", **body})
+    assert "1 × refused" in surface.stdout
+
+
+@pytest.mark.parametrize("line", ["", "web --", "web db", "web --rate fast", "web --rate nan"])
+def test_load_asks_nothing_for_a_line_without_sense(line):
+    lab = Lab(LOAD)
+    with pytest.raises(InvalidParameter) as refused:
+        load.run(line.split(), lab, BufferSurface())
+    assert refused.value.hint
+    assert lab.asked == []
+
+
+@pytest.mark.parametrize(
+    ("line", "message"),
+    [
+        ("ip", "192.168.99.1\n"),
+        ("ip lab-1", "192.168.99.1\n"),
+        ("service web -n shop --url", "http://127.0.0.1:30080\n"),
+        ("service shop/web", "http://127.0.0.1:30080\n"),
+        (
+            "docker-env lab-1",
+            """export DOCKER_HOST='unix:///run/it'"'"'s/docker.sock'\nexport DOCKER_BUILDKIT=0\n""",
+        ),
+        ("status", "The cluster runs: 1 of 1 nodes ready, 3 pods.\n"),
+    ],
+)
+def test_kube_commands_report_where_the_cluster_is(line, message):
+    surface = BufferSurface()
+    assert kube.run(line.split(), Lab(CLUSTER), surface) == 0
+    assert surface.stdout.startswith(message)
+
+
+@pytest.mark.parametrize("problem", ["", "it leads to a node of another lab on this machine"])
+def test_kube_ip_warns_on_stderr_unless_the_address_is_routed(problem):
+    surface = BufferSurface()
+    kube.run(["ip"], Lab({**CLUSTER, "is_routed": not problem, "problem": problem}), surface)
+    assert surface.stdout == "192.168.99.1\n"
+    assert problem in surface.stderr
+    assert ("use localhost" in surface.stderr) == bool(problem)
+
+
+def test_kube_start_says_how_many_nodes_there_shall_be():
+    lab = Lab(CLUSTER)
+    kube.run(["start", "--nodes", "2", "--hollow=50"], lab, BufferSurface())
+    (request,) = lab.asked
+    assert request[2].items() >= {"nodes": 2, "hollow": 50}.items()
+    lab = Lab(CLUSTER)
+    kube.run(["start"], lab, BufferSurface())
+    assert not any(lab.asked[0][2].values())
+
+
+@pytest.mark.parametrize("program", ["kube", "images"])
+@pytest.mark.parametrize("line", ["", "explode", "start --nodes many", "catalog --frob"])
+def test_a_line_that_cannot_be_read_ends_with_2_and_starts_no_lab(
+    program, line, monkeypatch, capfd
+):
+    monkeypatch.setattr("labkit.client.ensure_daemon", lambda *_: pytest.fail("a lab is started"))
+    assert main([program, *line.split()]) == 2
+    assert f"labkit {program}" in capfd.readouterr().err
+
+
+def ended_with(args):
+    try:
+        return main(args)
+    except SystemExit as ended:  # argparse ends the process
+        return ended.code or 0
+
+
+@pytest.mark.parametrize("program", sorted(COMMANDS))
+def test_help_starts_no_lab(program, monkeypatch, capfd):
+    monkeypatch.setattr("labkit.client.ensure_daemon", lambda *_: pytest.fail("a lab is started"))
+    monkeypatch.setattr("sys.argv", ["labkit"])
+    assert ended_with([program, "--help"]) == 0
+    assert "usage: " in capfd.readouterr().out.lower()

@@ -1,0 +1,268 @@
+"""`labkit …` without a daemon: help, refusals, and what can be said while nothing runs."""
+
+from __future__ import annotations
+
+import io
+import json
+import socket
+import subprocess
+import sys
+import threading
+import urllib.request
+from pathlib import Path
+
+import pytest
+
+from labkit import cli
+from labkit.base.errors import CommandError, Unavailable
+from labkit.base.paths import LabPaths
+from labkit.base.privileges import is_administrator
+from labkit.client.shutdown import take_down
+from labkit.commands.terminal import print_error
+from labkit.notebook.course.launcher import course_folder, open_lab
+
+
+@pytest.fixture(autouse=True)
+def own_lab(short_tmp: Path, monkeypatch: pytest.MonkeyPatch) -> LabPaths:
+    monkeypatch.setenv("LABKIT_HOME", str(short_tmp / "home"))
+    monkeypatch.setenv("LABKIT_RUN", str(short_tmp / "run"))
+    return LabPaths.from_environment()
+
+
+def test_help_names_every_command(capsys: pytest.CaptureFixture[str]) -> None:
+    assert cli.main([]) == 0
+    printed = capsys.readouterr().out
+    assert all(f"  {name} " in printed for name in cli.COMMANDS)
+
+
+def test_an_unknown_command_is_named(capsys: pytest.CaptureFixture[str]) -> None:
+    assert cli.main(["dokcer"]) == 1
+    assert "'dokcer' is not a labkit command" in capsys.readouterr().err
+
+
+def test_env_points_docker_at_the_lab(
+    capsys: pytest.CaptureFixture[str], own_lab: LabPaths
+) -> None:
+    assert cli.main(["env"]) == 0
+    output = capsys.readouterr().out
+    assert f"export DOCKER_HOST=unix://{own_lab.docker_socket}" in output
+    assert "export DOCKER_BUILDKIT=0\n" in output
+    assert "KUBECONFIG" not in output  # or kubectl would miss the user's own cluster
+    own_lab.kubeconfig.parent.mkdir(parents=True, exist_ok=True)
+    own_lab.kubeconfig.touch()  # as while a cluster runs
+    assert cli.main(["env", "--shell", "fish"]) == 0
+    assert "set -gx KUBECONFIG" in capsys.readouterr().out
+
+
+def test_status_says_that_nothing_runs(capsys: pytest.CaptureFixture[str]) -> None:
+    assert cli.main(["status"]) == 1
+    assert "not running" in capsys.readouterr().out
+    assert cli.main(["status", "--json"]) == 1
+    assert json.loads(capsys.readouterr().out)["running"] is False
+
+
+def test_down_when_nothing_runs_is_no_mistake(capsys: pytest.CaptureFixture[str]) -> None:
+    assert cli.main(["down"]) == 0
+    assert "was not running" in capsys.readouterr().out
+
+
+def test_reset_asks_before_it_removes(
+    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("sys.stdin", io.StringIO())
+    assert cli.main(["reset"]) == 1
+    assert "reset --force" in capsys.readouterr().err
+
+
+def test_reset_never_follows_a_link_out(own_lab: LabPaths, short_tmp: Path) -> None:
+    outside = short_tmp / "outside"
+    outside.mkdir()
+    (outside / "precious").write_text("kept")
+    own_lab.prepare()
+    (own_lab.home / "link").symlink_to(outside)
+    stubborn = own_lab.home / "work"
+    stubborn.mkdir()
+    (stubborn / "inner").mkdir(mode=0o000)
+    assert cli.main(["reset", "--force"]) == 0
+    assert not own_lab.home.exists()
+    assert (outside / "precious").read_text() == "kept"
+
+
+def test_the_course_is_found_where_it_is_named(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "notebooks").mkdir()
+    monkeypatch.setenv("LABKIT_COURSE", str(tmp_path))
+    assert course_folder() == tmp_path
+
+
+def test_without_a_course_the_way_out_is_named(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "notebooks").mkdir()  # somebody else's
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(
+        "labkit.notebook.common.course_location.__file__", str(tmp_path / "a" / "b" / "c.py")
+    )
+    with pytest.raises(CommandError) as caught:
+        course_folder()
+    assert caught.value.hint
+
+
+def test_the_command_line_starts_without_heavy_imports() -> None:
+    """A Python command line pays for its imports before its first line."""
+    heavy = ["IPython", "aiohttp", "anywidget", "docker", "matplotlib", "nbformat", "papermill"]
+    heavy += ["pyroute2", "requests", "rich", "yaml", "asyncio"]
+    code = (
+        "import sys; from labkit import cli; cli.main(['--help']); "
+        "import labkit.client, labkit.commands.docker; "
+        f"print([m for m in {heavy!r} if m in sys.modules], file=sys.stderr)"
+    )
+    result = subprocess.run(
+        [sys.executable, "-c", code], capture_output=True, text=True, check=True
+    )
+    assert result.stderr.strip() == "[]"
+
+
+def test_modules_in_the_working_directory_are_not_imported(
+    tmp_path: Path, own_lab: LabPaths, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A checkout without its built core, or a trap, in the working folder is no daemon."""
+    trap = tmp_path / "labkit"
+    trap.mkdir()
+    (trap / "__init__.py").write_text("raise SystemExit('imported from the working folder')")
+    monkeypatch.chdir(tmp_path)
+    from labkit.client import ensure_daemon, is_daemon_running
+
+    try:
+        ensure_daemon(own_lab, wait_s=60.0, options=["--mode", "hollow"])
+        assert is_daemon_running(own_lab)
+    finally:
+        take_down(own_lab)
+
+
+def test_docker_works_where_the_working_folder_is_gone(own_lab: LabPaths, tmp_path: Path) -> None:
+    (tmp_path / "gone").mkdir()
+    labkit = Path(sys.executable).with_name("labkit")
+    line = f"cd {tmp_path}/gone && rmdir ../gone && exec {labkit} docker --version"
+    try:
+        result = subprocess.run(["sh", "-c", line], capture_output=True, text=True, check=False)
+        assert (result.returncode, result.stderr) == (0, "")
+    finally:
+        take_down(own_lab)
+
+
+def test_a_registry_for_other_machines_keeps_its_images_in_the_labs_home(
+    own_lab: LabPaths,
+) -> None:
+    labkit = Path(sys.executable).with_name("labkit")
+    args = [labkit, "images", "serve", "--listen", "127.0.0.1:0"]
+    with subprocess.Popen(args, stdout=subprocess.PIPE, text=True) as server:
+        try:
+            assert server.stdout is not None
+            address = server.stdout.readline().removeprefix("listening on ").strip()
+            with urllib.request.urlopen(f"http://{address}/v2/_catalog", timeout=60) as answer:
+                assert json.load(answer) == {"repositories": []}
+        finally:
+            server.terminate()
+        assert server.wait(10) == 0
+    assert (own_lab.home / "registry").is_dir()
+
+
+def test_a_daemon_that_cannot_serve_says_why(own_lab: LabPaths) -> None:
+    from labkit.client.daemon_log import last_error
+
+    own_lab.prepare()
+    own_lab.daemon_log.write_text(
+        "2026-11-21 02:51:10,534 INFO labkit.daemon: serving\n"
+        "2026-11-21 02:51:10,534 ERROR labkit.daemon: cannot serve: no core\n    detail\n"
+    )
+    assert last_error(own_lab) == "cannot serve: no core"
+
+
+def test_a_lab_that_ends_after_it_has_listened_says_why(
+    own_lab: LabPaths, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    own_lab.prepare()
+    monkeypatch.setattr("labkit.client.ensure_daemon", lambda *_, **__: own_lab)
+    own_lab.daemon_log.write_text(
+        "2026-11-21 02:51:10,534 ERROR labkit.daemon: cannot serve: cannot run in mode rootful\n"
+    )
+    with socket.create_server(str(own_lab.lab_socket), family=socket.AF_UNIX) as listening:
+        listening.listen()
+        hangs_up = threading.Thread(target=lambda: listening.accept()[0].close())
+        hangs_up.start()
+        assert cli.main(["up"]) == 1
+        hangs_up.join(60)
+    stderr = capsys.readouterr().err
+    assert "the lab did not start: cannot run in mode rootful" in stderr
+    assert "labkit doctor" in stderr
+
+
+@pytest.mark.skipif(not is_administrator(), reason="needs root")
+def test_root_asking_for_rootless_mode_gets_an_explanation(
+    own_lab: LabPaths, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert cli.main(["up", "--mode", "rootless"]) == 1
+    assert "it is for ordinary users, and you are root" in capsys.readouterr().err
+
+
+def test_jupyterlabs_cookie_is_not_for_containers_pages(
+    tmp_path: Path, own_lab: LabPaths, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Browsers send it to every port of the host name that it was set for."""
+    (tmp_path / "notebooks").mkdir()
+    monkeypatch.setenv("LABKIT_COURSE", str(tmp_path))
+    monkeypatch.setattr("labkit.client.ensure_daemon", lambda paths: paths)
+    monkeypatch.setattr("shutil.which", lambda *_, **__: "/bin/jupyter-lab")
+    became = []
+    monkeypatch.setattr("os.execv", lambda program, args: became.append(args))
+    open_lab(own_lab, [])
+    assert "--ServerApp.ip=127.0.0.1" in became[0]
+    for args in (["--ip=10.0.0.7"], ["--ServerApp.ip=10.0.0.7"], ["--ip", "10.0.0.7"]):
+        open_lab(own_lab, args)  # Jupyter takes the address but once
+        assert "--ServerApp.ip=127.0.0.1" not in became.pop()
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        *("docker ps --help", "docker context ls", "compose up --help", "swarm --help"),
+        *(f"{name} --help" for name in cli.COMMANDS),
+    ],
+)
+def test_commands_that_need_no_engine_start_none(
+    line: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("labkit.client.ensure_daemon", lambda *_: pytest.fail("started"))
+    assert cli.main(line.split()) == 0
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        *("up extra", "up --mode no", "up --publish-on here", "down now", "status --nosuch"),
+        *("env --shell zsh", "env --node", "view", "course copy", "course other", "grade"),
+        *("grade x", "grade x --submissions y", "grade x --submissions y --out z --jobs many"),
+    ],
+)
+def test_a_line_that_cannot_be_read_ends_with_2_and_starts_nothing(
+    line: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setattr("labkit.client.ensure_daemon", lambda *_: pytest.fail("started"))
+    assert cli.main(line.split()) == 2
+    assert "labkit" in capsys.readouterr().err.splitlines()[-1]  # what to type next
+
+
+def test_advice_for_a_magic_is_shown_as_a_command_in_a_terminal(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    assert (
+        print_error(Unavailable("no leader", hint="%lab raft shows who is up"), "labkit chaos") == 1
+    )
+    assert print_error(Unavailable("no page", hint="%lab open web"), "labkit") == 1  # a magic only
+    stderr = capsys.readouterr().err
+    assert stderr == (
+        "labkit chaos: no leader\n  next: labkit raft shows who is up\n"
+        "labkit: no page\n  next: %lab open web\n"
+    )

@@ -1,0 +1,221 @@
+"""The members of one store: who belongs to it, keys, restarts, what earlier releases kept."""
+
+import asyncio
+import json
+import sqlite3
+from pathlib import Path
+
+import pytest
+
+from labkit.base.errors import Conflict, InvalidParameter, NotFound, Unavailable
+from labkit.cluster.store import Batch, Op
+from labkit.daemon.controlplane.members.group import Members
+from labkit.daemon.controlplane.members.keys import Locked
+from labkit.daemon.controlplane.members.settings import CLOCKS
+from labkit.world.real.cipher import AesGcm
+from tests.unit.daemon.controlplane.member_group import until
+
+TRIO = ("a", "b", "c")
+
+
+def put(key, value=b"v", based_on=None):
+    return Batch((Op(key, value, based_on),))
+
+
+async def values(store, span):
+    return {item.key: item.value for item in (await store.read(span)).items}
+
+
+def as_the_first_release_left_it(folder):
+    """A real swarm of three managers: a snapshot at entry 20, nine more entries."""
+    stored = json.loads(Path(__file__).with_name("first_release.json").read_text())
+    for name, content in stored.items():
+        path = folder / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        if path.name != "journal":
+            path.write_text(json.dumps(content))
+            continue
+        database = sqlite3.connect(path.with_name("raft.sqlite"))
+        database.execute("CREATE TABLE journal (seq INTEGER PRIMARY KEY, record BLOB NOT NULL)")
+        records = [(record.encode(),) for record in content]
+        database.executemany("INSERT INTO journal (record) VALUES (?)", records)
+        database.commit()
+        database.close()
+
+
+async def test_a_store_of_the_first_release_opens_whole(short_tmp):
+    as_the_first_release_left_it(short_tmp)
+    expected = {
+        "/nodes/manager-1": b"manager",
+        "/nodes/manager-2": b"manager",
+        "/nodes/manager-3": b"manager",
+        "/nodes/worker-1": b"worker",
+        "/requests": "Milch und Brötchen 22".encode(),
+        "k": b"v",
+    }
+    async with Members(short_tmp) as members:
+        assert members.record["workers"] == ["worker-1"]
+        for name in members.names.values():
+            assert await values(members.store(name), "") == expected
+        (written,) = await members.store().write(put("k", b"w"))
+        assert written.revision == 29, "revisions go on where they were"
+    async with Members(short_tmp) as members:
+        assert await values(members.store("manager-3"), "") == {**expected, "k": b"w"}
+
+
+async def test_members_join_vote_and_leave(short_tmp):
+    async with Members(short_tmp, ["a"]) as members:
+        store = members.store("a")
+        await store.write(*(put(f"k/{n}", bytes(1000)) for n in range(100)))
+        for name in ("b", "c"):
+            await members.add(name)
+        assert await values(members.store("c"), "k/") == await values(store, "k/")
+        assert members.status()["may_fail"] == 1
+        assert members.recorder.trace.meta["names"] == {"1": "a", "2": "b", "3": "c"}
+        members.named("a").crash()
+        await members.store("b").write(put("k/0", b"without a"))
+        with pytest.raises(Conflict, match="is a member already"):
+            await members.add("b")
+        await members.drop("a")
+        with pytest.raises(NotFound):
+            members.named("a")
+        assert not (short_tmp / "a").exists()
+        await members.add("a")  # under a new number, with a new disk
+        assert await values(members.store("a"), "k/0") == {"k/0": b"without a"}
+        for name in ("b", "c"):
+            await members.drop(name)
+        await members.store("a").write(put("k/0", b"alone"))
+        with pytest.raises(Conflict, match="last member"):
+            await members.drop("a")
+    async with Members(short_tmp) as members:
+        assert members.status()["managers"] == 1
+        assert await values(members.store(), "k/0") == {"k/0": b"alone"}
+
+
+async def test_a_new_member_waits_for_no_heartbeat(short_tmp, monkeypatch):
+    monkeypatch.setitem(CLOCKS, "docker", 100.0)
+    async with Members(short_tmp, ["a"], clock="docker") as members, asyncio.timeout(60):
+        for name in ("b", "c"):
+            await members.add(name)
+            await members.store(name).confirm()
+
+
+async def test_a_store_without_a_majority_is_asked_seldom(short_tmp):
+    async with Members(short_tmp, TRIO) as members:
+        await members.store("a").read("")
+        for name in ("b", "c"):
+            members.named(name).crash()
+        member, tries = members.named("a"), []
+
+        async def confirm():
+            tries.append(1)
+            raise Unavailable("nobody leads")
+
+        member.confirm, members.store("a").patience_s = confirm, 2.0
+        with pytest.raises(Unavailable, match="does not have a leader"):
+            await members.store("a").confirm()
+        assert len(tries) < 40
+
+
+async def test_everything_on_the_disk_is_sealed_and_can_be_locked(short_tmp):
+    async with Members(short_tmp, TRIO) as members:
+        for member in members.members.values():
+            member.settings = member.settings.__class__(0.05, log_bytes_least=20_000, keep_bytes=0)
+        store = members.store()
+        for number in range(40):
+            await store.write(put(f"k/{number % 9}", b"secret-%d " % number * 100))
+        await until(lambda: all(m.node.log.snapshot_index for m in members.members.values()))
+        before = await values(store, "")
+        key = AesGcm.new_key()
+        await members.set_unlock_key(AesGcm(key))
+    files = [path for path in short_tmp.rglob("*") if path.is_file()]
+    assert any(path.name.startswith("snapshot-") for path in files)
+    assert not any(b"secret" in path.read_bytes() for path in files)
+    for wrong, error in ((None, Locked), (AesGcm(AesGcm.new_key()), InvalidParameter)):
+        with pytest.raises(error):
+            await Members(short_tmp, lock=wrong).open()
+    async with Members(short_tmp, lock=AesGcm(key)) as members:
+        assert await values(members.store("c"), "") == before
+        await members.set_unlock_key(None)
+    async with Members(short_tmp) as members:
+        assert await values(members.store("a"), "") == before
+
+
+async def test_a_store_whose_members_all_were_down_leads_at_once_at_docker_speed(short_tmp):
+    async with Members(short_tmp, TRIO, clock="docker") as members:
+        await members.store("b").write(put("k"))
+    async with asyncio.timeout(5), Members(short_tmp) as members:
+        await members.store("c").write(put("k", b"w"))
+
+
+async def test_a_follower_forwards_and_knows_when_it_leads(short_tmp):
+    async with Members(short_tmp, TRIO) as members:
+        await members.store("b").write(put("k"))
+        leader = members.leader()
+        follower = next(m for m in members.members.values() if m is not leader)
+        assert members.store(leader.name).leads
+        leadership = members.store(follower.name).leadership()
+        assert not await anext(leadership)
+        leader.act(lambda node: node.transfer(follower.number))
+        async with asyncio.timeout(10):
+            assert await anext(leadership)
+        assert not members.store(leader.name).leads
+        (stale,) = await members.store(leader.name).write(put("k", b"x", 0))
+        assert stale.refused == "k"
+
+
+async def test_the_last_of_three_goes_on_alone(short_tmp):
+    async with Members(short_tmp, TRIO) as members:
+        await members.store("a").write(put("k"))
+        await values(members.store("c"), "k")
+        for name in "ab":
+            members.named(name).crash()
+        await members.alone("c")
+        await members.store("c").write(put("k", b"alone"))
+        await members.add("d")
+        assert await values(members.store("d"), "k") == {"k": b"alone"}
+    async with Members(short_tmp) as members:
+        assert list(members.names.values()) == ["c", "d"]
+        assert await values(members.store("c"), "k") == {"k": b"alone"}
+
+
+async def test_writes_go_on_exactly_once_while_leaders_fall(short_tmp):
+    async with Members(short_tmp, TRIO) as members:
+        store = members.store("a")
+        before = (await store.read("")).revision
+
+        async def count():
+            for number in range(60):
+                await store.write(put("k", b"%d" % number))
+
+        writing = asyncio.ensure_future(count())
+        for _ in range(3):
+            fallen = members.leader()
+            fallen.crash()
+            await until(lambda: members.leader() is not None)
+            await members.start_member(fallen)
+        async with asyncio.timeout(60):
+            await writing
+        page = await store.read("k")
+        assert (page.items[0].value, page.revision - before) == (b"59", 60)
+
+
+async def test_without_a_majority_the_store_says_what_docker_says(short_tmp):
+    async with Members(short_tmp, TRIO) as members:
+        for name in "ab":
+            members.named(name).crash()
+        store = members.store("c")
+        store.patience_s = 1
+        with pytest.raises(Unavailable, match="does not have a leader"):
+            await store.write(put("k"))
+        with pytest.raises(Unavailable, match="does not have a leader"):
+            await store.read("k")
+        store.patience_s = 30
+        given_up = asyncio.ensure_future(store.write(put("k", b"given up")))
+        await asyncio.sleep(0)
+        given_up.cancel()
+        with pytest.raises(asyncio.CancelledError):
+            await given_up
+        await members.start_member(members.named("a"))
+        await store.write(put("k", b"w"))
+        assert await values(store, "k") == {"k": b"w"}

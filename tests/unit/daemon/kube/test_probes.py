@@ -1,0 +1,60 @@
+"""What a kubelet says of a pod that does not answer its probe."""
+
+import asyncio
+import contextlib
+import socket
+
+import pytest
+
+from labkit.daemon.kube.kubelet.probes import get_http, probe_grpc, probe_tcp
+
+
+async def test_a_refused_probe_has_gos_error_message():
+    with socket.socket() as closed:  # bound and not listening: nobody else answers there
+        closed.bind(("127.0.0.1", 0))
+        port = closed.getsockname()[1]
+
+        async def make():
+            return socket.socket()
+
+        refused = f"dial tcp 127.0.0.1:{port}: connect: connection refused"
+        assert await probe_tcp(make, "127.0.0.1", port, 30) == refused
+        http_get = {"path": "/x"}
+        url = f'Get "http://127.0.0.1:{port}/x"'
+        assert await get_http(make, "127.0.0.1", port, http_get, 30) == f"{url}: {refused}"
+        await asyncio.sleep(0)
+
+
+def grpc_message(message):
+    """Return a server's SETTINGS frame, and a DATA frame with one message."""
+    body = b"\0" + len(message).to_bytes(4, "big") + message
+    return b"\0\0\0\4\0\0\0\0\0" + len(body).to_bytes(3, "big") + b"\0\0\0\0\0\1" + body
+
+
+@pytest.mark.parametrize(
+    ("response", "failure"),
+    [
+        (grpc_message(b"\x08\x01"), ""),
+        (grpc_message(b"\x08\x02"), 'service unhealthy (responded with "NOT_SERVING")'),
+        (grpc_message(b""), 'service unhealthy (responded with "UNKNOWN")'),
+        (b"\0\0\0\1\5\0\0\0\1", 'does not know the service "db"'),
+        (b"HTTP/1.1 400 Bad Request\r\n\r\n", "does not speak HTTP/2"),
+    ],
+)
+async def test_a_grpc_probe_needs_the_status_serving(response, failure):
+    is_closed = asyncio.Event()
+
+    async def serve(reader, writer):
+        await reader.readuntil(b"\n\x02db")
+        writer.write(response)
+        with contextlib.closing(writer), contextlib.suppress(ConnectionError):
+            await reader.read()
+        is_closed.set()
+
+    async def make():
+        return socket.socket()
+
+    async with await asyncio.start_server(serve, "127.0.0.1", 0) as server:
+        result = await probe_grpc(make, *server.sockets[0].getsockname(), "db", 30)
+        await is_closed.wait()
+    assert result.endswith(failure) if failure else not result

@@ -1,0 +1,40 @@
+"""A manager without a majority says so, and to the second who asks at once."""
+
+import time
+from types import SimpleNamespace
+
+import pytest
+
+from labkit.base.errors import Unavailable
+from labkit.daemon.swarm.manager import peers
+
+
+class Store:
+    """Nobody ever answers."""
+
+    asked = 0
+
+    async def confirm(self):
+        import asyncio
+
+        self.asked += 1
+        await asyncio.Event().wait()
+
+
+async def test_only_the_first_question_waits_for_an_election(monkeypatch):
+    monkeypatch.setattr(peers, "_BARRIER_TIMEOUT_S", 2.0)
+    monkeypatch.setattr(peers, "_FAIL_FAST_TIMEOUT_S", 0.01)
+    leader = None
+    store = Store()
+    members = SimpleNamespace(store=lambda _: store, leader=lambda: leader)
+    store_peers = peers.StorePeers(members, "n1", None)
+    begin = time.monotonic()
+    with pytest.raises(Unavailable, match="does not have a leader"):
+        await store_peers.agree()
+    assert time.monotonic() - begin >= 2.0
+    assert store_peers._timeout_s() == 0.01
+    with pytest.raises(Unavailable, match="does not have a leader"):
+        await store_peers.agree()
+    assert store.asked == 2
+    leader = "n2"  # elected meanwhile: now it is worth waiting
+    assert store_peers._timeout_s() == 2.0

@@ -1,0 +1,131 @@
+"""When the lab starts a kernel of its own, and what that needs."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from labkit.base.errors import InvalidParameter, Unsupported
+from labkit.daemon.uml import kernel, kernel_selection
+
+
+@pytest.mark.parametrize(
+    ("expected", "mode", "reference", "selected"),
+    [
+        ("auto", "auto", "rootful", False),
+        ("auto", "auto", "rootless", False),
+        ("auto", "auto", "hollow", True),
+        ("auto", "hollow", "hollow", False),
+        ("machine", "auto", "hollow", False),
+        ("own", "auto", "rootful", True),
+    ],
+)
+def test_a_kernel_is_started_where_nothing_else_works_or_on_request(
+    expected, mode, reference, selected
+):
+    assert kernel_selection.is_chosen(expected, mode, reference) is selected
+
+
+def test_the_environment_decides_with_a_known_word(monkeypatch):
+    monkeypatch.delenv("LABKIT_KERNEL", raising=False)
+    assert kernel_selection.requested_kernel() == "auto"
+    monkeypatch.setenv("LABKIT_KERNEL", "own")
+    assert kernel_selection.requested_kernel() == "own"
+    monkeypatch.setenv("LABKIT_KERNEL", "windows")
+    with pytest.raises(InvalidParameter, match="windows"):
+        kernel_selection.requested_kernel()
+
+
+@pytest.mark.parametrize(
+    ("named", "mode", "noted", "reason"),
+    [
+        ("", "auto", "disk", ""),
+        ("own", "auto", "disk", "it was asked for"),
+        ("", "auto", "disk.asked", "it was asked for"),
+        ("", "auto", "disk.moved", "the lab was moved there"),
+        ("machine", "auto", "disk.moved", ""),
+        ("", "hollow", "disk.asked", ""),
+    ],
+)
+def test_a_choice_by_hand_outlives_the_daemon(monkeypatch, tmp_path, named, mode, noted, reason):
+    monkeypatch.setenv("LABKIT_KERNEL", named)
+    (tmp_path / noted).touch()
+    assert kernel_selection.manual_selection_reason(tmp_path, mode) == reason
+
+
+def test_a_kernel_that_is_not_there_is_named_with_the_way_to_get_one(monkeypatch, tmp_path):
+    monkeypatch.setattr("platform.machine", lambda: "x86_64")
+    monkeypatch.setenv("LABKIT_LINUX", str(tmp_path / "linux"))
+    with pytest.raises(Unsupported, match="linux") as refused:
+        kernel.find_kernel()
+    assert "make kernel" in refused.value.hint
+
+
+def test_another_processor_is_named(monkeypatch):
+    monkeypatch.setattr("platform.machine", lambda: "aarch64")
+    with pytest.raises(Unsupported, match="aarch64"):
+        kernel.find_kernel()
+
+
+def test_the_kernels_memory_lies_where_programs_may_run(tmp_path):
+    choices = [str(tmp_path / "missing"), str(tmp_path)]
+    assert kernel.find_memory(choices, 1 << 40) == (str(tmp_path), 2048)
+    with pytest.raises(Unsupported, match="folder"):
+        kernel.find_memory(choices[:1], 1 << 40)
+
+
+def test_a_folder_and_a_size_can_be_asked_for_apart(tmp_path):
+    choices = [str(tmp_path / "missing"), str(tmp_path)]
+    assert kernel.memory_directory(choices) == str(tmp_path)
+    with pytest.raises(Unsupported, match="no program may run from any"):
+        kernel.memory_directory(choices[:1])
+    assert [kernel.memory_mib(mib << 20) for mib in (100, 1024, 1 << 20)] == [256, 768, 2048]
+
+
+def test_the_kernels_memory_lies_where_there_is_room(monkeypatch, tmp_path):
+    free = {"small": 300 << 20, "large": 1 << 30, "larger": 1 << 40}
+    for name in free:
+        (tmp_path / name).mkdir()
+    monkeypatch.setattr(
+        "shutil.disk_usage", lambda folder: SimpleNamespace(free=free[Path(folder).name])
+    )
+
+    def select_memory(names, available):
+        folder, mib = kernel.find_memory([str(tmp_path / name) for name in names], available)
+        return Path(folder).name, mib
+
+    assert select_memory(["small", "large", "larger"], 1 << 30) == ("large", 768)
+    assert select_memory(["small", "large"], 1 << 40) == ("large", 1024)
+    assert select_memory(["small"], 1 << 40) == ("small", 300)
+    with pytest.raises(Unsupported, match="needs 256 MB, and there are 150") as refused:
+        select_memory(["large"], 200 << 20)
+    assert "limit" in refused.value.hint
+    free["small"] = 0
+    with pytest.raises(Unsupported, match="there are 0") as refused:
+        select_memory(["small"], 1 << 40)
+    assert "TMPDIR" in refused.value.hint
+
+
+def test_paths_with_spaces_reach_the_kernel_whole(tmp_path):
+    args = kernel.command(
+        Path("/opt/linux"), disk=Path("/home/a b/disk"), memory=3, bell=4, mib=512,
+        run=Path("/run/x"), devices=("vec0:x",),
+    )  # fmt: skip
+    assert 'ubd0="/home/a b/disk"' in args
+    assert args.index("vec0:x") < args.index("--")
+
+
+def test_a_kernel_that_knows_memfd_needs_no_folder_but_memory(tmp_path):
+    program = tmp_path / "linux"
+    program.write_text("#!/bin/sh\necho memfd\n")
+    program.chmod(0o700)
+    assert kernel.place_memory(program, [], 1 << 30) == ("", 768)
+    with pytest.raises(Unsupported, match="needs 256 MB"):
+        kernel.place_memory(program, [str(tmp_path)], 100 << 20)
+    program.write_text("#!/bin/sh\n")
+    assert kernel.place_memory(program, [str(tmp_path)], 1 << 30) == (str(tmp_path), 768)
+    program.write_text("no program")
+    with pytest.raises(Unsupported, match="Exec format error"):
+        kernel.place_memory(program, [], 1 << 30)

@@ -1,0 +1,48 @@
+"""Links of another tree are followed in that tree, wherever they lead."""
+
+import os
+import tempfile
+from pathlib import Path
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from labkit.host.image.confined_fs import path_in_process_root, resolve_in_root
+
+NAMES = st.sampled_from(["a", "b", "c"])
+PATHS = st.lists(NAMES, min_size=1, max_size=3).map("/".join)
+
+
+@given(
+    st.dictionaries(PATHS, st.tuples(st.sampled_from(["", "/"]), PATHS), max_size=6),
+    st.lists(PATHS, max_size=4),
+    PATHS,
+)
+def test_a_path_comes_to_what_the_kernel_would_find_in_that_tree(links, folders, path):
+    """Beside a twin whose absolute links begin with its own place, which the kernel can follow."""
+    with tempfile.TemporaryDirectory() as name:
+        tree, twin = Path(name, "tree"), Path(name, "twin")
+        for root, top in ((tree, "/"), (twin, f"{twin}/")):
+            root.mkdir()
+            for folder in folders:
+                (root / folder).mkdir(parents=True, exist_ok=True)
+            for file_path, (start, target) in links.items():
+                link = root / file_path
+                if not os.path.lexists(link) and link.parent.is_dir():
+                    link.symlink_to((top if start else "") + target)
+        try:
+            expected = os.path.realpath(twin / path, strict=True)
+        except OSError:
+            return  # nothing there, or a circle
+        root = os.open(tree, os.O_PATH)
+        try:
+            assert resolve_in_root(root, path) == (expected.removeprefix(str(twin)) or "/")
+        finally:
+            os.close(root)
+
+
+def test_links_of_a_process_tree_are_followed_there(tmp_path):
+    (tmp_path / "real").mkdir()
+    (tmp_path / "link").symlink_to(tmp_path / "real")
+    top = f"/proc/{os.getpid()}/root"
+    assert path_in_process_root(os.getpid(), f"{tmp_path}/link/new") == f"{top}{tmp_path}/real/new"

@@ -1,0 +1,65 @@
+"""Requests to a server: what counts as answered, and what has failed."""
+
+from __future__ import annotations
+
+import asyncio
+
+from labkit.host.network.load import Bucket, Target, count
+
+
+def served(answer: bytes, times: int = 1) -> Bucket:
+    """What comes of requests to a server of ours that says this and hangs up."""
+
+    async def work() -> Bucket:
+        async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+            request = await reader.readuntil(b"\r\n\r\n")
+            assert request.startswith(b"GET /page HTTP/1.1\r\nHost: web\r\n")
+            writer.write(answer)
+            await writer.drain()
+            writer.close()
+
+        server = await asyncio.start_server(serve, "127.0.0.1", 0)
+        port = server.sockets[0].getsockname()[1]
+        return await send_requests(port, times, server)
+
+    return asyncio.run(work())
+
+
+async def send_requests(port: int, times: int, server: asyncio.Server) -> Bucket:
+    bucket = Bucket(0.0)
+    async with server:
+        for _ in range(times):
+            await count(Target("127.0.0.1", port, "/page", "web"), bucket)
+    return bucket
+
+
+def test_answers_are_counted_by_their_first_line() -> None:
+    result = served(b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\none\nmore\n", times=2)
+    assert (result.answered, dict(result.answers), result.failures.total()) == (2, {"one": 2}, 0)
+    assert len(result.ms) == 2
+    assert served(b"HTTP/1.0 404 Not Found\r\n\r\n").answers["404 Not Found"] == 1
+
+
+def test_errors_of_the_server_and_broken_answers_have_failed() -> None:
+    for answer, reason in (
+        (b"HTTP/1.1 503 Busy\r\n\r\n", "answered 503 Busy"),
+        (b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\none", "the connection was interrupted"),
+        (b"", "the connection was interrupted"),
+        (b"nonsense\r\n\r\n", "answered "),
+    ):
+        result = served(answer)
+        assert result.answered == 0
+        assert dict(result.failures) == {reason: 1}
+
+
+def test_a_refused_connection_counts_as_a_failure() -> None:
+    async def work() -> Bucket:
+        server = await asyncio.start_server(lambda *_: None, "127.0.0.1", 0)
+        port = server.sockets[0].getsockname()[1]
+        server.close()
+        await server.wait_closed()
+        bucket = Bucket(0.0)
+        await count(Target("127.0.0.1", port), bucket)
+        return bucket
+
+    assert dict(asyncio.run(work()).failures) == {"connection refused": 1}

@@ -1,0 +1,94 @@
+"""Docker's sentence, and what a beginner may try then."""
+
+from __future__ import annotations
+
+import pytest
+
+from labkit.notebook.magics.advice import ADVICE, advise
+from labkit.notebook.magics.remarks import split_folder
+
+NAMES = {
+    "containers": ["web", "quotes"],
+    "catalog": ["alpine", "busybox"],
+    "commands": ["ps", "logs"],
+    "networks": ["shop", "bridge"],
+}
+
+
+@pytest.mark.parametrize(
+    ("message", "advice"),
+    [
+        ("Error response from daemon: No such container: wbe\n", "did you mean web?"),
+        ("Error response from daemon: No such container: zzz\n", "%docker ps -a"),
+        (
+            "docker: Error response from daemon: pull access denied for apline, repository does\n",
+            "did you mean alpine?",
+        ),
+        ("docker: … cannot pull apline: this machine has no route\n", "did you mean alpine?"),
+        (
+            'docker: … The container name "/web" is already in use by container "76…".\n',
+            "`%docker rm -f web`",
+        ),
+        ('docker: … exec: "nope": executable file not found in $PATH\n', "no program “nope”"),
+        ('docker: … exec: "/etc/passwd": permission denied\n', "/etc/passwd is not executable"),
+        (
+            "docker: … Bind for 0.0.0.0:8080 failed: port is already allocated\n",
+            "`%docker ps --filter publish=8080`",
+        ),
+        (
+            "docker: failed to bind host port for :::8080:[::2]:80/tcp: address already in use\n",
+            "no container, holds port 8080",
+        ),
+        ("docker: … network shp not found\n", "did you mean shop?"),
+        ("Error … network shop has active endpoints (name:…)\n", "network disconnect shop"),
+        ("unknown flag: --nonsense\n\nUsage: …", "before the image name"),
+        ("docker: invalid hostPort: 99999999\n", "1 to 65535"),
+        ('invalid argument "1x" for "-m, --memory" flag: invalid size: \'1x\'\n', "--memory 64m"),
+        ("template parsing error: template: :1:2: x\n", "'{{.Names}}'"),
+        ("docker: unknown command: docker logz\n", "did you mean logs?"),
+        ("docker: unknown command: docker node nonsense\n", "`%docker node --help`"),
+        ("docker: 'docker logs' requires 1 argument\n", "usage line"),
+        ("docker: 'docker build' requires 1 argument\n", "`%docker build -t NAME .`"),
+        ('docker: … exec: "-d": executable file not found in $PATH\n', "before the image"),
+        ("/docker-entrypoint.sh: 47: exec: -p: not found\n", "options come before the image"),
+        ("/docker-entrypoint.sh: exec: line 47: illegal option -p\n", "-p comes after"),
+        ("npm error code EAI_AGAIN\nnpm error syscall getaddrinfo\n", "does not reach its index"),
+        (
+            "Error … parse error on line 3: unknown instruction: echo\n",
+            "if echo belongs to the line above",
+        ),
+        ("no basic auth credentials\n", "%docker login HOST:PORT"),
+        (
+            'OCI runtime exec failed: … exec: "bash": executable file not found in $PATH\r\n',
+            "no program “bash”",
+        ),
+    ],
+)
+def test_advice_fits_the_sentence(message: str, advice: str) -> None:
+    actual = advise(message, lambda kind: NAMES.get(kind, []))
+    assert actual is not None
+    assert advice in actual
+
+
+def test_container_output_gets_no_advice() -> None:
+    assert advise("ls: No such container: x\n") is None
+    assert advise("") is None
+    assert advise("something quite different\n") is None
+
+
+def test_every_piece_of_advice_can_be_filled() -> None:
+    import re
+
+    for pattern, advice, kind in ADVICE:
+        groups = re.compile(pattern).groups
+        for number in range(groups + 1, 5):
+            assert f"{{{number}}}" not in advice
+        assert ("{near}" in advice) == bool(kind)
+
+
+def test_a_folder_that_fell_apart_at_its_blank_is_named():
+    folder = "/home/ana/my lab"
+    args = ["run", "-v", "/home/ana/my", "lab:/x", "busybox"]
+    assert "“/home/ana/my lab”" in split_folder(args, folder)
+    assert split_folder(["run", "-v", f"{folder}:/x", "busybox"], folder) is None
+    assert split_folder(args, "/home/ana/lab") is None

@@ -1,0 +1,30 @@
+"""`%lab kube`: the cluster begun and ended from a cell."""
+
+import pytest
+from IPython.utils.capture import capture_output
+
+from labkit.notebook.magics.session import Session
+from tests.unit.notebook.magics.magic_fakes import FakeClient
+
+
+@pytest.fixture
+def lab(monkeypatch):
+    fake = FakeClient({("GET", "/v1/kube"): {"state": "absent"}, ("DELETE", "/v1/kube"): {}})
+    monkeypatch.setattr(Session, "lab", lambda self: fake)
+
+
+def run(shell, cell):
+    with capture_output() as captured:
+        shell.run_cell(cell).raise_error()
+    return captured
+
+
+def test_a_cell_asks_for_the_cluster_and_removes_it(shell, lab):
+    result = run(shell, "before = %lab kube status\nprint('no cluster' in str(before))")
+    assert (result.stdout, result.stderr) == ("True\n", "")
+    assert run(shell, "%lab kube delete").stdout == "The cluster was deleted.\n"
+
+
+def test_a_wrong_word_is_an_error_and_ends_nothing(shell, lab):
+    wrong = run(shell, "%lab kube nonsense")
+    assert "unknown command 'nonsense'" in wrong.stderr

@@ -1,0 +1,83 @@
+"""`%lab open`: a container's page never stands under the host name of JupyterLab's cookie."""
+
+from __future__ import annotations
+
+from urllib.parse import urlsplit
+
+import pytest
+
+from labkit.base.errors import CommandError
+from labkit.notebook.magics import open_port, terminal
+from labkit.notebook.magics.terminal import Server
+from tests.unit.notebook.magics.magic_fakes import FakeClient
+
+
+@pytest.fixture
+def opened(monkeypatch):
+    """What the cell shows for a container of that name, published on port 8080."""
+
+    def run(name, server=None, engine="unix:///nowhere", host_ip="0.0.0.0"):
+        displayed = []
+        record = {
+            "Id": "1" * 64,
+            "Name": f"/{name}",
+            "Config": {},
+            "NetworkSettings": {"Ports": {"80/tcp": [{"HostIp": host_ip, "HostPort": "8080"}]}},
+        }
+
+        class Notebook:
+            class session:  # noqa: N801
+                @staticmethod
+                def docker():
+                    client = FakeClient({("GET", f"/containers/{name}/json"): record})
+                    client.address = engine
+                    return client
+
+        monkeypatch.setattr(open_port, "_answers", lambda port: True)
+        monkeypatch.setattr(open_port, "show", lambda text, html: displayed.append((text, html)))
+        monkeypatch.setattr(terminal, "find_server", lambda: server)
+        assert open_port.open_port(Notebook, [name]) == 0
+        return displayed[0]
+
+    return run
+
+
+@pytest.mark.parametrize("name", ["web", "My_App.1", "_", "localhost", "a" * 80])
+def test_a_container_has_a_host_name_of_its_own(opened, name):
+    text, html = opened(name)
+    address = text.splitlines()[0]
+    assert address in html
+    url = urlsplit(address)
+    # Jupyter's cookie has no Domain: browsers send it to the very host that set it.
+    assert url.hostname not in ("localhost", "127.0.0.1", "::1")
+    assert url.hostname.endswith(".localhost")
+    assert all(0 < len(label) < 64 for label in url.hostname.split("."))
+    assert url.port == 8080
+
+
+@pytest.mark.parametrize(
+    ("engine", "host_ip", "url"),
+    [
+        ("ssh://ann@engine.test:2222/run/docker.sock", "0.0.0.0", "http://engine.test:8080/"),
+        ("tcp://192.0.2.7:2376", "192.0.2.7", "http://192.0.2.7:8080/"),
+        ("tcp://[2001:db8::7]:2376", "::", "http://[2001:db8::7]:8080/"),
+        ("tcp://127.0.0.1:2375", "127.0.0.1", "http://web.localhost:8080/"),
+    ],
+)
+def test_the_url_names_the_machine_of_the_engine(opened, engine, host_ip, url):
+    text, html = opened("web", engine=engine, host_ip=host_ip)
+    assert text.splitlines()[0] == url
+    assert url in html
+
+
+def test_a_port_on_the_loopback_of_a_remote_engine_is_refused(opened):
+    with pytest.raises(CommandError, match=r"runs on engine\.test, and does not publish"):
+        opened("web", engine="ssh://engine.test", host_ip="127.0.0.1")
+
+
+def test_a_missing_alternative_address_is_explained(opened, monkeypatch):
+    monkeypatch.setattr(open_port.importlib.util, "find_spec", lambda name: object())
+    server = Server("127.0.0.1", 8888, "/user/ann/", "t", is_public=True)
+    text, _ = opened("web", server)
+    assert text.startswith("/user/ann/proxy/8080/\n")
+    assert "could act with your login" in text

@@ -1,0 +1,76 @@
+"""The namespaces view's nested regions, and one process's view beside the host's."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from labkit.notebook.widgets.namespaces.comparison import aspects_of
+from labkit.notebook.widgets.namespaces.picture import scene
+from labkit.notebook.widgets.namespaces.regions import Region, nest
+from labkit.notebook.widgets.namespaces.state import namespaces_state
+from tests.unit.notebook.widgets.view_examples import OWN, SIDE_OWN, namespaces_example
+
+PRIVATE = ["mnt", "pid", "ipc", "uts", "cgroup"]
+
+
+def outline(region: Region) -> list[Any]:
+    members = [process["pid"] for process in region.processes]
+    return [region.title, region.kinds, members, *map(outline, region.children)]
+
+
+def aspects(data: dict[str, Any], pid: int) -> dict[str, Any]:
+    state = namespaces_state(data)
+    [process] = [p for group in state["groups"] for p in group["processes"] if p["pid"] == pid]
+    return {aspect.kind: aspect for aspect in aspects_of(state, process)}
+
+
+def test_a_shared_namespace_is_one_region_around_its_containers() -> None:
+    assert outline(nest(namespaces_state(namespaces_example())))[2:] == [
+        [840],
+        ["Box mine", ["pid", "uts"], [841]],
+        [
+            "Shared by sidecar, web",
+            ["net"],
+            [],
+            ["Container sidecar", PRIVATE, [933]],
+            ["Container web", PRIVATE, [905, 911]],
+        ],
+    ]
+
+
+def test_namespaces_that_overlap_without_nesting_are_marked_as_parts() -> None:
+    data = namespaces_example()
+    data["processes"][-1]["namespaces"]["ipc"] = SIDE_OWN["ipc"]
+    box, shared = nest(namespaces_state(data)).children
+    assert "ipc (part)" in box.kinds
+    assert "ipc (part)" in shared.children[0].kinds
+
+
+def test_a_process_has_one_pid_inside_and_another_on_the_host() -> None:
+    _, inside, host = aspects(namespaces_example(), 911)["pid"]
+    assert [(entry.name, entry.is_chosen) for entry in inside.entries] == [
+        ("1", False),
+        ("7", True),
+    ]
+    assert [entry.name for entry in host.entries] == ["1", "812", "902", "905", "911"]
+    assert (inside.total, host.total) == (2, 173)
+
+
+def test_a_namespace_of_the_host_has_no_second_listing() -> None:
+    box = aspects(namespaces_example(), 841)
+    assert box["net"].inside is None
+    assert box["net"].host.entries[0].name == "docker0"
+    assert box["uts"].inside.entries == []  # its own, but the daemon could not read it
+
+
+def test_a_crowded_container_keeps_the_map_small() -> None:
+    data = namespaces_example()
+    child = data["processes"][6]
+    data["processes"] += [
+        {**child, "pid": pid, "pids": [pid, pid - 990]} for pid in range(999, 1500)
+    ]
+    assert child["namespaces"]["pid"] == OWN["pid"]
+    drawn = scene(namespaces_state(data))
+    assert drawn["first"] == "pid:933"
+    assert len(drawn["comparisons"]) == 7
+    assert drawn["height"] < 400
