@@ -11,6 +11,7 @@ import argparse
 import json
 import random
 import re
+import signal
 import subprocess
 import sys
 import tempfile
@@ -286,6 +287,7 @@ def main():
     parser.add_argument("--brief", action="store_true", help="mistakes in one part only")
     parser.add_argument("--verbose", "-v", action="store_true", help="print every cell's output")
     args = parser.parse_args()
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the lab is still stopped
     with temporary_lab() as paths, tempfile.TemporaryDirectory() as directory:
         folder = copy_course(Path(directory)).folder / "notebooks"
         learner = Learner(

@@ -1,0 +1,56 @@
+"""Every chapter keeps the rules of docs/chapters.md that can be checked without running it."""
+
+import ast
+from collections import Counter
+from functools import cache
+
+import pytest
+from IPython.core.inputtransformer2 import TransformerManager
+
+from labkit.notebook.course.files import chapter_document, course_files
+from labkit.notebook.course.lesson import read_lesson
+from labkit.notebook.course.needs import describe_need
+from labkit.notebook.course.questions import read_question
+from labkit.notebook.course.waits import with_waits
+
+NUMBERS = sorted(path.name[:2] for path in (course_files() / "notebooks").glob("*.ipynb"))
+each_chapter = pytest.mark.parametrize("number", NUMBERS)
+
+
+@cache
+def steps_of(number):
+    return read_lesson(number, chapter_document(number)).steps
+
+
+def as_python(code):
+    python = TransformerManager().transform_cell(code)
+    ast.parse(python)
+    return python
+
+
+@each_chapter
+def test_checks_waits_and_needs_are_well_formed(number):
+    for step in steps_of(number):
+        assert all(map(describe_need, step.needs.split()))
+        for wait in step.waits:
+            assert wait.when in ("before", "after", "line"), step.id
+            assert wait.line in step.source, step.id
+            assert not (wait.line and step.source.startswith("%%")), step.id
+            as_python(with_waits(step.source, step))
+        if step.gap:
+            as_python(step.gap.setup)
+            as_python(step.gap.undo)
+            for holds in [entry["holds"] for entry in step.gap.requires] or [step.gap.holds]:
+                assert isinstance(ast.parse(as_python(holds)).body[-1], ast.Expr), step.id
+
+
+@pytest.mark.parametrize("choices", [2, 3])
+def test_no_position_is_a_good_guess(choices):
+    questions = [
+        (read_question(step.question).choices, step.expected)
+        for number in NUMBERS
+        for step in steps_of(number)
+        if step.question
+    ]
+    positions = Counter(c.index(expected) for c, expected in questions if len(c) == choices)
+    assert max(positions.values()) / positions.total() < 1 / choices + 0.12, positions
