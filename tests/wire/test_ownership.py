@@ -86,6 +86,7 @@ def test_an_owner_removes_everything_that_it_created_on_an_engine() -> None:
     chapter("docker build -q -", "FROM busybox\nENV A=3\n")
     with ownership.acting_for(CHAPTER):
         assert run("docker build -", "FROM busybox\nENV A=4\nRUN false\n")[0]
+        assert run("docker build -q -", "FROM busybox\nRUN false\n")[0]
     chapter("docker commit web snapshot")
     chapter("docker tag busybox alias")
     chapter("docker save -o shop.tar shop")

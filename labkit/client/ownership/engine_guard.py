@@ -94,6 +94,8 @@ class EngineGuard(Guard):
             from labkit.client.ownership.images import ImageRecorder
 
             self.images = ImageRecorder(self, self.engine, request, _tags_set_by(request))
+            if path == "/build" and request.query.get("q"):  # no output names a failed container
+                request = request._replace(query={**request.query, "forcerm": True})
         return with_labels(None, request, self._labels) if self._labels else request
 
     # -- what a request may change ---------------------------------------------------------------
