@@ -207,7 +207,7 @@ def test_a_drill_leaves_the_learners_objects_alone(
         decoys.file(runner.directory / "notes.txt")
         if drill.scenario.name == "docker":  # a repair by hand replaces a container
             succeed(runner.fill("docker rm -f <web>"))
-            succeed(runner.fill("docker create --name <web> --network <front> <image> web"))
+            succeed(runner.fill("docker create --name <web> --network <front> busybox"))
         kept = runner.remove()
     assert decoys.changed() == []
     assert kept[-1] == f"kept the files that you added to {runner.directory}"

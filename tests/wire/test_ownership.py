@@ -161,8 +161,9 @@ def test_a_swarm_goes_only_if_it_holds_nothing_of_the_learners() -> None:
     assert lab_api("POST", "/v1/swarm", shape, CHAPTER)["id"] != first
     chapter(
         "docker on manager-1 service create --name web --mount src=data,dst=/a "
-        "--stop-grace-period 0s busybox sleep 1d"
+        "--mode global --stop-grace-period 0s busybox sleep 1d"
     )
+    chapter("docker on manager-1 build -t shared -", "FROM busybox\nENV A=6\n")
     learner("docker on manager-1 secret create mine -", "text")
     assert_refused("docker on manager-1 secret rm mine")
     assert ownership.remove(CHAPTER).kept == ["kept the swarm: it holds secret mine"]
@@ -170,6 +171,7 @@ def test_a_swarm_goes_only_if_it_holds_nothing_of_the_learners() -> None:
     learner("docker on manager-1 secret rm mine")
     remove_cleanly()
     assert lab_api("GET", "/v1/inventory")["nodes"] == {}
+    assert "shared" not in learner("docker images")
     lab_api("POST", "/v1/swarm", shape)
     for method, path, body in (
         ("POST", "/v1/swarm", shape),

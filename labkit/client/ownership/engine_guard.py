@@ -179,7 +179,7 @@ class EngineGuard(Guard):
         own = [e for e in self.permitted if (e.owner, e.kind) == (self.actor.owner, "volume")]
         entry = next((e for e in own if e.name == name), None) if reuse else None
         if entry is None:
-            entry = self.entry("volume", os.urandom(8).hex(), name)
+            entry = self.entry("volume", os.urandom(8).hex(), name, on_any_node=reuse)
             record.add(entry)
         return {**self._labels, VOLUME_LABEL: entry.id}
 

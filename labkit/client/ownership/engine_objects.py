@@ -52,7 +52,7 @@ class Engine:
     def __init__(self, client: EngineApi) -> None:
         self.client = client
         self.place = client.lab_node or client.address
-        self._id = ""
+        self._id = "" if "://" in self.place else "lab"  # a lab's engines share their images
 
     def send(self, method: str, path: str, body: Any = None, **query: Any) -> Any:
         """Send a request and return the decoded response."""

@@ -219,7 +219,8 @@ def remove(
         remover.run()
     if remover.has_kept_cluster:
         remover.remaining += [entry for entry in chosen if entry.kind == "change"]
-    record.forget(owner, [entry for entry in chosen if entry not in remover.remaining])
+    remaining = {(entry.kind, entry.id, entry.name) for entry in remover.remaining}
+    record.forget(owner, [e for e in chosen if (e.kind, e.id, e.name) not in remaining])
     return remover.result
 
 
@@ -270,7 +271,14 @@ class _Remover:
         self.remaining += [e for e in self._of_kind("file") if files.stamp(e.name) == e.id]
 
     def _of_kind(self, kind: str) -> list[Entry]:
-        return [entry for entry in reversed(self._chosen) if entry.kind == kind]
+        """Return the chosen entries of a kind. A service's volume is wherever a task has run."""
+        nodes = ("default", *self._targets.inventory["running"])
+        return [
+            entry._replace(place=place)
+            for entry in reversed(self._chosen)
+            if entry.kind == kind
+            for place in (nodes if entry.detail.get("on_any_node") else [entry.place])
+        ]
 
     @contextmanager
     def _reporting(self, entry: Entry) -> Iterator[None]:
@@ -375,15 +383,18 @@ class _Remover:
             engine.send("DELETE", path)
 
     def _tasks_are_gone(self) -> bool:
+        """Kill the tasks of removed services, and return whether their nodes have removed all."""
+        are_gone = True
         for place in ("default", *self._targets.inventory["running"]):
             with suppress(LabkitError):
-                engine = self._targets.engine(place)
-                tasks = engine.list_all("container") if engine else []
-                if any(
-                    (task["Labels"] or {}).get(SERVICE_LABEL) in self._services for task in tasks
-                ):
-                    return False
-        return True
+                engine = node_engine(place)
+                with closing(engine.client):
+                    for task in engine.list_all("container"):
+                        if labels_of(task).get(SERVICE_LABEL) in self._services:
+                            are_gone = False
+                            with suppress(LabkitError):  # the node's agent may have stopped it
+                                engine.send("POST", f"/containers/{task['Id']}/kill")
+        return are_gone
 
     def _remove_kube_objects(self) -> None:
         if objects := self._of_kind("object"):
