@@ -492,6 +492,12 @@ class Members:
             member = self.named(name)
             if len(self.members) == 1:
                 raise Conflict(f"{name} is the last member", hint="labkit swarm down")
+            if self._voters.leader() is member:
+                # The successor's first messages to the other followers must not be lost.
+                others = [peer for peer in self.members.values() if peer.up and peer is not member]
+                await asyncio.gather(
+                    *(self._wait_connected(peer, others[n + 1 :]) for n, peer in enumerate(others))
+                )
             await self._voters.transfer_leadership(member)
             await self._remove_from_config(member.number)
 
