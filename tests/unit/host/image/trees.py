@@ -98,7 +98,8 @@ def describe(root: Path) -> dict[str, tuple[Any, ...]]:
             if not stat.S_ISDIR(info.st_mode) and info.st_nlink > 1:
                 groups.setdefault(info.st_ino, []).append(where)
     for names in groups.values():
-        for name in names:
+        # overlayfs still counts a lower file's link that a whiteout hides.
+        for name in names if len(names) > 1 else ():
             entries[name] += (tuple(sorted(names)),)
     return entries
 
