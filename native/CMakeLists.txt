@@ -70,8 +70,8 @@ add_custom_target(numbers DEPENDS ${NUMBERS})
 
 # Sources are grouped by side effects: PURE ones only process bytes and run under sanitizers.
 file(GLOB SHIM_SOURCES CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.c)
-list(FILTER SHIM_SOURCES EXCLUDE REGEX "/(spawn|names|frames|ping|hello|pause)\\.c$")
-set(CORE_SOURCES spawn.c names.c frames.c ping.c ${SYSCALL_TABLE})
+list(FILTER SHIM_SOURCES EXCLUDE REGEX "/(spawn|names|frames|hello|pause)\\.c$")
+set(CORE_SOURCES spawn.c names.c frames.c ${SYSCALL_TABLE})
 
 if(LABKIT_SANITIZE)
   enable_testing()

@@ -2,7 +2,7 @@
 #include <stddef.h>
 #include <stdint.h>
 /*
- * The functions that the daemon calls for the few operations that are unsafe or slow in Python.
+ * The functions that the daemon calls for the few operations that are unsafe in Python.
  *
  * Every function returns a negative errno on failure and zero or more on success. Nothing here
  * keeps state between calls. (cffi reads this file: no preprocessor lines but those that start
@@ -47,25 +47,3 @@ enum { LK_FRAMES_STDOUT = 1, LK_FRAMES_STDERR = 2, LK_FRAMES_RAW = 4, LK_FRAMES_
  * order differ from what log.c writes.
  */
 size_t lk_log_frames(const char *block, size_t size, char *out, int flags, size_t *taken);
-
-enum { LK_SOCKETS_MAX = 64 };
-
-/* A connection with the listener that accepted it, or a listener, whose own `listener` is -1. */
-struct lk_socket {
-    int fd;
-    int listener;
-};
-
-/* The non-blocking sockets that lk_answer_pings serves: a few listeners, then connections. */
-struct lk_sockets {
-    size_t count;
-    struct lk_socket items[LK_SOCKETS_MAX];
-};
-
-/*
- * Accepts connections into `sockets` and answers their pings. Returns 0 once `stop` is readable.
- * Returns 1 when a connection has sent anything else, or is the oldest of too many; it is moved to
- * *passed. The four `responses` are for GET and HEAD, each without and with `Connection: close`.
- */
-int lk_answer_pings(int stop, struct lk_sockets *sockets, const char *const responses[],
-                    struct lk_socket *passed);

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import os
 import stat
+from dataclasses import dataclass
 from pathlib import Path
 
 from labkit.base.errors import SystemFailure
-from labkit.base.lazy_dataclasses import dataclass
 
 __all__ = ["MAX_SOCKET_PATH", "LabPaths"]
 

@@ -7,12 +7,12 @@ import contextlib
 import os
 import re
 from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote, urlsplit
 
 from labkit.base.errors import CommandError
-from labkit.base.lazy_dataclasses import dataclass, field
 from labkit.base.paths import LabPaths
 from labkit.base.shapes import shape_error
 from labkit.base.text_files import describe_yaml_error, read_text

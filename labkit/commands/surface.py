@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
+from dataclasses import dataclass, field
 from typing import Any, BinaryIO
 
 from labkit.base.errors import CommandError
-from labkit.base.lazy_dataclasses import dataclass, field
 from labkit.base.sanitize import for_terminal
 from labkit.commands.progress import plain_line
 

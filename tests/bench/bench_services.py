@@ -2,8 +2,8 @@
 
 On each engine, one after the other: 20 tasks, then 50, then the end of one that has to be replaced.
 Asked at the API, because the client waits five seconds more to see whether tasks are stable. With
-`--ping` the engine is also asked for `_ping`, idle and all the while (in milliseconds). labkit
-answers that in a thread; `--ping /volumes` shows how long other requests wait. Asserts nothing.
+`--ping` the engine is also asked for `_ping`, idle and all the while (in milliseconds), or
+for another PATH, such as `/containers/json`. Asserts nothing.
 
     python tests/bench/bench_services.py [--rounds 3] [--ping [PATH]] [--only labkit]
 

@@ -11,11 +11,11 @@ from __future__ import annotations
 import math
 import re
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
 from typing import Any
 
 from labkit.base.errors import InvalidParameter
 from labkit.base.go_strconv import go_quote, parse_bool, parse_int, parse_uint
-from labkit.base.lazy_dataclasses import dataclass, field
 from labkit.base.quantities import parse_bytes, parse_cpus, parse_duration_ns
 
 __all__ = ["Flag", "FlagError", "FlagHelp", "Flags", "Validators", "flag_usages", "parse_flags"]

@@ -8,12 +8,12 @@ from __future__ import annotations
 
 import importlib
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import CommandError
-from labkit.base.lazy_dataclasses import dataclass, field
 from labkit.commands.grammar.flags import Flag, Flags, flag_usages, read_table
 
 if TYPE_CHECKING:

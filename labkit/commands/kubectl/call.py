@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import CommandError, InvalidParameter
-from labkit.base.lazy_dataclasses import dataclass, field
 from labkit.base.quantities import parse_duration_ns
 from labkit.base.sanitize import for_terminal
 from labkit.client.kube import DEFAULT_TIMEOUT_S, KubeClient

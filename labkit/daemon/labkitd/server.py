@@ -76,18 +76,19 @@ async def _run(
     loop.set_exception_handler(_log_unhandled_exception)
     lab = await Lab.open(paths, machine, stop=stopping.set)
     apps = {"docker": build_docker_app(lab.engine, lab.membership), "lab": build_lab_app(lab)}
-    runners = {
-        listeners[name]: make_runner(app, farewell_s=_SHUTDOWN_TIMEOUT_S)
-        for name, app in apps.items()
-    }
+    runners: list[web.AppRunner] = []
     try:
-        for runner in runners.values():
+        early_connections = early_ping.hand_over()
+        for name, app in apps.items():
+            runner = make_runner(app, farewell_s=_SHUTDOWN_TIMEOUT_S)
+            runners.append(runner)
             await runner.setup()
-        early_ping.forward_to(
-            lambda listener, connection: asyncio.run_coroutine_threadsafe(
-                _serve_connection(runners[listener], connection), loop
-            )
-        )
+            await web.SockSite(runner, listeners[name]).start()
+            server = runner.server
+            assert server is not None
+            for connection in early_connections[listeners[name]]:
+                with contextlib.suppress(OSError):
+                    await loop.connect_accepted_socket(server, connection)
         _LOG.info("serving as pid %d, mode %s", os.getpid(), lab.mode)
         loop.call_later(_IDLE_AFTER_S, _trim_heap)
         await stopping.wait()
@@ -97,20 +98,8 @@ async def _run(
         for path in (paths.docker_socket, paths.lab_socket):
             with contextlib.suppress(OSError):
                 path.unlink()
-        for listener, idle_connections in early_ping.hand_over().items():
-            for sock in (listener, *idle_connections):
-                sock.close()
-        cleanups = (runner.cleanup() for runner in runners.values())
-        await asyncio.gather(*cleanups, return_exceptions=True)
+        await asyncio.gather(*(runner.cleanup() for runner in runners), return_exceptions=True)
         await lab.close()
-
-
-async def _serve_connection(runner: web.AppRunner, connection: socket.socket) -> None:
-    if runner.server is None:  # the daemon is shutting down
-        connection.close()
-        return
-    with contextlib.suppress(OSError):  # the client has disconnected
-        await asyncio.get_running_loop().connect_accepted_socket(runner.server, connection)
 
 
 def _log_unhandled_exception(_: asyncio.AbstractEventLoop, context: dict[str, object]) -> None:

@@ -13,7 +13,6 @@ from labkit.base.errors import SystemFailure, Unsupported
 from labkit.host.isolation.shim_file import shim_path
 
 __all__ = [
-    "PingResponder",
     "SealedExecutable",
     "audit_arch",
     "become_subreaper",
@@ -78,33 +77,6 @@ def become_subreaper() -> None:
     status = int(_core().lib.lk_become_subreaper())
     if status < 0:
         raise SystemFailure(f"cannot become a sub-reaper: {os.strerror(-status)}")
-
-
-class PingResponder:
-    """The loop that accepts connections and answers their pings, with the GIL released.
-
-    Connections are returned as pairs of descriptors: the listener's and the connection's.
-    """
-
-    def __init__(self, listeners: Sequence[int], responses: Sequence[bytes]) -> None:
-        """Create the responder; core.h gives the order of `responses`."""
-        core = _core()
-        self._answer_pings = core.lib.lk_answer_pings
-        items = [(listener, -1) for listener in listeners]
-        self._sockets = core.ffi.new("struct lk_sockets *", (len(items), items))
-        self._responses = [core.ffi.new("char[]", response) for response in responses]
-        self._passed = core.ffi.new("struct lk_socket *")
-
-    def next_connection(self, stop_fd: int) -> tuple[int, int] | None:
-        """Serve until a connection needs the real server; return None if `stop_fd` is readable."""
-        if self._answer_pings(stop_fd, self._sockets, self._responses, self._passed):
-            return self._passed.listener, self._passed.fd
-        return None
-
-    def idle_connections(self) -> list[tuple[int, int]]:
-        """Return the connections that have sent nothing but pings."""
-        items = self._sockets.items[0 : self._sockets.count]
-        return [(item.listener, item.fd) for item in items if item.listener >= 0]
 
 
 class SealedExecutable:
