@@ -246,6 +246,16 @@ def test_a_cluster_and_a_namespace_go_only_if_they_hold_nothing_of_the_learners(
     lab_api("DELETE", "/v1/kube")
 
 
+def test_the_ingress_controller_does_not_keep_a_chapters_cluster() -> None:
+    lab_api("POST", "/v1/kube", {}, CHAPTER)
+    chapter("kubectl cordon kube-1")  # so that nginx is deployed, but not pulled
+    chapter("kubectl create ingress web --rule web.test/=web:80")
+    listing = "kubectl get deployments,services,secrets -n ingress-nginx -o name"
+    assert wait_until(lambda: learner(listing).count("/") == 3, 60)
+    remove_cleanly()
+    assert lab_api("GET", "/v1/kube")["state"] == "absent"
+
+
 @pytest.mark.slow
 @pytest.mark.skipif(not shutil.which("helm"), reason="needs helm")
 def test_helms_releases_are_recorded_and_the_learners_are_refused(capsys) -> None:

@@ -20,6 +20,7 @@ Object = Mapping[str, Any]
 _SYSTEM_NAMESPACES = ("kube-system", "kube-public", "kube-node-lease")
 _SYSTEM_KINDS = ("Node", "Event", "Lease", "Endpoints", "ComponentStatus", "CSINode", "IPAddress")
 _IN_EVERY_NAMESPACE = (("ServiceAccount", "default"), ("ConfigMap", "kube-root-ca.crt"))
+_ADDON = "labkit.io/addon"  # the cluster's controllers put it on what they deploy, such as nginx
 _OWNERS_MAX = 8  # a CronJob's pod has two above it; references can form a cycle
 
 
@@ -164,6 +165,7 @@ class Cluster:
             and not value["metadata"].get("deletionTimestamp")
             and value["metadata"].get("uid") not in initial
             and value["metadata"].get("namespace") not in _SYSTEM_NAMESPACES
+            and _ADDON not in (value["metadata"].get("annotations") or ())
             and not self.owns(recorded, value)
         ]
 

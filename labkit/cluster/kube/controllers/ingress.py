@@ -14,6 +14,7 @@ from labkit.cluster.kube.apiserver.resources import Catalog
 from labkit.cluster.kube.apiserver.schema.objects import with_defaults
 from labkit.cluster.kube.controllers.load_balancer import load_balancer_ip
 from labkit.cluster.kube.ingress.manifests import (
+    ADDON,
     DEPLOYMENT,
     NAMESPACE,
     SECRET,
@@ -72,7 +73,8 @@ class IngressController:
         writes, events = [], []
         secret = view.get(SECRET)
         if secret is None or secret.value.get("data") != data:
-            value = {"type": "Opaque", **(secret.value if secret is not None else {}), "data": data}
+            current = secret.value if secret is not None else {"metadata": {"annotations": ADDON}}
+            value = {"type": "Opaque", **current, "data": data}
             writes.append(Write(SECRET, value, secret.revision if secret is not None else NEW))
             events += _rejection_events(hosts) + warnings
         address = load_balancer_ip(view.value(SERVICE) or {"spec": {}})

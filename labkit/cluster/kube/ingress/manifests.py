@@ -9,7 +9,7 @@ from typing import Any
 
 from labkit.cluster.kube.ingress.nginx import CONFIG_DIR, STATUS_PORT
 
-__all__ = ["DEPLOYMENT", "NAMESPACE", "SECRET", "SERVICE", "nginx_objects", "template_of"]
+__all__ = ["ADDON", "DEPLOYMENT", "NAMESPACE", "SECRET", "SERVICE", "nginx_objects", "template_of"]
 
 NAMESPACE = "ingress-nginx"
 _NAME = "ingress-nginx-controller"
@@ -17,6 +17,8 @@ DEPLOYMENT = f"deployments.apps/{NAMESPACE}/{_NAME}"
 SERVICE = f"services/{NAMESPACE}/{_NAME}"
 SECRET = f"secrets/{NAMESPACE}/{_NAME}"
 """The Secret that holds nginx's configuration and the certificates' keys."""
+ADDON = {"labkit.io/addon": "ingress"}
+"""The annotation by which cleanup knows that the cluster created an object, and not its user."""
 _MADE_FROM = "labkit.io/made-from"
 """The annotation with the hash of the pod template, which a newer labkit may change."""
 
@@ -75,10 +77,10 @@ def nginx_objects() -> dict[str, dict[str, Any]]:
     made_from = hashlib.sha256(json.dumps(pod, sort_keys=True).encode()).hexdigest()[:12]
     return {
         f"namespaces/{NAMESPACE}": {
-            "metadata": {"labels": {"kubernetes.io/metadata.name": NAMESPACE}}
+            "metadata": {"labels": {"kubernetes.io/metadata.name": NAMESPACE}, "annotations": ADDON}
         },
         SERVICE: {
-            "metadata": {"labels": _LABELS},
+            "metadata": {"labels": _LABELS, "annotations": ADDON},
             "spec": {
                 "type": "LoadBalancer",
                 "selector": _LABELS,
@@ -88,7 +90,7 @@ def nginx_objects() -> dict[str, dict[str, Any]]:
             },
         },
         DEPLOYMENT: {
-            "metadata": {"labels": _LABELS, "annotations": {_MADE_FROM: made_from}},
+            "metadata": {"labels": _LABELS, "annotations": {**ADDON, _MADE_FROM: made_from}},
             "spec": {
                 "replicas": 1,
                 # Two pods cannot use the same host port.
