@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Callable, Mapping
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from copy import deepcopy
 from typing import TYPE_CHECKING, Any
 
@@ -22,7 +22,7 @@ from labkit.client.ownership.engine_objects import (
     is_anonymous,
     labels_of,
 )
-from labkit.client.ownership.guard import Guard
+from labkit.client.ownership.guard import Guard, interrupt_deferred
 from labkit.client.ownership.record import Entry
 from labkit.client.streams import Response
 
@@ -66,9 +66,11 @@ class EngineGuard(Guard):
 
             return prune(self.engine, self.permitted, match[1], request.query)
         request = self.check(method, request)
-        response = send(request)
-        if method == "POST" and response.status < 300:
-            self._record(request, response)
+        is_creation = request.path.endswith("/create") and request.path != "/images/create"
+        with interrupt_deferred() if is_creation else nullcontext():
+            response = send(request)
+            if method == "POST" and response.status < 300:
+                self._record(request, response)
         return response
 
     def check(self, method: str, request: Request) -> Request:

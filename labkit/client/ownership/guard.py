@@ -2,7 +2,12 @@
 
 from __future__ import annotations
 
+import signal
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
 from functools import cached_property
+from types import FrameType
 from typing import Any
 
 from labkit.base.errors import LabkitError
@@ -12,7 +17,35 @@ from labkit.client.ownership import record
 from labkit.client.ownership.actor import Actor
 from labkit.client.ownership.record import Entry
 
-__all__ = ["Guard"]
+__all__ = ["Guard", "interrupt_deferred"]
+
+
+@contextmanager
+def interrupt_deferred() -> Iterator[None]:
+    """Hold back Ctrl-C until the block ends. A second one acts at once.
+
+    A server finishes creating an object even if its client is interrupted, and an object that was
+    not recorded counts as the learner's.
+    """
+    handler = signal.getsignal(signal.SIGINT)
+    if threading.current_thread() is not threading.main_thread() or not callable(handler):
+        yield
+        return
+    pending: list[FrameType | None] = []
+
+    def defer(number: int, frame: FrameType | None) -> None:
+        if pending:
+            handler(number, pending.pop())
+        else:
+            pending.append(frame)
+
+    signal.signal(signal.SIGINT, defer)
+    try:
+        yield
+    finally:
+        signal.signal(signal.SIGINT, handler)
+        if pending:
+            handler(signal.SIGINT, pending.pop())
 
 
 class Guard:

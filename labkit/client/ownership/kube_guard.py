@@ -12,7 +12,7 @@ from labkit.base.errors import CommandError
 from labkit.client.kube_api import KubeApi
 from labkit.client.ownership import record
 from labkit.client.ownership.actor import Actor
-from labkit.client.ownership.guard import Guard
+from labkit.client.ownership.guard import Guard, interrupt_deferred
 from labkit.client.ownership.kube_objects import (
     LAB,
     Cluster,
@@ -67,13 +67,16 @@ class KubeGuard(Guard):
                 self.note_claims()
         finally:
             self._close()
-        result = send()
-        created = result[0] if isinstance(result[0], dict) else {}
-        if not affected and not match["subresource"] and created.get("metadata", {}).get("uid"):
-            try:
-                record.add(self.entry_for(created, match["collection"]))
-            finally:
-                self._close()
+        if affected or match["subresource"]:
+            return send()
+        with interrupt_deferred():
+            result = send()
+            created = result[0] if isinstance(result[0], dict) else {}
+            if created.get("metadata", {}).get("uid"):
+                try:
+                    record.add(self.entry_for(created, match["collection"]))
+                finally:
+                    self._close()
         return result
 
     def note_claims(self) -> None:

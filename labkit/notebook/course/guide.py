@@ -58,6 +58,11 @@ class UnfilledGap(Exception):
         return [f"This cell was not run: it still contains {BLANK}."]
 
 
+class _WaitInterrupted(KeyboardInterrupt):
+    def _render_traceback_(self) -> list[str]:
+        return ["The cell was stopped while it waited."]
+
+
 class _NotRunError(InputRejected):
     def _render_traceback_(self) -> list[str]:
         return [f"This cell was not run: {self}."]
@@ -194,7 +199,10 @@ class Guide:
         step = next(step for step in self.lesson.steps if step.id == step_id)
         recording = self._run and self._run.recording
         if not (recording and step.unexpected(recording.statuses)):
-            run_wait(self.shell, step.waits[index])
+            try:
+                run_wait(self.shell, step.waits[index])
+            except KeyboardInterrupt:
+                raise _WaitInterrupted from None
 
     # -- after it has run ----------------------------------------------------------------------
 

@@ -15,6 +15,7 @@ import labkit
 from labkit.base.errors import InvalidParameter, SystemFailure
 from labkit.client import ownership
 from labkit.client.ownership import Entry, record
+from labkit.client.ownership.guard import interrupt_deferred
 
 OWNER = "chapter:07"
 WRITER = """
@@ -104,3 +105,25 @@ def test_the_learners_files_and_edits_are_kept() -> None:
     assert "you added or edited" in ownership.remove(OWNER).kept[0]
     files = {path.name: path.read_text() for path in work.iterdir()}
     assert files == dict.fromkeys(("added", "edited", "overwritten.yours"), "mine")
+
+
+@pytest.mark.parametrize(("interrupts", "is_finished"), [(1, True), (2, False)])
+def test_only_a_second_interrupt_separates_a_creation_from_its_record(
+    interrupts: int, is_finished: bool
+) -> None:
+    finished = []
+
+    def create() -> None:
+        with interrupt_deferred():
+            for _ in range(interrupts):
+                signal.raise_signal(signal.SIGINT)
+            finished.append(True)
+
+    previous = signal.signal(signal.SIGINT, signal.default_int_handler)
+    try:
+        with pytest.raises(KeyboardInterrupt):
+            create()
+        assert signal.getsignal(signal.SIGINT) is signal.default_int_handler
+    finally:
+        signal.signal(signal.SIGINT, previous)
+    assert bool(finished) == is_finished
