@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import io
 import os
 import re
 import sys
@@ -17,8 +18,11 @@ from labkit.commands.surface import Surface
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = ["TerminalSurface", "print_error", "run_for_lab"]
+__all__ = ["IN_CELL_VARIABLE", "TerminalSurface", "print_error", "run_for_lab"]
 
+IN_CELL_VARIABLE = "LABKIT_IN_CELL"
+"""Set for a notebook's `!` lines. Their stdin is a terminal, but one that gets no keystrokes."""
+_USE_MAGIC = "a line that begins with ! cannot read what you type: write %docker or %kubectl"
 _FORWARDED = ("SIGTERM", "SIGHUP", "SIGQUIT", "SIGUSR1", "SIGUSR2", "SIGALRM", "SIGCONT")
 
 
@@ -42,14 +46,17 @@ class TerminalSurface(Surface):
         self._progress_rows: dict[str, int] = {}
         self._out = sys.stdout.buffer
         self._err = sys.stderr.buffer
+        self._is_in_cell = IN_CELL_VARIABLE in os.environ and os.isatty(0)
 
     @property
     def stdin(self) -> BinaryIO | None:
+        if self._is_in_cell:
+            return io.BytesIO()
         return sys.stdin.buffer if sys.stdin is not None else None
 
     @property
     def is_terminal(self) -> bool:
-        return sys.stdin is not None and sys.stdin.isatty()
+        return sys.stdin is not None and sys.stdin.isatty() and not self._is_in_cell
 
     @property
     def is_read(self) -> bool:
@@ -108,6 +115,8 @@ class TerminalSurface(Surface):
             self.err(f"({text})\n")
 
     def ask(self, question: str, *, flag: str) -> str:
+        if self._is_in_cell:
+            raise CommandError(f"cannot prompt for input here; use {flag}", hint=_USE_MAGIC)
         if sys.stdin is None:
             self.out(question)
             raise CommandError(f"cannot prompt for input here; use {flag}")

@@ -159,10 +159,7 @@ def _main(
 
         if plugin_argv := find_plugin(argv):
             return run_plugin(plugin_argv, surface, paths)
-        raise CommandError(
-            f'error: unknown command "{rest[0]}" for "kubectl"',
-            hint="run labkit kubectl --help to list the commands",
-        )
+        raise CommandError(f'error: unknown command "{rest[0]}" for "kubectl"')
     if not isinstance(command, Command):
         if operands and {"-h", "--help"}.isdisjoint(operands):
             names = ", ".join(name for name, _ in command_tree().children(path))

@@ -29,6 +29,7 @@ def stream_session(call: Call, pod: JsonDict, part: str, container: str, command
     tty, stdin = call.flags["tty"], call.flags["stdin"]
     if tty and not surface.is_terminal:
         call.warn("Unable to use a TTY - input is not a terminal or the right kind of file")
+        surface.hint("for a terminal in a notebook, run this on a %kubectl line of its own")
         tty = False
     query = {
         "command": list(command),

@@ -41,6 +41,7 @@ _START_FLAGS = read_table("""\
 """)
 _SSH_FLAGS = read_table("-n, --node string |\n")
 _CREATE_FLAGS = read_table("-d, --driver string |\n")
+_PRINTS_VALUE = frozenset({"ip", "service", "docker-env", "env"})
 
 
 def translate(program: str, args: Sequence[str]) -> tuple[list[str], list[str]]:
@@ -111,7 +112,10 @@ def main(program: str, args: Sequence[str], run: Callable[[Sequence[str]], int])
     except LabkitError as error:
         return print_error(error, program)
     without = f", where --{' and --'.join(ignored)} would have no effect" if ignored else ""
-    print(f"{program} is `labkit {' '.join(argv[:2])}` here{without}", file=sys.stderr, flush=True)
+    # `ip = !minikube ip` captures stderr too, so a command that prints a value gets no notice.
+    if ignored or sys.stdout.isatty() or _PRINTS_VALUE.isdisjoint(args[:1]):
+        notice = f"{program} is `labkit {' '.join(argv[:2])}` here{without}"
+        print(notice, file=sys.stderr, flush=True)
     return run(argv)
 
 

@@ -94,6 +94,8 @@ def load_ipython_extension(ipython: Any) -> None:
         ipython.register_magic_function(_other_tool(name, loaded.notebook), "line", name)
     ipython.events.register("pre_run_cell", loaded.shell_escapes.before_cell)
     ipython.events.register("post_run_cell", loaded.shell_escapes.after_cell)
+    ipython.events.register("post_run_cell", _advise_on_cell)
+    loaded.shell_escapes.install(ipython)
     loaded.update_watcher.install()
     loaded.exercise_setup.install()
     matcher = completion.install(ipython, loaded.notebook)
@@ -118,6 +120,8 @@ def unload_ipython_extension(ipython: Any) -> None:
     completion.uninstall(ipython, matcher)
     ipython.events.unregister("pre_run_cell", loaded.shell_escapes.before_cell)
     ipython.events.unregister("post_run_cell", loaded.shell_escapes.after_cell)
+    ipython.events.unregister("post_run_cell", _advise_on_cell)
+    loaded.shell_escapes.uninstall(ipython)
     loaded.update_watcher.uninstall()
     loaded.exercise_setup.uninstall()
     loaded.shell_escapes.after_cell()
@@ -129,6 +133,13 @@ def unload_ipython_extension(ipython: Any) -> None:
         for name in _NAMES:
             ipython.magics_manager.magics[kind].pop(name, None)
     setattr(ipython, _ATTRIBUTE, None)
+
+
+def _advise_on_cell(result: Any) -> None:
+    if result is not None and (not result.success or "%%" in (result.info.raw_cell or "")):
+        from labkit.notebook.magics.mistakes.cells import show_cell_advice
+
+        show_cell_advice(result)
 
 
 def documented() -> list[Callable[..., Any]]:

@@ -2,15 +2,17 @@
 """Hints for Docker's error messages.
 
 A table maps messages of Docker's client and daemon to advice. The message itself is never changed,
-so that students can recognize it and search for it.
+so that students can recognize it and search for it. A message belongs here only if it has one
+cause; `mistakes` tells the causes of the others apart.
 """
 
 from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable, Sequence
-from difflib import get_close_matches
 from shlex import quote
+
+from labkit.notebook.magics.mistakes.typed_line import closest
 
 __all__ = ["ADVICE", "advise"]
 
@@ -31,7 +33,7 @@ ADVICE: tuple[tuple[str, str, str], ...] = (
     (r"No such image: (\S+)", "`%docker images` lists the images that are here{near}", "images"),
     (
         r"(?:pull access denied for|cannot pull) (\S+?)[,:]",
-        ("look at the spelling of the image’s name{near}; without a network only the lab’s stand-ins are available"),
+        "check the spelling of the image’s name{near}",
         "catalog",
     ),
     (
@@ -64,7 +66,6 @@ ADVICE: tuple[tuple[str, str, str], ...] = (
         "{0} is not executable (or is a directory): name a program after the image",
         "",
     ),
-    (r"unknown (?:shorthand )?flag:? '?(\S+?)'?(?: in|$)", ("options come before the image name; --help lists them"), ""),
     (
         r"invalid hostPort: (\S+)|invalid containerPort: (\S+)",
         "a port is a number from 1 to 65535: -p 8080:80 is port 8080 here and 80 inside",
@@ -132,21 +133,10 @@ ADVICE: tuple[tuple[str, str, str], ...] = (
         ("npm does not reach its index from here: a container on `--network none`, on an internal network or with an .npmrc of its own has no way to the lab’s"),
         "",
     ),
-    ((r"requires (?:at least |exactly "
-    r")?(\d+) arguments?"), "the usage line above shows what is missing", ""),
-    (
-        r"can't evaluate field (\w+)",
-        "`--format '{{json .}}'` shows the fields there are",
-        "",
-    ),
-    ((r"failed to parse template|template "
-    r"parsing error"), ("a template looks like '{{{{.Names}}}}', in single quotes"), ""),
     (r"invalid signal: (\S+)", ("`%host kill -l` lists the signals; stop and kill take a name or a number"), ""),
-    (r"invalid (?:volume )?spec", "a bind is -v HOST-PATH:CONTAINER-PATH, both absolute", ""),
-    (r"invalid reference format", "an image is written name:tag, in lowercase", ""),
+    (r"get (\S+): no such volume", "`%docker volume ls` lists the volumes", ""),
+    (r"No public port '\S+' published", "only `docker run -p` publishes a port, when the container is created", ""),
     (r"no basic auth credentials", "this registry requires a login: `%docker login HOST:PORT`", ""),
-    (r"unknown command: docker (\w+) \S", "`%docker {0} --help` lists the commands", ""),
-    (r"unknown command: docker (\S+)", "`%docker --help` lists the commands{near}", "commands"),
     (r"[Cc]annot connect to the Docker daemon", ("`%lab status` starts the lab again, `%lab doctor` says what is wrong"), ""),
     (r"no space left on device", ("`%docker system df` shows what uses the space, `%docker image prune` frees some"), ""),
 )  # fmt: skip
@@ -184,11 +174,10 @@ def _filled(advice: str, near: str, groups: Sequence[str]) -> str:
             word = quote(group) if index % 2 else group
             part = part.replace(f"{{{number}}}", word)
         parts[index] = part
-    text = "`".join(parts).replace("{near}", near)
-    return text.replace("{{{{", "{{").replace("}}}}", "}}")
+    return "`".join(parts).replace("{near}", near)
 
 
 def _nearest(name: str, names: Iterable[str]) -> str:
-    candidates = {existing.partition(":")[0] if ":" not in name else existing for existing in names}
-    close = get_close_matches(name, sorted(candidates), n=1, cutoff=0.6)
-    return f" (did you mean {close[0]}?)" if close else ""
+    # A shared tag does not make two names alike.
+    similar = closest(name.partition(":")[0], sorted(other.partition(":")[0] for other in names))
+    return f" (did you mean {similar}?)" if similar else ""

@@ -42,7 +42,12 @@ def run_docker(notebook: Notebook, text: str, cell: str | None, *, keep: bool) -
             surface.hint(hint)
         return code
 
-    result: Rows | Lines | None = notebook.guard(work, keep=keep, stdin=stdin)
+    def advisor(error: str) -> str | None:
+        from labkit.notebook.magics.mistakes.docker import advise_on_docker
+
+        return advise_on_docker(text, notebook.words, error, notebook.session.docker)
+
+    result: Rows | Lines | None = notebook.guard(work, keep=keep, stdin=stdin, advisor=advisor)
     if job:
         return job[0] if keep else None
     return result

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
 from labkit.commands.lab.shell import run_shell
+from labkit.commands.surface import BufferSurface, Surface
 from labkit.notebook.magics.docker import start_job
 from labkit.notebook.magics.line import Notebook
 from labkit.notebook.magics.results import Lines, Rows
@@ -24,6 +26,22 @@ def run_kubectl(notebook: Notebook, text: str, cell: str | None, *, keep: bool) 
     stdin = None if cell is None else cell.encode()
     job: list[Any] = []
 
+    def kubectl(argv: Sequence[str], surface: Surface) -> int:
+        from labkit.base.paths import LabPaths
+        from labkit.commands.kubectl import main
+
+        paths, clusters = LabPaths.from_environment(), notebook.session.clusters
+        return main(argv, surface=surface, cwd=Path.cwd(), paths=paths, known=clusters)
+
+    def output_of(argv: Sequence[str]) -> str:
+        kubectl(argv, buffer := BufferSurface())
+        return buffer.stdout
+
+    def advisor(error: str) -> str | None:
+        from labkit.notebook.magics.mistakes.kubectl import advise_on_kubectl
+
+        return advise_on_kubectl(text, notebook.words, error, output_of)
+
     def work(surface: NotebookSurface) -> int:
         line = notebook.parse(text)
         ensure_cluster(notebook, line.words)
@@ -32,22 +50,15 @@ def run_kubectl(notebook: Notebook, text: str, cell: str | None, *, keep: bool) 
             return 0
         if line.tail:
             return run_shell(line.script(_PROGRAM), surface, stdin=stdin)
-        from labkit.base.paths import LabPaths
-        from labkit.commands.kubectl import main, needs_terminal
+        from labkit.commands.kubectl import needs_terminal
 
         if stdin is None and not keep and needs_terminal(line.words):
             from labkit.notebook.magics.terminal import open_terminal
 
             return open_terminal(line.words, _END_OF_INPUT, surface, "kubectl")
-        return main(
-            line.words,
-            surface=surface,
-            cwd=Path.cwd(),
-            paths=LabPaths.from_environment(),
-            known=notebook.session.clusters,
-        )
+        return kubectl(line.words, surface)
 
-    result: Rows | Lines | None = notebook.guard(work, keep=keep, stdin=stdin)
+    result: Rows | Lines | None = notebook.guard(work, keep=keep, stdin=stdin, advisor=advisor)
     if job:
         return job[0] if keep else None
     return result

@@ -76,6 +76,7 @@ class Notebook:
 
     def parse(self, text: str) -> MagicLine:
         """Read a line with this notebook's variables and commands."""
+        self.words = ()
         line = parse(text, namespace=self.namespace, run=self.substitute)
         self.words = line.words
         return line
@@ -100,8 +101,12 @@ class Notebook:
         *,
         keep: bool,
         stdin: bytes | None = None,
+        advisor: Callable[[str], str | None] = lambda _: None,
     ) -> Rows | Lines | None:
-        """Run `work` on a surface and report failures. Return the output if `keep` is set."""
+        """Run `work` on a surface and report failures. Return the output if `keep` is set.
+
+        After a failure, `advisor` gets the error's text and may return advice.
+        """
         from io import BytesIO
 
         surface = NotebookSurface(
@@ -125,7 +130,7 @@ class Notebook:
         if interrupts:
             _stop()  # already handled; skip the rest of the cell
         if code:
-            self._advise(surface)
+            self._advise(surface, advisor)
             show(f"exit code {code}", note_html(f"exit code <b>{code}</b>", bad=True))
         return surface.result(code) if keep else None
 
@@ -140,14 +145,17 @@ class Notebook:
 
         self.guard(work, keep=False)
 
-    def _advise(self, surface: NotebookSurface) -> None:
+    def _advise(self, surface: NotebookSurface, advisor: Callable[[str], str | None]) -> None:
         """Show a hint for the error, unless the command already gave one."""
         if surface.hinted:
             return
         from labkit.notebook.magics.advice import advise
         from labkit.notebook.magics.remarks import split_folder
 
-        advice = split_folder(self.words, os.getcwd()) or advise(surface.said, self._names)
+        error = surface.said
+        advice = (
+            split_folder(self.words, os.getcwd()) or advisor(error) or advise(error, self._names)
+        )
         if advice is not None:
             surface.hint(advice)
 
@@ -167,7 +175,6 @@ class Notebook:
             "containers": (["logs"],),
             "images": (["run"],),
             "networks": (["network", "inspect"],),
-            "commands": ([],),
             "all": (["logs"], ["run"]),
         }
         names: list[str] = []

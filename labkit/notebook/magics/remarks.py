@@ -10,8 +10,9 @@ import re
 from collections.abc import Mapping, Sequence
 from itertools import pairwise
 from shlex import quote
+from typing import Any
 
-__all__ = ["remark", "split_folder"]
+__all__ = ["host_network", "remark", "split_folder"]
 
 _NETWORK = re.compile(r"\.Networks\.(\w+)")
 
@@ -23,7 +24,29 @@ def remark(
     if "<no value>" in said and "inspect" in words:
         return _no_value(" ".join(words))
     if any(word.startswith(("-e", "--env")) for word in words):
-        return _lost_variable(words, environment)
+        return _lost_variable(words, environment) or host_network(words)
+    return host_network(words) or _single_braces(words)
+
+
+def host_network(words: Sequence[str]) -> str | None:
+    """Return where a server listens that was started on the lab's `host` network."""
+    if not {"host", "--network=host", "--net=host"} & set(words):
+        return None
+    from labkit.targets.selection import selected_engine
+
+    flags = _flags(words)
+    networks = [*flags.get("network", ()), *flags.get("net", ())]
+    if not flags.get("detach") or "host" not in map(str, networks) or not selected_engine().node:
+        return None
+    return (
+        "the container’s host is the lab host, not the machine that runs this notebook: "
+        "`%host curl localhost:PORT` reaches it there, and `-p` would publish a port here"
+    )
+
+
+def _single_braces(words: Sequence[str]) -> str | None:
+    if any(word.startswith("{.") for word in words) and _flags(words).get("format"):
+        return "a Go template has double braces: `{{.Name}}`"
     return None
 
 
@@ -50,20 +73,15 @@ def _no_value(line: str) -> str:
     return "the template names a field that is not there: `-f '{{json .}}'` shows all there are"
 
 
-def _lost_variable(words: Sequence[str], environment: Mapping[str, str]) -> str | None:
+def _flags(words: Sequence[str]) -> Mapping[str, Any]:
     from labkit.commands.docker import COMMANDS
-    from labkit.commands.grammar.flags import FlagError, FlagHelp, parse_flags
-    from labkit.commands.grammar.tree import Command
+    from labkit.notebook.magics.mistakes.typed_line import read_line
 
-    try:
-        _, rest = parse_flags(COMMANDS.option_table, words, interspersed=False)
-        _, command, rest = COMMANDS.find(rest)
-        if not isinstance(command, Command):
-            return None
-        flags, _ = parse_flags(command.table, rest, interspersed=command.interspersed)
-    except (FlagError, FlagHelp):
-        return None
-    for variable in flags.values.get("env") or ():
+    return read_line(COMMANDS, "", words).flags.values
+
+
+def _lost_variable(words: Sequence[str], environment: Mapping[str, str]) -> str | None:
+    for variable in _flags(words).get("env") or ():
         if "=" not in variable and variable not in environment:
             name, _, value = re.sub(r"[+:]", "=", variable, count=1).partition("=")
             setting = quote(f"{name}={value or 'VALUE'}")

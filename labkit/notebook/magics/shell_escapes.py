@@ -21,6 +21,12 @@ __all__ = ["ShellEscapes"]
 _ESCAPE = re.compile(
     r"\A\s*%%(bash|sh|script|sx|system|!)|(^\s*|=\s*)(!|%(sx|system)\s)", re.MULTILINE
 )
+_TEMPLATE_OPTION = re.compile(
+    r"""(?:--format|--template|(?<!\S)-f|go-template)[= ]*("[^"]*"|'[^']*'|\S*\{\{.*?\}\})"""
+)
+_ACTION = re.compile(r"(?<!\{)\{\{(?!\{)[^{}]*\}\}")
+_MASK = str.maketrans("{}$", "\ue000\ue001\ue002")  # private use characters
+_UNMASK = str.maketrans("\ue000\ue001\ue002", "{}$")
 _DEFAULT_SOCKET = Path("/var/run/docker.sock")
 
 
@@ -31,6 +37,43 @@ class ShellEscapes:
         self._path_prefix = ""
         self._added: dict[str, str] = {}
         self._explained: set[str] = set()
+
+    def install(self, shell: Any) -> None:
+        """Make Go templates and input work on the shell's `!` lines.
+
+        IPython reads `{{` as an escaped `{`; a template whose braces were doubled for that reason
+        still expands as before. A `!` line gets no keystrokes, so the magic runs those that wait.
+        """
+        expand, run = self._replaced = shell.var_expand, shell.system
+
+        def system(cmd: str) -> Any:
+            program, _, line = cmd.strip().partition(" ")
+            if program in ("docker", "kubectl") and _waits_for_input(program, line):
+                if not _own_programs(LabPaths.from_environment()).get(program):
+                    return shell.run_line_magic(program, line)
+                print(f"!{program} cannot read what you type: use a terminal.", file=sys.stderr)
+                cmd = f"</dev/null {cmd}"
+            # `run` would expand the variables of this frame instead of the cell's.
+            expanded, current = shell.var_expand(cmd, depth=1), shell.var_expand
+            shell.var_expand = lambda text, *_, **__: text
+            try:
+                return run(expanded)
+            finally:
+                shell.var_expand = current
+
+        def mask(option: re.Match[str]) -> str:
+            return _ACTION.sub(lambda action: action[0].translate(_MASK), option[0])
+
+        def var_expand(cmd: str, depth: int = 0, **options: Any) -> str:
+            if re.search(r"\b(docker|kubectl)\b", cmd):
+                cmd = _TEMPLATE_OPTION.sub(mask, cmd)
+            return str(expand(cmd, depth + 1, **options)).translate(_UNMASK)
+
+        shell.var_expand, shell.system = var_expand, system
+
+    def uninstall(self, shell: Any) -> None:
+        """Undo `install`."""
+        shell.var_expand, shell.system = self._replaced
 
     def before_cell(self, info: Any) -> None:
         """Put the lab's clients on PATH if the cell runs shell commands."""
@@ -65,6 +108,32 @@ class ShellEscapes:
         self._path_prefix, self._added = "", {}
 
 
+def _waits_for_input(program: str, line: str) -> bool:
+    """Return whether a single command opens a terminal or asks a question."""
+    from labkit.notebook.magics.grammar import GrammarError, parse
+
+    try:
+        parsed = parse(line, run=lambda _: "")
+    except GrammarError:
+        return False
+    if parsed.tail or parsed.background:
+        return False
+    if program == "kubectl":
+        from labkit.commands.kubectl import needs_terminal
+
+        return needs_terminal(parsed.words) or parsed.words[:1] == ("edit",)
+    from labkit.commands.docker import COMMANDS
+    from labkit.notebook.magics.mistakes.typed_line import read_line
+
+    typed = read_line(COMMANDS, line, parsed.words)
+    flags = typed.flags
+    if typed.verb.endswith("prune"):
+        return bool(flags.values) and not flags.get("force")
+    if typed.verb == "login":
+        return bool(flags.values) and not flags.get("password")
+    return bool(flags.get("interactive") and flags.get("tty") and not flags.get("detach"))
+
+
 def _own_programs(paths: LabPaths) -> dict[str, str]:
     """Return the installed programs that the lab must not hide, each with a notice or ""."""
     from labkit.client.endpoint import resolve
@@ -92,8 +161,9 @@ def _own_programs(paths: LabPaths) -> dict[str, str]:
 def _variables(paths: LabPaths, own: dict[str, str], source: str) -> dict[str, str]:
     """Return the variables that lead other clients, such as helm or a Python script, to the lab."""
     from labkit.client.endpoint import resolve
+    from labkit.commands.terminal import IN_CELL_VARIABLE
 
-    variables = {}
+    variables = {IN_CELL_VARIABLE: "1"}
     # DOCKER_HOST would override a context that the cell switches to.
     if "docker" not in own and resolve() is None and "context use" not in source:
         variables["DOCKER_HOST"] = f"unix://{paths.docker_socket}"

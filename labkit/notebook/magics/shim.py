@@ -16,13 +16,16 @@ def main(argv: Sequence[str] | None = None) -> int:
 
     from labkit.commands.docker_cli import main as docker
     from labkit.commands.terminal import TerminalSurface
+    from labkit.notebook.magics.remarks import host_network
     from labkit.notebook.magics.session import Session
 
     arguments = list(sys.argv[1:] if argv is None else argv)
     try:
-        return docker(
-            arguments, client=Session().docker(), surface=TerminalSurface(), cwd=Path.cwd()
-        )
+        surface = TerminalSurface()
+        code = docker(arguments, client=Session().docker(), surface=surface, cwd=Path.cwd())
+        if code == 0 and (hint := host_network(arguments)):
+            surface.hint(hint)
+        return code
     except LabkitError as error:
         print(error, file=sys.stderr)
         if error.hint:

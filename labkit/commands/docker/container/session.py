@@ -45,7 +45,7 @@ def check_terminal(surface: Surface, *, stdin: bool, tty: bool) -> None:
     if tty and stdin and not surface.is_terminal:
         raise CommandError(
             "the input device is not a TTY",
-            hint="omit -t, or run the same command in a terminal: labkit docker …",
+            hint="omit -t, or use a %docker line of its own or a terminal: labkit docker …",
         )
 
 

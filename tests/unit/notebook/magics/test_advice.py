@@ -10,7 +10,6 @@ from labkit.notebook.magics.remarks import split_folder
 NAMES = {
     "containers": ["web", "quotes"],
     "catalog": ["alpine", "busybox"],
-    "commands": ["ps", "logs"],
     "networks": ["shop", "bridge"],
 }
 
@@ -41,13 +40,8 @@ NAMES = {
         ),
         ("docker: … network shp not found\n", "did you mean shop?"),
         ("Error … network shop has active endpoints (name:…)\n", "network disconnect shop"),
-        ("unknown flag: --nonsense\n\nUsage: …", "before the image name"),
         ("docker: invalid hostPort: 99999999\n", "1 to 65535"),
         ('invalid argument "1x" for "-m, --memory" flag: invalid size: \'1x\'\n', "--memory 64m"),
-        ("template parsing error: template: :1:2: x\n", "'{{.Names}}'"),
-        ("docker: unknown command: docker logz\n", "did you mean logs?"),
-        ("docker: unknown command: docker node nonsense\n", "`%docker node --help`"),
-        ("docker: 'docker logs' requires 1 argument\n", "usage line"),
         ("docker: 'docker build' requires 1 argument\n", "`%docker build -t NAME .`"),
         ('docker: … exec: "-d": executable file not found in $PATH\n', "before the image"),
         ("/docker-entrypoint.sh: 47: exec: -p: not found\n", "options come before the image"),

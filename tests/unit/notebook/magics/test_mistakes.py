@@ -1,0 +1,180 @@
+"""Advice that depends on the typed line and on the lab's state."""
+
+import shlex
+from types import SimpleNamespace
+
+import pytest
+from IPython.core.error import UsageError
+
+from labkit.base.errors import CommandError
+from labkit.commands.terminal import IN_CELL_VARIABLE, TerminalSurface
+from labkit.notebook.magics.mistakes.cells import advise_on_cell
+from labkit.notebook.magics.mistakes.docker import advise_on_docker
+from labkit.notebook.magics.mistakes.kubectl import advise_on_kubectl
+from labkit.notebook.magics.remarks import remark
+
+LISTINGS = {
+    "/containers/json": [
+        {"Names": ["/web"], "Image": "busybox", "State": "running", "Status": "Up"},
+        {"Names": ["/brief"], "Image": "busybox", "State": "exited", "Status": "Exited (3)"},
+    ],
+    "/images/json": [{"RepoTags": ["busybox:latest"]}],
+}
+ENGINE = SimpleNamespace(
+    request=lambda _, path, query: SimpleNamespace(json=lambda: LISTINGS[path])
+)
+NOT_FOUND = 'exec: "{}": executable file not found in $PATH'
+
+
+def docker_advice(line, error):
+    return advise_on_docker(line, tuple(shlex.split(line)), error, lambda: ENGINE)
+
+
+def kubectl_advice(line, error):
+    def kubectl(argv):
+        if argv[0] == "api-resources":
+            return "pods\ndeployments.apps\n"
+        if "--field-selector=metadata.name=web" in argv and "deployments" in argv[1]:
+            return "Deployment default web\n"
+        if "--field-selector=metadata.name=kube-dns" in argv:
+            return "Service kube-system kube-dns\n"
+        return "pod/web-5d9c-x7k2p\n" if argv[1:4] == ["pods", "-o", "name"] else ""
+
+    return advise_on_kubectl(line, tuple(shlex.split(line)), error, kubectl)
+
+
+@pytest.mark.parametrize(
+    ("line", "error", "advice"),
+    [
+        ("run -rm busybox", "unknown shorthand flag: 'r' in -rm", "`--rm`"),
+        ("logs -tail 5 web", "unknown shorthand flag: 'a' in -ail", "`--tail`"),
+        ("run --it busybox", "unknown flag: --it", "`-it`"),
+        ("ps --al", "unknown flag: --al", "`--all`"),
+        ("run --nonsense busybox", "unknown flag: --nonsense", "`%docker run --help`"),
+        ("run \u2013d busybox", "invalid reference format", "U+2013"),
+        ("run <image>", "Syntax error", "placeholder"),
+        ("docker ps", "unknown command: docker docker", "leave out"),
+        ("logz web", "unknown command: docker logz", "`%docker logs`"),
+        ("node nonsense", "unknown command: docker node nonsense", "`%docker node --help`"),
+        ("exec web cd /tmp", NOT_FOUND.format("cd"), "sh -c"),
+        ("exec web 'ls -l'", NOT_FOUND.format("ls -l"), "leave the quotes out"),
+        ("exec web -it sh", NOT_FOUND.format("-it"), "before the container"),
+        ("exec web curl", NOT_FOUND.format("curl"), "`%docker exec web ls"),
+        ("exec brief ls", "container 53ce5cd0d026 is not running", "`%docker logs brief`"),
+        ("run web", "pull access denied for web, repository", "`%docker exec web"),
+        ("run brief", "cannot pull brief: offline", "`%docker start brief`"),
+        ("rm busybox", "No such container: busybox", "`%docker rmi busybox`"),
+        ("rmi web", "No such image: web:latest", "`%docker rm web`"),
+        ("run -p 8080 80 busybox", "cannot pull 80: offline", "-p 8080:80"),
+        ("run --name my app busybox", "cannot pull app: offline", "“app” was read as the image"),
+        ("network connect web back", "network web not found", "network comes first"),
+        ("kill -9 web", "unknown shorthand flag: '9' in -9", "--signal 9"),
+        (
+            "inspect -f {{.State.status}} web",
+            'template: executing "" at <.State.status>: map has no entry for key "status"',
+            "{{json .State}}",
+        ),
+    ],
+)
+def test_docker_advice_names_the_mistake(line, error, advice):
+    assert advice in docker_advice(line, error)
+
+
+@pytest.mark.parametrize(
+    ("line", "error"),
+    [
+        ("run busybox find / -name x", ""),
+        ("run busybox echo '\u2013 <b>'", ""),
+        ("run busybox ls nothing", "ls: nothing: No such file or directory"),
+        ("logs nothing", "No such container: nothing"),
+        ("run nothing", "pull access denied for nothing, repository"),
+    ],
+)
+def test_an_unknown_mistake_gets_no_docker_advice(line, error):
+    assert docker_advice(line, error) is None
+
+
+@pytest.mark.parametrize(
+    ("line", "error", "advice"),
+    [
+        ("get pod web", '(NotFound): pods "web" not found', "web-5d9c-x7k2p"),
+        ("get svc kube-dns", '(NotFound): services "kube-dns" not found', "`-n kube-system`"),
+        ("describe web", 'doesn\'t have a resource type "web"', "`deployment web`"),
+        ("get pdos", 'doesn\'t have a resource type "pdos"', "`pods`"),
+        ("gte pods", 'unknown command "gte"', "`%kubectl get`"),
+        ("get pods -namespace a", '(NotFound): pods "a" not found', "`--namespace`"),
+        ("logs deployment web", '(NotFound): pods "deployment" not found', "`deployment/web`"),
+        ("apply web.yaml", "Unexpected args", "apply -f web.yaml"),
+        ("run x busybox", 'required flag(s) "image" not set', "--image busybox"),
+    ],
+)
+def test_kubectl_advice_names_the_mistake(line, error, advice):
+    assert advice in kubectl_advice(line, error)
+
+
+def test_objects_of_the_lab_are_not_suggested_for_another_cluster():
+    assert kubectl_advice("--context work get pod web", '(NotFound): pods "web" not found') is None
+
+
+@pytest.mark.parametrize(
+    ("source", "error", "advice"),
+    [
+        ("$ docker ps", SyntaxError(), "prompt"),
+        ("sudo docker ps", SyntaxError(), "no sudo"),
+        ("docker ps\ndocker images", SyntaxError(), "`%docker`"),
+        ("% kubectl get pods", UsageError(), "`%kubectl`"),
+        ("%docker build -t x -\nFROM busybox", SyntaxError(), "`%%docker`"),
+        ("apiVersion: v1\nkind: Pod", NameError(), "%%kubectl apply"),
+        ("%%docker ps\n%docker images", None, "did not run"),
+    ],
+)
+def test_a_command_that_was_read_as_python_gets_advice(source, error, advice):
+    assert advice in advise_on_cell(source, error)
+
+
+@pytest.mark.parametrize("source", ["%docker ps\nprint(", "docker = (", "%%writefile x\nFROM a"])
+def test_other_python_errors_get_no_advice(source):
+    assert advise_on_cell(source, SyntaxError()) is None
+
+
+@pytest.mark.parametrize(
+    ("line", "expanded"),
+    [
+        ("docker ps --format '{{.Names}}' {name}", "docker ps --format '{{.Names}}' web"),
+        ("docker inspect -f {{.Id}} $name", "docker inspect -f {{.Id}} web"),
+        ("docker inspect -f '{{range $i := .A}}{{$i}}{{end}}' x", None),
+        ("docker ps --format '{{{{.Names}}}}'", "docker ps --format '{{.Names}}'"),
+        ("kubectl get pods -o jsonpath='{{.items}}'", "kubectl get pods -o jsonpath='{.items}'"),
+        ("awk -f '{{print}}'", "awk -f '{print}'"),
+    ],
+)
+def test_a_go_template_on_a_shell_line_arrives_as_typed(shell, line, expanded):
+    shell.user_ns["name"] = "web"
+    assert shell.var_expand(line) == (expanded or line)
+
+
+def test_a_shell_line_in_a_cell_does_not_wait_for_input(monkeypatch):
+    monkeypatch.setenv(IN_CELL_VARIABLE, "1")
+    monkeypatch.setattr("os.isatty", lambda _: True)
+    surface = TerminalSurface()
+    assert not surface.is_terminal
+    assert surface.stdin.read() == b""
+    with pytest.raises(CommandError) as raised:
+        surface.ask("Continue? ", flag="--force")
+    assert "%docker" in raised.value.hint
+
+
+def test_a_server_on_the_host_network_is_located(monkeypatch):
+    monkeypatch.delenv("DOCKER_HOST")
+    assert "%host curl" in remark(["run", "-d", "--network", "host", "nginx"], "")
+    assert remark(["run", "--network", "host", "busybox", "ls"], "") is None
+
+
+def test_the_magic_runs_a_shell_line_that_asks_a_question(shell, docker):
+    shell.run_cell("!docker image prune")
+    assert docker.calls == [["image", "prune"]]
+
+
+def test_a_shell_line_expands_the_variables_of_its_function(shell, tmp_path):
+    shell.run_cell("def write(line):\n    !echo {line} > out\nwrite('mine')")
+    assert (tmp_path / "out").read_text() == "mine\n"
