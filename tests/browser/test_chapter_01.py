@@ -64,6 +64,7 @@ def test_a_learner_fills_gaps_and_answers_questions_in_chapter_01(chapter):
     page.page.evaluate(run)
     page.page.get_by_text("Part 1 of 3").wait_for(timeout=60_000)
     page.shoot(".jp-Notebook", "chapter-01-begins.png")
+    page.page.evaluate(f"window.jupyterapp.shell.currentWidget.content.scrollToItem({gap})")
     page.page.evaluate(f"window.jupyterapp.shell.currentWidget.content.activeCellIndex = {gap}")
     page.page.evaluate(run)
     page.page.get_by_text("with your answer").wait_for()

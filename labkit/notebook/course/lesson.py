@@ -37,6 +37,7 @@ __all__ = [
     "Step",
     "Wait",
     "learners_form",
+    "other_engines_note",
     "read_lesson",
     "source_of",
     "without_task_label",
@@ -45,6 +46,7 @@ __all__ = [
 BLANK = "____"
 _PART = re.compile(r"""labkit\.(?:part|learn)\(["'](\d\d)\.(\d+)["']\)""")
 _TASK = re.compile(r"^(# Task \d\d\.\w+).*\n?", re.MULTILINE)
+_OTHER_ENGINES = re.compile(r"^\*\*Other engines\.\*\* (.+?)(?:\n\n|\Z)", re.MULTILINE | re.DOTALL)
 _MARKUP = str.maketrans("", "", "`*")  # a title is shown as plain text in many places
 _HEADING = re.compile(r"#{1,3} (?:\d+\. )?(.+)")
 
@@ -370,6 +372,12 @@ def _question_preview(question: str) -> dict[str, Any]:
     return {"output_type": "display_data", "data": data, "metadata": {}}
 
 
+def other_engines_note(document: Mapping[str, Any]) -> str:
+    """Return what a chapter's paragraph "Other engines" says, or "" if it has none."""
+    matches = (_OTHER_ENGINES.search(source_of(cell)) for cell in document.get("cells", ()))
+    return next((" ".join(match[1].split()) for match in matches if match), "")
+
+
 def learners_form(document: Mapping[str, Any]) -> dict[str, Any]:
     """Return the learner's version of a notebook, without outcomes and explanations."""
     lesson = read_lesson("", document)
@@ -390,6 +398,8 @@ def learners_form(document: Mapping[str, Any]) -> dict[str, Any]:
             key: value for key, value in original_metadata.items() if key not in ("labkit", "tags")
         }
         changed = {**cell, "metadata": metadata}
+        if cell.get("cell_type") == "markdown" and _OTHER_ENGINES.search(source_of(cell)):
+            changed["source"] = _OTHER_ENGINES.sub("", source_of(cell))  # `%lab chapter` shows it
         if cell.get("cell_type") == "code":
             source = source_of(cell)
             step = by_id.get(str(cell.get("id")))

@@ -30,7 +30,7 @@ TOPICS = {
     "containers": ("01", "02", "03", "10"),
     "images": ("04", "05", "06"),
     "volumes": ("07",),
-    "networks": ("08",),
+    "networks": ("08", "90"),
     "compose": ("09",),
     "swarm": ("11", "12", "13", "14"),
     "kubernetes": (),

@@ -20,6 +20,7 @@ _TRACKS = {
     "00": ("Docker", "You need to know a shell. Take the chapters in order."),
     "11": ("Swarm", "It builds on the Docker track."),
     "15": ("Kubernetes", "It builds on the Docker track; only the capstone also needs Swarm."),
+    "90": ("Appendix", "It is optional."),
 }
 """The name and prerequisites of each track, by the lowest chapter number in it."""
 
@@ -86,7 +87,8 @@ def start_page(course: Path, copy: Path | None = None) -> str:
         track = list(track_entries)
         name, prerequisites = _TRACKS[first]
         hours = sum(entry.minutes for entry in track) / 60
-        lines += ["", f"## {name}", "", f"About {hours:.0f} hours. {prerequisites}", ""]
+        duration = f"About {hours:.0f} hours." if hours >= 1.5 else "About an hour or less."
+        lines += ["", f"## {name}", "", f"{duration} {prerequisites}", ""]
         lines += ["| Chapter | Parts | Minutes | Practice |", "|:--|:--|--:|:--|"]
         lines += [_row(list(parts)) for _, parts in groupby(track, lambda entry: entry.chapter)]
     lines += _versions_section(copy) if copy else []

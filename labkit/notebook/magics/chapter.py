@@ -15,7 +15,7 @@ from labkit.base.paths import LabPaths
 from labkit.base.sanitize import for_terminal
 from labkit.client import ownership
 from labkit.client.ownership.actor import CHAPTER_VARIABLE, OWNER_VARIABLE
-from labkit.notebook.common.style import note_html
+from labkit.notebook.common.style import as_code, note_html
 from labkit.notebook.magics.line import Notebook
 from labkit.notebook.magics.session import CHAPTER_LABEL
 from labkit.notebook.magics.surface import NotebookSurface, show
@@ -34,7 +34,7 @@ def _owner(number: str) -> str:
 
 
 def enter(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
-    """Start a chapter: record what it creates from now on, and print the lab's capabilities."""
+    """Start a chapter: record what it creates from now on, and say where it runs."""
     from labkit.targets.selection import selected_engine
 
     if len(words) != 1 or not words[0].isdecimal():
@@ -43,21 +43,34 @@ def enter(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int
     os.environ[CHAPTER_VARIABLE] = number
     ownership.act_for(_owner(number), actor.step if (actor := ownership.current()) else None)
     engine = selected_engine()
-    parts = [f"chapter {number}"]
+    details = ""
     if engine.node:
         try:
-            parts += describe(notebook.session.lab().json("GET", "/v1/status"))
+            status = notebook.session.lab().json("GET", "/v1/status")
         except LabkitError as error:
             surface.err(f"chapter {number}: the lab does not answer: {error.message}\n")
             surface.hint(error.hint or "%lab doctor")
             return 1
+        lines = [f"The lab is ready for chapter {number}."]
+        if (status.get("images") or {}).get("source") == "stand-in":
+            lines[0] += " It is offline, so it builds substitutes (stand-ins) for the images."
+        summary = escape(" · ".join(describe(status)))
+        details = f"<details><summary>Technical details</summary>{summary}</details>"
     else:
-        parts += [f"on {engine.description}", "it changes and prunes only what it creates there"]
-    parts += _left_sentences(notebook, number)
-    text = " · ".join(parts)
-    html = " · ".join(escape(part) for part in parts)
-    show(text, note_html(f"<b>labkit</b> {html}"))
+        lines = [f"Chapter {number} runs on {engine.description}. {_other_engines_note(number)}"]
+    lines += _left_sentences(notebook, number)
+    show("\n".join(lines), note_html("<br>".join(map(as_code, lines)) + details))
     return 0
+
+
+def _other_engines_note(number: str) -> str:
+    from labkit.notebook.course.files import chapter_document
+    from labkit.notebook.course.lesson import other_engines_note
+
+    note = ""
+    with contextlib.suppress(LabkitError):  # an author's own notebook may use any number
+        note = other_engines_note(chapter_document(number))
+    return note or "It changes only what it creates there."
 
 
 def describe(status: Mapping[str, Any]) -> list[str]:
@@ -134,10 +147,8 @@ def _left_sentences(notebook: Notebook, number: str) -> list[str]:
         if (chapter := ownership.Actor(owner).chapter) and (left := removal.existing(owner)):
             origin = "an earlier run" if chapter == number else f"chapter {chapter}"
             names = for_terminal(removal.describe(left))
-            sentences.append(f"left from {origin}: {names} (%lab leave {chapter} removes it)")
-    return sentences + _unrecorded(notebook, number, recorded) or [
-        "nothing left from an earlier run"
-    ]
+            sentences.append(f"left from {origin}: {names} (`%lab leave {chapter}` removes it)")
+    return sentences + _unrecorded(notebook, number, recorded)
 
 
 def _unrecorded(notebook: Notebook, number: str, recorded: set[str]) -> list[str]:

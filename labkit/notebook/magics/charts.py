@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from statistics import fmean, median
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import InvalidParameter, Unsupported
@@ -18,7 +19,9 @@ __all__ = ["plot_rows"]
 _BLUE, _GREEN, _ORANGE, _RED = (OKABE_ITO[c] for c in ("blue", "green", "orange", "vermillion"))
 _QUANTITY = re.compile(r"(\d+(?:\.\d+)?) ?(%|ms|m|[kKMGT]i?B?|B|)(?:$| / | \()")
 _LABEL_COLUMNS = ("CREATED BY", "NAME", "NAMES", "REPOSITORY")
-_LABEL_MAX = 48
+_LABEL_MAX = 40
+_SHELL_PREFIX = re.compile(r"^(?:RUN )?/bin/sh -c (#\(nop\) +)?")
+_ROOT_FILESYSTEM = re.compile(r"^ADD (?:file:\w+(?:…| in / ?)|\S*rootfs\S* /)$")
 _MIB = 1 << 20
 
 
@@ -68,19 +71,27 @@ def _finish(axes: Axes, title: str, unit: str, *others: Axes) -> Axes:
 def _cpu(rows: Sequence[Json], axes: Axes) -> Axes:
     seconds = [row["seconds"] for row in rows]
     axes.plot(seconds, [row["cpu_percent"] for row in rows], "o-", color=_BLUE, label="CPU use")
+    average = fmean(row["cpu_percent"] for row in rows)
+    title = f"{rows[0]['Name']} used {average:.0f} % of a CPU on average"
     if limit := rows[0]["cpu_limit_percent"]:
         axes.axhline(limit, color=_RED, linestyle="--", label="limit")
         throttled = [row["throttled_percent"] for row in rows]
         axes.plot(seconds, throttled, "s:", color=_ORANGE, label="periods throttled")
-    return _finish(axes, f"CPU use of {rows[0]['Name']} (100 % is one CPU)", "%")
+        title += (
+            f", and was {'throttled at' if any(throttled) else 'below'} its limit of {limit:g} %"
+        )
+    return _finish(axes, title, "%")
 
 
 def _memory(rows: Sequence[Json], axes: Axes) -> Axes:
     seconds, used = [row["seconds"] for row in rows], [row["memory_bytes"] / _MIB for row in rows]
     axes.plot(seconds, used, "o-", color=_BLUE, label="memory use")
+    first, peak = f"{used[0]:.1f}", f"{max(used):.1f}"
+    finding = f"used up to {peak} MiB" if first == peak else f"grew from {first} to {peak} MiB"
     if limit := rows[0]["memory_limit_bytes"]:
         axes.axhline(limit / _MIB, color=_RED, linestyle="--", label="limit")
-    return _finish(axes, f"Memory use of {rows[0]['Name']}", "MiB")
+        finding += f", {max(used) * _MIB / limit:.0%} of its limit".replace("%", " %")
+    return _finish(axes, f"{rows[0]['Name']} {finding}", "MiB")
 
 
 def _load(load: Json, axes: Axes) -> Axes:
@@ -95,7 +106,8 @@ def _load(load: Json, axes: Axes) -> Axes:
     latency.plot(seconds, slowest, ".-", color=_BLUE, linewidth=1, label="highest latency")
     latency.set(ylabel="ms", ylim=(0, latency.get_ylim()[1] * 1.3))
     latency.spines["top"].set_visible(False)
-    title = f"{load['service']}: {load['answered']} answered, {load['failed']} failed"
+    total = load["answered"] + load["failed"]
+    title = f"{load['service']}: {load['failed'] or 'none'} of {total} requests failed"
     return _finish(axes, title, "requests per interval", latency)
 
 
@@ -111,8 +123,11 @@ def _elections(rows: Sequence[Json], axes: Axes) -> Axes:
             alpha=0.7,
             label=label,
         )
+    best = min(rows, key=lambda row: median(row["durations_ms"]))
+    finding = "elects a leader fastest" if len(rows) > 1 else "elects a leader"
     axes.set(
-        title=f"Election times: {rows[0]['servers']} servers, {rows[0]['latency_ms']} ms latency",
+        title=f"Timeout {best['TIMEOUT']} {finding}: median {median(best['durations_ms']):.0f} ms\n"
+        f"({rows[0]['servers']} servers, {rows[0]['latency_ms']} ms latency)",
         xlabel="time from the leader's crash to a new leader (ms)",
         ylabel="elections",
         ylim=(0, axes.get_ylim()[1] * (1 + 0.12 * len(rows))),
@@ -147,9 +162,13 @@ def _bars(
             hint=f"columns of numbers: {', '.join(numeric) or 'none'}",
         )
     label_column = next((name for name in _LABEL_COLUMNS if name in columns), columns[0])
-    labels = [_plain(str(row[label_column])[:_LABEL_MAX]) for row in rows]
     quantities = [quantity for row in rows if (quantity := _quantity(row[matching]))]
-    axes = ax or _new_axes(min(0.9 + 0.32 * len(rows), 12))
+    if label_column == "CREATED BY" and any(value for value, _ in quantities):
+        # Most steps of an image's history change only its configuration.
+        rows = [row for row, (value, _) in zip(rows, quantities, strict=True) if value]
+        quantities = [quantity for quantity in quantities if quantity[0]]
+    labels = [_plain(_label(row, label_column)) for row in rows]
+    axes = ax or _new_axes(min(1.2 + 0.32 * len(rows), 12))
     bars = axes.barh(range(len(rows)), [value for value, _ in quantities], color=_BLUE)
     axes.bar_label(bars, [_plain(row[matching]) for row in rows], padding=3)
     axes.set_yticks(range(len(rows)), labels)
@@ -157,4 +176,16 @@ def _bars(
     axes.margins(x=0.15)
     unit = quantities[0][1]
     axes.set_xlabel(f"{matching} ({unit})" if unit and unit not in matching else matching)
+    largest = max(range(len(rows)), key=lambda index: quantities[index][0])
+    title = f"Largest {matching.lower()}: {labels[largest]} ({_plain(rows[largest][matching])})"
+    axes.set_title(title, loc="right")  # long labels leave little room above the bars
     return axes
+
+
+def _label(row: Json, column: str) -> str:
+    """Return a bar's label. A step of an image's history is written as in a Dockerfile."""
+    text = str(row[column])
+    if column == "CREATED BY":
+        text = _SHELL_PREFIX.sub(lambda match: "" if match[1] else "RUN ", text)
+        text = _ROOT_FILESYSTEM.sub("base image", text.removesuffix(" # buildkit"))
+    return text if len(text) <= _LABEL_MAX else f"{text[: _LABEL_MAX - 1]}…"

@@ -14,7 +14,8 @@ def test_the_chapters_of_this_checkout_have_titles_questions_and_exercises() -> 
     listed = chapters(COURSE)
     assert [item.number for item in listed] == sorted(item.number for item in listed)
     assert listed
-    assert all(item.question.endswith("?") and item.exercise is not None for item in listed)
+    assert all(item.question.endswith("?") for item in listed)
+    assert [item.number for item in listed if item.exercise is None] == ["90"]  # the appendix
 
 
 def test_a_broken_notebook_is_left_out(tmp_path: Path) -> None:

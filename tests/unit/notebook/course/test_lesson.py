@@ -7,7 +7,13 @@ from pathlib import Path
 import pytest
 
 from labkit.notebook.course.files import course_files
-from labkit.notebook.course.lesson import BLANK, learners_form, read_lesson, source_of
+from labkit.notebook.course.lesson import (
+    BLANK,
+    learners_form,
+    other_engines_note,
+    read_lesson,
+    source_of,
+)
 
 CHAPTERS = sorted((course_files() / "notebooks").glob("*.ipynb"))
 
@@ -100,3 +106,12 @@ def test_a_task_is_recognised_whatever_the_learner_types():
     assert lesson.step_like("# Task 02.12\n%docker ps") is None
     assert step.gap.feedback("%docker create busybox") == "That only creates it."
     assert step.gap.feedback("%docker ps") == "See --help."
+
+
+@pytest.mark.parametrize("path", CHAPTERS, ids=lambda path: path.stem)
+def test_the_paragraph_on_other_engines_is_not_in_the_learners_copy(path: Path):
+    document = json.loads(path.read_text(encoding="utf-8"))
+    opening = source_of(learners_form(document)["cells"][0])
+    assert bool(other_engines_note(document)) == ("**Other engines.**" in json.dumps(document))
+    assert "Other engines" not in opening
+    assert "**Objectives.**" in opening or "**Objectives.**" not in json.dumps(document)

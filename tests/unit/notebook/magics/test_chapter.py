@@ -60,15 +60,16 @@ def run(shell: Any, cell: str) -> Any:
     return captured
 
 
-def test_a_chapter_says_in_one_line_what_to_expect(shell: Any, lab: Any) -> None:
+def test_a_chapter_starts_with_plain_words_and_folds_the_details(shell: Any, lab: Any) -> None:
     captured = run(shell, "%lab chapter 1")
     text = captured.outputs[0].data["text/plain"]
-    assert "\n" not in text
+    assert text.startswith("The lab is ready for chapter 01.")
+    assert "rootful" not in text
+    assert "needs the lab" not in text
+    details = captured.outputs[0].data["text/html"].partition("<details>")[2]
+    for phrase in ("rootful", "limits that hold: memory", "not enforced here: cpu"):
+        assert phrase in details
     for phrase in (
-        "chapter 01",
-        "rootful",
-        "limits that hold: memory",
-        "not enforced here: cpu",
         "stand-ins",
         "kept container web; box mine; volume data: labeled with chapter 01, but not recorded",
     ):

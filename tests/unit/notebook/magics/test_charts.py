@@ -22,7 +22,7 @@ def test_layers_become_bars_in_one_unit_and_dollars_stay_text():
         ("1", "CMD", "0B"),
     ]
     axes = plot(("IMAGE ID", "CREATED BY", "SIZE"), cells)
-    assert [bar.get_width() for bar in axes.patches] == [1.5, 0.5, 0]
+    assert [bar.get_width() for bar in axes.patches] == [1.5, 0.5]
     assert axes.get_xlabel() == "SIZE (MB)"
 
 
@@ -30,9 +30,30 @@ def test_a_measurement_shows_its_limit():
     sample = {"Name": "web", "cpu_percent": 24, "throttled_percent": 90, "memory_bytes": 2 << 20}
     limits = {"cpu_limit_percent": 25, "memory_limit_bytes": 8 << 20}
     records = [{**sample, **limits, "seconds": second} for second in (1, 2)]
-    for column, expected in ((None, [24, 25, 90]), ("memory", [2, 8])):
+    for column, expected, title in (
+        (
+            None,
+            [24, 25, 90],
+            "web used 24 % of a CPU on average, and was throttled at its limit of 25 %",
+        ),
+        ("memory", [2, 8], "web used up to 2.0 MiB, 25 % of its limit"),
+    ):
         axes = plot(("SECONDS",), [("1",), ("2",)], records, column)
         assert [line.get_ydata()[0] for line in axes.lines] == expected
+        assert axes.get_title() == title
+
+
+def test_a_history_is_labelled_as_a_dockerfile_and_names_its_largest_layer():
+    cells = [
+        ('/bin/sh -c #(nop)  CMD ["sh"]', "0B"),
+        ("/bin/sh -c apk add bash", "3MB"),
+        ("RUN /bin/sh -c make # buildkit", "2MB"),
+        ("/bin/sh -c #(nop) ADD file:728887a60564ed371…", "9MB"),
+    ]
+    axes = plot(("CREATED BY", "SIZE"), cells)
+    labels = [label.get_text() for label in axes.get_yticklabels()]
+    assert labels == ["RUN apk add bash", "RUN make", "base image"]
+    assert axes.get_title("right") == "Largest size: base image (9MB)"
 
 
 def test_a_load_shows_failures_and_latency():
@@ -41,7 +62,7 @@ def test_a_load_shows_failures_and_latency():
     ]
     load = {"service": "web", "started_at": 10, "answered": 12, "failed": 3, "buckets": buckets}
     axes = plot(("SERVICE",), [("web",)], [load])
-    assert axes.get_title() == "web: 12 answered, 3 failed"
+    assert axes.get_title() == "web: 3 of 15 requests failed"
     assert list(axes.figure.axes[1].lines[0].get_ydata()) == [3, 4, 5]
 
 
