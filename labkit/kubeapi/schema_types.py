@@ -1,4 +1,4 @@
-"""The types of Kubernetes 1.31, from the OpenAPI definitions in kubernetes-validate.
+"""The types of Kubernetes, from the OpenAPI definitions in kubernetes-validate.
 
 Each definition becomes a `SchemaType`, whose fields carry their list merge strategies. The
 descriptions are not kept in memory, because only `kubectl explain` needs them.
@@ -15,10 +15,10 @@ from typing import Any, NamedTuple
 import orjson
 
 from labkit.base.errors import Unsupported
+from labkit.kubeapi.version import VERSION
 
 __all__ = ["ANY", "SchemaField", "SchemaType", "definition_name", "definitions", "type_of"]
 
-VERSION = "v1.31.0"
 _META = "io.k8s.apimachinery.pkg.apis.meta.v1."
 
 

@@ -12,7 +12,7 @@ from labkit.cluster.kube.conditions import is_condition_true
 from labkit.cluster.kube.controller_manager import controllers
 from labkit.cluster.kube.kubelet.hollow import hollow_node
 from labkit.cluster.kube.simulation import admitted
-from labkit.cluster.kube.version import VERSION
+from labkit.kubeapi.version import VERSION
 from tests.sim.kube_kit import change, create, deployment, labelled, template
 
 WEB = "deployments.apps/default/web"

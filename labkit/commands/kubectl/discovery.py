@@ -28,6 +28,16 @@ CLUSTER_SCOPED_KINDS = frozenset(
     }
 )  # fmt: skip
 """The built-in kinds that are not namespaced."""
+_BUILT_IN_GROUPS = frozenset(
+    {
+        "", "admissionregistration.k8s.io", "apiextensions.k8s.io", "apiregistration.k8s.io",
+        "apps", "authentication.k8s.io", "authorization.k8s.io", "autoscaling", "batch",
+        "certificates.k8s.io", "coordination.k8s.io", "discovery.k8s.io", "events.k8s.io",
+        "flowcontrol.apiserver.k8s.io", "networking.k8s.io", "node.k8s.io", "policy",
+        "rbac.authorization.k8s.io", "resource.k8s.io", "scheduling.k8s.io", "storage.k8s.io",
+    }
+)  # fmt: skip
+"""The groups of client-go's scheme. A name cannot tell: gateway.networking.k8s.io is custom."""
 
 
 class Kind(NamedTuple):
@@ -52,6 +62,11 @@ class Kind(NamedTuple):
     def full(self) -> str:
         """The group-qualified resource name, such as `pods` or `deployments.apps`."""
         return f"{self.plural}.{self.group}" if self.group else self.plural
+
+    @property
+    def is_built_in(self) -> bool:
+        """Whether the kind is compiled into the server, and so accepts strategic merge patches."""
+        return self.group in _BUILT_IN_GROUPS
 
     def display_name(self, name: str) -> str:
         """Return an object's name as kubectl prints it: `pod/web`, `deployment.apps/web`."""

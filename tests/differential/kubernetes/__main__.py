@@ -1,4 +1,4 @@
-"""Compare the lab's API server and kubectl with those of Kubernetes 1.31.
+"""Compare the lab's API server and kubectl with those of a real Kubernetes.
 
     python -m tests.differential.kubernetes KUBECONFIG [--manifests DIRECTORY] [--seed N] [--record]
     python -m tests.differential.kubernetes KUBECONFIG --kubectl PROGRAM [--seed N] [--record]
@@ -91,7 +91,7 @@ async def compare_manifests(kubeconfig: Path, cases: dict[str, Any], *, record: 
             try:
                 real[name] = await answer_of(real_server, name, manifest)
             except aiohttp.ServerDisconnectedError:
-                print("NO ANSWER", name)  # kube-apiserver 1.31 panics on a few
+                print("NO ANSWER", name)  # kube-apiserver panics on a few
                 continue
             lab[name] = await answer_of(lab_server, name, manifest)
     if record:

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from labkit.cluster.kube.apiserver.resources import Catalog, Resource
+from labkit.kubeapi import version as release
 
 __all__ = [
     "AGGREGATED",
@@ -19,16 +20,20 @@ __all__ = [
 
 VERSION = {
     "major": "1",
-    "minor": "31",
-    "gitVersion": "v1.31.0",
+    "minor": str(release.MINOR),
+    "emulationMajor": "1",
+    "emulationMinor": str(release.MINOR),
+    "minCompatibilityMajor": "1",
+    "minCompatibilityMinor": str(release.MINOR - 1),
+    "gitVersion": release.VERSION,
     "gitCommit": "",
     "gitTreeState": "clean",
-    "buildDate": "2024-08-13T07:28:49Z",
-    "goVersion": "go1.22.5",
+    "buildDate": "1970-01-01T00:00:00Z",
+    "goVersion": "",
     "compiler": "gc",
     "platform": "linux/amd64",
 }
-"""The reported version. Clients of 1.31 send JSON and use WebSockets; not all other versions do."""
+"""The response to /version. The server is no build of Kubernetes, so the build fields are blank."""
 
 AGGREGATED = ("v2", "v2beta1")
 
@@ -41,6 +46,7 @@ _POD_SUBRESOURCES = (
     ("log", "Pod", "", "v1", ("get",)),
     ("portforward", "PodPortForwardOptions", "", "v1", ("create", "get")),
     ("proxy", "PodProxyOptions", "", "v1", ("create", "delete", "get", "patch", "update")),
+    ("resize", "Pod", "", "v1", ("get", "patch", "update")),
 )
 _PROXY = ("create", "delete", "get", "patch", "update")
 _SUBRESOURCES: Mapping[str, tuple[tuple[str, str, str, str, tuple[str, ...]], ...]] = {

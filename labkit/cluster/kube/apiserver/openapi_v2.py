@@ -13,8 +13,8 @@ import orjson
 from labkit.base.types import JsonDict
 from labkit.cluster.kube.apiserver.resources import Resource
 from labkit.cluster.kube.apiserver.schema.objects import type_of_resource
-from labkit.cluster.kube.version import VERSION
 from labkit.kubeapi.schema_types import definition_name
+from labkit.kubeapi.version import VERSION
 
 __all__ = ["document", "encode_protobuf"]
 

@@ -10,6 +10,7 @@ from typing import Any
 from labkit.cluster.kube.apiserver.resources import Resource
 from labkit.cluster.kube.apiserver.schema.objects import type_of_resource
 from labkit.kubeapi.schema_types import definition_name
+from labkit.kubeapi.version import VERSION
 
 __all__ = ["document"]
 
@@ -45,7 +46,7 @@ def document(
             pending += _references(definitions[name])
     return {
         "openapi": "3.0.0",
-        "info": {"title": "Kubernetes", "version": "v1.31.0"},
+        "info": {"title": "Kubernetes", "version": VERSION},
         "paths": paths,
         "components": {"schemas": schemas},
     }

@@ -1,4 +1,4 @@
-"""The Kubernetes 1.31 resources that the cluster serves: names, kinds, verbs and short names.
+"""The Kubernetes resources that the cluster serves: names, kinds, verbs and short names.
 
 The OpenAPI definitions describe kinds and fields, but not plurals, short names or scopes, so this
 table supplies them.
@@ -87,7 +87,7 @@ def _core() -> Iterator[Resource]:
     yield Resource(
         "persistentvolumes", "PersistentVolume", short=("pv",), status=True, namespaced=False
     )
-    yield Resource("pods", "Pod", short=("po",), categories=("all",), status=True)
+    yield Resource("pods", "Pod", short=("po",), categories=("all",), status=True, counted=True)
     yield Resource("podtemplates", "PodTemplate", counted=True)
     yield Resource(
         "replicationcontrollers",
@@ -172,6 +172,8 @@ def _reviews() -> Iterator[Resource]:
 def _others() -> Iterator[Resource]:
     extensions = ("api-extensions",)
     for plural, kind in (
+        ("mutatingadmissionpolicies", "MutatingAdmissionPolicy"),
+        ("mutatingadmissionpolicybindings", "MutatingAdmissionPolicyBinding"),
         ("mutatingwebhookconfigurations", "MutatingWebhookConfiguration"),
         ("validatingadmissionpolicies", "ValidatingAdmissionPolicy"),
         ("validatingadmissionpolicybindings", "ValidatingAdmissionPolicyBinding"),
@@ -237,6 +239,10 @@ def _others() -> Iterator[Resource]:
     yield Resource(
         "networkpolicies", "NetworkPolicy", "networking.k8s.io", short=("netpol",), counted=True
     )
+    yield Resource("ipaddresses", "IPAddress", "networking.k8s.io", namespaced=False, short=("ip",))
+    yield Resource(
+        "servicecidrs", "ServiceCIDR", "networking.k8s.io", namespaced=False, status=True
+    )
     yield Resource("runtimeclasses", "RuntimeClass", "node.k8s.io", namespaced=False)
     yield Resource(
         "poddisruptionbudgets",
@@ -251,6 +257,11 @@ def _others() -> Iterator[Resource]:
     yield Resource("clusterroles", "ClusterRole", rbac, namespaced=False)
     yield Resource("rolebindings", "RoleBinding", rbac)
     yield Resource("roles", "Role", rbac)
+    devices = "resource.k8s.io"
+    yield Resource("deviceclasses", "DeviceClass", devices, namespaced=False, counted=True)
+    yield Resource("resourceclaims", "ResourceClaim", devices, status=True)
+    yield Resource("resourceclaimtemplates", "ResourceClaimTemplate", devices)
+    yield Resource("resourceslices", "ResourceSlice", devices, namespaced=False, counted=True)
     yield Resource(
         "priorityclasses",
         "PriorityClass",
@@ -265,6 +276,13 @@ def _others() -> Iterator[Resource]:
     yield Resource("csistoragecapacities", "CSIStorageCapacity", storage)
     yield Resource("storageclasses", "StorageClass", storage, namespaced=False, short=("sc",))
     yield Resource("volumeattachments", "VolumeAttachment", storage, namespaced=False, status=True)
+    yield Resource(
+        "volumeattributesclasses",
+        "VolumeAttributesClass",
+        storage,
+        namespaced=False,
+        short=("vac",),
+    )
 
 
 def _metrics() -> Iterator[Resource]:

@@ -271,7 +271,7 @@ def _on_created(sync: PodSync, container: ContainerState, result: Any) -> None:
         sync.record_event("Failed", f"Error: {result.message}", container.name, warning=True)
         _wait(sync, container, result, _CONFIG_RETRY_S)
         return
-    sync.record_event("Created", f"Created container {container.name}", container.name)
+    sync.record_event("Created", "Container created", container.name)
     container = sync.put(
         container, stage=ContainerStage.STARTING, id=str(result), reason="", message=""
     )
@@ -297,7 +297,7 @@ def _on_started(
             sync.put(container, ended=ended)
         return
     # A process can exit before its start is confirmed, but it has still started.
-    sync.record_event("Started", f"Started container {container.name}", container.name)
+    sync.record_event("Started", "Container started", container.name)
     if not is_current:
         return
     spec = sync.spec(container)

@@ -150,7 +150,7 @@ def _client_side_apply(call: Call, kind: Kind, path: str, value: JsonDict, sourc
             "--save-config or kubectl apply. The missing annotation will be patched automatically."
         )
     original = json.loads(text) if text else {}
-    strategic = "." not in kind.group or kind.group.endswith(".k8s.io")
+    strategic = kind.is_built_in
     changes = three_way_patch(original, desired, live, strategic=strategic)
     if not changes or changes == {"metadata": {"annotations": {LAST_APPLIED: text}}}:
         print_write_result(call, kind, live, "unchanged")

@@ -46,7 +46,7 @@ def diff(call: Call) -> int:
                 raise
             live = None
         try:
-            after = _dry_run_apply(call, path, value, live, kind.group)
+            after = _dry_run_apply(call, path, value, live, kind.is_built_in)
         except KubeError as error:
             prefix = f'error when patching "{source}": '
             raise CommandError(error.sentence(prefix), 2, hint=error.hint) from None
@@ -64,7 +64,7 @@ def diff(call: Call) -> int:
 
 
 def _dry_run_apply(
-    call: Call, path: str, value: JsonDict, live: JsonDict | None, group: str
+    call: Call, path: str, value: JsonDict, live: JsonDict | None, strategic: bool
 ) -> JsonDict:
     """Return the object as `apply` would leave it, using a server-side dry run."""
     if call.flags["server-side"]:
@@ -78,7 +78,6 @@ def _dry_run_apply(
         response = call.write("POST", collection, last_applied(value))
     else:
         text = (live["metadata"].get("annotations") or {}).get(LAST_APPLIED)
-        strategic = "." not in group or group.endswith(".k8s.io")
         original = json.loads(text) if text else {}
         changes = three_way_patch(original, last_applied(value), live, strategic=strategic)
         if not changes:

@@ -31,7 +31,7 @@ def edit(call: Call) -> int:
     """Run `kubectl edit`."""
     for kind, live in target_objects(call):
         metadata = {k: v for k, v in live["metadata"].items() if k != "managedFields"}
-        strategic = "." not in kind.group or kind.group.endswith(".k8s.io")
+        strategic = kind.is_built_in
         edit_document(
             call,
             kind,

@@ -13,8 +13,10 @@ from aiohttp import web
 
 from labkit.cluster.kube.apiserver.discovery import routes_of
 from labkit.cluster.kube.apiserver.rbac.authorizer import AccessAttributes, check
+from labkit.cluster.kube.apiserver.rbac.users import User
 from labkit.cluster.kube.apiserver.registry.verbs import Admit, RequestResult, Requests
 from labkit.cluster.kube.apiserver.schema.events import EVENTS_API, to_core_event
+from labkit.cluster.kube.apiserver.validation.warnings import API_DEPRECATIONS
 from labkit.daemon.http.routing import FallbackHandler, Route, build_app
 from labkit.daemon.kube.apiserver.authentication import Authenticator, action_of
 from labkit.daemon.kube.apiserver.cluster import Cluster
@@ -46,7 +48,7 @@ from labkit.kubeapi.errors import ConcurrentUpdateError, StatusError
 __all__ = ["KubeApi", "kube_app"]
 
 _BODY_BYTES_MAX = 4 << 20
-_WHOLE_OBJECT = ("", "approval", "ephemeralcontainers", "finalize", "status")
+_WHOLE_OBJECT = ("", "approval", "ephemeralcontainers", "finalize", "resize", "status")
 """The subresources that are read and written as the object itself."""
 
 
@@ -105,6 +107,16 @@ class KubeApi:
         check(view, user, action)
         if not _is_routed(request.method, action.verb, info):
             raise _method_not_allowed()
+        response = await self._serve_resource(request, info, action.verb, user)
+        deprecation = API_DEPRECATIONS.get((info.resource.name, info.version))
+        if deprecation and not response.prepared:
+            response.headers.add("Warning", f'299 - "{deprecation}"')
+        return response
+
+    async def _serve_resource(
+        self, request: web.Request, info: RequestInfo, verb: str, user: User
+    ) -> web.StreamResponse:
+        view = self.cluster.view
         if info.resource.name == "bindings":
             return await self.parts.answer(request, info)
         if info.resource.verbs == ("create",):
@@ -117,7 +129,7 @@ class KubeApi:
         if info.resource.api_version == EVENTS_API:
             core_events = self.cluster.registry.catalog.of_key("events/")
             info = info._replace(resource=core_events, version=EVENTS_API)
-        match action.verb:
+        match verb:
             case "watch":
                 return await self.watching.serve(request, info, form)
             case "get":

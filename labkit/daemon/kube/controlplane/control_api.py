@@ -25,7 +25,6 @@ from labkit.cluster.kube.conditions import is_condition_true
 from labkit.cluster.kube.kubelet.hollow import HOLLOW_LABEL, hollow_node
 from labkit.cluster.kube.pods import is_built_in
 from labkit.cluster.kube.scheduler.controller import explain_scheduling
-from labkit.cluster.kube.version import VERSION
 from labkit.daemon.http.call import Call
 from labkit.daemon.http.routing import build_app, get, post
 from labkit.daemon.kube.apiserver.cluster import Cluster
@@ -33,6 +32,7 @@ from labkit.daemon.kube.controlplane.kubelet_endpoints import json_handler
 from labkit.daemon.kube.controlplane.node_updates import address_of
 from labkit.kubeapi.errors import StoreTimeoutError
 from labkit.kubeapi.timestamps import stamp
+from labkit.kubeapi.version import VERSION
 
 __all__ = ["Certify", "ControlApi", "cluster_status", "history_response", "scheduling_response"]
 

@@ -9,6 +9,8 @@ from __future__ import annotations
 import asyncio
 import struct
 
+from labkit.kubeapi.version import PROBE_USER_AGENT
+
 __all__ = ["check_health"]
 
 _PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
@@ -31,7 +33,7 @@ def _request(authority: str, service: str) -> bytes:
         ":authority": authority,
         "content-type": "application/grpc",
         "te": "trailers",
-        "user-agent": "kube-probe/1.31",
+        "user-agent": PROBE_USER_AGENT,
     }
     # HPACK literals without indexing (RFC 7541, 6.2.2). Every length fits in seven bits.
     block = b"".join(

@@ -25,7 +25,6 @@ from labkit.cluster.kube.kubelet.actions import Evicted, RecordEvent
 from labkit.cluster.kube.kubelet.pod_worker import PodLifecycle
 from labkit.cluster.kube.network_policy import PodPolicyGroup, from_json
 from labkit.cluster.kube.system_pods import COREFILE_KEY
-from labkit.cluster.kube.version import VERSION
 from labkit.daemon.kube.kubelet.eviction import NodePressure
 from labkit.daemon.kube.kubelet.node_context import NodeContext
 from labkit.daemon.kube.kubelet.node_status import architecture, node_status
@@ -40,6 +39,7 @@ from labkit.daemon.workloads.images import Images
 from labkit.daemon.workloads.runtime import Workloads
 from labkit.host.isolation.spec import HostNamespaces
 from labkit.host.network.dns.server import Forwarder
+from labkit.kubeapi.version import VERSION
 
 if TYPE_CHECKING:
     from labkit.host.engine.engine import Engine

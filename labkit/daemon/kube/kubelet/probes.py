@@ -15,6 +15,7 @@ from labkit.base.errors import LabkitError
 from labkit.base.types import Json
 from labkit.daemon.kube.kubelet.grpc_health import check_health
 from labkit.daemon.kube.kubelet.node_context import NodeContext
+from labkit.kubeapi.version import PROBE_USER_AGENT
 
 __all__ = [
     "Connect",
@@ -137,7 +138,7 @@ def _tls(scheme: str, address: str) -> dict[str, Any]:
 
 
 def _request(address: str, port: int, path: str, http_get: Json) -> bytes:
-    fields = {"Host": f"{address}:{port}", "User-Agent": "kube-probe/1.31", "Accept": "*/*"}
+    fields = {"Host": f"{address}:{port}", "User-Agent": PROBE_USER_AGENT, "Accept": "*/*"}
     for item in http_get.get("httpHeaders") or ():
         fields[item["name"]] = item["value"]
     lines = [f"GET {path} HTTP/1.1", *(f"{name}: {text}" for name, text in fields.items())]

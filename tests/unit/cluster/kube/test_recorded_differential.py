@@ -1,4 +1,4 @@
-"""The answers to mutated manifests and kubectl lines, against those of Kubernetes 1.31.4.
+"""The answers to mutated manifests and kubectl lines, against those of Kubernetes 1.34.
 
 tests/differential/kubernetes shows what differs, and records the answers again. A row that begins
 with `=` was equal when it was recorded, and must stay so; of the others only the verdict counts.

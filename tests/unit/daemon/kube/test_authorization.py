@@ -293,6 +293,8 @@ async def populate(api):
 
 
 DEBUGGER = {"spec": {"ephemeralContainers": [{"name": "debug", "image": "busybox"}]}}
+RESIZE_POLICY = [{"resourceName": "cpu", "restartPolicy": "RestartContainer"}]
+RESIZED = {"spec": {"containers": [{**POD_SPEC["containers"][0], "resizePolicy": RESIZE_POLICY}]}}
 APPROVAL = {"status": {"conditions": [{"type": "Approved", "status": "True"}]}}
 CONFIG = {"apiVersion": "v1", "kind": "ConfigMap", "data": {"a": "b"}}
 WRITES = [
@@ -314,6 +316,7 @@ WRITES = [
             (f"{DEPLOYMENT}/scale", {"spec": {"replicas": 3}}),
             (f"{DEPLOYMENT}/status", {"status": {"replicas": 3}}),
             (f"{CORE}/pods/web/ephemeralcontainers", DEBUGGER),
+            (f"{CORE}/pods/web/resize", RESIZED),
             (f"{CSRS}/web/approval", APPROVAL),
         )
     ),

@@ -11,6 +11,7 @@ from labkit.cluster.kube.apiserver.admission.pod_security_standards import Viola
 from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
 from labkit.cluster.kube.apiserver.validation.warnings import POD_SPEC_PATHS
 from labkit.kubeapi import errors
+from labkit.kubeapi.version import MINOR
 
 __all__ = ["check_security_labels", "enforce_pod_security", "pod_security_warnings"]
 
@@ -19,7 +20,6 @@ _PREFIX = "pod-security.kubernetes.io/"
 _MODES = ("enforce", "audit", "warn")
 _LEVELS = ("privileged", "baseline", "restricted")
 _VERSION = re.compile(r"latest|v1\.(0|[1-9][0-9]{0,8})")
-_LATEST_MINOR = 31
 
 
 class _Policy(NamedTuple):
@@ -31,7 +31,7 @@ class _Policy(NamedTuple):
 
     def violations(self, pod: Json) -> list[Violation]:
         minor = self.version.partition(".")[2]
-        return violations_of(pod, self.level, int(minor) if minor else _LATEST_MINOR)
+        return violations_of(pod, self.level, int(minor) if minor else MINOR)
 
 
 def _labels_of(obj: Json | None) -> Json:

@@ -10,6 +10,7 @@ from labkit.base.types import Json
 __all__ = ["Violation", "violations_of"]
 
 _APPARMOR_ANNOTATION = "container.apparmor.security.beta.kubernetes.io/"
+_PROBES = ("livenessProbe", "readinessProbe", "startupProbe")
 _CONFINED = ("RuntimeDefault", "Localhost")
 _DEFAULT_CAPABILITIES = (
     "AUDIT_WRITE", "CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "KILL", "MKNOD", "NET_BIND_SERVICE",
@@ -27,10 +28,12 @@ _SAFE_SYSCTLS = {
     "net.ipv4.tcp_keepalive_intvl": 29,
     "net.ipv4.tcp_keepalive_probes": 29,
     "net.ipv4.tcp_keepalive_time": 29,
+    "net.ipv4.tcp_rmem": 32,
+    "net.ipv4.tcp_wmem": 32,
 }
 """The allowed sysctls, each with the minor version of Kubernetes that added it."""
 _RESTRICTED_VOLUMES = (
-    "configMap", "csi", "downwardAPI", "emptyDir", "ephemeral", "persistentVolumeClaim",
+    "configMap", "csi", "downwardAPI", "emptyDir", "ephemeral", "image", "persistentVolumeClaim",
     "projected", "secret",
 )  # fmt: skip
 
@@ -59,6 +62,7 @@ def violations_of(pod: Json, level: str, minor: int) -> list[Violation]:
         (True, checks.host_namespaces()),
         (since < 0, checks.host_paths()),
         (True, checks.host_ports()),
+        (minor >= 34, checks.probe_hosts()),
         (True, checks.privileged()),
         (True, checks.selinux()),
         (since < 19 <= minor, checks.seccomp(is_required=False)),
@@ -188,6 +192,23 @@ class _PodChecks:
             users = _uses("container", list(dict(used)))
             ports = sorted({port for _, port in used})
             yield Violation("hostPort", f"{users} {_plural('hostPort', ports)} {', '.join(ports)}")
+
+    def probe_hosts(self) -> Iterator[Violation]:
+        used = [
+            (container.get("name", ""), host)
+            for container in self._containers
+            for handler in (
+                *map(container.get, _PROBES),
+                *(container.get("lifecycle") or {}).values(),
+            )
+            for action in ("httpGet", "tcpSocket")
+            if (host := ((handler or {}).get(action) or {}).get("host"))
+        ]
+        if used:
+            reason, hosts = "probe or lifecycle host", sorted({host for _, host in used})
+            yield Violation(
+                reason, f"{_uses('container', sorted(dict(used)))} {_named(reason, hosts)}"
+            )
 
     def privileged(self) -> Iterator[Violation]:
         if setters := self._containers_where(lambda context: context.get("privileged")):

@@ -19,7 +19,6 @@ GetLatest: TypeAlias = Callable[[str], Mapping[str, Any] | None]
 
 TOKEN_MOUNT_PATH = "/var/run/secrets/kubernetes.io/serviceaccount"  # noqa: S105  a path
 _DEFAULT_TOLERATION_S = 300
-_APPARMOR_NAMES = {"RuntimeDefault": "runtime/default", "Unconfined": "unconfined"}
 _NODE_FAILURE_TAINTS = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")
 
 
@@ -45,22 +44,7 @@ def admit_pod(
                 "message": "Scheduling is blocked due to non-empty scheduling gates",
             }
         ]
-    if annotations := _apparmor_annotations(spec):
-        annotations |= value["metadata"].get("annotations") or {}
-        value = {**value, "metadata": {**value["metadata"], "annotations": annotations}}
     return {**value, "spec": spec, "status": {**status, **(value.get("status") or {})}}
-
-
-def _apparmor_annotations(spec: JsonDict) -> dict[str, str]:
-    """Return the AppArmor profiles as the annotations that 1.31 adds for older kubelets."""
-    annotations = {}
-    default = (spec.get("securityContext") or {}).get("appArmorProfile")
-    for container in (*spec.get("initContainers", ()), *spec.get("containers", ())):
-        if profile := (container.get("securityContext") or {}).get("appArmorProfile", default):
-            localhost = f"localhost/{profile.get('localhostProfile')}"
-            key = f"container.apparmor.security.beta.kubernetes.io/{container['name']}"
-            annotations[key] = _APPARMOR_NAMES.get(profile.get("type"), localhost)
-    return annotations
 
 
 def _add_default_tolerations(spec: JsonDict) -> None:

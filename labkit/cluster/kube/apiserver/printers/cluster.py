@@ -147,7 +147,7 @@ def _quota(quota: Json) -> list[Any]:
     for name, hard in sorted((status.get("hard") or {}).items()):
         text = f"{name}: {used.get(name, '0')}/{hard}"
         (limits if name.startswith("limits.") else requests).append(text)
-    return [name_of(quota), age(quota), ", ".join(requests), ", ".join(limits)]
+    return [name_of(quota), ", ".join(requests), ", ".join(limits), age(quota)]
 
 
 def _priority_class(priority_class: Json) -> list[Any]:
@@ -157,6 +157,7 @@ def _priority_class(priority_class: Json) -> list[Any]:
         priority_class.get("value", 0),
         is_default,
         age(priority_class),
+        priority_class.get("preemptionPolicy", ""),
     ]
 
 
@@ -181,7 +182,7 @@ ROWS = {
     "nodes": _node,
     "events": _event,
     "namespaces": lambda it: [name_of(it), status_of(it).get("phase", ""), age(it)],
-    "serviceaccounts": lambda it: [name_of(it), len(it.get("secrets") or ()), age(it)],
+    "serviceaccounts": lambda it: [name_of(it), age(it)],
     "secrets": lambda it: [name_of(it), it.get("type", ""), len(it.get("data") or ()), age(it)],
     "configmaps": lambda it: [
         name_of(it),

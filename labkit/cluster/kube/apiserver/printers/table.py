@@ -73,7 +73,7 @@ _COLUMNS = {
     "roles.rbac.authorization.k8s.io": _CREATED,
     "clusterroles.rbac.authorization.k8s.io": _CREATED,
     "customresourcedefinitions.apiextensions.k8s.io": _CREATED,
-    "serviceaccounts": "Name, Secrets, Age",
+    "serviceaccounts": "Name, Age",
     "secrets": "Name, Type, Data, Age",
     "configmaps": "Name, Data, Age",
     "services": "Name, Type, Cluster-IP, External-IP, Port(s), Age, Selector+",
@@ -93,8 +93,8 @@ _COLUMNS = {
     "certificatesigningrequests.certificates.k8s.io": "Name, Age, SignerName, Requestor, "
     "RequestedDuration, Condition",
     "leases.coordination.k8s.io": "Name, Holder, Age",
-    "resourcequotas": "Name, Age, Request, Limit",
-    "priorityclasses.scheduling.k8s.io": "Name, Value#, Global-Default?, Age",
+    "resourcequotas": "Name, Request, Limit, Age",
+    "priorityclasses.scheduling.k8s.io": "Name, Value#, Global-Default?, Age, PreemptionPolicy",
     "runtimeclasses.node.k8s.io": "Name, Handler, Age",
     "csidrivers.storage.k8s.io": "Name, AttachRequired?, PodInfoOnMount?, StorageCapacity?, "
     "TokenRequests, RequiresRepublish?, Modes, Age",

@@ -76,6 +76,9 @@ def prepare_for_update(
             before.get(section) != after.get(section)
             for section in (before.keys() | after.keys()) - _NOT_COUNTED
         )
+        if has_spec_changed and resource.name == "pods":  # a binding is not counted
+            unbound = ({**pod.get("spec", {}), "nodeName": ""} for pod in (before, after))
+            has_spec_changed = next(unbound) != next(unbound)
         if starts_deletion or has_spec_changed:
             metadata["generation"] = old.get("generation", 0) + 1
     result = {**after, "metadata": metadata}

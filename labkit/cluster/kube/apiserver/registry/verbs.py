@@ -27,6 +27,7 @@ from labkit.cluster.kube.apiserver.schema.objects import read, type_of_resource,
 from labkit.cluster.kube.apiserver.unimplemented import unimplemented_warnings
 from labkit.cluster.kube.apiserver.validation import validate
 from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
+from labkit.cluster.kube.apiserver.validation.resize import resize_errors, resized_spec
 from labkit.cluster.kube.apiserver.validation.warnings import warnings_for
 from labkit.cluster.kube.conditions import with_condition
 from labkit.kubeapi import errors, json_patch, strategic_merge
@@ -331,7 +332,7 @@ class Requests:
         if resource.name == "services":
             after = drop_stale_node_ports(current, after)
         before = current
-        if subresource == "ephemeralcontainers":  # only the ephemeral containers can have changed
+        if subresource in ("ephemeralcontainers", "resize"):  # the rest of the spec is unchanged
             before = {**current, "spec": after["spec"]}
         causes = validate(resource, after, before)
         if causes:
@@ -342,6 +343,8 @@ class Requests:
             with contextlib.suppress(DecodeError):
                 causes = validate(resource, after, with_defaults(resource, before))
             causes = [cause for cause in causes if cause not in tolerated]
+        if subresource == "resize" and not causes:
+            causes = resize_errors(after, current)
         if causes:
             raise errors.invalid(resource.kind, resource.group, name, causes)
         if not subresource:
@@ -500,6 +503,8 @@ def _restrict_to_subresource(
     if subresource == "ephemeralcontainers":
         added = (value.get("spec") or {}).get("ephemeralContainers") or []
         return {**current, "spec": {**current["spec"], "ephemeralContainers": added}}
+    if subresource == "resize":
+        return {**current, "spec": resized_spec(current["spec"], value.get("spec") or {})}
     if subresource in ("status", "approval"):
         result = {**current, "status": value.get("status") or {}}
         object_metadata = value["metadata"]

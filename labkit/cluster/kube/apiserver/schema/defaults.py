@@ -1,7 +1,7 @@
-"""The defaults of Kubernetes 1.31, by type.
+"""The defaults of Kubernetes, by type.
 
 Each function receives a struct that was just decoded and whose children are already defaulted.
-Alpha fields that are disabled in 1.31 are dropped, as kube-apiserver does.
+Fields behind a feature gate that is off by default are dropped, as kube-apiserver does.
 """
 
 from __future__ import annotations
@@ -35,13 +35,19 @@ def _static_defaults(values: Mapping[str, Any]) -> Defaulter:
 
 def _container(obj: JsonDict) -> None:
     _CONTAINER(obj)
-    obj.pop("resizePolicy", None)
     if "imagePullPolicy" not in obj:
-        image = obj.get("image", "")
-        last = image.rpartition("/")[2]
-        is_latest = "@" not in last and (":" not in last or last.endswith(":latest"))
-        is_latest = is_latest and _REPOSITORY.fullmatch(last.removesuffix(":latest")) is not None
-        obj["imagePullPolicy"] = "Always" if is_latest else "IfNotPresent"
+        obj["imagePullPolicy"] = _pull_policy(obj.get("image", ""))
+
+
+def _pull_policy(image: str) -> str:
+    last = image.rpartition("/")[2]
+    is_latest = "@" not in last and (":" not in last or last.endswith(":latest"))
+    is_latest = is_latest and _REPOSITORY.fullmatch(last.removesuffix(":latest")) is not None
+    return "Always" if is_latest else "IfNotPresent"
+
+
+def _image_volume(obj: JsonDict) -> None:
+    obj["pullPolicy"] = obj.get("pullPolicy") or _pull_policy(obj.get("reference", ""))
 
 
 _REPOSITORY = re.compile(r"[a-z0-9._-]+")
@@ -57,7 +63,7 @@ _CONTAINER = _static_defaults(
 def _pod_spec(obj: JsonDict) -> None:
     _POD_SPEC(obj)
     obj.pop("hostUsers", None)
-    obj["securityContext"].pop("supplementalGroupsPolicy", None)
+    obj.pop("schedulingGroup", None)
     if account := obj.get("serviceAccountName") or obj.get("serviceAccount"):
         obj["serviceAccountName"] = obj["serviceAccount"] = account  # a deprecated alias
 
@@ -342,6 +348,9 @@ _DEFAULTS: dict[str, Defaulter] = {
     "core.v1.PodSpec": _pod_spec,
     "core.v1.Pod": _pod,
     "core.v1.Volume": _volume,
+    "core.v1.ImageVolumeSource": _image_volume,
+    "core.v1.Lifecycle": lambda obj: obj.pop("stopSignal", None),
+    "core.v1.FileKeySelector": _static_defaults({"optional": False}),
     "core.v1.SecretVolumeSource": _FILES,
     "core.v1.ConfigMapVolumeSource": _FILES,
     "core.v1.DownwardAPIVolumeSource": _FILES,

@@ -27,6 +27,7 @@ _PACKAGES = {
     "networking.k8s.io": "networking",
     "node.k8s.io": "node",
     "rbac.authorization.k8s.io": "rbac",
+    "resource.k8s.io": "resource",
     "scheduling.k8s.io": "scheduling",
     "storage.k8s.io": "storage",
 }
@@ -37,6 +38,8 @@ def type_of_resource(resource: Resource, version: str = "") -> SchemaType:
     if resource.custom is not None:
         return ANY
     package = _PACKAGES.get(resource.group, resource.group)
+    if package == "flowcontrol":  # v1beta3, which 1.32 removed, has the fields of v1
+        version = resource.version
     return type_of(f"{package}.{version or resource.version}.{resource.kind}")
 
 

@@ -33,7 +33,14 @@ _ZERO_IS_UNSET = frozenset(
     {
         *("containerPort", "failureThreshold", "generation", "globalDefault", "hostIPC"),
         *("healthCheckNodePort", "hostNetwork", "hostPID", "hostPort", "initialDelaySeconds"),
-        *("minReadySeconds", "nodePort", "paused", "periodSeconds", "publishNotReadyAddresses"),
+        *(
+            "minReadySeconds",
+            "observedGeneration",
+            "nodePort",
+            "paused",
+            "periodSeconds",
+            "publishNotReadyAddresses",
+        ),
         *("readOnly", "stdin", "stdinOnce", "successThreshold", "timeoutSeconds", "tty"),
     }
 )
@@ -134,7 +141,7 @@ def _message(name: str, type_: SchemaType, data: bytes) -> dict[str, Any]:
     obj: dict[str, Any] = {}
     for number, value in _wire_fields(data):
         field_name = numbers.get(number)
-        if field_name is None:
+        if field_name is None or field_name == "managedFields":  # the server keeps its own
             continue
         if "." in field_name:
             obj |= _message(field_name, type_, _bytes(value))

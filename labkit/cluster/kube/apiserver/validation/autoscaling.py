@@ -29,6 +29,9 @@ def check_autoscaler(faults: FieldErrors, value: Json) -> None:
     for name in ("kind", "name"):
         if not target.get(name):
             at.required(f"scaleTargetRef.{name}")
+    api_version = target.get("apiVersion", "")
+    if not api_version.rpartition("/")[0] and target.get("kind") != "ReplicationController":
+        at.invalid("scaleTargetRef.apiVersion", api_version, "apiVersion must specify API group")
     for metric_at, metric in at.each("metrics", spec):
         _check_metric(metric_at, metric)
     for direction, rules in (spec.get("behavior") or {}).items():

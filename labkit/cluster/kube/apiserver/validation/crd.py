@@ -84,7 +84,7 @@ def _check_versions(faults: FieldErrors, spec: Json) -> None:
         at.check_format("name", version.get("name", ""), names.dns_label_1035)
         schema = (version.get("schema") or {}).get("openAPIV3Schema")
         if schema is None:
-            at.required("schema.openAPIV3Schema", "schemas are required")
+            at.required("schema.openAPIV3Schema")
         else:
             root = faults.at("validation") if is_shared("schema") else at.at("schema")
             root = root.at("openAPIV3Schema")

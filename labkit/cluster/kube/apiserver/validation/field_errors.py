@@ -26,37 +26,18 @@ class GoLiteral(str):
 
 
 def format_go_value(value: Any) -> str:
-    """Format a value in Go syntax, as kube-apiserver's messages do."""
-    if isinstance(value, GoLiteral) or value is None:
-        return "null" if value is None else str(value)
-    if isinstance(value, str):
-        return orjson.dumps(value).decode()
-    if isinstance(value, Mapping) and all(isinstance(item, str) for item in value.values()):
-        inside = ", ".join(
-            f"{format_go_value(name)}:{format_go_value(value[name])}" for name in sorted(value)
-        )
-        return f"map[string]string{{{inside}}}"
-    if isinstance(value, list) and all(isinstance(item, str) for item in value):
-        return f"[]string{{{', '.join(map(format_go_value, value))}}}"
-    return orjson.dumps(value).decode()
+    """Format a value as kube-apiserver's messages do: as JSON, with sorted keys."""
+    if isinstance(value, GoLiteral):
+        return str(value)
+    return orjson.dumps(value, option=orjson.OPT_SORT_KEYS).decode()
 
 
 def format_go_selector(selector: Mapping[str, Any]) -> GoLiteral:
-    """Format a LabelSelector as Go prints it."""
-    labels = format_go_value(selector["matchLabels"]) if selector.get("matchLabels") else ""
-    kind = "[]v1.LabelSelectorRequirement"
-    requirements = [
-        f"v1.LabelSelectorRequirement{{Key:{format_go_value(expression.get('key', ''))}, "
-        f"Operator:{format_go_value(expression.get('operator', ''))}, "
-        f"Values:{format_go_value(values) if values else '[]string(nil)'}}}"
-        for expression in selector.get("matchExpressions") or ()
-        for values in [expression.get("values")]
-    ]
-    expressions = f"{kind}{{{', '.join(requirements)}}}" if requirements else f"{kind}(nil)"
-    return GoLiteral(
-        f"v1.LabelSelector{{MatchLabels:{labels or 'map[string]string(nil)'}, "
-        f"MatchExpressions:{expressions}}}"
-    )
+    """Format a LabelSelector as JSON, in the order of its fields in Go."""
+    fields = {
+        name: selector[name] for name in ("matchLabels", "matchExpressions") if selector.get(name)
+    }
+    return GoLiteral(orjson.dumps(fields).decode())
 
 
 class FieldErrors:
@@ -146,5 +127,5 @@ class FieldErrors:
 
     def too_long(self, name: str, most: int) -> None:
         """Report that a value exceeds its size limit."""
-        text = f"Too long: must have at most {most} bytes"
+        text = f"Too long: may not be more than {most} bytes"
         self.found.append(Cause("FieldValueTooLong", text, self._at(name)))

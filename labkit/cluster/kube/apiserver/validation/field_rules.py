@@ -156,9 +156,9 @@ def _pod_spec(errors: FieldErrors, spec: Json) -> None:
     host_ports = set()
     for container_at, container in errors.each("containers", spec):
         for hook, handler in (container.get("lifecycle") or {}).items():
-            if "sleep" in handler and not 0 < (s := handler["sleep"].get("seconds", 0)) <= grace_s:
+            if "sleep" in handler and not 0 <= (s := handler["sleep"].get("seconds", 0)) <= grace_s:
                 limit = f"terminationGracePeriodSeconds ({grace_s})"
-                reason = f"must be greater than 0 and less than {limit}"
+                reason = f"must be non-negative and less than {limit}"
                 container_at.invalid(f"lifecycle.{hook}.sleep", s, reason)
         for at, port in container_at.each("ports", container):
             identity = f"{port.get('protocol')}/{port.get('hostIP', '')}/{port.get('hostPort')}"
@@ -231,7 +231,7 @@ def _host_or_wildcard(host: str) -> list[str]:
 
 
 def _search_domain(domain: str) -> list[str]:
-    return names.dns_subdomain(domain.removesuffix("."))
+    return [] if domain == "." else names.search_domain(domain.removesuffix("."))
 
 
 def _domain_prefixed_path(path: str) -> list[str]:
@@ -299,7 +299,7 @@ _RULES: Mapping[str, tuple[Rule, ...]] = {
     "core.v1.PodAffinityTerm": (_term_namespaces,),
     "core.v1.PodDNSConfig": (_format("searches", _search_domain), _dns_options),
     "core.v1.PodOS": (
-        _required("name", "cannot be empty"),
+        _required("name"),
         lambda errors, os: errors.one_of("", os.get("name") or None, ("linux", "windows")),
     ),
     "core.v1.PodReadinessGate": (
@@ -347,7 +347,7 @@ _RULES: Mapping[str, tuple[Rule, ...]] = {
         _required("controller"),
         _format("controller", _domain_prefixed_path),
     ),
-    "networking.v1.IngressServiceBackend": (_format("name", names.dns_label_1035),),
+    "networking.v1.IngressServiceBackend": (_format("name", names.dns_label),),
     "networking.v1.IngressSpec": (
         _format("ingressClassName", names.dns_subdomain, may_be_empty=False),
     ),
@@ -386,8 +386,6 @@ def _rules_of(type_: SchemaType) -> tuple[Rule, ...]:
 @cache
 def _struct_fields(type_: SchemaType) -> dict[str, SchemaType]:
     """Return the fields that hold a struct or a list of them, with the type of that struct."""
-    if type_.name == "apps.v1.StatefulSetSpec":  # its templates are checked when pods are created
-        return {"ordinals": type_.fields["ordinals"].type}
     types = {
         name: field.type.of if field.type.kind == "list" else field.type
         for name, field in type_.fields.items()

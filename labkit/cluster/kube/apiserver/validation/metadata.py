@@ -15,7 +15,7 @@ __all__ = ["check_labels", "check_metadata", "check_requirement", "check_selecto
 _ANNOTATIONS_BYTES_MAX = 256 * 1024
 _NAMES: Mapping[str, names.FormatCheck] = {
     "namespaces": names.dns_label,
-    "services": names.dns_label_1035,
+    "services": names.dns_label,
     "poddisruptionbudgets.policy": names.path_segment,
     "statefulsets.apps": names.dns_label,
     "clusterroles.rbac.authorization.k8s.io": names.path_segment,

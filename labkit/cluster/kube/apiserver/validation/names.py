@@ -22,6 +22,7 @@ __all__ = [
     "port_name",
     "qualified",
     "routable_ip",
+    "search_domain",
 ]
 
 FormatCheck: TypeAlias = Callable[[str], list[str]]
@@ -33,7 +34,7 @@ _LABEL_1035 = "[a-z]([-a-z0-9]*[a-z0-9])?"
 _QUALIFIED = "([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]"
 _VALUE = f"({_QUALIFIED})?"
 _CONFIG_KEY = "[-._a-zA-Z0-9]+"
-_ENV = r"[-._a-zA-Z][-._a-zA-Z0-9]*"
+_SEARCH_LABEL = "_?[a-z0-9]([-_a-z0-9]*[a-z0-9])?"
 
 
 def _regex(pattern: str) -> Callable[[str], bool]:
@@ -102,14 +103,12 @@ config_key = _regex_check(
     "KEY_NAME",
     "key-name",
 )
-env_name = _regex_check(
-    "a valid environment variable name must consist of alphabetic characters, digits, '_', '-', or "
-    "'.', and must not start with a digit",
-    _ENV,
-    0,
-    "my.env-name",
-    "MY_ENV.NAME",
-    "MyEnvName1",
+search_domain = _regex_check(
+    "a lowercase RFC 1123 subdomain must consist of lower case alphanumeric characters, '_', '-' "
+    "or '.', and must start and end with an alphanumeric character",
+    rf"{_SEARCH_LABEL}(\.{_SEARCH_LABEL})*",
+    253,
+    "example.com",
 )
 http_header = _regex_check(
     "a valid HTTP header must consist of alphanumeric characters or '-'",
@@ -126,6 +125,14 @@ _name_part = _regex_check(
     "my.name",
     "123-abc",
 )
+
+
+def env_name(text: str) -> list[str]:
+    """Return the errors of the name of an environment variable."""
+    if re.fullmatch("[ -<>-~]+", text):
+        return []
+    allowed = "printable ASCII characters other than '='"
+    return [f"a valid environment variable name must consist only of {allowed}"]
 
 
 def qualified(text: str) -> list[str]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from labkit.base.types import Json
-from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors, GoLiteral
+from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
 
 __all__ = ["check_binding", "check_role"]
 
@@ -49,8 +49,9 @@ def check_binding(faults: FieldErrors, value: Json, before: Json | None) -> None
         if is_account and not subject.get("namespace") and value["kind"] != "RoleBinding":
             at.required("namespace")
     if before is not None and role != before.get("roleRef"):
-        fields = ", ".join(
-            f'{field}:"{role.get(name, "")}"'
-            for field, name in (("APIGroup", "apiGroup"), ("Kind", "kind"), ("Name", "name"))
-        )
-        faults.invalid("roleRef", GoLiteral(f"rbac.RoleRef{{{fields}}}"), "cannot change roleRef")
+        fields = {
+            "APIGroup": role.get("apiGroup"),
+            "Kind": role.get("kind"),
+            "Name": role.get("name"),
+        }
+        faults.invalid("roleRef", fields, "cannot change roleRef")

@@ -88,6 +88,9 @@ def check_node_selector(faults: FieldErrors, selector: Json) -> None:
         faults.required("nodeSelectorTerms", "must have at least one node selector term")
     for at, term in faults.each("nodeSelectorTerms", selector):
         _check_node_term(at, term)
+        for requirement_at, requirement in at.each("matchExpressions", term):
+            for value_at, value in requirement_at.each("values", requirement):
+                value_at.check_format("", value, names.label_value)
 
 
 def _check_node_term(faults: FieldErrors, term: Json) -> None:

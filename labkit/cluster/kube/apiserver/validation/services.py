@@ -5,7 +5,7 @@ from __future__ import annotations
 from labkit.base.types import Json
 from labkit.cluster.kube.apiserver.validation import names
 from labkit.cluster.kube.apiserver.validation.containers import PROTOCOLS, check_port
-from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors, GoLiteral
+from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
 from labkit.cluster.kube.apiserver.validation.metadata import check_labels
 
 __all__ = ["check_ingress", "check_service", "is_externally_accessible"]
@@ -51,9 +51,7 @@ def check_service(faults: FieldErrors, value: Json, before: Json | None) -> None
             port_at.forbidden("nodePort", f"may not be used when `type` is '{kind}'")
         number = port.get("port"), port.get("protocol")
         if number in numbers:
-            port_at.duplicate(
-                "", GoLiteral(f'core.ServicePort{{Port:{number[0]}, Protocol:"{number[1]}"}}')
-            )
+            port_at.duplicate("", {"Port": number[0], "Protocol": number[1]})
         numbers.add(number)
         if port.get("nodePort"):
             if (node_port := (port["nodePort"], port.get("protocol"))) in node_ports:
@@ -107,7 +105,7 @@ def check_ingress(faults: FieldErrors, value: Json) -> None:
     _check_load_balancer(faults, value)
     if not spec.get("rules") and not spec.get("defaultBackend"):
         why = "either `defaultBackend` or `rules` must be specified"
-        at.invalid("", GoLiteral("[]networking.IngressRule(nil)"), why)
+        at.invalid("", None, why)
     if "defaultBackend" in spec:
         _check_backend(at.at("defaultBackend"), spec["defaultBackend"])
     for position, rule in enumerate(spec.get("rules") or ()):

@@ -8,8 +8,23 @@ from labkit.base.types import Json
 from labkit.cluster.kube.apiserver.resources import Resource
 from labkit.kubeapi.quantity import exact
 
-__all__ = ["POD_SPEC_PATHS", "warnings_for"]
+__all__ = ["API_DEPRECATIONS", "POD_SPEC_PATHS", "warnings_for"]
 
+API_DEPRECATIONS = {
+    ("componentstatuses", "v1"): "v1 ComponentStatus is deprecated in v1.19+",
+    (
+        "endpoints",
+        "v1",
+    ): "v1 Endpoints is deprecated in v1.33+; use discovery.k8s.io/v1 EndpointSlice",
+} | {
+    (
+        f"{kind.lower()}s.flowcontrol.apiserver.k8s.io",
+        "v1beta3",
+    ): f"flowcontrol.apiserver.k8s.io/v1beta3 {kind} is deprecated in v1.29+, unavailable in "
+    f"v1.32+; use flowcontrol.apiserver.k8s.io/v1 {kind}"
+    for kind in ("FlowSchema", "PriorityLevelConfiguration")
+}
+"""The warning that every request for a deprecated API gets, by resource and version."""
 POD_SPEC_PATHS = {
     "pods": "spec",
     "podtemplates": "template.spec",
@@ -30,7 +45,7 @@ _DEPRECATED_NODE_LABELS = {
 _DEPRECATED_VOLUMES = {
     "cephfs": "deprecated in v1.28, non-functional in v1.31+",
     "flocker": "deprecated in v1.22, non-functional in v1.25+",
-    "gitRepo": "deprecated in v1.11",
+    "gitRepo": "deprecated in v1.11, and disabled by default in v1.33+",
     "glusterfs": "deprecated in v1.25, non-functional in v1.26+",
     "photonPersistentDisk": "deprecated in v1.11, non-functional in v1.16+",
     "quobyte": "deprecated in v1.22, non-functional in v1.25+",
@@ -60,10 +75,7 @@ def warnings_for(resource: Resource, obj: Json) -> Iterator[str]:
             advice = 'use "storageClassName" attribute instead'
             yield f"metadata.annotations[{_CLASS_ANNOTATION}]: deprecated since v1.8; {advice}"
     elif resource.name == "services":
-        if spec.get("type") == "ExternalName" and spec.get("externalIPs"):
-            yield 'spec.externalIPs is ignored when spec.type is "ExternalName"'
-        elif spec.get("type") != "ExternalName" and spec.get("externalName"):
-            yield 'spec.externalName is ignored when spec.type is not "ExternalName"'
+        yield from _service_warnings(metadata, spec)
     elif resource.name == "ingresses.networking.k8s.io":
         annotation = "kubernetes.io/ingress.class"
         if annotation in (metadata.get("annotations") or {}) and "ingressClassName" not in spec:
@@ -78,6 +90,27 @@ def warnings_for(resource: Resource, obj: Json) -> Iterator[str]:
                     f'metadata.finalizers: "{name}": prefer a domain-qualified finalizer name to '
                     "avoid accidental conflicts with other finalizer writers"
                 )
+
+
+def _service_warnings(metadata: Json, spec: Json) -> Iterator[str]:
+    hints = "service.kubernetes.io/topology-aware-hints"
+    if hints in (metadata.get("annotations") or ()):
+        advice = "please use service.kubernetes.io/topology-mode instead"
+        yield f"annotation {hints} is deprecated, {advice}"
+    if spec.get("type") == "ClusterIP" and spec.get("clusterIP") == "None":
+        for field in ("loadBalancerIP", "externalIPs"):
+            if spec.get(field):
+                yield f"spec.{field} is ignored for headless services"
+        if spec.get("sessionAffinity", "None") != "None":
+            yield "spec.SessionAffinity is ignored for headless services"
+    elif spec.get("externalIPs") and spec.get("type") == "ExternalName":
+        yield 'spec.externalIPs is ignored when spec.type is "ExternalName"'
+    elif spec.get("externalIPs"):
+        yield "spec.externalIPs is deprecated and may no longer be implemented in some clusters"
+    if spec.get("type") != "ExternalName" and spec.get("externalName"):
+        yield 'spec.externalName is ignored when spec.type is not "ExternalName"'
+    if spec.get("trafficDistribution") == "PreferClose":
+        yield 'spec.trafficDistribution: "PreferClose" is deprecated; use "PreferSameZone"'
 
 
 def _pod_warnings(spec: Json, spec_path: str) -> Iterator[str]:

@@ -10,13 +10,12 @@ from labkit.cluster.kube import cron
 from labkit.cluster.kube.apiserver.validation import names
 from labkit.cluster.kube.apiserver.validation.field_errors import (
     FieldErrors,
-    GoLiteral,
     format_go_selector,
-    format_go_value,
 )
 from labkit.cluster.kube.apiserver.validation.job_policies import check_job_policies
 from labkit.cluster.kube.apiserver.validation.metadata import check_labels, check_selector
 from labkit.cluster.kube.apiserver.validation.pods import check_pod_spec
+from labkit.cluster.kube.apiserver.validation.storage import check_claim
 from labkit.cluster.kube.selectors import matches
 
 __all__ = [
@@ -32,7 +31,6 @@ __all__ = [
 _IMMUTABLE = "field is immutable"
 _JOB_NAME_LABEL = "batch.kubernetes.io/job-name"
 _MISMATCH = "`selector` does not match template `labels`"
-_NO_LABELS = GoLiteral("map[string]string(nil)")
 _MUTABLE_STATEFUL_SET_FIELDS = frozenset(
     {
         "minReadySeconds",
@@ -74,7 +72,7 @@ def check_set(faults: FieldErrors, value: Json, before: Json | None) -> None:
         if kind != "DaemonSet":
             at.required("selector")
         labels = ((spec.get("template") or {}).get("metadata") or {}).get("labels")
-        at.invalid("template.metadata.labels", labels or _NO_LABELS, _MISMATCH)
+        at.invalid("template.metadata.labels", labels or None, _MISMATCH)
     elif not selector.get("matchLabels") and not selector.get("matchExpressions"):
         why = f"empty selector is invalid for {_NAMES[kind]}"
         at.invalid("selector", format_go_selector(selector), why)
@@ -83,7 +81,7 @@ def check_set(faults: FieldErrors, value: Json, before: Json | None) -> None:
         check_selector(at.at("selector"), selector)
         if len(at.found) > error_count and kind in ("Deployment", "ReplicaSet"):
             at.invalid("selector", format_go_selector(selector), "invalid label selector")
-    _check_template(at, spec, selector, ("Always",), is_late=kind == "StatefulSet")
+    _check_template(at, spec, selector, ("Always",))
     if kind == "Deployment":
         _check_strategy(at, spec)
     elif strategy := spec.get("updateStrategy"):
@@ -97,6 +95,9 @@ def check_set(faults: FieldErrors, value: Json, before: Json | None) -> None:
     for claim_at, claim in at.each("volumeClaimTemplates", spec):
         if not (claim.get("metadata") or {}).get("name"):
             claim_at.required("metadata.name")
+        check_claim(claim_at, claim, None)
+    if spec.get("serviceName"):
+        at.check_format("serviceName", spec["serviceName"], names.dns_label)
     policy = spec.get("persistentVolumeClaimRetentionPolicy") or {}
     for field in ("whenDeleted", "whenScaled"):
         if policy.get(field) not in (None, "Retain", "Delete"):
@@ -114,8 +115,8 @@ def check_set(faults: FieldErrors, value: Json, before: Json | None) -> None:
             at.forbidden(
                 "",
                 "updates to statefulset spec for fields other than 'replicas', 'ordinals', "
-                "'template', 'updateStrategy', 'persistentVolumeClaimRetentionPolicy' and "
-                "'minReadySeconds' are forbidden",
+                "'template', 'updateStrategy', 'revisionHistoryLimit', "
+                "'persistentVolumeClaimRetentionPolicy' and 'minReadySeconds' are forbidden",
             )
     elif selector is not None and selector != old.get("selector"):
         at.invalid("selector", format_go_selector(selector), _IMMUTABLE)
@@ -138,7 +139,7 @@ def _check_update_strategy(faults: FieldErrors, kind: str, strategy: Json) -> No
         has_unavailable = not _is_zero(limits.get("maxUnavailable", 1))
         if has_surge and has_unavailable:
             reason = "may not be set when maxUnavailable is non-zero"
-            at.invalid("maxSurge", _go_int_or_string(limits["maxSurge"]), reason)
+            at.invalid("maxSurge", limits["maxSurge"], reason)
         elif not has_surge and not has_unavailable:
             at.required("maxUnavailable", "cannot be 0 when maxSurge is 0")
 
@@ -158,7 +159,7 @@ def check_replication_controller(faults: FieldErrors, value: Json) -> None:
         _check_template(at, spec, None, ("Always",))
         labels = (spec["template"].get("metadata") or {}).get("labels") or {}
         if not matches({"matchLabels": spec.get("selector") or {}}, labels):
-            at.invalid("template.metadata.labels", labels or _NO_LABELS, _MISMATCH)
+            at.invalid("template.metadata.labels", labels or None, _MISMATCH)
     else:
         at.required("template")
 
@@ -173,13 +174,8 @@ def _check_template(
     spec: Json,
     selector: Json | None,
     policies: tuple[str, ...],
-    is_late: bool = False,
 ) -> None:
-    """Validate a pod template.
-
-    With `is_late`, the pod spec is validated only when pods are created. A StatefulSet needs this,
-    because its claim templates add volumes.
-    """
+    """Validate a pod template, with the volumes that a StatefulSet's claim templates add."""
     template = spec.get("template") or {}
     metadata = template.get("metadata") or {}
     at = faults.at("template")
@@ -188,11 +184,21 @@ def _check_template(
     if selector and any(selector.values()) and not selector_errors.found:
         labels = metadata.get("labels") or {}
         if not matches(selector, labels):
-            at.invalid("metadata.labels", labels or _NO_LABELS, _MISMATCH)
+            at.invalid("metadata.labels", labels or None, _MISMATCH)
     check_labels(at, "labels", metadata.get("labels"))  # the path that Kubernetes reports
     pod = template.get("spec") or {}
-    if not is_late:
-        check_pod_spec(at.at("spec"), pod)
+    if claims := spec.get("volumeClaimTemplates"):
+        claim_names = dict.fromkeys((claim.get("metadata") or {}).get("name") for claim in claims)
+        volumes = [
+            volume for volume in pod.get("volumes") or () if volume.get("name") not in claim_names
+        ]
+        volumes += [
+            {"name": name, "persistentVolumeClaim": {"claimName": name}}
+            for name in claim_names
+            if name
+        ]
+        pod = {**pod, "volumes": volumes}
+    check_pod_spec(at.at("spec"), pod)
     policy = pod.get("restartPolicy", "Always")
     if policy == "Always" and policy not in policies:  # the default, so it was probably left out
         at.required("spec.restartPolicy", 'valid values: "OnFailure", "Never"')
@@ -213,9 +219,7 @@ def _check_strategy(faults: FieldErrors, spec: Json) -> None:
             _check_int_or_percent(at.at("rollingUpdate"), name, limits.get(name))
         if all(_is_zero(limits.get(field)) for field in ("maxUnavailable", "maxSurge")):
             why = "may not be 0 when `maxSurge` is 0"
-            at.invalid(
-                "rollingUpdate.maxUnavailable", _go_int_or_string(limits["maxUnavailable"]), why
-            )
+            at.invalid("rollingUpdate.maxUnavailable", limits["maxUnavailable"], why)
     deadline = spec.get("progressDeadlineSeconds")
     if deadline is not None:
         faults.check_minimum("progressDeadlineSeconds", deadline)
@@ -231,15 +235,9 @@ def _check_int_or_percent(faults: FieldErrors, name: str, value: Any) -> None:
     elif isinstance(value, str) and re.fullmatch("[0-9]+%", value) is None:
         why = "a valid percent string must be a numeric string followed by an ending '%' (e.g. '1%'"
         why += ",  or '93%', regex used for validation is '[0-9]+%')"
-        faults.invalid(name, _go_int_or_string(value), why)
+        faults.invalid(name, value, why)
     elif isinstance(value, str) and name != "maxSurge" and float(value[:-1]) > 100:
-        faults.invalid(name, _go_int_or_string(value), "must not be greater than 100%")
-
-
-def _go_int_or_string(value: int | str) -> GoLiteral:
-    fields = (1, 0, value) if isinstance(value, str) else (0, value, "")
-    text = "intstr.IntOrString{{Type:{}, IntVal:{}, StrVal:{}}}"
-    return GoLiteral(text.format(*map(format_go_value, fields)))
+        faults.invalid(name, value, "must not be greater than 100%")
 
 
 def check_job(faults: FieldErrors, value: Json, before: Json | None) -> None:
@@ -272,7 +270,7 @@ def _check_new_job(errors: FieldErrors, name: str, spec: Json) -> None:
             errors.required("spec.selector")
         labels = ((spec.get("template") or {}).get("metadata") or {}).get("labels")
         if not matches(selector, labels):
-            errors.invalid("spec.template.metadata.labels", labels or _NO_LABELS, _MISMATCH)
+            errors.invalid("spec.template.metadata.labels", labels or None, _MISMATCH)
     is_indexed = spec.get("completionMode") == "Indexed" and spec.get("completions", 0) > 0
     if is_indexed and names.dns_label(hostname := f"{name}-{spec['completions'] - 1}"):
         reason = f"will not able to create pod with invalid DNS label: {hostname}"

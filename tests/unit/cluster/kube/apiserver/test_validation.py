@@ -44,18 +44,22 @@ def put(value, path, new):
 
 
 def test_fields_that_this_version_has_switched_off_are_dropped():
-    policy = [{"resourceName": "cpu", "restartPolicy": "NotRequired"}]
     pods = CATALOG.get("pods")
-    parsed = read(pods, put(POD, "spec.containers.0.resizePolicy", policy))[0]
-    assert "resizePolicy" not in parsed["spec"]["containers"][0]
+    parsed = read(pods, put(POD, "spec.containers.0.lifecycle", {"stopSignal": "SIGINT"}))[0]
+    assert parsed["spec"]["containers"][0]["lifecycle"] == {}
 
 
-def test_the_pods_of_a_stateful_set_are_checked_when_they_are_made():
+def test_a_stateful_sets_template_is_checked_with_the_volumes_of_its_claims():
     broken = put(DEPLOYMENT, "spec.template.spec.containers", None)
-    assert field_errors("deployments.apps", broken) == [
+    assert field_errors("statefulsets.apps", broken) == [
         "spec.template.spec.containers: Required value"
     ]
-    assert field_errors("statefulsets.apps", put(broken, "spec.serviceName", "web")) == []
+    mounts = [{"name": "data", "mountPath": "/data"}]
+    mounting = put(DEPLOYMENT, "spec.template.spec.containers.0.volumeMounts", mounts)
+    assert len(field_errors("statefulsets.apps", mounting)) == 1
+    spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+    claims = [{"metadata": {"name": "data"}, "spec": spec}]
+    assert not field_errors("statefulsets.apps", put(mounting, "spec.volumeClaimTemplates", claims))
 
 
 def test_a_wrong_type_is_reported_with_its_field():
@@ -130,7 +134,7 @@ def test_a_selector_fits_its_template_and_stays():
         "deployments.apps", put(DEPLOYMENT, "spec.selector.matchLabels.app", "x")
     ) == [
         (
-            'spec.template.metadata.labels: Invalid value: map[string]string{"app":"web"}: '
+            'spec.template.metadata.labels: Invalid value: {"app":"web"}: '
             "`selector` does not match template `labels`"
         )
     ]
@@ -140,10 +144,7 @@ def test_a_selector_fits_its_template_and_stays():
         "x",
     )
     assert field_errors("deployments.apps", other, DEPLOYMENT) == [
-        (
-            'spec.selector: Invalid value: v1.LabelSelector{MatchLabels:map[string]string{"app":"x"'
-            "}, MatchExpressions:[]v1.LabelSelectorRequirement(nil)}: field is immutable"
-        )
+        'spec.selector: Invalid value: {"matchLabels":{"app":"x"}}: field is immutable'
     ]
 
 
@@ -157,7 +158,7 @@ def test_a_running_pod_changes_its_image_and_little_else():
 def test_names_of_services_are_stricter():
     (error,) = field_errors("services", put(SERVICE, "metadata.name", "nginx-NodePort"))
     assert error.startswith(
-        'metadata.name: Invalid value: "nginx-NodePort": a DNS-1035 label must consist of'
+        'metadata.name: Invalid value: "nginx-NodePort": a lowercase RFC 1123 label must consist of'
     )
     two = put(SERVICE, "spec.ports", [{"port": 80}, {"port": 81}])
     assert field_errors("services", two) == [

@@ -1,5 +1,5 @@
 # Each case sets one field of a base manifest. Its answer is the errors or warnings of
-# kube-apiserver 1.31.4 for a dry run, with `...` where the server prints a Go struct.
+# kube-apiserver for a dry run, with `...` where the server prints a Go struct.
 bases:
   pod: {apiVersion: v1, kind: Pod, spec: {containers: [&c {name: c, image: busybox}]}}
   deployment: {apiVersion: apps/v1, kind: Deployment, spec: &set {selector: {matchLabels: {a: b}}, template: &t {metadata: {labels: {a: b}}, spec: {containers: [*c]}}}}
@@ -9,7 +9,7 @@ bases:
   podtemplate: {apiVersion: v1, kind: PodTemplate, template: *t}
   job: {apiVersion: batch/v1, kind: Job, spec: &job {template: {spec: {restartPolicy: Never, containers: [*c]}}}}
   cronjob: {apiVersion: batch/v1, kind: CronJob, spec: {schedule: "0 1 * * *", jobTemplate: {spec: *job}}}
-  hpa: {apiVersion: autoscaling/v2, kind: HorizontalPodAutoscaler, spec: {maxReplicas: 3, scaleTargetRef: {kind: Deployment, name: a}}}
+  hpa: {apiVersion: autoscaling/v2, kind: HorizontalPodAutoscaler, spec: {maxReplicas: 3, scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: a}}}
   limits: {apiVersion: v1, kind: LimitRange}
   quota: {apiVersion: v1, kind: ResourceQuota}
   claim: {apiVersion: v1, kind: PersistentVolumeClaim, spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}
@@ -119,7 +119,7 @@ cases:
   - 'spec.securityContext.runAsUser: Invalid value: -1: must be between 0 and 2147483647, inclusive'
 - change: [rc, spec.selector, {a: c}]
   answer:
-  - 'spec.template.metadata.labels: Invalid value: map[string]string{"a":"b"}: `selector` does not match template `labels`'
+  - 'spec.template.metadata.labels: Invalid value: {"a":"b"}: `selector` does not match template `labels`'
 - change: [rc, spec.replicas, -1]
   answer:
   - 'spec.replicas: Invalid value: -1: must be greater than or equal to 0'

@@ -1,0 +1,10 @@
+"""The release of Kubernetes that the built-in control plane follows.
+
+CONTRIBUTING.md says how to raise it.
+"""
+
+__all__ = ["MINOR", "PROBE_USER_AGENT", "VERSION"]
+
+MINOR = 36
+VERSION = f"v1.{MINOR}.0"
+PROBE_USER_AGENT = f"kube-probe/1.{MINOR}"
