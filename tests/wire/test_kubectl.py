@@ -253,22 +253,22 @@ def something(cluster):
         subprocess.run(["kubectl", *args], env=cluster, check=True, capture_output=True, timeout=60)
 
 
-REWORDED = ("run x --image nginx --generator run-pod/v1", "scale deployment nope --replicas 2")
+SINCE_MINOR = {"scale deployment nope": 32, "autoscale ": 33}
+"""The minor version of kubectl from which lines with this start are answered as ours does."""
 
 
-def _is_1_31():
-    """Some installations choose the client that fits the server."""
-    if Path(os.path.realpath(shutil.which("kubectl"))).with_name("kubectl.1.31").exists():
-        return True
-    args = ["kubectl", "version", "--client"]
-    return "v1.31" in subprocess.run(args, capture_output=True, text=True, check=True).stdout
+def _client_minor(env):
+    args = ["kubectl", "version", "--client", "-o", "json"]
+    output = subprocess.run(args, env=env, capture_output=True, text=True, check=True).stdout
+    return int(json.loads(output)["clientVersion"]["minor"].rstrip("+"))
 
 
 @pytest.mark.usefixtures("something")
 @pytest.mark.parametrize("line", SAME)
 def test_our_client_says_what_kubectl_says(cluster, ours, line):
-    if line in REWORDED and not _is_1_31():
-        pytest.skip("kubectl 1.32 has other words for this")
+    for start, minor in SINCE_MINOR.items():
+        if line.startswith(start) and _client_minor(cluster) < minor:
+            pytest.skip(f"needs kubectl 1.{minor} or later")
     args = shlex.split(line)
     for _ in range(5):  # an age may turn from 9s to 10s between the two
         result = subprocess.run(

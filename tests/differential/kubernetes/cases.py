@@ -24,12 +24,16 @@ _STRICTER = re.compile(
     r"|^LimitRange/.* \.metadata(\.name)? (removed|:= (\{\}|\"\"))"  # gets a random name there
 )
 """The mutations that the lab refuses on purpose, as docs/differences.md says."""
+_NEWER = re.compile(
+    r"^create service \w+ 1 |--name=1\b"  # RelaxedServiceNameValidation (KEP-5311), on in 1.36
+)
+"""The cases whose verdict has changed since 1.34, the newest server to compare with."""
 _SEEDED_CASES = 3000
 
 
-def is_stricter(name: str) -> bool:
-    """Return whether the lab refuses a case on purpose."""
-    return _STRICTER.search(name) is not None
+def differs_on_purpose(name: str) -> bool:
+    """Return whether the lab's verdict on a case differs on purpose."""
+    return bool(_STRICTER.search(name) or _NEWER.search(name))
 
 
 def _replacements(value: Any) -> list[Any]:
@@ -79,7 +83,7 @@ def own_cases() -> dict[str, Any]:
         title = f"{manifest['kind']}/{manifest['metadata']['name']}"
         cases[title] = manifest
         cases.update((f"{title} {name}", mutated) for name, mutated in mutations(manifest))
-    return {name: manifest for name, manifest in cases.items() if not is_stricter(name)}
+    return {name: manifest for name, manifest in cases.items() if not differs_on_purpose(name)}
 
 
 def seeded_cases(cases: dict[str, Any], seed: int) -> dict[str, Any]:
@@ -89,7 +93,7 @@ def seeded_cases(cases: dict[str, Any], seed: int) -> dict[str, Any]:
         if mutated := list(mutations(manifest)):
             name, seeded_manifest = rng.choice(mutated)
             seeded[f"{title} {name}"] = seeded_manifest
-    return {name: manifest for name, manifest in seeded.items() if not is_stricter(name)}
+    return {name: manifest for name, manifest in seeded.items() if not differs_on_purpose(name)}
 
 
 def public_cases(directory: Path) -> dict[str, Any]:

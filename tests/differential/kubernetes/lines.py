@@ -15,7 +15,7 @@ from labkit.base.paths import LabPaths
 from labkit.commands import kubectl
 from labkit.commands.surface import BufferSurface
 from tests.differential.kubernetes.answers import stable
-from tests.differential.kubernetes.cases import is_stricter, mutations
+from tests.differential.kubernetes.cases import differs_on_purpose, mutations
 
 Client: TypeAlias = Callable[[list[str]], tuple[int, str, str]]
 """A kubectl for one server, which returns the exit code, the output and the error output."""
@@ -86,7 +86,7 @@ def line_cases(seed: int) -> list[str]:
             for replacement in ((), *zip(_mistakes(args[index])))
         ]
         cases += [shlex.join(args), *rng.sample(mutated, min(len(mutated), _MUTATIONS_PER_LINE))]
-    return [line for line in dict.fromkeys(cases) if not is_stricter(line)]
+    return [line for line in dict.fromkeys(cases) if not differs_on_purpose(line)]
 
 
 def answer_to_line(client: Client, line: str) -> dict[str, Any]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import time
 from typing import Any
 
@@ -81,6 +82,11 @@ def run(call: Call) -> int:
     if flags["port"]:
         fields["ports"] = [{"containerPort": parse_port(flags["port"])}]
     if flags["env"]:
+        for assignment in flags["env"]:
+            if not re.match("[-._a-zA-Z][-._a-zA-Z0-9]*=", assignment):
+                raise CommandError(
+                    f"error: invalid env: {assignment}", hint="write --env NAME=VALUE"
+                )
         pairs = (assignment.partition("=") for assignment in flags["env"])
         fields["env"] = [{"name": key, "value": text} for key, _, text in pairs]
     if flags["image-pull-policy"]:

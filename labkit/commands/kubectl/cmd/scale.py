@@ -43,7 +43,10 @@ def scale(call: Call) -> int:
     except KubeError as error:
         if error.code != 404:
             raise
-        objects = []
+        raise CommandError(
+            f"error: no objects passed to scale {error.said}",
+            hint="list the objects with %kubectl get",
+        ) from None
     if not objects:
         raise CommandError(
             "error: no objects passed to scale", hint="list the objects with %kubectl get"

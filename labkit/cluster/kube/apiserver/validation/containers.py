@@ -7,7 +7,7 @@ from typing import Any
 
 from labkit.base.types import Json
 from labkit.cluster.kube.apiserver.validation import names
-from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors, GoLiteral
+from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
 from labkit.kubeapi.quantity import InvalidQuantity, exact
 
 __all__ = ["check_containers", "check_port", "check_resource_name", "check_resources"]
@@ -207,7 +207,7 @@ def check_resource_name(errors: FieldErrors, name: str, user: str) -> None:
         reasons = reasons or ["must be a standard resource type or fully qualified"]
         reasons.append(f"must be a standard resource for {user}")
     for reason in reasons:
-        errors.invalid("", GoLiteral(name), reason)
+        errors.invalid("", name, reason)
 
 
 def _check_probe(faults: FieldErrors, probe: Json, kind: str) -> None:
