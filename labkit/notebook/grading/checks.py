@@ -5,7 +5,8 @@
         web = world.container("web")
         return expect(web.running, expected="running", found=web.state, look="docker ps -a")
 
-A check returns one Verdict, or yields several, which share its points by their weights. Asking
+A check returns one Verdict, or yields several, which share its points by their weights; `out_of`
+declares their total weight, so that those which it does not reach fail. Asking
 the world for something the student has not made fails the check with the message of `Missing`;
 any other exception is a bug in the check, reported to the grader and never charged to the
 student. A blank answer fails only its own verdict. Checks run outside the student's kernel.
@@ -13,9 +14,12 @@ student. A blank answer fails only its own verdict. Checks run outside the stude
 
 from __future__ import annotations
 
-import dis
+import ast
 import importlib.util
+import inspect
+import math
 import sys
+import textwrap
 import traceback
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
@@ -30,6 +34,7 @@ if TYPE_CHECKING:
     from labkit.notebook.grading.state.world import World
 
 __all__ = [
+    "HIDDEN_POINTS",
     "Check",
     "CheckResult",
     "Missing",
@@ -38,12 +43,17 @@ __all__ = [
     "check",
     "evaluate",
     "expect",
+    "hidden_points",
     "load_checks",
+    "total_weight",
 ]
 
 State = Literal["passed", "partial", "failed", "broken", "ungradable"]
 _MARK = "__labkit_check__"
 _MAX_TEXT = 2000
+_EPSILON = 1e-9
+HIDDEN_POINTS = "HIDDEN_POINTS"
+"""The variable in a released checks.py with the points of the checks that were removed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,7 +104,7 @@ class Check:
 
     `points` is its share of the exercise. `hints` help a student who fails it, from vague to
     explicit. `hidden` checks count but are never shown. `cell` is the grade_id of the solution cell
-    that reports quote (default: the function's name).
+    that reports quote (default: the function's name). `out_of` is the total weight of its verdicts.
     """
 
     name: str
@@ -104,6 +114,7 @@ class Check:
     hints: tuple[str, ...] = ()
     hidden: bool = False
     cell: str = ""
+    out_of: float | None = None
 
 
 @dataclass(slots=True)
@@ -128,15 +139,20 @@ def check(
     hint: str | Sequence[str] = (),
     hidden: bool = False,
     cell: str = "",
+    out_of: float | None = None,
 ) -> Callable[[_F], _F]:
     """Mark a function in a checks.py as a check. `Check` describes the parameters."""
     if points <= 0:
         raise InvalidParameter(f"the check {title!r} must be worth more than zero points")
+    if out_of is not None and not 0 < out_of < math.inf:
+        raise InvalidParameter(f"out_of of the check {title!r} must be a positive number")
     hints = (hint,) if isinstance(hint, str) else tuple(hint)
 
     def mark(function: _F) -> _F:
         name = function.__name__
-        definition = Check(name, function, title, float(points), hints, hidden, cell or name)
+        definition = Check(
+            name, function, title, float(points), hints, hidden, cell or name, out_of
+        )
         setattr(function, _MARK, definition)
         return function
 
@@ -166,6 +182,12 @@ def load_checks(folder: Path) -> tuple[Check, ...]:
             f"{folder.name}/checks.py defines no check", hint="mark one with @check"
         )
     return tuple(checks)
+
+
+def hidden_points(folder: Path) -> float:
+    """Return the points of an exercise's hidden checks, also if its release has removed them."""
+    removed = getattr(_load_module(folder / "checks.py"), HIDDEN_POINTS, 0)
+    return float(removed + sum(check.points for check in load_checks(folder) if check.hidden))
 
 
 def _load_module(path: Path) -> ModuleType:
@@ -209,8 +231,13 @@ def evaluate(one: Check, world: World) -> CheckResult:
             raise unanswered[0]
         if not verdicts:
             raise TypeError("the check yielded no verdict")
+        remaining = (one.out_of or 0) - _weight(verdicts)
+        if one.out_of and remaining < -_EPSILON:
+            raise TypeError(f"its verdicts weigh {_weight(verdicts):g}, but out_of is {one.out_of}")
+        if remaining > _EPSILON:
+            verdicts.append(Verdict(False, "the rest of this check", "not reached", "", remaining))
     except Missing as error:
-        verdicts.append(_unless_blank(_unreached(one, error, error)))
+        return _ended_early(one, verdicts, unanswered[0] if unanswered else error)
     except NotGradableHere as error:
         return CheckResult(one, "ungradable", 0.0, tuple(verdicts), error.message)
     except Unavailable as error:
@@ -219,29 +246,56 @@ def evaluate(one: Check, world: World) -> CheckResult:
     except Exception as error:  # noqa: BLE001 - a check is foreign code; its fault is reported, not hidden
         if not unanswered:
             return CheckResult(one, "broken", 0.0, tuple(verdicts), _describe_error(error))
-        verdicts.append(_unreached(one, unanswered[0], error))
+        return _ended_early(one, verdicts, unanswered[0])
     finally:
         UNANSWERED.reset(token)
     return _scored(one, tuple(verdicts))
 
 
-def _unreached(definition: Check, missing: Missing, error: Exception) -> Verdict:
-    """Return one failure for all the verdicts that `error` kept the check from yielding.
+def _ended_early(definition: Check, verdicts: list[Verdict], missing: Missing) -> CheckResult:
+    """Return the result of a check whose remaining verdicts fail because something is missing.
 
-    It weighs as much as the remaining `yield` statements. Otherwise the earlier verdicts would
-    share more of the points when an object is missing than when it is wrong.
+    If their weight is unknown, no partial credit is certain to be less than a wrong object earns.
     """
-    code = getattr(definition.function, "__code__", None)
-    remaining = 0
-    for frame, line in traceback.walk_tb(error.__traceback__):
-        if frame.f_code is code:
-            ends = {
-                step.positions.end_lineno or 0
-                for step in dis.get_instructions(frame.f_code)
-                if step.opname == "YIELD_VALUE" and step.positions
-            }
-            remaining = sum(end >= line for end in ends)
-    return Verdict(False, missing.expected, missing.found, missing.look, max(remaining, 1))
+    total = total_weight(definition)
+    remaining = (total or 0) - _weight(verdicts)
+    weight = remaining if remaining > _EPSILON else 1.0
+    failure = Verdict(False, missing.expected, missing.found, missing.look, weight)
+    if total is None:
+        return CheckResult(definition, "failed", 0.0, (*verdicts, failure))
+    return _scored(definition, (*verdicts, failure))
+
+
+def total_weight(definition: Check) -> float | None:
+    """Return the most that a check's verdicts can weigh, or None if it does not say.
+
+    Without `out_of`, a check says so only by spelling out each `yield expect(…)`, outside loops.
+    """
+    if definition.out_of is not None:
+        return definition.out_of
+    try:
+        tree = ast.parse(textwrap.dedent(inspect.getsource(definition.function)))
+    except (OSError, TypeError, SyntaxError):
+        return None
+    total = 0.0
+    for node in ast.walk(tree):
+        match node:
+            case ast.For() | ast.While() if any(isinstance(n, ast.Yield) for n in ast.walk(node)):
+                return None
+            case ast.Yield(ast.Call(ast.Name("expect"), keywords=keywords)):
+                weights = (k.value for k in keywords if k.arg in ("weight", None))
+                match next(weights, ast.Constant(1)):
+                    case ast.Constant(int(weight) | float(weight)):
+                        total += weight
+                    case _:
+                        return None
+            case ast.Yield() | ast.YieldFrom():
+                return None
+    return total or None
+
+
+def _weight(verdicts: Iterable[Verdict]) -> float:
+    return sum(verdict.weight for verdict in verdicts)
 
 
 def _scored(one: Check, verdicts: tuple[Verdict, ...]) -> CheckResult:
