@@ -36,6 +36,7 @@ from labkit.commands.grammar.dispatch import (
 from labkit.commands.grammar.flags import Validators
 from labkit.commands.grammar.tree import Command
 from labkit.commands.terminal import TerminalSurface
+from labkit.notebook.grading.authoring.seeds import with_seed_doubts
 from labkit.notebook.grading.dask_cluster import DaskCluster
 from labkit.notebook.grading.lms.matching import RosterIndex
 from labkit.notebook.grading.lms.roster import Roster, read_roster
@@ -215,6 +216,8 @@ def _grade(options: Options) -> int:
     submissions = find_submissions(submissions_dir, exercise)
     roster = _read_roster(options.roster, submissions) if options.roster else None
     directory = GradeDirectory(out)
+    if options.seeds_differ and (listed := roster or directory.roster):
+        submissions = with_seed_doubts(submissions, exercise, listed)
     read_marks(out)  # a damaged file is reported before the run, not after it
     if other := directory.store.other_exercise(exercise.name):
         suggested_out = f"{options.out}-{exercise.name}"

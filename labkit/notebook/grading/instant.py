@@ -19,7 +19,7 @@ from labkit.base.paths import LabPaths
 from labkit.notebook.common.answers import answers_for
 from labkit.notebook.common.style import as_code, with_style
 from labkit.notebook.course.files import exercise_files
-from labkit.notebook.grading.checks import load_checks
+from labkit.notebook.grading.checks import hidden_points, load_checks
 from labkit.notebook.grading.reports.report import Report, run_all
 from labkit.notebook.grading.state.bounded_http import (
     BoundedHttpClient,
@@ -66,7 +66,12 @@ def check(exercise: str | None = None, *, seed: int | None = None) -> Report:
     folder = find_exercise(exercise)
     world = local_world(folder.name, seed=seed)
     report = run_checks(folder, world).visible()
-    return replace(report, images=image_ids(world, _image_names(folder)), target=world.target)
+    return replace(
+        report,
+        images=image_ids(world, _image_names(folder)),
+        target=world.target,
+        hidden_points=hidden_points(folder),
+    )
 
 
 def _image_names(folder: Path) -> list[str]:

@@ -8,6 +8,7 @@ import shutil
 import sys
 import tempfile
 from collections.abc import Sequence
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
@@ -21,7 +22,7 @@ from labkit.notebook.grading.reports.gradebook import student_view
 from labkit.notebook.grading.runner import open_grader
 from labkit.notebook.grading.self_check import prepare_images, unmet_needs
 from labkit.notebook.grading.submissions.discovery import find_submissions
-from labkit.notebook.grading.submissions.exercise import Exercise
+from labkit.notebook.grading.submissions.exercise import HANDOUT, Exercise
 
 __all__ = ["TABLE", "main", "rehearse"]
 
@@ -67,10 +68,13 @@ def rehearse(path: Path, exercise: Exercise, seed: int | None) -> dict[str, Any]
             f"cannot rehearse {path}: there is no such file",
             hint="save the notebook, and name it: labkit rehearse NOTEBOOK.ipynb",
         )
-    with (
-        tempfile.TemporaryDirectory(prefix="labkit-rehearsal-") as submissions,
-        open_grader(exercise) as grader,
-    ):
+    with ExitStack() as stack:
+        submissions, scratch = (
+            stack.enter_context(tempfile.TemporaryDirectory(prefix="labkit-rehearsal-"))
+            for _ in range(2)
+        )
+        exercise = _as_handed_out(exercise, Path(scratch))
+        grader = stack.enter_context(open_grader(exercise))
         _hand_in(path, Path(submissions, "you", exercise.name))
         submission = find_submissions(Path(submissions), exercise)[0]
         grader.seed = seed
@@ -83,6 +87,33 @@ def rehearse(path: Path, exercise: Exercise, seed: int | None) -> dict[str, Any]
         result = grader.grade(submission)
         view = student_view(result, exercise.title)
         return {**view, "reason": result.reason, "seed": grader.seed_for(submission.notebook)}
+
+
+def _as_handed_out(exercise: Exercise, scratch: Path) -> Exercise:
+    """Return the exercise without the student's work, which a release has in its own notebook."""
+    for original in sorted((exercise.folder / HANDOUT).glob("*/checks.py")):
+        return Exercise.load(original.parent)
+    if exercise.solution_path.is_file():
+        return exercise
+    # A release of 0.2.0 kept no original, and some platforms drop hidden directories.
+    ignore = shutil.ignore_patterns("__pycache__", ".ipynb_checkpoints", ".git", ".venv")
+    folder = shutil.copytree(exercise.folder, scratch / exercise.name, symlinks=True, ignore=ignore)
+    cells = [
+        {
+            "cell_type": cell.kind,
+            "source": "" if cell.solution else cell.source,
+            "metadata": {
+                "nbgrader": {"grade_id": cell.grade_id, "solution": cell.solution},
+                "tags": cell.tags,
+            },
+        }
+        for cell in exercise.notebook.cells
+        if cell.grade_id or cell.tags or not cell.is_code
+    ]
+    notebook = folder / exercise.notebook_path.name
+    notebook.unlink()
+    notebook.write_text(json.dumps({"cells": cells}), encoding="utf-8")
+    return Exercise.load(folder)
 
 
 def _print_progress(text: str) -> None:

@@ -130,6 +130,11 @@ class Grader:
         else:
             result = self._run_until_sure(submission, notebook)
         compare_with_saved(result, saved_checks(notebook, self.exercise.name) if notebook else ())
+        for path in submission.discarded:
+            remark = f"the given file {path} was edited, and is graded as it was handed out"
+            result.notes.append(remark)
+            if result.status != "ok":
+                result.review.append(remark)
         if result.score is None or result.status == "timeout":
             result.review.insert(0, f"{result.status}: {result.reason}")
         return result

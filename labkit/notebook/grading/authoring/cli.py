@@ -51,6 +51,10 @@ TABLE = Tree(
     ),
     groups=(),
 )
+_DELIVERIES = {
+    "moodle-handouts.zip": 'in Moodle, "Upload multiple feedback files in a zip"',
+    "canvas-seeds.csv": "import it into an assignment that does not count towards the final grade",
+}
 
 
 def main(argv: Sequence[str]) -> int:
@@ -88,5 +92,8 @@ def release(call: Call) -> None:
     call.surface.out(f"{folder}: {len(exercise.checks) - hidden} checks, {hidden} hidden removed\n")
     if people:
         call.surface.out(f"seeds: {folder / 'seeds.csv'}; grade with --seed each\n")
+        for name, action in _DELIVERIES.items():
+            if (folder / name).exists():
+                call.surface.out(f"{folder / name}: {action}\n")
     if names := ", ".join(path.name for path in exercise.files):
         call.surface.out(f"students also get: {names}\n")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 import json
 import shutil
 import tempfile
@@ -12,17 +11,16 @@ from pathlib import Path
 
 from labkit.base.errors import Conflict, InvalidParameter
 from labkit.notebook.grading.authoring.hidden_checks import without_checks
-from labkit.notebook.grading.checks import load_checks
+from labkit.notebook.grading.authoring.seeds import seeds_of, write_deliveries
+from labkit.notebook.grading.checks import HIDDEN_POINTS, load_checks
 from labkit.notebook.grading.lms.roster import Person
-from labkit.notebook.grading.reports.gradebook import csv_text
 from labkit.notebook.grading.reports.result import slug
-from labkit.notebook.grading.submissions.exercise import Exercise
+from labkit.notebook.grading.submissions.exercise import HANDOUT, Exercise
 from labkit.notebook.grading.submissions.given_cells import notebook_seed, with_seed
-from labkit.notebook.grading.submissions.notebook_file import read_notebook
+from labkit.notebook.grading.submissions.notebook_file import Cell, read_notebook
 
 __all__ = ["release_exercise"]
 
-_SEEDS = 10**6
 _CACHES = shutil.ignore_patterns("__pycache__", ".ipynb_checkpoints", ".git")
 
 
@@ -39,16 +37,42 @@ def release_exercise(exercise: Exercise, out: Path, people: Sequence[Person] = (
         handout = Path(staging, exercise.name)
         _write_handout(exercise, handout)
         if not people:
+            _keep_original(handout)
             return handout.rename(target)
         copies = Path(staging, "students", exercise.name)
-        seeds = _seeds(exercise, people)
+        seeds = seeds_of(exercise, people)
         for owner, seed in seeds.items():
             folder = shutil.copytree(handout, copies / slug(owner) / exercise.name)
             _write_notebook(exercise, folder, seed)
-        rows = [(owner, slug(owner), str(seed)) for owner, seed in seeds.items()]
-        text = csv_text(("student", "directory", "seed"), rows)
-        (copies / "seeds.csv").write_text(text, encoding="utf-8")
+            _keep_original(folder)
+        write_deliveries(copies, exercise.name, people, seeds)
         return copies.rename(target)
+
+
+def _keep_original(folder: Path) -> None:
+    """Keep a copy that the student's work does not change. A rehearsal grades against it."""
+    shutil.copytree(folder, folder / HANDOUT / folder.name, ignore=shutil.ignore_patterns(HANDOUT))
+
+
+def _leaked_answer(exercise: Exercise) -> str:
+    """Return the grade_id of an answer in solution.ipynb that the students' notebook holds too."""
+
+    def lines(cell: Cell) -> set[str]:
+        texts = (line.strip().lstrip("# ") for line in cell.source.splitlines())
+        return set(filter(None, texts))
+
+    def code(cell: Cell) -> set[str]:
+        texts = map(str.strip, cell.source.splitlines())
+        return {line for line in texts if line and not line.startswith("#")}
+
+    solution = read_notebook(exercise.solution_path)
+    given = {cell.normal for cell in solution.code if not cell.solution}
+    candidates = [c for c in exercise.notebook.code if c.solution or c.normal not in given]
+    for answer in solution.code:
+        is_answer = answer.solution and answer.does_something
+        if is_answer and any(code(answer) <= lines(cell) for cell in candidates):
+            return answer.grade_id
+    return ""
 
 
 def _refuse_unfit(exercise: Exercise, target: Path, *, has_seeds: bool) -> None:
@@ -63,6 +87,11 @@ def _refuse_unfit(exercise: Exercise, target: Path, *, has_seeds: bool) -> None:
         raise InvalidParameter(
             f"{prefix}: {exercise.notebook_path.name} contains all the code of solution.ipynb",
             hint="remove the answers from it",
+        )
+    if exercise.solution_path.is_file() and (grade_id := _leaked_answer(exercise)):
+        raise InvalidParameter(
+            f"{prefix}: {exercise.notebook_path.name} holds the answer to {grade_id!r}",
+            hint='remove it; if the cell is meant to be given, set "solution" to false',
         )
     if all(check.hidden for check in exercise.checks):
         raise InvalidParameter(
@@ -89,6 +118,8 @@ def _write_handout(exercise: Exercise, folder: Path) -> None:
     source = (exercise.folder / "checks.py").read_bytes()
     if hidden:
         source = without_checks(source, hidden, visible).encode()
+        points = sum(check.points for check in exercise.checks if check.hidden)
+        source += f"{HIDDEN_POINTS} = {points}\n".encode()
     (folder / "checks.py").write_bytes(source)
     try:
         is_clean = [check.name for check in load_checks(folder)] == visible
@@ -113,17 +144,3 @@ def _write_notebook(exercise: Exercise, folder: Path, seed: int | None) -> None:
             raw["source"] = with_seed(cell.source, seed)
     text = json.dumps(document, indent=1, ensure_ascii=False) + "\n"
     (folder / exercise.notebook_path.name).write_text(text, encoding="utf-8")
-
-
-def _seeds(exercise: Exercise, people: Sequence[Person]) -> dict[str, int]:
-    """Return a different seed for each student or group, the same in every release."""
-    seeds: dict[str, int] = {}
-    used = {notebook_seed(exercise.notebook)}
-    for owner in sorted({person.group or person.label for person in people}):
-        digest = hashlib.sha256(f"{exercise.name}/{owner}".encode()).digest()
-        seed = int.from_bytes(digest) % _SEEDS
-        while seed in used:
-            seed += 1
-        used.add(seed)
-        seeds[owner] = seed
-    return seeds

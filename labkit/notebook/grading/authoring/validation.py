@@ -89,6 +89,10 @@ def _mistakes(exercise: Exercise, solution: Notebook) -> Iterator[str]:
     for check in exercise.checks:
         if check.cell != check.name and notebook.by_grade_id(check.cell) is None:
             yield f"the check {check.name} names the cell {check.cell!r}, which {name} lacks"
+    given = [path.relative_to(exercise.folder).as_posix() for path in exercise.graded_files]
+    for pattern in exercise.editable:
+        if not any(map(replace(exercise, editable=(pattern,)).is_editable, given)):
+            yield f"editable in exercise.toml names {pattern!r}, which is no given file"
     for edit in restore_given_cells(solution, [notebook])[1]:
         yield f"solution.ipynb differs from {name}: {edit}"
 

@@ -52,6 +52,8 @@ class Report:
     """The IDs of the exercise's images in the lab that was checked, by name."""
     target: str = ""
     """The engine or cluster that was checked, if it is not the lab's."""
+    hidden_points: float = 0.0
+    """The points of the checks that only the grader runs."""
 
     @property
     def score(self) -> float:
@@ -106,7 +108,13 @@ class Report:
                           for name, text in rows if text or name != "look with"]  # fmt: skip
             if result.problem:
                 lines.append(f"    because    {result.problem}")
-        return "\n".join(lines)
+        return "\n".join([*lines, *self._remarks()])
+
+    def _remarks(self) -> list[str]:
+        if not self.hidden_points:
+            return []
+        points = format_points(self.hidden_points)
+        return [f"Hidden checks, which only the grader runs, are worth another {points}."]
 
     def _repr_html_(self) -> str:
         if not self.results:
@@ -117,10 +125,11 @@ class Report:
             f"of {format_points(self.max_score)}"
         )
         head += f" on {html.escape(self.target)}" if self.target else ""
+        remarks = "".join(f"<p>{html.escape(remark)}</p>" for remark in self._remarks())
         return (
             f"<style>{_STYLE}</style>"
             f'<div class="labkit-check mathjax_ignore" role="region" aria-label="check results">'
-            f"{head}<ul>{rows}</ul></div>"
+            f"{head}<ul>{rows}</ul>{remarks}</div>"
         )
 
     def _repr_mimebundle_(self, **_: Any) -> dict[str, Any]:

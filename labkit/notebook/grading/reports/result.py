@@ -95,6 +95,7 @@ def submission_digest(submission: Submission, conditions: str) -> str:
     """Return a digest of everything that a submission's result depends on."""
     files = submission.attachments
     findings = (submission.student, submission.unreadable, submission.doubts, submission.twins)
+    conditions += "".join(submission.discarded)
     digest = hashlib.sha256(repr((conditions, findings, files)).encode())
     for data in (submission.data, *(file.data for file in files)):
         digest.update(hashlib.sha256(data).digest())

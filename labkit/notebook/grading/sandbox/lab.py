@@ -259,7 +259,7 @@ class LabFactory:
         if attachments:
             staging = mountpoint.with_suffix(_STAGING)
             _write_attachments(staging, attachments)
-            plan.copies.insert(0, [str(staging), plan.cwd])
+            plan.copies.append([str(staging), plan.cwd])  # last, to replace the editable files
 
         with open(log, "wb", buffering=0) as sink:
             child, control, session = self._zygote.sandbox(

@@ -63,6 +63,8 @@ class Submission:
     seed_twins: tuple[str, ...] = ()
     """Other students whose notebooks set the same seed."""
     origin: Origin = field(default_factory=Origin)
+    discarded: tuple[str, ...] = ()
+    """The given files that the student edited, and that run as they were handed out."""
 
 
 @dataclass(frozen=True)

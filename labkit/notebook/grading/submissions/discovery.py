@@ -215,7 +215,21 @@ def _submission(student: str, files: _StudentFiles, source: Path, exercise: Exer
         [(path, upload) for path, upload in beside.items() if not exercise.provides(path)]
     )
     doubts = (*files.doubts, *submission.doubts, *problems)
-    return replace(submission, attachments=attachments, doubts=doubts, origin=origin)
+    discarded = tuple(
+        path
+        for path, upload in sorted(beside.items())
+        if exercise.provides(path) and _is_edited(path, upload, exercise)
+    )
+    return replace(
+        submission, attachments=attachments, doubts=doubts, origin=origin, discarded=discarded
+    )
+
+
+def _is_edited(path: str, upload: Upload, exercise: Exercise) -> bool:
+    try:
+        return exercise.is_edited(path, upload.read())
+    except InvalidParameter:  # it is no regular file, or too large to be an edit
+        return False
 
 
 def _nbgrader_origin(timestamp: Upload) -> Origin:

@@ -7,6 +7,7 @@ exercise.toml:
     images = ["busybox"]         # must be present before a submission runs
     needs = ["memory", "pids"]   # what the machine must offer, or the exercise is not gradable
     lab = true                   # whether submissions get a lab (false: only answers are checked)
+    editable = ["Dockerfile"]    # given files of which the student's version is graded
     [limits]                     # of one submission while it is graded
     cell_s = 60
     total_s = 300
@@ -19,13 +20,16 @@ from __future__ import annotations
 
 import hashlib
 import json
+import math
 import os
+import re
 import tomllib
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
+from fnmatch import fnmatchcase
 from functools import cached_property
-from pathlib import Path
+from pathlib import Path, PurePosixPath
 from typing import Any
 
 from labkit.base.errors import InvalidParameter, LabkitError
@@ -41,7 +45,7 @@ from labkit.notebook.grading.submissions.notebook_file import (
 )
 from labkit.notebook.grading.submissions.similarity import is_same_code
 
-__all__ = ["EDITIONS_FILE", "PLANTED", "Exercise", "Limits"]
+__all__ = ["EDITIONS_FILE", "HANDOUT", "PLANTED", "Exercise", "Limits"]
 
 EDITIONS_FILE = "earlier-editions.json"
 """The file beside the exercises with their earlier editions: {name: [{notebook, solution}]}."""
@@ -49,13 +53,40 @@ EDITIONS_FILE = "earlier-editions.json"
 PLANTED = "planted"
 """The directory of an exercise with the wrong solutions that `labkit exercise validate` grades."""
 
+HANDOUT = ".handout"
+"""The directory in a release that keeps the exercise as it was handed out, for rehearsals."""
+
 _OWN_FILES = frozenset({"checks.py", "solution.ipynb", "exercise.toml", "README.md", PLANTED})
-_CACHES = frozenset({"__pycache__", ".ipynb_checkpoints", ".git", ".DS_Store"})
+_CACHES = frozenset({"__pycache__", ".ipynb_checkpoints", ".git", ".DS_Store", HANDOUT})
+_TOOL_FILES = re.compile(r"__.*|\.(git.*|DS_Store|_.*|#.*|.*\.sw[op])")
 # The minimum length of a distinctive cell, and the share of such cells that must match.
 _DISTINCTIVE_LENGTH = 20
 _MIN_MATCH_RATIO = 0.3
 
-_KEYS = ("title", "minutes", "images", "needs", "lab", "limits", "setup")
+_NAMES = (list, 'a list of texts, such as ["a", "b"]')
+_KEYS: dict[str, tuple[Any, str]] = {
+    "title": (str, "a text in quotes"),
+    "minutes": (int | float, "a number"),
+    "images": _NAMES,
+    "needs": _NAMES,
+    "lab": (bool, "true or false, without quotes"),
+    "limits": (dict, "a table, [limits]"),
+    "setup": _NAMES,
+    "editable": _NAMES,
+}
+
+
+def _check_types(table: Mapping[str, Any], name: str) -> None:
+    for key in table.keys() & _KEYS:
+        value, (kind, expected) = table[key], _KEYS[key]
+        items = value if isinstance(value, list) else ()
+        if (
+            not isinstance(value, kind)
+            or (isinstance(value, bool) and kind is not bool)
+            or (isinstance(value, float) and not math.isfinite(value))
+            or not all(isinstance(item, str) for item in items)
+        ):
+            raise InvalidParameter(f"{name}: {key} cannot be {value!r}", hint=f"give {expected}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,7 +125,9 @@ class Limits:
             field_name, read = readers[key]
             try:
                 values[field_name] = read(value)
-            except (TypeError, ValueError) as error:
+                if isinstance(value, bool) or not 0 < values[field_name] < math.inf:
+                    raise ValueError(value)
+            except (TypeError, ValueError, OverflowError, InvalidParameter) as error:
                 raise InvalidParameter(f"{name}: the limit {key} cannot be {value!r}") from error
         return cls(**values)
 
@@ -112,6 +145,8 @@ class Exercise:
     lab: bool
     limits: Limits
     checks: tuple[Check, ...] = field(repr=False)
+    editable: tuple[str, ...] = ()
+    """Patterns for the given files and directories that students may edit."""
 
     @classmethod
     def load(cls, folder: Path) -> Exercise:
@@ -134,6 +169,7 @@ class Exercise:
                     f"{name}: {error}", hint=describe_unusual_whitespace(text) or None
                 ) from error
             check_keys(table, _KEYS, f"{folder.name}/exercise.toml")
+            _check_types(table, f"{folder.name}/exercise.toml")
         if not (folder / f"{folder.name}.ipynb").is_file():
             raise InvalidParameter(
                 f"{folder.name} has no notebook of its own name",
@@ -149,6 +185,7 @@ class Exercise:
             lab=bool(table.get("lab", True)),
             limits=Limits.from_table(table.get("limits", {}), f"{folder.name}/exercise.toml"),
             checks=load_checks(folder),
+            editable=tuple(PurePosixPath(name).as_posix() for name in table.get("editable", ())),
         )
 
     @property
@@ -169,13 +206,17 @@ class Exercise:
 
     @property
     def files(self) -> tuple[Path, ...]:
-        """Return the supporting files that students use: data, Dockerfiles and directories."""
+        """Return the supporting files that students use: data, Dockerfiles and directories.
+
+        Dotfiles such as `.env` are among them. Hidden directories belong to tools, and are not.
+        """
         return tuple(
             path
             for path in sorted(self.folder.iterdir())
             if path.name not in _OWN_FILES
             and path.suffix != ".ipynb"
-            and not path.name.startswith((".", "__"))
+            and not _TOOL_FILES.fullmatch(path.name)
+            and not (path.name.startswith(".") and path.is_dir())
         )
 
     @property
@@ -201,9 +242,28 @@ class Exercise:
     def provides(self, path: str) -> bool:
         """Return whether a relative path is the exercise's, which no student may replace."""
         target = self.folder / path
+        if os.path.isfile(target) and self.is_editable(path):
+            return False
         return (
             path in _OWN_FILES or os.path.exists(target) or any(map(os.path.isfile, target.parents))
         )
+
+    def is_editable(self, path: str) -> bool:
+        """Return whether the student's version of a given file is graded."""
+        names = [path, *map(str, PurePosixPath(path).parents)]
+        return path.partition("/")[0] not in _OWN_FILES and any(
+            fnmatchcase(name, pattern) for name in names for pattern in self.editable
+        )
+
+    def is_edited(self, path: str, data: bytes) -> bool:
+        """Return whether `data` differs from the supporting file `path`, apart from line ends."""
+        if self.folder / path.partition("/")[0] not in self.files:
+            return False
+        try:
+            given = (self.folder / path).read_bytes()
+        except OSError:
+            return False
+        return given.splitlines() != data.splitlines()
 
     def editions(self, submitted: Notebook) -> list[Notebook]:
         """Return the editions of the exercise's notebook, the most similar to `submitted` first."""

@@ -47,6 +47,12 @@ def restore_given_cells(
         if not original.is_code or original.solution:
             if index is not None:
                 position = max(position, index)
+                if original.is_code and _is_retyped_answer(cells[index], original):
+                    edits.append(
+                        f"the answer cell {original.grade_id!r} is no longer a code cell, and runs "
+                        "as code for grading"
+                    )
+                    cells[index] = replace(cells[index], kind="code")
             continue
         name = f"the given cell {original.grade_id!r}"
         if index is None:
@@ -61,6 +67,12 @@ def restore_given_cells(
             edits.append(f"{name} was edited, and is restored for grading")
             cells[index] = _with_seed_of(cells[index], original)
     return replace(submitted, cells=tuple(cells)), edits
+
+
+def _is_retyped_answer(cell: Cell, original: Cell) -> bool:
+    """Return whether an answer became Markdown or raw text, which takes one key in JupyterLab."""
+    is_changed = not cell.is_code and cell.normal != original.normal
+    return is_changed and replace(cell, kind="code").does_something
 
 
 def _index_of(versions: Sequence[Cell], cells: Sequence[Cell], position: int) -> int | None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -10,6 +11,7 @@ from typing import Any
 
 import pytest
 
+from labkit.notebook.grading.authoring.release import release_exercise
 from labkit.notebook.grading.runner import Grader
 from labkit.notebook.grading.sandbox.lab import LabFactory
 from labkit.notebook.grading.submissions.discovery import Submission
@@ -62,3 +64,23 @@ def test_a_saved_notebook_is_rehearsed_and_does_not_rehearse_itself(
     ).stdout
     assert f"rehearsal of {tiny.NAME}: 5 of 5" in output
     assert "≠ the sum is right: 2 of 2, but 0 of 2 in your lab" in output
+
+
+@pytest.mark.parametrize("has_original", [True, False])
+def test_a_release_is_rehearsed_with_the_work_in_its_own_notebook(
+    answers_exercise: Exercise, short_tmp: Path, monkeypatch: pytest.MonkeyPatch, has_original: bool
+) -> None:
+    monkeypatch.setenv("LABKIT_HOME", str(short_tmp / "home"))
+    monkeypatch.setenv("LABKIT_RUN", str(short_tmp / "run"))
+    source = answers_exercise.folder
+    (source / "exercise.toml").write_text('editable = [".pets"]' + tiny.SETTINGS)
+    (source / ".pets").write_text("cat")
+    handout = release_exercise(Exercise.load(source), short_tmp / "release")
+    if not has_original:
+        shutil.rmtree(handout / ".handout")
+    (handout / ".pets").write_text("cat dog")
+    work = tiny.notebook(tiny.SUM, 'record("words", open(".pets").read().split())')
+    (handout / f"{tiny.NAME}.ipynb").write_text(json.dumps(work))
+    command = [sys.executable, "-m", "labkit.cli", "rehearse"]
+    output = subprocess.run(command, cwd=handout, capture_output=True, text=True, check=True).stdout
+    assert f"rehearsal of {tiny.NAME}: 4 of 4" in output

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import io
 import json
+import zipfile
 from pathlib import Path
 
 import pytest
@@ -12,10 +14,13 @@ from labkit.notebook.course.files import exercise_files
 from labkit.notebook.grading.authoring.cli import main
 from labkit.notebook.grading.authoring.hidden_checks import without_checks
 from labkit.notebook.grading.authoring.release import release_exercise
-from labkit.notebook.grading.checks import load_checks
+from labkit.notebook.grading.authoring.seeds import with_seed_doubts
+from labkit.notebook.grading.checks import hidden_points, load_checks
+from labkit.notebook.grading.lms.roster import read_roster
 from labkit.notebook.grading.runner import Grader
 from labkit.notebook.grading.submissions.discovery import find_submissions
 from labkit.notebook.grading.submissions.exercise import Exercise
+from tests.unit.notebook.grading.test_grade_sheets import CANVAS, MOODLE
 from tests.unit.notebook.grading.test_gradebook import rows
 
 
@@ -31,9 +36,16 @@ def test_a_release_has_no_solution_hidden_check_or_output(folder):
     document["cells"][1]["outputs"] = [{"output_type": "stream", "text": "LEAK"}]
     (folder / "21-ticket.ipynb").write_text(json.dumps(document))
     (folder / "data.txt").write_text("given")
+    for name in (".env", ".gitignore", ".checks.py.swp"):
+        (folder / name).write_text("given")
     main(["release", str(folder)])
-    files = {path.name: path.read_text() for path in Path("release/21-ticket").iterdir()}
-    assert sorted(files) == ["21-ticket.ipynb", "checks.py", "data.txt", "exercise.toml"]
+    files, original = (
+        {path.name: path.read_text() for path in directory.iterdir() if path.name != ".handout"}
+        for directory in (Path("release/21-ticket"), Path("release/21-ticket/.handout/21-ticket"))
+    )
+    assert sorted(files) == [".env", "21-ticket.ipynb", "checks.py", "data.txt", "exercise.toml"]
+    assert original == files
+    assert hidden_points(Path("release/21-ticket")) == 1
     for secret in ("LEAK", "uses_busybox", "hidden", "sleep 600"):
         assert secret not in "".join(files.values())
     for command in ("new", "release"):
@@ -81,3 +93,73 @@ def test_a_handout_that_is_the_solution_is_not_released(folder):
     (folder / "21-ticket.ipynb").write_bytes((folder / "solution.ipynb").read_bytes())
     with pytest.raises(InvalidParameter, match="all the code of solution"):
         main(["release", str(folder)])
+
+
+@pytest.mark.parametrize("left", ['answer("pid", 1)', '# answer("pid", 1)'])
+def test_a_handout_that_holds_one_answer_is_not_released(folder, left):
+    document = json.loads((folder / "21-ticket.ipynb").read_text())
+    next(cell for cell in document["cells"] if cell["id"] == "level-2")["source"] = left
+    (folder / "21-ticket.ipynb").write_text(json.dumps(document))
+    with pytest.raises(InvalidParameter, match="holds the answer to 'level-2'"):
+        main(["release", str(folder)])
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        'images = "busybox"',
+        "images = [1]",
+        'lab = "false"',
+        'minutes = "ten"',
+        "minutes = inf",
+        "title = 7",
+        "limits = 5",
+        'editable = "Dockerfile"',
+        "limits.cell_s = true",
+        "limits.pids = 0",
+        'limits.memory = "lots"',
+    ],
+)
+def test_a_setting_of_the_wrong_type_is_refused_by_its_name(folder, line):
+    (folder / "exercise.toml").write_text(line)
+    key = line.split()[0].removeprefix("limits.")
+    with pytest.raises(InvalidParameter, match=rf"exercise\.toml: (the limit )?{key} cannot be"):
+        Exercise.load(folder)
+
+
+def test_only_editable_files_are_taken_from_the_student_and_other_edits_are_named(folder):
+    (folder / "exercise.toml").write_text('editable = ["Dockerfile", "app/", "*.py"]')
+    (folder / "app").mkdir()
+    for name in ("Dockerfile", "app/page", "data.txt", "windows.txt"):
+        (folder / name).write_text("given\n")
+    handout = release_exercise(Exercise.load(folder), Path("class/ada"))
+    for name in ("Dockerfile", "app/page", "data.txt", "checks.py"):
+        (handout / name).write_text("edited\n")
+    (handout / "windows.txt").write_bytes(b"given\r\n")
+    (submission,) = find_submissions(Path("class"), Exercise.load(folder))
+    assert sorted(file.path for file in submission.attachments) == ["Dockerfile", "app/page"]
+    assert submission.discarded == ("data.txt",)
+
+
+def test_moodle_takes_each_copy_to_its_student_and_a_swapped_seed_is_named(folder):
+    Path("sheet.csv").write_text(MOODLE.format("", "", ""))
+    main(["release", "--roster", "sheet.csv", str(folder)])
+    with zipfile.ZipFile("release/21-ticket/moodle-handouts.zip") as archive:
+        copies = {name: archive.read(name) for name in archive.namelist()}
+    ada, namesake, gil = copies
+    assert gil == "Gil Hart_3_assignsubmission_file/21-ticket.zip"
+    for name, source in ((ada, ada), (gil, namesake)):
+        zipfile.ZipFile(io.BytesIO(copies[source])).extractall(Path("class", name).parent)
+    exercise = Exercise.load(folder)
+    submissions = find_submissions(Path("class"), exercise)
+    right, swapped = with_seed_doubts(submissions, exercise, read_roster(Path("sheet.csv")))
+    assert right.doubts == ()
+    assert "was released to Ada Quill_2" in swapped.doubts[0]
+
+
+def test_canvas_takes_the_seeds_as_a_column_of_its_gradebook(folder):
+    Path("sheet.csv").write_text(CANVAS.format(""))
+    main(["release", "--roster", "sheet.csv", str(folder)])
+    seeds = {row["student"]: row["seed"] for row in rows(Path("release/21-ticket/seeds.csv"))}
+    first = rows(Path("release/21-ticket/canvas-seeds.csv"))[0]
+    assert (first["ID"], first["21-ticket seed"]) == ("1", seeds["quillada_1"])
