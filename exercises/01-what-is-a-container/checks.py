@@ -32,6 +32,7 @@ def need_limits(world):
 @check(
     title="Level 1: the jail has its own hostname",
     points=2,
+    out_of=2,
     cell="level-1",
     hint=[
         "A hostname belongs to a UTS namespace. Unshare that namespace before you set the name.",
@@ -53,6 +54,7 @@ def hostname(world):
 @check(
     title="Level 2: the jail sees only its own processes",
     points=2,
+    out_of=3,
     cell="level-2",
     hint=[
         "ps reads /proc. A new PID namespace needs a new proc mount, in its own mount namespace.",
@@ -74,6 +76,7 @@ def processes(world):
 @check(
     title="Level 2: the host's files are unreachable",
     points=2,
+    out_of=2,
     cell="level-2",
     hint=[
         (
@@ -110,6 +113,7 @@ def root(world):
 @check(
     title="Level 2: the network has only a working lo",
     points=1,
+    out_of=2,
     cell="level-2",
     hint=[
         "In a new network namespace, the loopback interface is down.",
@@ -130,6 +134,7 @@ def network(world):
 @check(
     title="Level 3: the limits are enforced",
     points=2,
+    out_of=2,
     cell="level-3",
     hint=[
         "A cgroup enforces limits. jail.limits() shows what the kernel has.",
@@ -157,6 +162,7 @@ def limits(world):
 @check(
     title="Level 3: the memory limit killed the program, and you recorded its exit code",
     points=2,
+    out_of=2,
     cell="level-3",
     hint=[
         "A process that a signal kills has the exit code 128 plus the number of the signal.",
@@ -184,6 +190,7 @@ def killed(world):
 @check(
     title="Level 3: Docker creates the same container",
     points=2,
+    out_of=4,
     cell="docker",
     hint=[
         "docker run --help lists flags for the hostname, the memory limit and the PID limit.",

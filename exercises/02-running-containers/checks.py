@@ -54,6 +54,7 @@ def treasure(world):
 @check(
     title="Level 1: that container is named treasure and still runs",
     points=1,
+    out_of=2,
     cell="level-1",
     hint=[
         "A container can be renamed while it runs.",
@@ -75,6 +76,7 @@ def renamed(world):
 @check(
     title="Level 2: the container shut down gracefully",
     points=2,
+    out_of=3,
     cell="level-2",
     hint=[
         "A process can handle SIGTERM, but not SIGKILL. Which command sends SIGTERM first?",
@@ -128,6 +130,7 @@ def last_words(world):
 @check(
     title="Level 3: exactly the failed containers were removed",
     points=3,
+    out_of=5,
     cell="level-3",
     hint=[
         (
@@ -161,6 +164,7 @@ def cleaned(world):
 @check(
     title="Level 3: a container named spare exited with code 7",
     points=2,
+    out_of=2,
     cell="level-3",
     hint=[
         "A container's exit code is that of its main process.",

@@ -50,6 +50,7 @@ def serves(world):
 @check(
     title="Level 1: memory and processes are limited, and the page is served",
     points=3,
+    out_of=3,
     cell="confine",
     hint=[
         "docker run --help lists the cgroup limits: look for memory and pids.",
@@ -78,6 +79,7 @@ def limits(world):
 @check(
     title="Level 2: it runs without root, on a read-only file system",
     points=4,
+    out_of=4,
     cell="confine",
     hint=[
         "Make the root file system read-only, and mount a tmpfs where the program must write.",
@@ -118,6 +120,7 @@ def files(world):
 @check(
     title="Level 3: it has no capabilities, and a seccomp filter",
     points=3,
+    out_of=3,
     cell="confine",
     hint=[
         (
@@ -153,6 +156,7 @@ def kernel(world):
 @check(
     title="Level 3: you named the capability and the error",
     points=2,
+    out_of=2,
     cell="answers",
     hint=[
         (

@@ -31,6 +31,7 @@ def numbers(world):
 @check(
     title="Level 1: you found the layers and the wasted bytes",
     points=3,
+    out_of=3,
     cell="level-1",
     hint=[
         "In the details of %lab view layers library:1, the number before a file is its layer.",
@@ -64,6 +65,7 @@ def origins(world):
 @check(
     title="Level 2: you found the deleted token",
     points=3,
+    out_of=1,
     cell="level-2",
     hint=[
         "docker save writes every layer as an archive, and manifest.json lists them, lowest first.",
@@ -87,6 +89,7 @@ def token(world):
 @check(
     title="Level 2: library:clean has the same files and no token",
     points=3,
+    out_of=1,
     cell="level-2",
     hint=[
         "A container sees only the merged file system, without deleted files.",
@@ -121,6 +124,7 @@ def clean(world):
 @check(
     title="Level 3: you found the difference between the versions",
     points=3,
+    out_of=3,
     cell="level-3",
     hint=[
         (

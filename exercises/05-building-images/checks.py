@@ -41,6 +41,7 @@ def report(seed):
 @check(
     title="Level 1: the image is small and prints the same report",
     points=4,
+    out_of=3,
     cell="level-1",
     hint=[
         "The tools are needed to create the report, but not to print it. Use a multi-stage build.",
@@ -79,6 +80,7 @@ def small(world):
 @check(
     title="Level 2: a new page reuses the layer with the fonts",
     points=4,
+    out_of=5,
     cell="level-2",
     hint=[
         (
@@ -132,6 +134,7 @@ def layers_with(layers, path):
 @check(
     title="Level 3: the image has the data, no token, and a non-root user",
     points=4,
+    out_of=4,
     cell="level-3",
     hint=[
         "Only the last stage becomes the image. A build argument would remain in the history.",

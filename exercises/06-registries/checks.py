@@ -21,6 +21,7 @@ def audited(world):
 @check(
     title="Level 1: you found the audited image and the changed file",
     points=4,
+    out_of=2,
     cell="level-1",
     hint=[
         (
@@ -51,6 +52,7 @@ def proof(world):
 @check(
     title="Level 2: the till runs the audited image, pinned by digest",
     points=3,
+    out_of=2,
     cell="level-2",
     hint=[
         "A tag can be moved. A digest always refers to the same content.",
@@ -76,6 +78,7 @@ def pinned(world):
 @check(
     title="Level 3: the vault requires the password",
     points=2,
+    out_of=2,
     cell="level-3",
     hint=[
         (
@@ -109,6 +112,7 @@ def locked(world):
 @check(
     title="Level 3: the vault has the audited image as till:1.0",
     points=2,
+    out_of=1,
     cell="level-3",
     hint=[
         (

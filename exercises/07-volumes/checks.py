@@ -20,6 +20,7 @@ def mount_at(container, target):
 @check(
     title="Level 1: you found the data",
     points=3,
+    out_of=1,
     cell="level-1",
     hint=[
         (
@@ -42,6 +43,7 @@ def total(world):
 @check(
     title="Level 2: the ledger is in a named volume",
     points=4,
+    out_of=4,
     cell="level-2",
     hint=[
         (
@@ -85,6 +87,7 @@ def back(world):
 @check(
     title="Level 3: the auditor can read but not write",
     points=2,
+    out_of=2,
     cell="level-3",
     hint=[
         "Several containers can mount one volume, each with its own options.",
@@ -106,6 +109,7 @@ def auditor(world):
 @check(
     title="Level 3: no unused volumes remain",
     points=1,
+    out_of=1,
     cell="level-3",
     hint=[
         "docker volume --help lists a command that removes unused anonymous volumes.",

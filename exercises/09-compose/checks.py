@@ -53,6 +53,7 @@ def page(world, container, port="80"):
 @check(
     title="Level 1: the page shows the notes",
     points=4,
+    out_of=3,
     cell="level-1",
     hint=[
         "Services are indented below `services:`. In `ports`, the host port comes first.",
@@ -89,6 +90,7 @@ def repaired(world):
 @check(
     title="Level 1: the notes are in a named volume",
     points=1,
+    out_of=2,
     cell="level-1",
     hint=[
         "A named volume must also be declared under the top-level key `volumes`.",
@@ -112,6 +114,7 @@ def kept(world):
 @check(
     title="Level 2: three replicas are behind one proxy",
     points=4,
+    out_of=3,
     cell="level-2",
     hint=[
         "Only the proxy needs `ports`. It reaches the replicas by their service name.",
@@ -155,6 +158,7 @@ def scaled(world):
 @check(
     title="Level 3: the report waits until the store is healthy",
     points=3,
+    out_of=3,
     cell="level-3",
     hint=[
         "Give the store a `healthcheck` whose `test` fails until the port is open.",

@@ -19,6 +19,7 @@ def memory_hog(world):
 @check(
     title="Level 1: you found and stopped the container that uses the most memory",
     points=4,
+    out_of=2,
     cell="level-1",
     hint=[
         (
@@ -49,6 +50,7 @@ def hungry(world):
 @check(
     title="Level 2: the health check detects the hang",
     points=4,
+    out_of=3,
     cell="level-2",
     hint=[
         "A useful health check does what a client does: it fetches the page, with a timeout.",
@@ -90,6 +92,7 @@ def health(world):
 @check(
     title="Level 3: you found the cause of the crash loop",
     points=2,
+    out_of=3,
     cell="level-3",
     hint=[
         "Wait until docker ps -a shows Exited. Then read the logs and the state.",
@@ -110,6 +113,7 @@ def cause(world):
 @check(
     title="Level 3: the fixed container runs",
     points=2,
+    out_of=3,
     cell="level-3",
     hint=[
         (

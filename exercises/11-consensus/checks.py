@@ -18,6 +18,7 @@ def same(given, expected):
 @check(
     title="Level 1: you predicted the effect of the partition",
     points=3,
+    out_of=3,
     cell="foretell",
     hint=[
         (
@@ -41,6 +42,7 @@ def foretold(world):
 @check(
     title="Level 1: you partitioned the swarm, and the majority elected a leader",
     points=4,
+    out_of=3,
     cell="prove",
     hint=[
         (
@@ -105,6 +107,7 @@ def sides(names, cut):
 @check(
     title="Level 2: you found the faulty server",
     points=4,
+    out_of=3,
     cell="find",
     hint=[
         "Both leaders have the same term. Count the votes that each of them received.",
@@ -133,6 +136,7 @@ def found(world):
 @check(
     title="Level 3: you placed managers in three zones",
     points=3,
+    out_of=4,
     cell="zones",
     hint=[
         (

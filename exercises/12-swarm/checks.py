@@ -32,6 +32,7 @@ def nodes_of(tasks):
 @check(
     title="Level 1: the swarm works after losing a manager",
     points=5,
+    out_of=3,
     cell="level-1",
     hint=[
         (
@@ -73,6 +74,7 @@ def survives(world):
 @check(
     title="Level 2: the database runs only on nodes with a fast disk",
     points=4,
+    out_of=2,
     cell="level-2",
     hint=[
         (
@@ -108,6 +110,7 @@ def placed(world):
 @check(
     title="Level 3: the shop replaces its tasks",
     points=5,
+    out_of=2,
     cell="level-3",
     hint=[
         (

@@ -25,6 +25,7 @@ def explained(world):
 @check(
     title="Level 1: you decoded the packet",
     points=6,
+    out_of=6,
     cell="level-1",
     hint=[
         (
@@ -57,6 +58,7 @@ def reaches(world, address, node="east", container="ann"):
 @check(
     title="Level 2: ann reaches bob and cho again",
     points=4,
+    out_of=2,
     cell="level-2",
     hint=[
         (
@@ -84,6 +86,7 @@ def repaired(world):
 @check(
     title="Level 3: the third node is part of the overlay",
     points=5,
+    out_of=3,
     cell="level-3",
     hint=[
         (

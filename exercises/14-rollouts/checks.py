@@ -56,6 +56,7 @@ def was_rolled_back(visit):
 @check(
     title="Level 1: version 2 was rolled out without failed requests",
     points=5,
+    out_of=5,
     cell="level-1",
     hint=[
         (
@@ -95,6 +96,7 @@ def good_release(world):
 @check(
     title="Level 2: the bad release was rolled back automatically",
     points=5,
+    out_of=5,
     cell="level-2",
     hint=[
         (
@@ -130,6 +132,7 @@ def bad_release(world):
 @check(
     title="Level 3: only the vault has the secret",
     points=5,
+    out_of=5,
     cell="level-3",
     hint=[
         (

@@ -47,6 +47,7 @@ def mounted(container):
 @check(
     title="Level 1: an init container prepares the page",
     points=3,
+    out_of=2,
     cell="level-1",
     hint=[
         (
@@ -86,6 +87,7 @@ def prepared(world):
 @check(
     title="Level 2: only the Pod with data is ready",
     points=4,
+    out_of=3,
     cell="level-2",
     hint=[
         "A readiness probe decides whether a Pod receives traffic. It never restarts a container.",
@@ -132,6 +134,7 @@ def honest(world):
 @check(
     title="Level 3: the hung server was restarted",
     points=3,
+    out_of=2,
     cell="level-3",
     hint=[
         (

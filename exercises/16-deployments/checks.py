@@ -25,6 +25,7 @@ def is_ready(pod):
 @check(
     title="Level 1: the working version is back",
     points=2,
+    out_of=2,
     cell="level-1",
     hint=[
         (
@@ -55,6 +56,7 @@ def back(world):
 @check(
     title="Level 1: one in five requests reaches the canary",
     points=2,
+    out_of=2,
     cell="canary",
     hint=[
         (
@@ -107,6 +109,7 @@ def note(world):
 @check(
     title="Level 2: the shop was updated without failed requests",
     points=3,
+    out_of=2,
     cell="level-2",
     hint=[
         "Without a readiness probe, a new Pod receives traffic before it listens.",
@@ -150,6 +153,7 @@ DAYS = {
 @check(
     title="Level 3: your controller survives the failure scenarios",
     points=3,
+    out_of=3,
     cell="level-3",
     hint=[
         (

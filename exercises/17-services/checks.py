@@ -27,6 +27,7 @@ def behind(world, service):
 @check(
     title="Level 1: the Service party answers",
     points=4,
+    out_of=2,
     cell="level-1",
     hint=[
         (
@@ -63,6 +64,7 @@ def party(world):
 @check(
     title="Level 2: friend is an alias for grandmother",
     points=3,
+    out_of=2,
     cell="level-2",
     hint=[
         (
@@ -93,6 +95,7 @@ def friend(world):
 @check(
     title="Level 3: each Service reaches its own Pod",
     points=3,
+    out_of=2,
     cell="level-3",
     hint=[
         (

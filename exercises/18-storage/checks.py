@@ -33,6 +33,7 @@ def claims_of(pod, path):
 @check(
     title="Level 1: the running Pod sees the new value",
     points=3,
+    out_of=2,
     cell="level-1",
     hint=[
         (
@@ -66,6 +67,7 @@ def hours(world):
 @check(
     title="Level 2: the catalogue survives the replacement of its Pod",
     points=4,
+    out_of=2,
     cell="level-2",
     hint=[
         (
@@ -105,6 +107,7 @@ def catalogue(world):
 @check(
     title="Level 3: each replica has its own claim and DNS name",
     points=3,
+    out_of=2,
     cell="level-3",
     hint=[
         (

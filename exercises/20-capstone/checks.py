@@ -95,6 +95,7 @@ def served(world):
 @check(
     title="The working version is back",
     points=3,
+    out_of=2,
     cell="evening",
     hint=[
         (

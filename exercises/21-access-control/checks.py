@@ -57,6 +57,7 @@ def describe(permissions):
 @check(
     title="Level 1: reporter has only the permissions that it needs",
     points=3,
+    out_of=3,
     cell="level-1",
     hint=[
         (
@@ -100,6 +101,7 @@ def rbac(world):
 @check(
     title="Level 2: kiosk is confined and serves its page",
     points=4,
+    out_of=4,
     cell="level-2",
     hint=[
         (

@@ -17,6 +17,7 @@ def requests(pod, resource):
 @check(
     title="Level 1: api fits into its quota",
     points=3,
+    out_of=3,
     cell="level-1",
     hint=[
         (
@@ -59,6 +60,9 @@ def quota(world):
 
 def satisfies(labels, expression):
     value, values = labels.get(expression["key"]), expression.get("values", ())
+    if expression["operator"] in ("Gt", "Lt"):
+        sign = 1 if expression["operator"] == "Gt" else -1
+        return (value or "").isdecimal() and sign * (int(value) - int(values[0])) > 0
     return {
         "In": value in values,
         "NotIn": value not in values,
@@ -72,8 +76,10 @@ def selects(spec, node):
     labels = node["metadata"].get("labels", {})
     affinity = spec.get("affinity", {}).get("nodeAffinity", {})
     required = affinity.get("requiredDuringSchedulingIgnoredDuringExecution", {})
+    fields = {"metadata.name": node["metadata"]["name"]}
     return spec.get("nodeSelector", {}).items() <= labels.items() and any(
         all(satisfies(labels, expression) for expression in term.get("matchExpressions", ()))
+        and all(satisfies(fields, expression) for expression in term.get("matchFields", ()))
         for term in required.get("nodeSelectorTerms", [{}])
     )
 
@@ -88,9 +94,22 @@ def tolerates(toleration, taint):
     )
 
 
+def intolerance(tolerations, taints):
+    """Return why a Pod cannot stay on a node with these taints, or "" if it can."""
+    for taint in taints:
+        # The first toleration that matches decides when a Pod is evicted.
+        toleration = next((entry for entry in tolerations if tolerates(entry, taint)), None)
+        if toleration is None:
+            return "batch does not tolerate it"
+        if taint["effect"] == "NoExecute" and "tolerationSeconds" in toleration:
+            return f"batch tolerates it for only {toleration['tolerationSeconds']} seconds"
+    return "" if taints else "it has no such taint"
+
+
 @check(
     title="Level 2: kube-2 is dedicated to batch",
     points=4,
+    out_of=2,
     cell="level-2",
     hint=[
         (
@@ -111,11 +130,11 @@ def placement(world):
         if taint["key"] == "dedicated" and taint["effect"] != "PreferNoSchedule"
     ]
     spec = world.object("deployments.apps", "batch")["spec"]["template"]["spec"]
-    tolerations = spec.get("tolerations", ())
+    problem = intolerance(spec.get("tolerations", ()), taints)
     yield expect(
-        taints and all(any(tolerates(entry, taint) for entry in tolerations) for taint in taints),
+        not problem,
         expected="kube-2 has a taint that keeps other Pods away, and batch tolerates it",
-        found="batch does not tolerate it" if taints else "it has no such taint",
+        found=problem,
         look="%kubectl describe node kube-2",
     )
     allowed = [
@@ -133,6 +152,7 @@ def placement(world):
 @check(
     title="Level 3: an autoscaler controls cruncher",
     points=3,
+    out_of=2,
     cell="level-3",
     hint=[
         "Utilization is a percentage of the request, so the container needs a CPU request.",

@@ -9,6 +9,7 @@ from labkit.notebook.grading.checks import check, expect
 @check(
     title="Level 1: the overlay adapts the base",
     points=4,
+    out_of=4,
     cell="level-1",
     hint=[
         (
@@ -64,6 +65,7 @@ def overlay(world):
 @check(
     title="Level 2: the Ingress uses the current API",
     points=2,
+    out_of=2,
     cell="level-2",
     hint=[
         (
@@ -104,6 +106,7 @@ def ingress(world):
 @check(
     title="Level 3: the API server validates Banners",
     points=2,
+    out_of=2,
     cell="level-3-crd",
     hint=[
         "Start from the CustomResourceDefinition for Shops in part 3 of the chapter.",

@@ -36,6 +36,7 @@ def shop_pods(world):
 @check(
     title="Level 1: the Deployment gets its Pods",
     points=3,
+    out_of=2,
     cell="level-1",
     hint=[
         "A complete control plane has four Pods in kube-system. Compare them with manifests/.",
@@ -56,6 +57,7 @@ def controller_manager(world):
 @check(
     title="Level 2: the Pods are scheduled and run",
     points=3,
+    out_of=2,
     cell="level-2",
     hint=[
         "kubectl -n kube-system logs shows the output of a static Pod, also after it has failed.",
@@ -79,6 +81,7 @@ def scheduler(world):
 @check(
     title="Level 3: the original ledger is back",
     points=4,
+    out_of=1,
     cell="level-3",
     hint=[
         "Unpack the snapshot while etcd still runs: the program is in its Pod.",

@@ -30,6 +30,7 @@ from labkit.notebook.grading.checks import check, expect
 @check(
     title="the worker runs with its ticket",
     points=3,
+    out_of=2,  # its two verdicts share the points
     cell="level-1",
     hint=["docker run has flags for the name and for variables", "use -d, --name and -e"],
 )

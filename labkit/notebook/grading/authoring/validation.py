@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 import tomllib
 from collections import Counter
 from collections.abc import Callable, Iterator
@@ -10,6 +11,7 @@ from pathlib import Path
 
 from labkit.base.errors import InvalidParameter, Unavailable
 from labkit.base.text_files import read_text
+from labkit.notebook.grading.checks import total_weight
 from labkit.notebook.grading.reports.report import format_points
 from labkit.notebook.grading.runner import Grader, default_seed
 from labkit.notebook.grading.self_check import describe_losses, prepare_images, unmet_needs
@@ -38,6 +40,15 @@ def validate_exercise(grader: Grader, say: Callable[[str], None]) -> Iterator[Fi
     solution = _read(exercise.solution_path)
     planted = [(path, _read(path), points) for path, points in _planted(exercise).items()]
     yield from (Finding(False, text) for text in _mistakes(exercise, solution))
+    if undeclared := [
+        check.name
+        for check in exercise.checks
+        if inspect.isgeneratorfunction(check.function) and total_weight(check) is None
+    ]:
+        say(
+            f"note: a missing object costs all the points of {', '.join(undeclared)}; for partial "
+            "credit, give @check the number of verdicts as out_of"
+        )
     if unmet := unmet_needs(exercise, grader.factory):
         raise Unavailable(
             f"cannot validate {exercise.name}: this machine cannot enforce {', '.join(unmet)}",

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import inspect
+import itertools
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from labkit.base.errors import InvalidParameter, NotFound
+from labkit.notebook.course.files import exercise_files
 from labkit.notebook.grading.checks import (
     Check,
     Missing,
@@ -201,3 +204,48 @@ def test_long_values_are_clipped_in_a_verdict() -> None:
 def test_missing_carries_its_own_words() -> None:
     error = Missing("a volume", found="none", look="docker volume ls")
     assert str(error) == "expected a volume, found none"
+
+
+def five_containers(states: str):
+    """Return a check of five containers, each right (r), wrong (w), missing (m) or skipped (s)."""
+
+    def five(w: World) -> Iterator[Verdict]:
+        for state in states:
+            if state == "s":
+                return
+            if state == "m":
+                w.container("web")
+            yield expect(state == "r", expected="r", found=state)
+
+    return five
+
+
+@pytest.mark.parametrize("out_of", [5, None])
+def test_a_missing_object_never_earns_more_than_a_wrong_one(out_of: int | None) -> None:
+    def score(states: str) -> float:
+        return evaluate(Check("c", five_containers(states), "t", 10, out_of=out_of), world()).score
+
+    for states in map("".join, itertools.product("rwm", repeat=5)):
+        assert score(states) <= score(states.replace("m", "w")), states
+    assert score("rmmmm") == (2 if out_of else 0)
+
+
+def test_the_declared_weight_covers_a_check_that_returns_and_binds_one_that_goes_on() -> None:
+    assert evaluate(Check("c", five_containers("rwsss"), "t", 10, out_of=5), world()).score == 2
+    result = evaluate(Check("c", five_containers("rrrrr"), "t", 10, out_of=4), world())
+    assert (result.state, "out_of is 4" in result.problem) == ("broken", True)
+
+
+def test_unreached_verdicts_fail_with_their_own_weights() -> None:
+    def two(w: World) -> Iterator[Verdict]:
+        yield expect(True, expected="a", found="a")
+        yield expect(w.container("web").running, expected="running", found="?", weight=3)
+
+    assert evaluate(make_check(two), world()).score == 1
+
+
+def test_every_check_of_the_course_declares_its_partial_credit() -> None:
+    checks = [definition for folder in exercise_files() for definition in load_checks(folder)]
+    generators = [c for c in checks if inspect.isgeneratorfunction(c.function)]
+    assert generators
+    assert [c.title for c in generators if c.out_of is None] == []
