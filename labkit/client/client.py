@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 from labkit.client.engine_api import API_VERSION_MAX, EngineApi, LabApi
 from labkit.client.errors import ApiError, ConnectFailed, api_error, error_from
 from labkit.client.ownership.actor import Actor, current
+from labkit.client.ownership.history import note_engine_request
 from labkit.client.streams import HijackedStream, Response, StreamResponse
 
 if TYPE_CHECKING:
@@ -64,7 +65,10 @@ class Client(EngineApi):
         )
         actor = None if method in _READS else current()
         if actor is None:
-            return send(query=query, json=json, check=check)
+            response = send(query=query, json=json, check=check)
+            if response.status < 300:
+                self._note(method, path, query, json)
+            return response
         response = self._guarded(actor, method, path, query, json, partial(send, check=False))
         if check and response.status >= 400:
             raise error_from(response.status, response.body)
@@ -86,6 +90,7 @@ class Client(EngineApi):
         response = super().open(
             method, path, query=query, json=json, body=body, headers=headers, timeout_s=timeout_s
         )
+        self._note(method, path, query, json)
         if recorder is not None:
             response.observe(recorder.read, recorder.finish)
         return response
@@ -100,7 +105,13 @@ class Client(EngineApi):
     ) -> HijackedStream:
         """POST an upgrade request and take over its connection."""
         query, json, _ = self._checked("POST", path, query, json)
-        return super().hijack(path, query=query, json=json, headers=headers)
+        stream = super().hijack(path, query=query, json=json, headers=headers)
+        self._note("POST", path, query, json)
+        return stream
+
+    def _note(self, method: str, path: str, query: _Query, body: Any) -> None:
+        if method not in _READS and self.address.startswith("unix://") and current() is None:
+            note_engine_request(method, path, query, body)
 
     def _guarded(
         self,

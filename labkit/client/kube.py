@@ -4,11 +4,15 @@ from __future__ import annotations
 
 import http.client
 from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from labkit.client.kube_api import DEFAULT_TIMEOUT_S, KubeApi, KubeError, RepeatedHeaders
 from labkit.client.kube_api import Query as Query
 from labkit.client.ownership.actor import current
+from labkit.client.ownership.history import note_kube_request
+
+if TYPE_CHECKING:
+    from labkit.client.websocket import WebSocket
 
 __all__ = ["DEFAULT_TIMEOUT_S", "KubeClient", "KubeError", "RepeatedHeaders"]
 
@@ -30,7 +34,17 @@ class KubeClient(KubeApi):
         send = partial(super().request, method, path, query, body, content=content, accept=accept)
         actor = None if method == "GET" else current()
         if actor is None:
-            return send()
+            response = send()
+            if method != "GET":
+                note_kube_request(method, path, query, body, content)
+            return response
         from labkit.client.ownership.kube_guard import KubeGuard
 
         return KubeGuard(self, actor).request(method, path, query or {}, send)
+
+    def socket(self, path: str, query: Query, protocols: tuple[str, ...]) -> WebSocket:
+        """Open a WebSocket to a path. Raises KubeError."""
+        connection = super().socket(path, query, protocols)
+        if path.endswith("/exec") and current() is None:
+            note_kube_request("POST", path, query, None)
+        return connection

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from labkit.base.paths import LabPaths
+from labkit.client.ownership.history import set_command
 from labkit.commands.terminal import TerminalSurface
 
 __all__ = ["docker", "kubectl"]
@@ -17,6 +18,7 @@ def docker(argv: Sequence[str]) -> int:
     from labkit.commands.docker import has_engine_option
     from labkit.commands.docker_cli import main
 
+    set_command(["docker", *argv])
     client = Client.from_environment()
     if client.is_local_lab and not has_engine_option(argv):
         client.wake = ensure_daemon
@@ -31,5 +33,6 @@ def kubectl(argv: Sequence[str]) -> int:
     """Run `labkit kubectl …`."""
     from labkit.commands.kubectl import main
 
+    set_command(["kubectl", *argv])
     paths = LabPaths.from_environment()
     return main(argv, surface=TerminalSurface(), cwd=Path.cwd(), paths=paths)

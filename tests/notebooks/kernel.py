@@ -20,6 +20,8 @@ class Shown:
     html: str = ""
     errors: list[tuple[str, str]] = field(default_factory=list)
     payloads: list[dict] = field(default_factory=list)
+    outputs: list[dict] = field(default_factory=list)
+    """The outputs as a front end saves them."""
 
 
 class Kernel:
@@ -35,14 +37,20 @@ class Kernel:
         self.client.start_channels()
         self.client.wait_for_ready(timeout=120)
 
-    def run(self, source, cell_id=None, *, frontend=True, interrupt_after_s=None) -> Shown:
+    def run(
+        self, source, cell_id=None, *, frontend=True, deleted=(), interrupt_after_s=None
+    ) -> Shown:
         """Run a cell. papermill sends no `cell_id` and is no `frontend`."""
-        self.client.session.metadata = {"cellId": cell_id} if cell_id else {}
+        self.client.session.metadata = (
+            {"cellId": cell_id, "deletedCells": deleted} if cell_id else {}
+        )
         request = self.client.execute(source, allow_stdin=frontend, stop_on_error=False)
         shown, pieces = Shown(), {}
         for kind, content in self._messages(request, interrupt_after_s):
             data = content.get("data", {})
             name = (content.get("transient") or {}).get("display_id") or len(pieces)
+            if kind in ("stream", "error", "display_data", "execute_result"):
+                shown.outputs.append({"output_type": kind, **content})
             if kind == "stream":
                 pieces[name] = content["text"]
             elif kind == "error":

@@ -34,7 +34,6 @@ if TYPE_CHECKING:
     from labkit.notebook.grading.state.world import World
 
 __all__ = [
-    "HIDDEN_POINTS",
     "Check",
     "CheckResult",
     "Missing",
@@ -43,9 +42,7 @@ __all__ = [
     "check",
     "evaluate",
     "expect",
-    "hidden_points",
     "load_checks",
-    "total_weight",
 ]
 
 State = Literal["passed", "partial", "failed", "broken", "ungradable"]

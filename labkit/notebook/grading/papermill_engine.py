@@ -1,9 +1,9 @@
 """papermill's plug-in point: `papermill nb.ipynb out.ipynb -p seed 7 --engine labkit`.
 
-Cells run in a shell forked from a warm process instead of a kernel started for the occasion,
-which is where most of a short notebook's time goes otherwise. A notebook that needs a real
-kernel (comms, another language) says so in its metadata, `{"labkit": {"engine": "kernel"}}`, and
-gets papermill's own engine. Either way, it runs in a new lab that is removed afterwards.
+The notebook runs in papermill's own engine, with a real kernel, in a new lab that is removed
+afterwards. The grader passes a `session` instead: a shell in its sandbox, forked from a warm
+process. A notebook gets such a shell too if its metadata has `{"labkit": {"engine": "shell"}}`, or
+if the caller uses an option that only a shell has.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ from __future__ import annotations
 import atexit
 import contextlib
 import logging
+import math
 import os
 import sys
 import threading
@@ -87,12 +88,12 @@ class LabkitEngine:
         total_timeout: float | None = None,
         allow_errors: bool = False,
         own_lab: bool = True,
-        output_bytes: int = _DEFAULT_OUTPUT_BYTES,
+        output_bytes: int | None = None,
         **kwargs: Any,
     ) -> None:
         """Execute the notebook in `nb_man`.
 
-        `session`: a shell that exists already (in a sandbox); otherwise a plain one is forked.
+        `session`: a shell that exists already (in a sandbox).
         `execution_timeout`, `total_timeout`: seconds for one cell and for all of them.
         `allow_errors`: continue after a cell that raised. `journal` is filled in.
         `own_lab`: without a session, use a new lab instead of the caller's.
@@ -100,10 +101,12 @@ class LabkitEngine:
         with contextlib.ExitStack() as stack:
             if session is None:
                 environment = stack.enter_context(temporary_lab()) if own_lab else dict(os.environ)
-                if cls._needs_kernel(nb_man.nb):
+                options = (journal, total_timeout, output_bytes)
+                if cls._needs_kernel(nb_man.nb, any(option is not None for option in options)):
+                    kwargs["allow_errors"] = allow_errors
                     _run_in_kernel(nb_man, kernel_name, environment, execution_timeout, kwargs)
                     return
-                session, close = _plain_session(output_bytes, environment)
+                session, close = _plain_session(output_bytes or _DEFAULT_OUTPUT_BYTES, environment)
                 stack.callback(close)
             end = None if total_timeout is None else time.monotonic() + total_timeout
             run = _Run(nb_man, session, journal or Journal(), execution_timeout, end, allow_errors)
@@ -111,8 +114,9 @@ class LabkitEngine:
             run.run()
 
     @classmethod
-    def _needs_kernel(cls, nb: Any) -> bool:
-        engine = nb.metadata.get("labkit", {}).get("engine", "shell")
+    def _needs_kernel(cls, nb: Any, has_shell_options: bool) -> bool:
+        default = "shell" if has_shell_options else "kernel"
+        engine = nb.metadata.get("labkit", {}).get("engine", default)
         return engine == "kernel" or cls.nb_language(nb) != "python"
 
 
@@ -130,7 +134,11 @@ class _Run:
     def run(self) -> None:
         cells = self.manager.nb.cells
         code = [
-            i for i, cell in enumerate(cells) if cell.cell_type == "code" and cell.source.strip()
+            i
+            for i, cell in enumerate(cells)
+            if cell.cell_type == "code"
+            and cell.source.strip()
+            and "skip-execution" not in cell.metadata.get("tags", ())
         ]
         for position, index in enumerate(code):
             self.manager.cell_start(cells[index], index)
@@ -200,19 +208,32 @@ def _run_in_kernel(
     from jupyter_client.manager import AsyncKernelManager
     from papermill.engines import NBClientEngine
 
+    # An exercise finds its checks and its files from its directory.
+    folder = (
+        Path(manager.nb.metadata.get("papermill", {}).get("input_path") or "").absolute().parent
+    )
+    place = {"cwd": str(folder)} if _is_exercise(folder) else {}
+
     class LabKernelManager(AsyncKernelManager):
         """A kernel manager that sets the environment, for which papermill has no option."""
 
         async def start_kernel(self, **kwargs: Any) -> None:  # type: ignore[override]
-            await super().start_kernel(**{**kwargs, "env": environment})
+            await super().start_kernel(**{**kwargs, **place, "env": environment})
 
     NBClientEngine.execute_managed_notebook(
         manager,
         kernel_name,
-        execution_timeout=int(timeout_s) if timeout_s else None,
+        execution_timeout=math.ceil(timeout_s) if timeout_s else None,
         kernel_manager_class=LabKernelManager,
         **options,
     )
+
+
+def _is_exercise(folder: Path) -> bool:
+    from labkit.notebook.common.course_location import exercise_files
+
+    is_known = any(exercise.name == folder.name for exercise in exercise_files())
+    return folder.is_dir() and (is_known or (folder / "checks.py").is_file())
 
 
 def _plain_session(

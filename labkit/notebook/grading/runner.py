@@ -23,7 +23,8 @@ from labkit.notebook.grading.replay.exclusive import RunLock
 from labkit.notebook.grading.replay.judge import Judge
 from labkit.notebook.grading.replay.observer import LabObserver
 from labkit.notebook.grading.replay.pasted_ids import PastedIds
-from labkit.notebook.grading.replay.saved_outputs import saved_checks, saved_texts
+from labkit.notebook.grading.replay.recorded_ids import RecordedIds
+from labkit.notebook.grading.replay.saved_outputs import saved_checks, saved_ids, saved_texts
 from labkit.notebook.grading.replay.second_run import (
     better_run,
     compare_with_saved,
@@ -46,6 +47,7 @@ from labkit.notebook.grading.sandbox.lab import Lab, LabFactory, refuse_without_
 from labkit.notebook.grading.sandbox.launcher import Zygote
 from labkit.notebook.grading.sandbox.plan import STUDENT_HOME
 from labkit.notebook.grading.state.images import image_ids
+from labkit.notebook.grading.state.inventory import take_inventory
 from labkit.notebook.grading.submissions.discovery import Submission
 from labkit.notebook.grading.submissions.exercise import Exercise, Limits
 from labkit.notebook.grading.submissions.given_cells import notebook_seed
@@ -255,8 +257,12 @@ class Grader:
         lab.wait_ready()
         seed = self.seed_for(notebook)
         judge = self._judge(lab, notebook, seed)
-        given_text = "\n".join(cell.source for cell in self.exercise.notebook.code)
-        pasted_ids = PastedIds(saved_texts(notebook), given_text)
+        given = [cell.source for cell in self.exercise.notebook.code]
+        pasted_ids: PastedIds | RecordedIds
+        if (records := saved_ids(notebook)) is None:
+            pasted_ids = PastedIds(saved_texts(notebook), "\n".join(given))
+        else:
+            pasted_ids = RecordedIds(records, lambda: take_inventory(*lab.clients()).items, given)
         session = ReplaySession(lab.session, judge, pasted_ids, self.limits.total_s)
         journal = self._execute(session, notebook, seed, result)
         evidence.ending = journal.ending

@@ -229,7 +229,7 @@ def _line_magics(notebook: Callable[[], Notebook]) -> dict[str, Any]:
 
     @no_var_expand
     def check(line: str) -> Any:
-        """%check [EXERCISE]: does the lab look as the exercise asks?"""
+        """%check [--add] [EXERCISE]: does the lab look as the exercise asks?"""
         from labkit.notebook.magics.exercise import run_check
 
         return run_check(notebook(), line, keep=is_result_used())

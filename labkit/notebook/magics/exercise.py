@@ -7,7 +7,8 @@ import os
 import signal
 import subprocess
 import sys
-from pathlib import Path
+from dataclasses import replace
+from itertools import takewhile
 from typing import Any
 
 from labkit.base.errors import CommandError, InvalidParameter
@@ -22,18 +23,46 @@ def run_check(notebook: Notebook, text: str, *, keep: bool) -> Any:
     """Show the check report of the named exercise, or of the one that contains this notebook."""
     reports: list[Any] = []
 
-    def work(_: NotebookSurface) -> int:
+    def work(surface: NotebookSurface) -> int:
         from labkit.notebook.grading import instant
 
-        words = notebook.parse(text).words
+        args = notebook.parse(text).words
+        names = [arg for arg in args if arg != "--add"]
         _start_lab_if_selected(notebook)
-        reports.append(instant.check(words[0] if words else None))
+        reports.append(_with_history(notebook, instant.check(names[0] if names else None)))
+        if "--add" in args and not os.environ.get("LABKIT_GRADING"):
+            _add_missing_cell(notebook, reports[0], surface)
         return 0
 
     notebook.guard(work, keep=False)
     if is_running() and not keep:
         return _points(reports)
     return _deliver(reports, keep=keep)
+
+
+def _with_history(notebook: Notebook, report: Any) -> Any:
+    """Return a report with the work that the grader will not see, and the pasted IDs."""
+    extension = getattr(notebook.shell, "_labkit_notebook", None)
+    history = extension[0].exercise_setup.history if extension else None
+    if history is None or history.exercise != report.exercise or report.target:
+        return report
+    unsaved, pasted = history.compare()
+    return replace(report, unsaved=tuple(unsaved) if report.score else (), pasted=tuple(pasted))
+
+
+def _add_missing_cell(notebook: Notebook, report: Any, surface: NotebookSurface) -> None:
+    """Insert the missing code below this cell, as far as one cell can hold it."""
+    codes = [work.code for work in report.unsaved if work.code]
+    if not codes:
+        surface.out("There are no missing commands to add.\n")
+        return
+    lines = list(takewhile(lambda code: not code.startswith("%%"), codes)) or codes[:1]
+    notebook.shell.set_next_input("\n".join(lines))
+    rest = " Then run %check --add again for the rest." if len(lines) < len(codes) else ""
+    surface.out(
+        "The new cell below has the missing code. Your lab has run it already: move the cell to "
+        f"where it belongs, and save the notebook.{rest}\n"
+    )
 
 
 def _start_lab_if_selected(notebook: Notebook) -> None:
@@ -89,6 +118,7 @@ def run_rehearse(notebook: Notebook, text: str) -> None:
     def work(surface: NotebookSurface) -> int:
         from labkit.notebook.grading import instant
         from labkit.notebook.grading.reports.comparison import describe_rehearsal
+        from labkit.notebook.magics.exercise_history import notebook_file
 
         args = notebook.parse(text).words
         if len(args) > 1 or any(arg.startswith("-") for arg in args):
@@ -97,7 +127,7 @@ def run_rehearse(notebook: Notebook, text: str) -> None:
                 hint="for more options: !labkit rehearse --help",
             )
         folder = instant.find_exercise()
-        path = args[0] if args else _notebook_file(folder.name)
+        path = args[0] if args else notebook_file(folder.name)
         notebook.session.ensure()
         live = instant.check(str(folder))
         surface.out(f"Grading {path}, as last saved, in a new lab…\n")
@@ -106,12 +136,6 @@ def run_rehearse(notebook: Notebook, text: str) -> None:
         return 0
 
     notebook.guard(work, keep=False)
-
-
-def _notebook_file(exercise: str) -> str:
-    """Return the file name of this kernel's notebook if Jupyter set it, else the exercise's."""
-    name = Path(os.environ.get("JPY_SESSION_NAME", "")).name
-    return name if name.endswith(".ipynb") and Path(name).is_file() else f"{exercise}.ipynb"
 
 
 def _rehearse(args: list[str]) -> dict[str, Any]:

@@ -7,11 +7,14 @@ import os
 import tomllib
 from contextlib import ExitStack
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import LabkitError
 from labkit.client import ownership
 from labkit.notebook.common.course_location import exercise_files
+
+if TYPE_CHECKING:
+    from labkit.notebook.magics.exercise_history import ExerciseHistory
 
 __all__ = ["ExerciseSetup"]
 
@@ -20,8 +23,11 @@ def _exercise_here() -> Path | None:
     """Return the directory with the checks of the exercise that this notebook belongs to."""
     try:
         here = Path.cwd()
-        if (here / "exercise.toml").is_file():
-            return here
+        for folder in (Path(os.environ.get("LABKIT_EXERCISE", "")).absolute(), here):
+            if (folder / "exercise.toml").is_file() or (
+                (folder / "checks.py").is_file() and (folder / f"{folder.name}.ipynb").is_file()
+            ):
+                return folder
         is_numbered = here.name[:2].isdecimal()
         return (
             next((f for f in exercise_files() if f.name == here.name), None)
@@ -41,9 +47,13 @@ class ExerciseSetup:
         self._owner = ""
         self._steps: dict[str, str] = {}
         """The grade ID of each setup cell, by its cell ID and by its text."""
+        self.history: ExerciseHistory | None = None
         folder = None if os.environ.get("LABKIT_GRADING") else _exercise_here()
         if folder is None:
             return
+        from labkit.notebook.magics import exercise_history
+
+        self.history = exercise_history.ExerciseHistory(shell, folder.name)
         try:
             setup = tomllib.loads((folder / "exercise.toml").read_text("utf-8-sig")).get(
                 "setup", ()
@@ -59,6 +69,8 @@ class ExerciseSetup:
 
     def install(self) -> None:
         """Register the hooks. The cell that loads labkit may be a setup cell itself."""
+        if self.history:
+            self.history.install()
         if self._steps:
             self._shell.events.register("pre_run_cell", self._before_cell)
             self._shell.events.register("post_run_cell", self._after_cell)
@@ -68,6 +80,8 @@ class ExerciseSetup:
 
     def uninstall(self) -> None:
         """Unregister the hooks."""
+        if self.history:
+            self.history.uninstall()
         if self._steps:
             self._shell.events.unregister("pre_run_cell", self._before_cell)
             self._shell.events.unregister("post_run_cell", self._after_cell)

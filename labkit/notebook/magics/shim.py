@@ -14,12 +14,14 @@ def main(argv: Sequence[str] | None = None) -> int:
     """Run one docker command on the process's own stdin, stdout and stderr."""
     from pathlib import Path
 
+    from labkit.client.ownership.history import set_command
     from labkit.commands.docker_cli import main as docker
     from labkit.commands.terminal import TerminalSurface
     from labkit.notebook.magics.remarks import host_network
     from labkit.notebook.magics.session import Session
 
     arguments = list(sys.argv[1:] if argv is None else argv)
+    set_command(["docker", *arguments])
     try:
         surface = TerminalSurface()
         code = docker(arguments, client=Session().docker(), surface=surface, cwd=Path.cwd())

@@ -1,4 +1,7 @@
-"""Mapping of the random IDs that a student pasted from saved outputs to those of the replay."""
+"""Mapping of the random IDs that a student pasted from saved outputs to those of the replay.
+
+It guesses from text, and serves only notebooks of 0.2.0 and earlier, which recorded no IDs.
+"""
 
 from __future__ import annotations
 

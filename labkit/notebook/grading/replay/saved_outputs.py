@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import math
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 from labkit.notebook.grading.reports.report import MIME_TYPE
 from labkit.notebook.grading.submissions.notebook_file import Notebook
 
-__all__ = ["SavedCheck", "output_text", "saved_checks", "saved_texts"]
+__all__ = ["SavedCheck", "output_text", "saved_checks", "saved_ids", "saved_texts"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -18,6 +18,10 @@ class SavedCheck:
 
     score: float
     images: dict[str, str]
+    scores: dict[str, float] = field(default_factory=dict)
+    """The points of each check, by its name."""
+    warnings: tuple[str, ...] = ()
+    """What `%check` said that the grader would not see."""
 
 
 def saved_checks(notebook: Notebook, exercise: str) -> list[SavedCheck]:
@@ -27,11 +31,38 @@ def saved_checks(notebook: Notebook, exercise: str) -> list[SavedCheck]:
         for output in _dicts(cell.get("outputs")):
             report = _dict(_dict(output.get("data")).get(MIME_TYPE))
             score = report.get("score")
-            is_number = isinstance(score, int | float) and abs(score) < 1e9 and math.isfinite(score)
-            if report.get("exercise") == exercise and is_number:
+            if report.get("exercise") == exercise and _is_number(score):
                 images = {name: str(id_) for name, id_ in _dict(report.get("images")).items()}
-                checks.append(SavedCheck(float(report["score"]), images))
+                scores = {
+                    str(entry.get("name")): float(entry["score"])
+                    for entry in _dicts(report.get("checks"))
+                    if _is_number(entry.get("score"))
+                }
+                warnings = tuple(
+                    f"{_text(entry.get('reason'))}: {_text(entry.get('code'))}"[:500].strip(": ")
+                    for entry in _dicts(report.get("unsaved"))[:20]
+                )
+                checks.append(SavedCheck(float(report["score"]), images, scores, warnings))
     return checks
+
+
+def _is_number(value: Any) -> bool:
+    return isinstance(value, int | float) and abs(value) < 1e9 and math.isfinite(value)
+
+
+def saved_ids(notebook: Notebook) -> list[dict[str, Any]] | None:
+    """Return the records of pasted IDs, or None if the notebook's kernel recorded none."""
+    lists = [
+        holder["pasted"]
+        for cell in _dicts(notebook.document.get("cells"))
+        for output in _dicts(cell.get("outputs"))
+        for holder in (
+            _dict(_dict(output.get("metadata")).get("labkit")),
+            _dict(_dict(output.get("data")).get(MIME_TYPE)),
+        )
+        if "pasted" in holder
+    ]
+    return [record for records in lists for record in _dicts(records)] if lists else None
 
 
 def saved_texts(notebook: Notebook) -> dict[str, list[str]]:

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 from labkit.notebook.grading.replay.judge import Judge
 from labkit.notebook.grading.replay.pasted_ids import PastedIds
+from labkit.notebook.grading.replay.recorded_ids import RecordedIds
 from labkit.notebook.grading.replay.saved_outputs import output_text
 from labkit.notebook.grading.sandbox.session import CellOutcome, ShellSession
 
@@ -21,7 +22,7 @@ class ReplaySession:
 
     shell: ShellSession
     judge: Judge
-    pasted_ids: PastedIds
+    pasted_ids: PastedIds | RecordedIds
     remaining_s: float
 
     def run(self, source: str, timeout_s: float) -> CellOutcome:

@@ -5,15 +5,20 @@ from __future__ import annotations
 import html
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
-from typing import Any
+from typing import Any, NamedTuple
 
 from labkit.notebook.grading.checks import Check, CheckResult, Verdict, evaluate
 from labkit.notebook.grading.state.world import World
 
-__all__ = ["MIME_TYPE", "Report", "format_points", "run_all"]
+__all__ = ["MIME_TYPE", "Report", "Unsaved", "format_points", "run_all"]
 
 MIME_TYPE = "application/vnd.labkit.check+json"
 
+_UNSAVED = "The grader runs only the saved notebook, so it will not see this, and may give less:"
+_UNSAVED_ADVICE = (
+    "%check --add puts the missing code into a new cell. If a command does not matter, keep it "
+    "there with a # in front. %rehearse shows your mark."
+)
 _LATER = "checked from outside the notebook"
 _MARKS = {"passed": "✔", "partial": "◐", "failed": "✘", "broken": "!", "ungradable": "–"}
 # The Okabe-Ito palette. The symbols and labels carry the same information.
@@ -42,6 +47,13 @@ def format_points(value: float) -> str:
     return f"{value:.2f}".rstrip("0").rstrip(".")
 
 
+class Unsaved(NamedTuple):
+    """Work that the grader will not see: why, and the code that repeats it if that is known."""
+
+    reason: str
+    code: str = ""
+
+
 @dataclass(frozen=True, slots=True)
 class Report:
     """Check results in the order of checks.py, displayed as HTML or, with `repr`, as text."""
@@ -54,6 +66,9 @@ class Report:
     """The engine or cluster that was checked, if it is not the lab's."""
     hidden_points: float = 0.0
     """The points of the checks that only the grader runs."""
+    unsaved: tuple[Unsaved, ...] = ()
+    pasted: tuple[dict[str, Any], ...] | None = None
+    """The objects that the IDs in the notebook name, if its kernel has recorded them."""
 
     @property
     def score(self) -> float:
@@ -85,6 +100,8 @@ class Report:
             "max": self.max_score,
             "checks": [_result_json(result) for result in self.results],
             "images": dict(self.images),
+            **({"unsaved": [work._asdict() for work in self.unsaved]} if self.unsaved else {}),
+            **({} if self.pasted is None else {"pasted": list(self.pasted)}),
         }
 
     def __repr__(self) -> str:
@@ -108,13 +125,19 @@ class Report:
                           for name, text in rows if text or name != "look with"]  # fmt: skip
             if result.problem:
                 lines.append(f"    because    {result.problem}")
+        lines += [f"⚠ {_UNSAVED}"] if self.unsaved else []
+        for reason, code in self.unsaved:
+            lines.append(f"  - {reason}" + f":\n{code}".replace("\n", "\n      ") * bool(code))
         return "\n".join([*lines, *self._remarks()])
 
     def _remarks(self) -> list[str]:
-        if not self.hidden_points:
-            return []
-        points = format_points(self.hidden_points)
-        return [f"Hidden checks, which only the grader runs, are worth another {points}."]
+        remarks = [_UNSAVED_ADVICE] if any(work.code for work in self.unsaved) else []
+        if self.hidden_points:
+            points = format_points(self.hidden_points)
+            remarks.append(
+                f"Hidden checks, which only the grader runs, are worth another {points}."
+            )
+        return remarks
 
     def _repr_html_(self) -> str:
         if not self.results:
@@ -126,6 +149,12 @@ class Report:
         )
         head += f" on {html.escape(self.target)}" if self.target else ""
         remarks = "".join(f"<p>{html.escape(remark)}</p>" for remark in self._remarks())
+        if self.unsaved:
+            items = "".join(
+                f"<li>{html.escape(reason)}" + f":<pre>{html.escape(code)}</pre>" * bool(code)
+                for reason, code in self.unsaved
+            )
+            remarks = f'<div role="alert"><b>⚠ {_UNSAVED}</b><ul>{items}</ul></div>{remarks}'
         return (
             f"<style>{_STYLE}</style>"
             f'<div class="labkit-check mathjax_ignore" role="region" aria-label="check results">'

@@ -392,7 +392,7 @@ def _environments(exercise: Exercise, *, shared: bool) -> tuple[dict[str, str], 
         "LABKIT_ANSWERS": f"{STUDENT_HOME}/.labkit/answers.json",
         "LABKIT_GRADING": "1",
         "OPENBLAS_NUM_THREADS": "1",
-        "MPLBACKEND": "agg",
+        "MPLBACKEND": "module://matplotlib_inline.backend_inline",
     }
     return lab, shell
 

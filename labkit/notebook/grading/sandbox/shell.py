@@ -205,6 +205,9 @@ class LabShell(InteractiveShell):
         self.system_piped(cmd)
         self.failure = self.user_ns.get("_exit_code") or self.failure
 
+    def enable_gui(self, gui: str | None = None) -> None:
+        """Accept `%matplotlib`. Like a kernel without a display, this shell needs no event loop."""
+
     def ask_exit(self) -> None:
         """End the notebook on `exit` or `quit`, as a kernel would."""
         self.leaving = True

@@ -38,9 +38,11 @@ def notebook(path: Path, *sources: str, **metadata: Any) -> str:
     return str(path)
 
 
-def run(tmp_path: Path, *sources: str, **options: Any) -> Any:
+def run(tmp_path: Path, *sources: str, engine: str = "shell", **options: Any) -> Any:
     register()
-    path = notebook(tmp_path / "in.ipynb", *sources)
+    path = notebook(
+        tmp_path / "in.ipynb", *sources, **({"labkit": {"engine": engine}} if engine else {})
+    )
     with warnings.catch_warnings():
         warnings.simplefilter("ignore")
         return papermill.execute_notebook(
@@ -166,3 +168,14 @@ def test_a_notebook_gets_a_lab_of_its_own_and_its_output_is_logged(
     assert home != tmp_path
     assert not home.parent.exists()
     assert str(home) in caplog.text
+
+
+def test_by_default_an_exercise_runs_in_a_real_kernel_in_its_own_directory(tmp_path: Path) -> None:
+    (tmp_path / "checks.py").touch()
+    result = run(tmp_path, "import os\nprint(type(get_ipython()).__name__, os.getcwd())", engine="")
+    assert last(result)[0]["text"] == f"ZMQInteractiveShell {tmp_path}\n"
+
+
+def test_the_graders_shell_draws_inline_figures(tmp_path: Path) -> None:
+    source = "%matplotlib inline\nimport matplotlib.pyplot as plt\nplt.plot([1, 2]);"
+    assert "image/png" in last(run(tmp_path, source))[-1]["data"]

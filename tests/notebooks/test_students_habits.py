@@ -1,0 +1,22 @@
+"""A student with bad habits gets the mark of the saved `%check`, or was warned why not."""
+
+import pytest
+
+from .conftest import ROOT
+from .student import attempt
+
+SAMPLE = {("08", 1), ("17", 1)}
+ATTEMPTS = [
+    pytest.param(number, seed, marks=[] if (number, seed) in SAMPLE else [pytest.mark.slow])
+    for number in sorted(path.parent.name[:2] for path in ROOT.glob("exercises/*/checks.py"))
+    for seed in (1, 2, 3)
+]
+
+
+@pytest.mark.namespaces
+@pytest.mark.parametrize(("number", "seed"), ATTEMPTS)
+def test_the_mark_is_the_saved_check_or_the_difference_was_named(number, seed):
+    is_fair, summary = attempt(number, seed)
+    if is_fair is None:
+        pytest.skip(summary)
+    assert is_fair, summary
