@@ -31,6 +31,9 @@ __all__ = ["DaskCluster"]
 
 _CONNECT_S = 20.0
 _POLL_S = 0.05
+_WORKER_POLL_S = 2.0
+_WORKER_GRACE_S = 20.0
+"""The time for a nanny to restart the last worker."""
 _NOTEBOOK_DIRECTORIES = ("", "second-runs")
 
 
@@ -49,6 +52,10 @@ class _Run:
     is_forced: bool
 
 
+class _NoWorkers(Unavailable):
+    """The scheduler has lost its last worker."""
+
+
 class DaskCluster:
     """A connection to a Dask scheduler. Raises LabkitError if it has no workers."""
 
@@ -61,6 +68,7 @@ class DaskCluster:
                 hint="in labkit's source directory: pip install '.[dask]'",
             ) from None
         self._address, self._force, self._id = address, force, uuid.uuid4().hex
+        self._is_deserted = False
         for name in ("distributed", "distributed.client"):  # they log tracebacks of what they raise
             logging.getLogger(name).setLevel(logging.CRITICAL)
         try:
@@ -112,7 +120,7 @@ class DaskCluster:
             return grader.grade(submission)
         try:
             result, notebooks = self._remote(grader, run, submission)
-        except Cancelled:
+        except (Cancelled, _NoWorkers):
             raise
         except Exception as error:  # recorded for this student, whom the next run grades again
             if isinstance(error, CancelledError) or self._client.status != "running":
@@ -139,7 +147,19 @@ class DaskCluster:
         task = partial(_grade_on_worker, run, submission)
         future = self._client.submit(task, key=f"labkit-grade-{uuid.uuid4().hex}")
         # Future.result(timeout) can fail when the result arrives just as the timeout expires.
+        polled = worker_seen = time.monotonic()
         while not future.done():
+            if (now := time.monotonic()) > polled + _WORKER_POLL_S:
+                polled = now
+                if not self._is_deserted and self._client.nthreads():
+                    worker_seen = now
+                elif self._is_deserted or now > worker_seen + _WORKER_GRACE_S:
+                    self._is_deserted = True
+                    raise _NoWorkers(
+                        f"the last worker of the Dask scheduler at {self._address} is gone",
+                        hint=f"start one with `dask worker {self._address}`; the same command "
+                        "then continues where it stopped",
+                    )
             if grader.cancelled():
                 raise Cancelled
             if self._client.status != "running":

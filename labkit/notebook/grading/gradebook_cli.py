@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import importlib.util
 import json
-import math
 import os
 import unicodedata
 from collections.abc import Sequence
+from contextlib import suppress
 from difflib import get_close_matches
 from pathlib import Path
 
@@ -23,17 +23,35 @@ from labkit.notebook.grading.lms.roster import read_roster
 from labkit.notebook.grading.reports.class_report import render_class_report
 from labkit.notebook.grading.reports.grade_directory import GradeDirectory
 from labkit.notebook.grading.reports.gradebook import csv_text
-from labkit.notebook.grading.reports.marks import Mark, read_marks, write_marks
+from labkit.notebook.grading.reports.marks import decide, parse_points, read_marks, write_marks
+from labkit.notebook.grading.reports.policy import describe_adjustments, parse_policy
 from labkit.notebook.grading.reports.report import format_points
 from labkit.notebook.grading.reports.result import Result
 from labkit.notebook.grading.reports.term import GradedExercise, term_table
 
-__all__ = ["TABLE", "feedback", "fill", "gradescope", "main", "mark", "report"]
+__all__ = ["TABLE", "feedback", "fill", "gradescope", "main", "mark", "policy", "report", "review"]
 
 TABLE = Tree(
     program="labkit gradebook",
     description="Review grades and return them. GRADES is the --out directory of labkit grade",
     commands=(
+        Command(
+            "review",
+            "[OPTIONS] GRADES",
+            "Decide the cases that need a person, in a browser\n\nThe page is served on 127.0.0.1, "
+            "at a secret address, until you press Ctrl-C.",
+            "gradebook_cli:review",
+            operands=(1, 1),
+            flags="--port int | The port to listen on; by default, a free one",
+        ),
+        Command(
+            "policy",
+            "GRADES FILE",
+            "Apply the late penalties, extensions and bonus points of a TOML file\n\nIt replaces "
+            "the earlier policy, and holds for every later run of labkit grade.",
+            "gradebook_cli:policy",
+            operands=(2, 2),
+        ),
         Command(
             "mark",
             "[OPTIONS] GRADES STUDENT [POINTS]",
@@ -56,6 +74,7 @@ TABLE = Tree(
             flags="""
 --column string     | The title or number of the assignment in a Canvas gradebook
 -o, --output string | The file to write; by default, GRADES/SHEET.filled.csv
+--replace           | Replace the grades that the sheet already has
 --zero-missing      | Enter 0 for students who handed in nothing and have no grade yet
 """,
         ),
@@ -95,6 +114,35 @@ def main(argv: Sequence[str]) -> int:
     return run_subcommand(TABLE, argv)
 
 
+def review(call: Call) -> None:
+    """Run `labkit gradebook review`."""
+    from labkit.notebook.grading.review_server import ReviewServer
+
+    directory, port = GradeDirectory.existing(Path(call.args[0])), call.flags["port"]
+    if not 0 <= port <= 65535:
+        raise InvalidParameter(f"--port cannot be {port}", hint="give a number up to 65535")
+    count = sum(bool(row.review) for row in directory.grades())
+    with ReviewServer(directory, port) as server, suppress(KeyboardInterrupt):
+        print(f"{count} to review. Open this address, and press Ctrl-C when you are done:")
+        print(server.url, flush=True)
+        server.serve_forever()
+
+
+def policy(call: Call) -> None:
+    """Run `labkit gradebook policy`."""
+    directory, path = GradeDirectory.existing(Path(call.args[0])), Path(call.args[1])
+    data = path.read_bytes()
+    with directory.locked() as files:
+        parse_policy(data, path.name).require_students(directory.grades(), path.name)
+        directory.save_policy(data)
+        grades = directory.publish(files).grades
+    for row in grades:
+        if row.score is not None and row.adjustments:
+            _print(call, f"{row.student}: {format_points(row.score)} ({describe_adjustments(row)})")
+    _print(call, f"{sum(bool(row.adjustments) for row in grades)} marks adjusted")
+    _print_names(call, "still to review", [row.student for row in grades if row.review])
+
+
 def mark(call: Call) -> None:
     """Run `labkit gradebook mark`."""
     path, name, *points = call.args
@@ -104,17 +152,13 @@ def mark(call: Call) -> None:
     with directory.locked() as files:
         marks = read_marks(directory.path)
         student, rows = _find(directory.grades(), name)
-        earlier = marks.pop(rows[0].listed_as, Mark()) if rows[0].student == student else Mark()
-        earlier = marks.pop(student, earlier)
-        if not call.flags["clear"]:
-            value = _points(points[0], rows[0].max) if points else earlier.points
-            if value is None and rows[0].score is None and not call.flags.given("comment"):
-                raise InvalidParameter(
-                    f"{student} has no mark to accept: {rows[0].reason}", hint="give the points"
-                )
-            comment = call.flags["comment"] if call.flags.given("comment") else earlier.comment
-            reasons = {*earlier.reviewed, *(reason for row in rows for reason in row.review)}
-            marks[student] = Mark(value, comment, rows[0].work, rows[0].max, tuple(sorted(reasons)))
+        if call.flags["clear"]:
+            marks.pop(rows[0].listed_as if rows[0].student == student else student, None)
+            marks.pop(student, None)
+        else:
+            value = parse_points(points[0], rows[0].max) if points else None
+            comment = call.flags["comment"] if call.flags.given("comment") else None
+            decide(marks, student, rows, value, comment)
         write_marks(directory.path, marks)
         grades = directory.publish(files).grades
     for row in _find(grades, student)[1]:
@@ -128,19 +172,33 @@ def fill(call: Call) -> None:
     """Run `labkit gradebook fill`."""
     directory, sheet = GradeDirectory.existing(Path(call.args[0])), Path(call.args[1])
     exercise = _finished(directory)
+    roster = read_roster(sheet)
+    grades = directory.grades(worksheet=roster)
     filled = fill_sheet(
-        read_roster(sheet),
-        exercise.grades,
+        roster,
+        grades,
         column=call.flags["column"],
         titles=(exercise.title, exercise.grades[0].exercise),
         zero_missing=call.flags["zero-missing"],
+        replace=call.flags["replace"],
     )
+    if grades != exercise.grades:  # the reports must show the marks that the sheet has
+        with directory.locked() as files:
+            directory.save_statuses(roster)
+            directory.publish(files)
+        _print(call, f"took who is late or has a draft from {sheet.name}")
     output = _write(call, directory.path / f"{sheet.stem}.filled.csv", filled.data)
+    for student, old, new in filled.changes:
+        _print(call, f"{student}: {f'{old} replaced by ' if old else ''}{new}")
     _print(call, f"{output}: {filled.filled} marks entered in the column {filled.column}")
     for reason, students in filled.unchanged.items():
         _print_names(call, f"unchanged, {reason}", students)
     _print_names(call, "without a row of their own in the sheet", filled.unplaced)
-    _print_names(call, "still to review", [row.student for row in exercise.grades if row.review])
+    late = [f"{row.student} ({row.origin.late})" for row in grades if row.origin.late]
+    _print_names(call, "late", late)
+    above = [row.student for row in grades if (row.score or 0) > row.max]
+    _print_names(call, "above the maximum, which is entered instead", above)
+    _print_names(call, "still to review", [row.student for row in grades if row.review])
 
 
 def feedback(call: Call) -> None:
@@ -149,7 +207,9 @@ def feedback(call: Call) -> None:
     exercise = _finished(directory)
     data, count, unreachable = feedback_zip(exercise.grades, exercise.title)
     _print(call, f"{_write(call, directory.path / 'feedback.zip', data)}: {count} reports")
-    _print_names(call, "left out, because the platform has no name for their file", unreachable)
+    _print_names(
+        call, "left out, because the platform cannot send them a file of their own", unreachable
+    )
 
 
 def gradescope(call: Call) -> None:
@@ -223,19 +283,6 @@ def _find(grades: Sequence[Result], name: str) -> tuple[str, list[Result]]:
     )
 
 
-def _points(text: str, maximum: float) -> float:
-    try:
-        points = float(text.replace(",", "."))
-    except ValueError:
-        points = math.nan
-    if not 0 <= points <= maximum:
-        raise InvalidParameter(
-            f"cannot set the mark to {text!r}",
-            hint=f"give a number from 0 to {format_points(maximum)}, the exercise's maximum",
-        )
-    return points
-
-
 def _write(call: Call, default: Path, content: str | bytes) -> Path:
     path = Path(call.flags["output"] or default)
     write_output(path, content)
@@ -253,5 +300,4 @@ def _print(call: Call, text: str) -> None:
 
 def _print_names(call: Call, label: str, names: Sequence[str]) -> None:
     if names:
-        rest = f" and {len(names) - _MAX_NAMES} more" if len(names) > _MAX_NAMES else ""
-        _print(call, f"{len(names)} {label}: {', '.join(names[:_MAX_NAMES])}{rest}")
+        _print(call, f"{len(names)} {label}: {', '.join(names)}")

@@ -19,6 +19,7 @@ from typing import Any
 from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.paths import LabPaths
 from labkit.notebook.grading.checks import Check
+from labkit.notebook.grading.replay.difference import first_difference
 from labkit.notebook.grading.replay.exclusive import RunLock
 from labkit.notebook.grading.replay.judge import Judge
 from labkit.notebook.grading.replay.observer import LabObserver
@@ -331,6 +332,11 @@ class Grader:
                 allow_errors=True,
             )
         result.troubles = _troubles(journal, notebook)
+        if saved_checks(notebook, self.exercise.name):
+            # papermill's own cell has the number of the one above it, and comes second.
+            outputs = {_number(notebook, i): o.outputs for i, o in reversed(journal.outcomes)}
+            replayed = sorted((number, items) for number, items in outputs.items() if number)
+            result.evidence = first_difference(notebook, replayed)
         for index, count in journal.dropped_bytes.items():
             number = _number(notebook, index)
             result.notes.append(f"cell {number} printed {count:,} bytes more than are kept")

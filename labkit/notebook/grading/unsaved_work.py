@@ -65,7 +65,10 @@ def find_unsaved(
 ) -> list[Unsaved]:
     """Return what the grader will miss, oldest first. `live` has the IDs of the lab's objects."""
     comparison = _Comparison(_steps(history), current_cells(history, saved), saved, live)
-    return list(dict.fromkeys([*comparison.missing(), *comparison.out_of_order()]))
+    missing = list(dict.fromkeys(comparison.missing()))
+    # Two versions of a cell may share a command, which is offered once.
+    shared = {line for work in missing if "\n" in work.code for line in work.code.splitlines()}
+    return [*(work for work in missing if work.code not in shared), *comparison.out_of_order()]
 
 
 def _steps(history: Sequence[Entry]) -> list[_Step]:
@@ -120,6 +123,7 @@ class _Comparison:
         replayed = {id_ for step in creators.values() for id_ in step.created}
         self._never_replayed = {id_ for step in steps for id_ in step.created} - replayed
         self._never_replayed.update(steps[0].names)
+        self._answered_by = {key: step for step in steps for key in step.answers}
         self._targets = {request.name for step in steps for request in step.requests}
 
     def _is_held(self, code: str | None) -> bool:
@@ -170,7 +174,9 @@ class _Comparison:
             title and id_ in self._live for id_, title in step.created.items()
         )
         is_answer_lost = any(
-            _mentions(lost_text, key) and not any(_is_answered(code, key) for code in later)
+            _mentions(lost_text, key)
+            and self._answered_by[key] is step
+            and not any(_is_answered(code, key) for code in later)
             for key in step.answers
         )
         is_name_lost = not source.startswith("%%") and any(

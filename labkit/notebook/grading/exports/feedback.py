@@ -5,6 +5,7 @@ from __future__ import annotations
 import io
 import zipfile
 from collections.abc import Sequence
+from dataclasses import replace
 
 from labkit.base.errors import InvalidParameter
 from labkit.notebook.grading.reports.gradebook import student_view
@@ -20,17 +21,22 @@ def feedback_zip(grades: Sequence[Result], title: str) -> tuple[bytes, int, list
 
     Raises InvalidParameter if the submissions came from neither platform.
     """
-    reports: dict[str, Result] = {}
-    unreachable = []
+    recipients: dict[str, list[Result]] = {}
     for row in grades:
-        if row.reason == ABSENT:
-            continue
-        name = f"{row.origin.feedback_prefix}feedback.html"
-        if row.origin.feedback_prefix and name not in reports:
-            reports[name] = row
-        else:
-            unreachable.append(row.student)
-    if not reports:
+        if row.reason != ABSENT:
+            recipients.setdefault(row.origin.feedback_prefix, []).append(row)
+    unreachable = [row.student for row in recipients.pop("", [])]
+    reports: dict[str, Result] = {}
+    for prefix, (first, *others) in recipients.items():
+        name = f"{prefix}feedback.html"
+        if not first.submitted_as or first.origin.platform == "canvas":
+            reports[name] = first
+            unreachable += [row.student for row in others]
+        elif all((row.score, row.comment) == (first.score, first.comment) for row in others):
+            reports[name] = replace(first, student=first.submitted_as)
+        else:  # Moodle gives a group's file to every member, who must not see another's own mark
+            unreachable += [row.student for row in (first, *others)]
+    if not recipients:
         raise InvalidParameter(
             "cannot write a feedback zip: the submissions came from neither Moodle nor Canvas",
             hint="each student's page is in the directory reports",

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from decimal import ROUND_HALF_UP, Decimal
 
 from labkit.base.errors import InvalidParameter
-from labkit.notebook.grading.lms.roster import Roster, fold
+from labkit.notebook.grading.lms.roster import MOODLE_NO, Person, Roster, fold
 from labkit.notebook.grading.lms.sheet import Field
-from labkit.notebook.grading.reports.merging import ABSENT, assign
+from labkit.notebook.grading.reports.merging import ABSENT, DRAFT, assign
 from labkit.notebook.grading.reports.result import Result
 
 __all__ = ["FilledSheet", "fill_sheet"]
@@ -22,13 +22,17 @@ _ASSIGNMENT = re.compile(r"(.*) \((\d+)\)", re.DOTALL)
 
 @dataclass(frozen=True)
 class FilledSheet:
-    """A filled sheet. `unchanged` has its other students by reason, `unplaced` other marks."""
+    """A filled sheet. `unchanged` has its other students by reason, `unplaced` other marks.
+
+    `changes` has the student, the old value and the new value of each cell that differs.
+    """
 
     data: bytes
     column: str
     filled: int
     unchanged: dict[str, list[str]]
     unplaced: list[str]
+    changes: list[tuple[str, str, str]] = field(default_factory=list)
 
 
 def fill_sheet(
@@ -38,10 +42,12 @@ def fill_sheet(
     column: str = "",
     titles: Sequence[str] = (),
     zero_missing: bool = False,
+    replace: bool = False,
 ) -> FilledSheet:
     """Enter the grades, scaled to the sheet's maximum. Raises InvalidParameter.
 
-    Canvas' assignment is `column`, else the only one, else the one with any of `titles`.
+    Canvas' assignment is `column`, else the only one, else the one with any of `titles`. A
+    grade that the sheet already has stays, unless `replace` is set.
     """
     index = _grade_column(roster, column, titles)
     grades = [row for row in grades if row.reason != ABSENT]
@@ -54,6 +60,7 @@ def fill_sheet(
     possible = {p.label for match in matches.values() for p in match.people}
     values: dict[Field, str] = {}
     unchanged: dict[str, list[str]] = {}
+    changes = []
     for person in roster.people:
         if len(person.row) <= max(index, roster.maximum_column or 0):
             raise InvalidParameter(
@@ -62,21 +69,47 @@ def fill_sheet(
             )
         cell, row = person.row[index], assigned.get(person.label)
         is_absent = person.label not in possible
+        share = 0.0 if is_absent and zero_missing and not cell.value else None
+        if row is not None and row.score is not None:
+            share = row.score / row.max
+        label = person.label
         if cell.value.upper() == "EX":
             reason = "excused"
-        elif row is not None and row.score is not None:
-            values[cell] = _scaled(row.score / row.max, roster, person.row, index)
-            continue
-        elif is_absent and zero_missing and not cell.value:
-            values[cell] = _scaled(0, roster, person.row, index)
-            continue
-        else:
+        elif share is None:
             reason = "handed in nothing" if is_absent else "need a mark by hand"
-        unchanged.setdefault(reason, []).append(person.label)
+        elif _is_locked(roster, person):
+            reason = "locked in Moodle"
+        elif row is not None and DRAFT in row.review:
+            reason = "a draft that is still to review"
+        elif _is_same(cell.value, value := _scaled(share, roster, person.row, index)):
+            reason = "have this grade already"
+        elif cell.value and not replace:
+            reason, label = "have another grade (--replace)", f"{label} ({cell.value}, not {value})"
+        else:
+            values[cell] = value
+            changes.append((label, cell.value, value))
+            continue
+        unchanged.setdefault(reason, []).append(label)
     placed = {row.student for row in assigned.values()}
     unplaced = [row.student for row in grades if row.student not in placed]
     data = roster.sheet.with_values(values)
-    return FilledSheet(data, roster.header[index], len(values), unchanged, unplaced)
+    return FilledSheet(data, roster.header[index], len(values), unchanged, unplaced, changes)
+
+
+def _is_locked(roster: Roster, person: Person) -> bool:
+    """Return whether Moodle's column "Grade can be changed", after the maximum, says no."""
+    if roster.maximum_column is None:
+        return False
+    headings = [fold(heading) for heading in roster.header]
+    column = roster.maximum_column + 1
+    if "maximumgrade" in headings:
+        column = headings.index("gradecanbechanged") if "gradecanbechanged" in headings else -1
+    return 0 <= column < len(person.row) and fold(person.row[column].value) in MOODLE_NO
+
+
+def _is_same(old: str, new: str) -> bool:
+    old, new = old.replace(",", "."), new.replace(",", ".")
+    return bool(_NUMBER.fullmatch(old)) and Decimal(old) == Decimal(new)
 
 
 def _grade_column(roster: Roster, requested: str, titles: Sequence[str]) -> int:

@@ -13,7 +13,7 @@ __all__ = ["gradescope_results"]
 def gradescope_results(row: Result) -> dict[str, Any]:
     """Return the document. Gradescope requires a score, so a missing mark is a provisional 0."""
     view = student_view(row, "")
-    lines = [view["reason"], row.comment, *row.notes]
+    lines = [view["reason"], view["adjustments"], row.comment, *row.notes]
     lines += [f"cell {trouble['cell']}: {trouble['error']}" for trouble in row.troubles]
     if row.score is None:
         lines.insert(0, "The 0 is provisional: an instructor must review this submission.")

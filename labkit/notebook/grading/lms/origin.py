@@ -30,6 +30,7 @@ class Origin:
     submitted: str = ""
     late: str = ""
     feedback_prefix: str = ""
+    is_draft: bool = False
 
 
 @dataclass(frozen=True)

@@ -13,7 +13,7 @@ from labkit.base.errors import InvalidParameter
 from labkit.notebook.grading.lms.origin import Origin
 from labkit.notebook.grading.lms.sheet import Field, Sheet, parse_sheets
 
-__all__ = ["Person", "Roster", "fold", "parse_roster", "read_roster"]
+__all__ = ["MOODLE_NO", "Person", "Roster", "fold", "parse_roster", "read_roster"]
 
 # Folded headings in order of preference.
 _HEADINGS = {
@@ -26,9 +26,16 @@ _HEADINGS = {
     "group": "group groupname team gruppe groupe grupo gruppo groep",
     "identifier": "identifier rosteridentifier",
 }
+MOODLE_NO = frozenset(
+    ["no", "nein", "non", "nee", "nao", "nej", "nei", "nie", "ne", "ei", "нет", "いいえ", "否"]
+)
+"""Moodle's word, folded, for a grade that cannot be changed."""
+_YES = frozenset(["yes", "ja", "oui", "si", "sim", "tak", "ano", "kylla", "да", "はい", "是"])
 _TITLE_ROWS = 10
 _PARTICIPANT = re.compile(r"(\D+?)\s*(\d+)")
 _DECIMAL = re.compile(r"\d+[.,]\d+")
+_INTEGER = re.compile(r"[1-9]\d{0,4}")
+_DRAFT = re.compile(r"(draft|entwurf|brouillon|borrador|bozza|kladwerk|rascunho)\b", re.IGNORECASE)
 _DASH = re.compile(r"\s[-–—]\s")
 _LATE = re.compile(r"\b(late|spät|verspätet|retard|tarde|retraso|ritardo|laat|atrasado)\b")
 
@@ -150,21 +157,30 @@ def _moodle(roster: Roster, rows: Sequence[tuple[Field, ...]]) -> Roster | None:
             _value(row, columns.get("login")),
             _value(row, email),
             late=next((part for part in statuses if _LATE.search(part)), ""),
-            feedback_prefix=f"{label}_assignsubmission_file/",
+            # In an assignment for groups, Moodle would take this number for a group's.
+            feedback_prefix="" if "group" in columns else f"{label}_assignsubmission_file/",
+            is_draft=any(_DRAFT.match(_value(row, i)) for i in status if i != name),
         )
         people.append(Person(label, origin, _value(row, columns.get("group")), row))
     return replace(roster, platform="moodle", people=tuple(people), maximum_column=maximum)
 
 
 def _maximum_column(rows: Sequence[tuple[Field, ...]], width: int) -> int | None:
-    """Return the column with the same decimal in every row; the grades before it may be too."""
-    constant = [
-        column
-        for column in range(3, width - 1)
-        if len({_value(row, column) for row in rows}) == 1
-        and _DECIMAL.fullmatch(_value(rows[0], column))
-    ]
-    return next((column for column in constant if column + 1 not in constant), None)
+    """Return the column with the same number in every row; the grades before it may be too."""
+
+    def constant(pattern: re.Pattern[str]) -> list[int]:
+        return [
+            column
+            for column in range(3, width - 1)
+            if len({_value(row, column) for row in rows}) == 1
+            and pattern.fullmatch(_value(rows[0], column))
+        ]
+
+    if decimals := constant(_DECIMAL):
+        return next(column for column in decimals if column + 1 not in decimals)
+    # Without decimals, only the yes or no of "Grade can be changed" tells it from other numbers.
+    integers = (c for c in constant(_INTEGER) if fold(_value(rows[0], c + 1)) in _YES | MOODLE_NO)
+    return next(integers, None)
 
 
 def _headed(roster: Roster, rows: Sequence[tuple[Field, ...]]) -> Roster | None:

@@ -9,7 +9,7 @@ from typing import Any
 from labkit.notebook.grading.reports.report import MIME_TYPE
 from labkit.notebook.grading.submissions.notebook_file import Notebook
 
-__all__ = ["SavedCheck", "output_text", "saved_checks", "saved_ids", "saved_texts"]
+__all__ = ["SavedCheck", "output_text", "saved_checks", "saved_ids", "saved_outputs", "saved_texts"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,7 +39,8 @@ def saved_checks(notebook: Notebook, exercise: str) -> list[SavedCheck]:
                     if _is_number(entry.get("score"))
                 }
                 warnings = tuple(
-                    f"{_text(entry.get('reason'))}: {_text(entry.get('code'))}"[:500].strip(": ")
+                    f"{_text(entry.get('reason'))}: {_text(entry.get('code'))}"[:500].strip(": \n")
+                    or "?"
                     for entry in _dicts(report.get("unsaved"))[:20]
                 )
                 checks.append(SavedCheck(float(report["score"]), images, scores, warnings))
@@ -67,11 +68,18 @@ def saved_ids(notebook: Notebook) -> list[dict[str, Any]] | None:
 
 def saved_texts(notebook: Notebook) -> dict[str, list[str]]:
     """Return the text that each code cell printed, by source; equal sources share a list."""
-    texts: dict[str, list[str]] = {}
+    return {
+        source: list(map(output_text, runs)) for source, runs in saved_outputs(notebook).items()
+    }
+
+
+def saved_outputs(notebook: Notebook) -> dict[str, list[list[dict[str, Any]]]]:
+    """Return the outputs of each code cell, by source; equal sources share a list."""
+    outputs: dict[str, list[list[dict[str, Any]]]] = {}
     for cell in _dicts(notebook.document.get("cells")):
         if cell.get("cell_type") == "code":
-            texts.setdefault(_text(cell.get("source")), []).append(output_text(cell.get("outputs")))
-    return texts
+            outputs.setdefault(_text(cell.get("source")), []).append(_dicts(cell.get("outputs")))
+    return outputs
 
 
 def output_text(outputs: Any) -> str:

@@ -45,6 +45,7 @@ def better_run(first: Result, second: Result) -> Result:
 
 def compare_with_saved(result: Result, saved: Sequence[SavedCheck]) -> None:
     """List a mark below the saved `%check` for review, and note images that differ."""
+    evidence, result.evidence = result.evidence, {}
     if not saved or result.score is None:
         return
     best = max(saved, key=lambda check: check.score)
@@ -59,8 +60,25 @@ def compare_with_saved(result: Result, saved: Sequence[SavedCheck]) -> None:
             f"the saved %check shows {format_points(best.score)} points, but the same checks give "
             f"{format_points(_visible_score(result))} when the notebook is run from the top"
         )
-        result.review.append("; ".join([figures, *remarks]))
+        result.saved_score = min(result.score + best.score - _visible_score(result), result.max)
+        result.evidence = {**evidence, "warnings": list(best.warnings)}
+        result.review.append("; ".join([figures, *_causes(result, best), *remarks]))
         result.notes.append(figures)
+
+
+def _causes(result: Result, saved: SavedCheck) -> list[str]:
+    """Return the checks that give less in the replay, and what is known of the cause."""
+    causes = [
+        f"“{entry['title']}” gives {format_points(entry['score'])}, not {format_points(seen)}"
+        for entry in (result.report or {}).get("checks", [])
+        if (seen := saved.scores.get(entry.get("name"), 0)) > entry["score"] + _EPSILON
+    ]
+    for cell in result.evidence.get("cells", ()):
+        change = "fails only in the replay" if cell["is_failure"] else "has another output"
+        causes.append(f"cell {cell['cell']} {change}")
+    if saved.warnings:
+        causes.append(f"%check had warned: {saved.warnings[0].splitlines()[0][:120]}")
+    return causes
 
 
 def _shortfall(result: Result, saved: Sequence[SavedCheck]) -> bool:

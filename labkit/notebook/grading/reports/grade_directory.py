@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
+from typing import Any
 
 from labkit.base.errors import Conflict, InvalidParameter
 from labkit.base.text_files import read_settings
@@ -17,6 +18,7 @@ from labkit.notebook.grading.reports.gradebook import Gradebook
 from labkit.notebook.grading.reports.marks import read_marks
 from labkit.notebook.grading.reports.merging import merge
 from labkit.notebook.grading.reports.output_files import OutputFiles
+from labkit.notebook.grading.reports.policy import Policy, parse_policy
 from labkit.notebook.grading.reports.resemblance import similar_pairs
 from labkit.notebook.grading.reports.result import (
     Result,
@@ -42,7 +44,7 @@ class RunSettings:
     title: str = ""
     conditions: str = ""
     due: str = ""
-    pending: dict[str, dict[str, str]] = field(default_factory=dict)
+    pending: dict[str, dict[str, Any]] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)
@@ -64,6 +66,8 @@ class GradeDirectory:
         self.store = ResultStore(path)
         self._settings_path = path / "grader" / "run.settings"
         self._roster_path = path / "grader" / "roster.csv"
+        self._statuses_path = path / "grader" / "roster.statuses"
+        self._policy_path = path / "grader" / "policy.toml"
 
     @classmethod
     def existing(cls, path: Path) -> GradeDirectory:
@@ -104,9 +108,35 @@ class GradeDirectory:
 
     def save_roster(self, roster: Roster) -> None:
         write_atomically(self._roster_path, roster.sheet.with_values({}))
+        self._statuses_path.unlink(missing_ok=True)
 
-    def grades(self, results: Sequence[Result] | None = None) -> list[Result]:
-        """Return the final grades, from `results` or else from the stored ones."""
+    def save_statuses(self, worksheet: Roster) -> None:
+        """Keep who is late or has a draft. A worksheet may list only a part of the class."""
+        write_atomically(self._statuses_path, json.dumps(self._statuses(worksheet)))
+
+    def _statuses(self, worksheet: Roster | None) -> dict[str, dict[str, Any]]:
+        path = self._statuses_path
+        statuses = read_settings(path.read_bytes(), str(path)) if path.exists() else {}
+        for person in worksheet.people if worksheet and worksheet.platform == "moodle" else ():
+            origin = person.origin
+            statuses[person.label] = {"late": origin.late, "is_draft": origin.is_draft}
+        return statuses
+
+    @property
+    def policy(self) -> Policy | None:
+        path = self._policy_path
+        return parse_policy(path.read_bytes(), str(path)) if path.exists() else None
+
+    def save_policy(self, data: bytes) -> None:
+        write_atomically(self._policy_path, data)
+
+    def grades(
+        self, results: Sequence[Result] | None = None, *, worksheet: Roster | None = None
+    ) -> list[Result]:
+        """Return the final grades, from `results` or else from the stored ones.
+
+        The statuses in Moodle's `worksheet` replace those that are stored.
+        """
         settings = self.settings
         results = [
             replace(result, review=[*result.review, _OUTDATED])
@@ -121,7 +151,19 @@ class GradeDirectory:
             if results and student not in graded
         ]
         marks = read_marks(self.path)
-        return merge(results, self.roster, marks, due=settings.due, pending=pending)
+        statuses, roster = self._statuses(worksheet), self.roster
+        if statuses:
+            results = [
+                replace(row, origin=replace(row.origin, **statuses.get(row.student, {})))
+                for row in results
+            ]
+        if statuses and roster is not None:
+            people = (
+                replace(person, origin=replace(person.origin, **statuses.get(person.label, {})))
+                for person in roster.people
+            )
+            roster = replace(roster, people=tuple(people))
+        return merge(results, roster, marks, due=settings.due, pending=pending, policy=self.policy)
 
     def publish(self, files: OutputFiles) -> Publication:
         """Write the tables, the students' reports and the review page."""

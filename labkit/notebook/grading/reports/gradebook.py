@@ -13,6 +13,7 @@ from typing import Any
 from labkit.base.sanitize import for_terminal
 from labkit.notebook.grading.reports.html_report import render
 from labkit.notebook.grading.reports.output_files import OutputFiles
+from labkit.notebook.grading.reports.policy import describe_adjustments
 from labkit.notebook.grading.reports.report import format_points
 from labkit.notebook.grading.reports.result import Result, private_folder, slug
 from labkit.notebook.grading.reports.spreadsheet import spreadsheet
@@ -20,6 +21,7 @@ from labkit.notebook.grading.reports.spreadsheet import spreadsheet
 __all__ = ["GRADES_COLUMNS", "Gradebook", "csv_text", "student_view"]
 
 GRADES_COLUMNS = ("student", "exercise", "score", "max", "status", "attempt", "seconds")
+_POLICY_COLUMNS = ("earned", "penalty", "bonus")
 _REVIEW_COLUMNS = ("student", "exercise", "status", "score", "reason")
 # A cell starts at the beginning of the text and after the separators of other locales, since
 # quoting protects only commas. Some spreadsheets also accept full-width signs.
@@ -45,7 +47,7 @@ class Gradebook:
     def write_tables(self, results: Iterable[Result]) -> tuple[Path, Path]:
         """Write grades.csv and needs-review.csv, and return their paths."""
         ordered = sorted(results, key=_in_a_list_of_names)
-        grades = [
+        grades: list[tuple[str, ...]] = [
             (
                 result.student,
                 result.exercise,
@@ -57,6 +59,13 @@ class Gradebook:
             )
             for result in ordered
         ]
+        columns: tuple[str, ...] = GRADES_COLUMNS
+        if any(result.adjustments for result in ordered):
+            columns += _POLICY_COLUMNS
+            for index, result in enumerate(ordered):
+                grades[index] += tuple(
+                    "" if n is None else format_points(n) for n in _policy(result)
+                )
         review = [
             (
                 result.student,
@@ -69,7 +78,7 @@ class Gradebook:
             for reason in result.review
         ]
         return (
-            self._products.write(self._out / "grades.csv", csv_text(GRADES_COLUMNS, grades)),
+            self._products.write(self._out / "grades.csv", csv_text(columns, grades)),
             self._products.write(self._out / "needs-review.csv", csv_text(_REVIEW_COLUMNS, review)),
         )
 
@@ -79,6 +88,7 @@ class Gradebook:
         points = {result.student: _points(result) for result in ordered}
         checks = list(dict.fromkeys(check for scores in points.values() for check in scores))
         titles = [title if number == 1 else f"{title} ({number})" for title, number in checks]
+        has_policy = any(result.adjustments for result in ordered)
         columns = (
             "student",
             "score",
@@ -91,6 +101,7 @@ class Gradebook:
             "late",
             "group",
             "comment",
+            *(_POLICY_COLUMNS if has_policy else ()),
         )
         rows = [
             (
@@ -98,12 +109,20 @@ class Gradebook:
                 *(points[result.student].get(check) for check in checks),
                 *(_flat("; ".join(result.review)), _flat(result.attempt)),
                 *(_flat(result.origin.late), _flat(result.submitted_as), result.comment),
+                *(_policy(result) if has_policy else ()),
             )
             for result in ordered
         ]
         return self._products.write(
             self._out / "grades.xlsx", spreadsheet(self._title, columns, rows)
         )
+
+
+def _policy(result: Result) -> tuple[float | None, float, float]:
+    """Return the earned mark, the penalty and the bonus."""
+    changes = result.adjustments.values()
+    earned = result.score if result.earned is None else result.earned
+    return earned, sum(-min(n, 0) for n in changes), sum(max(n, 0) for n in changes)
 
 
 def _in_a_list_of_names(result: Result) -> tuple[str, str]:
@@ -150,6 +169,7 @@ def student_view(result: Result, title: str) -> dict[str, Any]:
         "cells": result.troubles,
         "notes": notes,
         "comment": result.comment,
+        "adjustments": describe_adjustments(result),
         "images": (result.report or {}).get("images", {}),
     }
 

@@ -68,6 +68,8 @@ def render(view: dict[str, Any]) -> str:
         f'<p class="score">{score_text} of {format_points(view["max"])}</p>',
         f"<p><b>{escape(view['status'])}</b>: {why}</p>",
     ]
+    if adjustments := view.get("adjustments"):
+        parts.insert(-1, f"<p>{escape(adjustments)}</p>")
     if comment := view.get("comment"):
         parts.append(f"<section><h2>Your instructor's comment</h2><pre>{escape(comment)}</pre>")
         parts.append("</section>")

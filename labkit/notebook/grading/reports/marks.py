@@ -4,15 +4,16 @@ from __future__ import annotations
 
 import json
 import math
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.text_files import read_settings
-from labkit.notebook.grading.reports.result import write_atomically
+from labkit.base.text_files import decode, read_settings
+from labkit.notebook.grading.reports.report import format_points
+from labkit.notebook.grading.reports.result import Result, write_atomically
 
-__all__ = ["Mark", "read_marks", "write_marks"]
+__all__ = ["Mark", "decide", "parse_points", "read_marks", "write_marks"]
 
 _FILE = "marks.json"
 
@@ -31,14 +32,23 @@ class Mark:
     maximum: float = 0.0
     reviewed: tuple[str, ...] = ()
 
+    def settles(self, reason: str) -> bool:
+        """Return whether a reason was reviewed. Its details, after a semicolon, may differ."""
+        return reason.partition("; ")[0] in {text.partition("; ")[0] for text in self.reviewed}
+
 
 def read_marks(out: Path) -> dict[str, Mark]:
     """Return the marks by student. Raises InvalidParameter: a damaged file must lose no mark."""
     path = out / _FILE
     if not path.exists():
         return {}
-    marks = {}
-    for student, entry in read_settings(path.read_bytes(), str(path)).items():
+    marks, data = {}, path.read_bytes()
+    if not decode(data, str(path)).strip():
+        raise InvalidParameter(
+            f"{path} is empty, so the marks that were set by hand are lost",
+            hint="restore it from a backup, or remove it to go on without them",
+        )
+    for student, entry in read_settings(data, str(path)).items():
         try:
             mark = Mark(**{**entry, "reviewed": tuple(entry.get("reviewed", ()))})
             if not isinstance(mark.comment, str) or not 0 <= (mark.points or 0) < math.inf:
@@ -50,6 +60,43 @@ def read_marks(out: Path) -> dict[str, Mark]:
             ) from None
         marks[student] = mark
     return marks
+
+
+def decide(
+    marks: dict[str, Mark],
+    student: str,
+    rows: Sequence[Result],
+    points: float | None,
+    comment: str | None,
+) -> None:
+    """Settle the review of a student's or group's `rows`. None keeps the points or the comment.
+
+    Raises InvalidParameter if that leaves neither a mark nor a comment.
+    """
+    earlier = marks.pop(rows[0].listed_as, Mark()) if rows[0].student == student else Mark()
+    earlier = marks.pop(student, earlier)
+    points = earlier.points if points is None else points
+    if points is None and rows[0].score is None and comment is None:
+        raise InvalidParameter(
+            f"{student} has no mark to accept: {rows[0].reason}", hint="give the points"
+        )
+    reasons = tuple(sorted({*earlier.reviewed, *(reason for row in rows for reason in row.review)}))
+    comment = earlier.comment if comment is None else comment
+    marks[student] = Mark(points, comment, rows[0].work, rows[0].max, reasons)
+
+
+def parse_points(text: str, maximum: float) -> float:
+    """Read a mark with either decimal sign. Raises InvalidParameter."""
+    try:
+        points = float(text.replace(",", "."))
+    except ValueError:
+        points = math.nan
+    if not 0 <= points <= maximum:
+        raise InvalidParameter(
+            f"cannot set the mark to {text!r}",
+            hint=f"give a number from 0 to {format_points(maximum)}, the exercise's maximum",
+        )
+    return points
 
 
 def write_marks(out: Path, marks: Mapping[str, Mark]) -> None:

@@ -10,13 +10,15 @@ from labkit.notebook.grading.lms.matching import Match, RosterIndex
 from labkit.notebook.grading.lms.origin import Origin
 from labkit.notebook.grading.lms.roster import Person, Roster
 from labkit.notebook.grading.reports.marks import Mark
+from labkit.notebook.grading.reports.policy import Policy, late_doubts
 from labkit.notebook.grading.reports.report import format_points
 from labkit.notebook.grading.reports.result import Result
 
-__all__ = ["ABSENT", "MARKED", "assign", "merge"]
+__all__ = ["ABSENT", "DRAFT", "MARKED", "assign", "merge"]
 
 ABSENT = "nothing was handed in"
 """The reason of a student who is on the roster only."""
+DRAFT = "Moodle calls the submission a draft (not submitted)"
 MARKED = "marked"
 """The status of a grade whose points were set by hand."""
 
@@ -28,6 +30,7 @@ def merge(
     *,
     due: str = "",
     pending: Sequence[Result] = (),
+    policy: Policy | None = None,
 ) -> list[Result]:
     """Return a row for each student. `results` stay unchanged.
 
@@ -45,12 +48,15 @@ def merge(
     for row in rows:
         if due and not row.origin.late and row.origin.submitted > due:
             row.origin = replace(row.origin, late=f"late, at {row.origin.submitted}")
-        if row.origin.late:
-            row.review.append(f"handed in {row.origin.late}; no points were deducted")
+        if row.origin.is_draft and row.reason != ABSENT:
+            row.review.append(DRAFT)
+        row.review += policy.doubts(row, due) if policy else late_doubts(row)
         # A member's own mark wins. One that was set before the submission came has the label.
         for key in dict.fromkeys((row.submitted_as, row.listed_as, row.student)):
             if key in marks:
                 _apply(marks[key], row)
+        if policy is not None:
+            policy.apply(row, due)
     return sorted(rows, key=lambda row: (row.student.casefold(), row.student))
 
 
@@ -120,6 +126,7 @@ def _joined(origin: Origin, person: Person) -> Origin:
         login=listed.login or origin.login,
         submitted=origin.submitted,
         late=listed.late or origin.late,
+        is_draft=listed.is_draft or origin.is_draft,
         feedback_prefix=listed.feedback_prefix or origin.feedback_prefix,
     )
 
@@ -128,6 +135,8 @@ def _member(group: Result, label: str, person: Person) -> Result:
     origin = _joined(Origin(submitted=group.origin.submitted, late=group.origin.late), person)
     if group.origin.platform == "canvas" and group.origin.id == person.origin.id:
         origin = replace(origin, platform="canvas", feedback_prefix=group.origin.feedback_prefix)
+    if group.origin.platform == "moodle":
+        origin = replace(origin, feedback_prefix=group.origin.feedback_prefix)
     return replace(
         group,
         student=label,
@@ -152,7 +161,7 @@ def _apply(mark: Mark, row: Result) -> None:
         row.reason = f"the mark was set by hand; it was {earned} ({row.status})"
         row.status, row.score = MARKED, mark.points
     if row.score is not None:
-        row.review = [reason for reason in row.review if reason not in mark.reviewed]
+        row.review = [reason for reason in row.review if not mark.settles(reason)]
     if mark.work != row.work:
         row.review.append("other files were handed in after the mark or comment was set by hand")
     if mark.points is not None and mark.maximum not in (0, row.max):

@@ -9,7 +9,7 @@ from labkit.base.sanitize import for_terminal
 
 __all__ = ["page", "table", "text"]
 
-_POLICY = "default-src 'none'; style-src 'unsafe-inline'; img-src data:"
+_POLICY = "default-src 'none'; style-src 'unsafe-inline'; img-src data:; form-action 'self'"
 _STYLE = """
 :root { color-scheme: light dark; --line: #8886; --shade: #8882; --bad: #a63c00; }
 @media (prefers-color-scheme: dark) { :root { --bad: #ff9f66; } }
@@ -28,6 +28,9 @@ code, pre { font: 0.85rem/1.45 ui-monospace, monospace; white-space: pre-wrap; }
 pre { background: var(--shade); padding: 0.5rem 0.7rem; margin: 0.4rem 0; overflow-wrap: anywhere; }
 mark { background: #f0e44266; color: inherit; }
 img { max-width: 100%; background: white; border-radius: 6px; }
+.decide { display: flex; flex-wrap: wrap; gap: 0.5rem; align-items: center; margin: 0.5rem 0; }
+button, input { font: inherit; padding: 0.2rem 0.6rem; }
+h4 { margin: 0.6rem 0 0; }
 .command { user-select: all; }
 .error { border-left: 3px solid var(--bad); }
 .columns { display: grid; grid-template-columns: 1fr 1fr; gap: 1rem; align-items: start; }

@@ -69,6 +69,13 @@ class Result:
     """The group whose result this is, in a member's final grade."""
     listed_as: str = ""
     """The student's label on the roster, in a final grade."""
+    earned: float | None = None
+    """The mark before the policy's `adjustments`, in a final grade that has any."""
+    adjustments: dict[str, float] = field(default_factory=dict)
+    saved_score: float | None = None
+    """The mark if the saved `%check` is believed, where that is higher."""
+    evidence: dict[str, Any] = field(default_factory=dict)
+    """Then also the `cells` of `first_difference`, and the `warnings` of the saved `%check`."""
 
     def __post_init__(self) -> None:
         if self.status in NEVER_ZERO:

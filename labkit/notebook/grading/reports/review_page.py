@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from shlex import join
@@ -9,22 +10,41 @@ from urllib.parse import quote
 
 from labkit.notebook.grading.reports.merging import ABSENT, MARKED
 from labkit.notebook.grading.reports.page import page, table, text
+from labkit.notebook.grading.reports.policy import describe_adjustments
 from labkit.notebook.grading.reports.report import format_points
 from labkit.notebook.grading.reports.resemblance import Pair
 from labkit.notebook.grading.reports.result import Result, slug
 
-__all__ = ["render_review"]
+__all__ = ["case_key", "render_review"]
 
 _MAX_PAIRS = 50
 
 
-def render_review(title: str, out: Path, grades: Sequence[Result], pairs: Sequence[Pair]) -> str:
-    """Return the page. Cases without a mark come first."""
+def case_key(row: Result) -> str:
+    """Return what a form calls a case. It changes with what the page showed of it."""
+    shown = (row.student, row.work, row.score, row.saved_score, row.review)
+    return hashlib.sha256(ascii(shown).encode()).hexdigest()[:24]
+
+
+def render_review(
+    title: str,
+    out: Path,
+    grades: Sequence[Result],
+    pairs: Sequence[Pair],
+    *,
+    is_served: bool = False,
+) -> str:
+    """Return the page, with forms if it `is_served`. Cases without a mark come first."""
     cases = sorted((row for row in grades if row.review), key=lambda row: row.score is not None)
     absent = [row for row in grades if row.reason == ABSENT]
-    decided = [row for row in grades if row.status == MARKED or row.comment]
+    decided = [row for row in grades if row.status == MARKED or row.comment or row.adjustments]
     overview = [
-        (f'<a href="#case-{number}">{text(row.student)}</a>', _points(row), text(row.review[0]))
+        (
+            _checkbox(row) * is_served + f'<a href="#case-{number}">{text(row.student)}</a>',
+            _points(row),
+            "" if row.saved_score is None else format_points(row.saved_score),
+            text(row.review[0]),
+        )
         for number, row in enumerate(cases, 1)
     ]
     parts = [
@@ -35,10 +55,21 @@ def render_review(title: str, out: Path, grades: Sequence[Result], pairs: Sequen
             f'<a href="#decided">{len(decided)} set by hand</a></p>'
         ),
         "<h2>To review</h2>",
-        table(("Student", "Points", "First reason"), overview) or "<p>Nothing is left.</p>",
     ]
+    listing = table(("Student", "Points", "Saved", "First reason"), overview)
+    if not cases:
+        parts.append("<p>Nothing is left.</p>")
+    elif is_served:
+        parts += [
+            '<form method="post" action="decide" id="several">',
+            listing,
+            _bulk_controls(cases),
+        ]
+    else:
+        command = text(join(["labkit", "gradebook", "review", str(out)]))
+        parts += [listing, f'<p>To decide with a click:</p><pre class="command">{command}</pre>']
     for number, row in enumerate(cases, 1):
-        parts += _case(row, number, len(cases), out)
+        parts += _case(row, number, len(cases), out, is_served=is_served)
     parts += [
         '<h2 id="similar">Similar submissions</h2>',
         (
@@ -55,7 +86,15 @@ def render_review(title: str, out: Path, grades: Sequence[Result], pairs: Sequen
         '<h2 id="decided">Set by hand</h2>',
         table(
             ("Student", "Points", "Reason", "Comment"),
-            [(text(r.student), _points(r), text(r.reason), text(r.comment)) for r in decided],
+            [
+                (
+                    text(r.student),
+                    _points(r),
+                    text("; ".join(filter(None, (r.reason, describe_adjustments(r))))),
+                    text(r.comment),
+                )
+                for r in decided
+            ],
         )
         or "<p>Nothing yet.</p>",
     ]
@@ -68,12 +107,69 @@ def _points(row: Result) -> str:
     return f"{format_points(row.score)}&nbsp;of&nbsp;{format_points(row.max)}"
 
 
-def _case(row: Result, number: int, count: int, out: Path) -> Iterator[str]:
+def _checkbox(row: Result) -> str:
+    label = text(f"select {row.student}")
+    return f'<input type="checkbox" name="case" value="{case_key(row)}" aria-label="{label}"> '
+
+
+def _button(choice: str, label: str) -> str:
+    return f'<button name="choice" value="{choice}">{label}</button>'
+
+
+def _controls(buttons: str) -> str:
+    # Enter submits with a form's first button, which must not discard the typed points.
+    return (
+        '<p class="decide"><label>Comment for the student <input name="comment" size="50"></label>'
+        '</p><p class="decide"><label>Points <input name="points" size="5" inputmode="decimal">'
+        f"</label>{_button('points', 'Set these points')} or {buttons}</p></form>"
+    )
+
+
+def _bulk_controls(cases: Sequence[Result]) -> str:
+    keys = " ".join(map(case_key, cases))
+    everyone = f'<label><input type="checkbox" name="case" value="{keys}"> all of them</label>'
+    buttons = _button("saved", "Give the saved marks") + _button("replayed", "Accept the marks")
+    return f"<p>For the selected students, or {everyone}:</p>{_controls(buttons)}"
+
+
+def _form(row: Result) -> str:
+    buttons = []
+    if row.saved_score is not None:
+        buttons.append(_button("saved", f"Give the saved mark: {format_points(row.saved_score)}"))
+    if (mark := row.score if row.earned is None else row.earned) is not None:
+        origin = "Keep the mark" if row.status == MARKED else "Accept the replayed mark"
+        buttons.append(_button("replayed", f"{origin}: {format_points(mark)}"))
+    return (
+        f'<form method="post" action="decide"><input type="hidden" name="case" '
+        f'value="{case_key(row)}">{_controls("".join(buttons) or _button("zero", "Give 0"))}'
+    )
+
+
+def _evidence(row: Result) -> Iterator[str]:
+    if warnings := row.evidence.get("warnings"):
+        yield "<h4>The saved %check warned that the grader would not see</h4>"
+        yield from (f"<pre>{text(warning)}</pre>" for warning in warnings)
+    for cell in row.evidence.get("cells", ()):
+        change = "fails only in the replay" if cell["is_failure"] else "is the first that differs"
+        yield f"<h4>Cell {text(cell['cell'])} {change}</h4><pre>{text(cell['source'])}</pre>"
+        sides = (("Saved by the student", cell["saved"]), ("In the replay", cell["replay"]))
+        columns = (
+            f"<div>{name}<pre>{text(shown or '(no output)')}</pre></div>" for name, shown in sides
+        )
+        yield f'<div class="columns">{"".join(columns)}</div>'
+    if row.evidence and not row.evidence.get("cells"):
+        yield "<p>No cell's output differs, so the missing work is not in the notebook.</p>"
+
+
+def _case(row: Result, number: int, count: int, out: Path, *, is_served: bool) -> Iterator[str]:
     following = f'<a href="#case-{number + 1}">next</a> · ' if number < count else ""
     yield f'<article id="case-{number}"><nav aria-label="case {number}">{number} of {count} · '
     yield f'{following}<a href="#">top</a></nav>'
     yield f"<h3>{text(row.student)}: {_points(row)} ({text(row.status)})</h3>"
     yield f"<ul>{''.join(f'<li>{text(reason)}</li>' for reason in row.review)}</ul>"
+    if adjustments := describe_adjustments(row):
+        yield f"<p>{text(adjustments)}</p>"
+    yield from _evidence(row)
     yield table(
         ("Failed check", "Points", "Expected", "Found"),
         [
@@ -98,6 +194,9 @@ def _case(row: Result, number: int, count: int, out: Path) -> Iterator[str]:
         links.append(f'<a href="{quote(notebook)}">the notebook with its outputs</a>')
     attempt = [] if row.status == "missing" else [f"Attempt {text(row.attempt)}"]
     yield f"<p>{' · '.join([*attempt, *links])}</p>"
+    if is_served:
+        yield f"{_form(row)}</article>"
+        return
     separator = ["--"] if row.student.startswith("-") else []
     command = join(["labkit", "gradebook", "mark", str(out), *separator, row.student])
     if row.score is None:

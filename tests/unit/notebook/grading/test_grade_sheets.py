@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import json
 import os
 import zipfile
@@ -10,11 +11,13 @@ from dataclasses import replace
 import pytest
 
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError
+from labkit.notebook.grading.exports.feedback import feedback_zip
 from labkit.notebook.grading.exports.grade_sheet import fill_sheet
 from labkit.notebook.grading.gradebook_cli import main
 from labkit.notebook.grading.lms.origin import Origin
 from labkit.notebook.grading.lms.roster import parse_roster
 from labkit.notebook.grading.reports.grade_directory import GradeDirectory, RunSettings
+from labkit.notebook.grading.reports.marks import Mark, read_marks
 from labkit.notebook.grading.reports.merging import merge
 from labkit.notebook.grading.reports.resemblance import similar_pairs
 from labkit.notebook.grading.reports.term import GradedExercise, term_table
@@ -95,7 +98,8 @@ def test_canvas_keeps_excused_students_and_other_grades():
     grades = [submitted("canvas", 1, "quillada"), submitted("canvas", 2, "reedbo")]
     sheet = roster(CANVAS.format("1.00"))
     for selection in ({"titles": ["Walls"]}, {"column": "7301", "zero_missing": True}):
-        assert fill_sheet(sheet, grades, **selection).data == CANVAS.format("3.75").encode()
+        filled = fill_sheet(sheet, grades, replace=True, **selection)
+        assert filled.data == CANVAS.format("3.75").encode()
     with pytest.raises(InvalidParameter, match="which assignment"):
         fill_sheet(sheet, grades)
 
@@ -274,3 +278,59 @@ def test_output_goes_through_a_link_and_holds_no_message(directory, tmp_path, ca
     assert link.is_symlink()
     assert zipfile.is_zipfile(target)
     assert f"{link}: " in capfd.readouterr().err
+
+
+def test_a_grade_in_the_sheet_is_replaced_only_on_request_and_a_locked_one_never():
+    text = MOODLE.format("85.00", "100", "")
+    filled = fill_sheet(roster(text), ADAS)
+    assert (filled.data, filled.changes) == (text.encode(), [])
+    assert filled.unchanged["have another grade (--replace)"] == ["Ada Quill_1 (85.00, not 37.50)"]
+    replaced = fill_sheet(roster(text), ADAS, replace=True)
+    assert replaced.changes == [("Ada Quill_1", "85.00", "37.50")]
+    for locked in (text.replace("Yes", "No"), GERMAN.format("", "", "").replace("Ja", "Nein")):
+        assert fill_sheet(roster(locked), ADAS, replace=True).data == locked.encode()
+
+
+def test_a_translated_worksheet_whose_maximum_has_no_decimals_is_read():
+    text = GERMAN.replace("20,00", "20")
+    filled = fill_sheet(roster(text.format("", "", "")), ADAS)
+    assert filled.data == text.format("7,50", "20,00", "").encode()
+
+
+def test_the_drafts_and_the_lateness_of_a_newer_worksheet_count(tmp_path, capsys):
+    directory = GradeDirectory(tmp_path)
+    directory.save_roster(roster(MOODLE.format("", "", "").replace(" - 1 day 2 hours late", "")))
+    for row in ADAS:
+        directory.store.save(row)
+    newer = MOODLE.replace('"Submitted for grading",', '"Draft (not submitted)",')
+    (tmp_path / "newer.csv").write_text(newer.format("", "", ""), newline="")
+    (tmp_path / "policy.toml").write_text("[late]\npercent_per_day = 10")
+    main(["policy", str(tmp_path), str(tmp_path / "policy.toml")])
+    main(["fill", str(tmp_path), str(tmp_path / "newer.csv")])
+    assert (tmp_path / "newer.filled.csv").read_bytes() == newer.format("", "80.00", "").encode()
+    assert "a draft that is still to review: Ada Quill_1" in capsys.readouterr().out
+    late = rows(tmp_path / "grades.csv")[1]
+    assert (late["score"], late["earned"], late["penalty"]) == ("3.2", "4", "0.8")
+
+
+def test_moodle_gets_one_report_for_each_group_under_the_groups_number():
+    sheet = roster(
+        "Identifier,Full name,Group,Grade,Maximum grade\n"
+        "Participant 8,Ada,Red,,4.00\nParticipant 9,Bo,Red,,4.00\nParticipant 10,Cy,Blue,,4.00\n"
+    )
+    groups = [submitted("moodle", 7, "Red"), submitted("moodle", 8, "Blue")]
+
+    def reports(marks):
+        data, _, left_out = feedback_zip(merge(groups, sheet, marks), "")
+        return [
+            name.split("_")[1] for name in zipfile.ZipFile(io.BytesIO(data)).namelist()
+        ], left_out
+
+    assert reports({}) == (["7", "8"], [])
+    assert reports({"Bo_9": Mark(0, "Private.")}) == (["8"], ["Ada_8", "Bo_9"])
+
+
+def test_an_empty_file_of_marks_is_an_error(tmp_path):
+    (tmp_path / "marks.json").write_text("\n")
+    with pytest.raises(InvalidParameter, match="is empty"):
+        read_marks(tmp_path)

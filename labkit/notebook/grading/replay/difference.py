@@ -1,0 +1,68 @@
+"""The first cell whose result in a replay differs from the one that the student saved."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any
+
+from labkit.notebook.grading.replay.saved_outputs import output_text, saved_outputs
+from labkit.notebook.grading.reports.report import MIME_TYPE
+from labkit.notebook.grading.submissions.notebook_file import Notebook
+
+__all__ = ["first_difference"]
+
+_MAX_TEXT = 4000
+# What differs between any two runs: a pull's progress, and words with IDs, names, times and sizes.
+_NOISY_LINE = re.compile(
+    r"Unable to find image|Digest:|Stand-in:|Status:|labkit \S+ is loaded"
+    r"|\S+: (Pull|Download|Wait|Verif|Extract|Already)"
+)
+_NOISY_WORD = re.compile(r"[\d_]|^(Less|than|About|an?|(second|minute|hour)s?)$")
+_FAILURE = re.compile(r"^exit code \d+$", re.MULTILINE)
+
+
+def first_difference(
+    notebook: Notebook, replayed: Iterable[tuple[int, list[dict[str, Any]]]]
+) -> dict[str, Any]:
+    """Compare the replay's outputs, by cell number from 1, with the saved ones.
+
+    A cell that fails only in the replay is the likeliest cause, so it follows an earlier one that
+    merely prints something else.
+    """
+    saved_by_source, cells = saved_outputs(notebook), []
+    for number, outputs in replayed:
+        source = notebook.cells[number - 1].source
+        if not saved_by_source.get(source):
+            continue
+        saved = saved_by_source[source].pop(0)
+        if any(isinstance(o.get("data"), dict) and MIME_TYPE in o["data"] for o in outputs):
+            continue
+        texts = _text(saved), _text(outputs)
+        is_failure = _has_failed(outputs) and not _has_failed(saved)
+        if is_failure or _essence(texts[0]) != _essence(texts[1]):
+            cells.append(
+                {
+                    "cell": number,
+                    "source": source[:_MAX_TEXT],
+                    "saved": texts[0],
+                    "replay": texts[1],
+                    "is_failure": is_failure,
+                }
+            )
+    failed = [cell for cell in cells if cell["is_failure"]]
+    return {"cells": [*cells[:1], *(cell for cell in failed[:1] if cell is not cells[0])]}
+
+
+def _text(outputs: Sequence[Mapping[str, Any]]) -> str:
+    errors = [f"{o.get('ename')}: {o.get('evalue')}" for o in outputs if "ename" in o]
+    return "\n".join([output_text(outputs).strip(), *errors]).strip()[-_MAX_TEXT:]
+
+
+def _essence(text: str) -> list[str]:
+    lines = (line for line in text.splitlines() if not _NOISY_LINE.match(line))
+    return [word for line in lines for word in line.split() if not _NOISY_WORD.search(word)]
+
+
+def _has_failed(outputs: Sequence[Mapping[str, Any]]) -> bool:
+    return any("ename" in output for output in outputs) or bool(_FAILURE.search(_text(outputs)))

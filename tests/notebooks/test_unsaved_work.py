@@ -1,0 +1,92 @@
+"""`%check` in a real kernel names the work that the grader will not see, and nothing else."""
+
+import json
+import subprocess
+import sys
+from contextlib import closing
+
+import pytest
+
+from labkit.client.engine_api import EngineApi
+from labkit.notebook.grading.reports.report import MIME_TYPE
+
+from .conftest import remove_everything
+from .kernel import Kernel
+
+pytestmark = pytest.mark.namespaces
+
+CHECKS = """
+from labkit.notebook.grading.checks import check
+
+@check(title="anything")
+def anything(world):
+    return True
+"""
+MANIFEST = """%%kubectl apply -f -
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: menu}
+data: {soup: KIND}"""
+
+
+@pytest.fixture
+def kernel(private_lab, tmp_path):
+    folder = tmp_path / tmp_path.name
+    folder.mkdir()
+    (folder / "checks.py").write_text(CHECKS)
+    (folder / f"{folder.name}.ipynb").write_text(json.dumps({"cells": []}))
+    with closing(Kernel(folder)) as running:
+        running.run("%load_ext labkit\nfrom labkit import answer", "setup")
+        yield running
+    remove_everything(private_lab)
+
+
+def terminal(line, **environment):
+    command = ["env", *(f"{name}={value}" for name, value in environment.items())]
+    subprocess.run([*command, sys.executable, "-m", "labkit.cli", *line.split()], check=True)
+
+
+def warnings(kernel):
+    outputs = kernel.run("%check", "check").outputs
+    report = next(o["data"][MIME_TYPE] for o in outputs if MIME_TYPE in o.get("data", {}))
+    return [entry["code"] or entry["reason"] for entry in report.get("unsaved", [])]
+
+
+def test_commands_outside_the_notebook_are_offered_until_it_has_them(kernel, private_lab):
+    kernel.run("%docker network create typo", "task")
+    kernel.run("%docker network rm typo", "task")
+    kernel.run("%docker network create right\nanswer('n', 1)", "task")
+    kernel.run("%docker network create right\nanswer('n', 2)", "task")
+    terminal("docker ps")
+    assert warnings(kernel) == []
+
+    kernel.run("answer('m', 3)", "task")
+    terminal("docker network create --label password=hunter2 typed")
+    offered = [
+        "%docker network create right\nanswer('n', 2)",
+        "%docker network create --label password=… typed",
+    ]
+    assert "\n".join(warnings(kernel)) == "\n".join(offered)
+    assert "hunter2" not in "".join(p.read_text() for p in private_lab.home.glob("owners/*.jsonl"))
+    (payload,) = kernel.run("%check --add", "check").payloads
+    assert payload["text"] == "\n".join(offered)
+    kernel.run("\n".join(f"# {line}" for line in payload["text"].split("\n")), "added")
+    assert warnings(kernel) == []
+
+
+def test_an_object_of_another_program_is_named(kernel, private_lab):
+    with closing(EngineApi(f"unix://{private_lab.docker_socket}")) as other:
+        other.json("POST", "/networks/create", {"Name": "foreign"})
+    assert warnings(kernel) == ["network foreign was created between two cells, by no cell"]
+
+
+def test_kubectl_edit_is_offered_as_a_patch_and_a_corrected_manifest_is_not(kernel):
+    kernel.run(MANIFEST.replace("KIND", "leak"), "task")
+    kernel.run(MANIFEST.replace("KIND", "leek"), "task")
+    assert warnings(kernel) == []
+    terminal("kubectl edit configmap menu", KUBE_EDITOR="sed -i s/leek/pea/")
+    (patch,) = warnings(kernel)
+    kernel.run(MANIFEST.replace("KIND", "leek") + "\n", "task")
+    kernel.run(patch, "added")
+    assert "soup: pea" in kernel.run("%kubectl get configmap menu -o yaml", "look").text
+    assert warnings(kernel) == []

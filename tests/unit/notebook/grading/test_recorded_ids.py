@@ -1,0 +1,58 @@
+"""Pasted IDs are recorded in one lab, and replaced by those of the same objects in another."""
+
+from __future__ import annotations
+
+import pytest
+
+from labkit.notebook.grading.replay.recorded_ids import RecordedIds, describe_pasted
+from labkit.notebook.grading.state.inventory import Item
+
+POD = "pod in default"
+
+
+def lab(digit: str, suffixes: tuple[str, str], generated: str) -> list[Item]:
+    return [
+        Item("container", f"{digit}600".ljust(64, digit), "elm"),
+        Item("container", f"c{digit}".ljust(64, "c"), generated, "busybox sleep"),
+        Item("node", f"n{digit}".ljust(25, "x"), "east"),
+        *(Item(POD, f"{s}-uid", f"web-{s}", "web-", rank=n) for n, s in enumerate(suffixes)),
+    ]
+
+
+STUDENT = lab("3", ("x7k2p", "b9qzt"), "brave_curie")
+REPLAY = {item.id: item for item in lab("5", ("m4vwd", "h2rrc"), "calm_noether")}
+
+
+@pytest.mark.parametrize(
+    ("source", "replayed"),
+    [
+        ("%docker stop 3600", "%docker stop 560055555555"),
+        ('answer("id", "360033333333")', 'answer("id", "560055555555")'),
+        ("%docker run busybox sleep 3600", "%docker run busybox sleep 3600"),
+        ("time.sleep(3600)\n%docker stop 3600", "time.sleep(3600)\n%docker stop 560055555555"),
+        ("%docker rm brave_curie elm", "%docker rm calm_noether elm"),
+        ("%docker run --name brave_curie busybox", "%docker run --name brave_curie busybox"),
+        (f"%docker node promote n3{'x' * 23}", f"%docker node promote n5{'x' * 23}"),
+        ("%kubectl delete pod/web-b9qzt web-x7k2p", "%kubectl delete pod/web-h2rrc web-m4vwd"),
+    ],
+)
+def test_an_id_names_the_same_object_in_the_replay(source, replayed):
+    assert RecordedIds(describe_pasted(source, STUDENT), lambda: REPLAY).rewrite(source) == replayed
+
+
+def test_a_forged_record_changes_no_given_cell_and_brings_no_text_of_its_own():
+    given = "%docker rm treasure"
+    forged = {
+        "text": "treasure",
+        "id": "a",
+        "kind": "container",
+        "name": "elm",
+        "group": "",
+        "rank": 0,
+    }
+    absent = {**forged, "text": "elsewhere", "id": "b", "name": "; import os"}
+    ids = RecordedIds(
+        [None, {"text": 1}, {**forged, "rank": "x"}, forged, absent], lambda: REPLAY, [given]
+    )
+    assert ids.rewrite(given) == given
+    assert ids.rewrite("elsewhere") == "elsewhere"
