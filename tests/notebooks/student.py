@@ -2,8 +2,8 @@
 
     python -m tests.notebooks.student NN... [--seeds 1,2,3] [-v]
 
-The mark must equal the saved `%check`. If it does not, `%check` must have warned about exactly that
-difference: with nothing put back but what its warnings name, the notebook gets the saved mark.
+The mark must equal the saved `%check`, or `%check` must have warned about exactly the difference.
+So the student puts back what its warnings name, and nothing else, and must get the saved mark.
 """
 
 import argparse
@@ -189,17 +189,14 @@ def attempt(number, seed, log=lambda text: None):
         if problems := prepare_images(exercise, grader.factory, log):
             return None, problems[0]
         warnings = saved.get("unsaved", [])
+        for repair in student.repairs:
+            repair(warnings)
+        student.save()
         mark = visible_mark(grader, student)
         summary = (
             f"{' '.join(student.habits)}: saw {saved['score']:g} of {saved['max']:g} with "
             f"{len(warnings)} warnings and {len(saved['pasted'])} IDs, got {mark:g}"
         )
-        if mark < saved["score"] - 0.01 and warnings:
-            for repair in student.repairs:
-                repair(warnings)
-            student.save()
-            mark = visible_mark(grader, student)
-            summary += f", and {mark:g} after following them"
         return saved["score"] > 0 and abs(mark - saved["score"]) < 0.01, summary
 
 

@@ -18,6 +18,7 @@ ROOT = Path(__file__).resolve().parents[2]
 PAGES = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/*.md")])
 # Set by labkit for its own processes.
 INTERNAL = {
+    "CELL_RUN",
     "START",
     "STANDS_IN_FOR",
     "COMPOSE_CELL",
