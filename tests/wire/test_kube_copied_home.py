@@ -124,7 +124,7 @@ def test_a_copy_has_its_own_claim_data_and_runs_despite_invalid_objects():
         kubectl(lab, "wait", "--for=condition=Ready", "pod/ports", "--timeout=90s")
         assert warning_events(lab) >= {
             ("Service", "InvalidEntry"),
-            ("Endpoints", "InvalidEntry"),
+            ("Endpoints", "InvalidIPAddress"),
             ("Pod", "InvalidHostPort"),
             ("Node", "FailedToCreateRoute"),
         }

@@ -13,6 +13,10 @@ from labkit.cluster.kube.controllers.cronjob import CronJobController
 from labkit.cluster.kube.controllers.daemonset import DaemonSetController
 from labkit.cluster.kube.controllers.deployment import DeploymentController
 from labkit.cluster.kube.controllers.disruption import DisruptionController
+from labkit.cluster.kube.controllers.endpoint_slices import (
+    EndpointSliceController,
+    EndpointSliceMirroringController,
+)
 from labkit.cluster.kube.controllers.endpoints import EndpointsController
 from labkit.cluster.kube.controllers.ephemeral_volume import EphemeralVolumeController
 from labkit.cluster.kube.controllers.event_ttl import EventTtlController
@@ -58,6 +62,8 @@ def controllers(
         "default-scheduler": Scheduler(),
         "deployment-controller": DeploymentController(),
         "endpoint-controller": EndpointsController(),
+        "endpoint-slice-controller": EndpointSliceController(),
+        "endpoint-slice-mirroring-controller": EndpointSliceMirroringController(),
         "ephemeral-volume-controller": EphemeralVolumeController(),
         "event-ttl-controller": EventTtlController(),
         "garbage-collector": GarbageCollector(catalog),

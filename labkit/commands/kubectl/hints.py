@@ -198,6 +198,8 @@ def _row_hint(plural: str, cells: Json, *, young: bool) -> str | None:
         return None
     elif plural == "endpoints" and cells.get("Endpoints") in ("<none>", ""):
         return "`kubectl describe service {name}`: the Service has no endpoints"
+    elif plural == "endpointslices" and cells.get("Endpoints") == "<unset>":
+        return "no endpoints: compare the Service's selector with `kubectl get pods --show-labels`"
     elif (plural, state) in (("persistentvolumeclaims", "Pending"), ("nodes", "NotReady")):
         return _EVENTS_HINT
     elif plural == "namespaces" and state == "Terminating":

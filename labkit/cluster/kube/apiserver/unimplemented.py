@@ -24,7 +24,6 @@ UNIMPLEMENTED_KINDS = frozenset(
         "CSINode",
         "CSIStorageCapacity",
         "DeviceClass",
-        "EndpointSlice",
         "FlowSchema",
         "IPAddress",
         "MutatingAdmissionPolicy",
@@ -148,8 +147,6 @@ def unimplemented_warnings(resource: Resource, obj: Json) -> Iterator[str]:
     for subject in _unimplemented_parts(resource, obj):
         is_upstream = subject.endswith(_UPSTREAM_SUBJECTS)
         advice = "to try it, use `labkit kube start --upstream`" if is_upstream else ""
-        if subject == "EndpointSlice":
-            advice = "its proxies read Endpoints, so write an Endpoints object"
         yield (
             f"{subject} is stored but has no effect in this lab; "
             f"{advice or 'see docs/differences.md'}"

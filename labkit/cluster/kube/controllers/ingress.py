@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import hashlib
 from collections.abc import Iterable, Mapping
+from functools import partial
 from typing import ClassVar
 
 from labkit.cluster.control import Object, Outcome, Update, View, Write, merged
@@ -29,12 +30,14 @@ from labkit.cluster.kube.ingress.routes import (
     hosts_of,
     is_managed_ingress,
 )
+from labkit.cluster.kube.service_pods import slices_of
+from labkit.kubeapi.endpoint_slices import SLICES
 
 __all__ = ["IngressController"]
 
 
 _KIND = "ingresses.networking.k8s.io"
-_WATCHED_RESOURCES = (_KIND, "services", "endpoints", "secrets", "namespaces", "deployments.apps")
+_WATCHED_RESOURCES = (_KIND, "services", SLICES, "secrets", "namespaces", "deployments.apps")
 
 
 class IngressController:
@@ -66,7 +69,7 @@ class IngressController:
                    if view.get(name) is None]  # fmt: skip
         if namespace is None:
             return Outcome(missing[:1])  # create the namespace first
-        hosts = hosts_of((obj.value for obj in ingresses), view.value)
+        hosts = hosts_of((obj.value for obj in ingresses), view.value, partial(slices_of, view))
         missing += _upgrade_deployment(view.get(DEPLOYMENT))
         files, warnings = self._files(view, hosts)
         data = {name: base64.b64encode(text.encode()).decode() for name, text in files.items()}

@@ -15,6 +15,8 @@ from labkit.cluster.control.controller import Event
 from labkit.cluster.control.view import IndexOf
 from labkit.cluster.kube.conditions import is_condition_true
 from labkit.cluster.kube.kubelet.hollow import HOLLOW_LABEL
+from labkit.cluster.kube.service_pods import slices_of
+from labkit.kubeapi.endpoint_slices import endpoints_in
 
 __all__ = [
     "LOAD_BALANCER_POOL",
@@ -137,19 +139,13 @@ def announcing_nodes(view: View) -> dict[str, str]:
     for address, service in balanced:
         candidates = ready
         if service.value["spec"].get("externalTrafficPolicy") == "Local":
-            endpoint_nodes = nodes_of(
-                view.value(f"endpoints/{service.key.partition('/')[2]}") or {}
-            )
+            endpoint_nodes = nodes_of(slices_of(view, service.key.partition("/")[2]))
             candidates = [name for name in ready if name in endpoint_nodes] or ready
         if candidates:
             node_by_address[address] = candidates[0]
     return node_by_address
 
 
-def nodes_of(endpoints: Json) -> set[str]:
-    """Return the nodes that run the ready pods of an Endpoints object."""
-    return {
-        str(address.get("nodeName"))
-        for subset in endpoints.get("subsets") or ()
-        for address in subset.get("addresses") or ()
-    }
+def nodes_of(endpoints: Iterable[Json]) -> set[str]:
+    """Return the nodes that run the ready pods of these EndpointSlices."""
+    return {endpoint.node for endpoint in endpoints_in(endpoints) if endpoint.is_ready}

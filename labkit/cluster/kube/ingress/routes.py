@@ -16,6 +16,7 @@ from labkit.cluster.kube.ingress.annotations import (
     canary_rule_of,
     location_options_of,
 )
+from labkit.kubeapi.endpoint_slices import endpoints_at_port
 
 __all__ = [
     "INGRESS_CLASS",
@@ -25,10 +26,12 @@ __all__ = [
     "backends_of",
     "hosts_of",
     "is_managed_ingress",
+    "ready_addresses",
 ]
 
 
 Lookup: TypeAlias = Callable[[str], Any]
+SlicesOf: TypeAlias = Callable[[str], Iterable[Json]]
 
 INGRESS_CLASS = "nginx"
 _OLD_CLASS = "kubernetes.io/ingress.class"
@@ -97,10 +100,13 @@ def is_managed_ingress(ingress: Json) -> bool:
     return (class_name or old or INGRESS_CLASS) == INGRESS_CLASS
 
 
-def hosts_of(ingresses: Iterable[Json], lookup: Lookup) -> list[IngressHost]:
+def hosts_of(
+    ingresses: Iterable[Json], lookup: Lookup, slices_of: SlicesOf = lambda _: ()
+) -> list[IngressHost]:
     """Merge Ingresses into hosts. If two claim the same host and path, the older one wins.
 
-    `lookup` returns Services, Endpoints and Secrets by store key.
+    `lookup` returns Services and Secrets by store key, and `slices_of` the EndpointSlices of the
+    Service `namespace/name`.
     """
     routes: dict[str, dict[tuple[str, bool], IngressRoute]] = {}
     defaults: dict[str, IngressBackend] = {}
@@ -111,7 +117,9 @@ def hosts_of(ingresses: Iterable[Json], lookup: Lookup) -> list[IngressHost]:
         spec, namespace = ingress.get("spec") or {}, ingress["metadata"]["namespace"]
         default = spec.get("defaultBackend")
         target = (
-            _backend_of(ingress, default, lookup) if default and not _is_canary(ingress) else None
+            _backend_of(ingress, default, lookup, slices_of)
+            if default and not _is_canary(ingress)
+            else None
         )
         if target is not None and not spec.get("rules"):
             defaults.setdefault("", target)
@@ -126,7 +134,7 @@ def hosts_of(ingresses: Iterable[Json], lookup: Lookup) -> list[IngressHost]:
             host_routes = routes.setdefault(host, {})
             if target is not None:
                 defaults.setdefault(host, target)
-            for route in _routes(ingress, rule, lookup):
+            for route in _routes(ingress, rule, lookup, slices_of):
                 if _is_canary(ingress):
                     _add_canary(host_routes, route, ingress)
                 else:
@@ -183,22 +191,26 @@ def _route_key(route: IngressRoute) -> tuple[str, bool]:
     return route.path if route.is_exact else route.path.rstrip("/"), route.is_exact
 
 
-def _backend_of(ingress: Json, backend: Json, lookup: Lookup) -> IngressBackend:
+def _backend_of(
+    ingress: Json, backend: Json, lookup: Lookup, slices_of: SlicesOf
+) -> IngressBackend:
     """Return a backend with the Ingress's options. It answers 503 if they are invalid."""
-    target = _resolve_backend(backend, ingress["metadata"]["namespace"], lookup)
+    target = _resolve_backend(backend, ingress["metadata"]["namespace"], lookup, slices_of)
     try:
         return target._replace(options=location_options_of(ingress, lookup))
     except ValueError as error:
         return IngressBackend(target.name, (), fault=str(error))
 
 
-def _routes(ingress: Json, rule: Json, lookup: Lookup) -> Iterator[IngressRoute]:
+def _routes(
+    ingress: Json, rule: Json, lookup: Lookup, slices_of: SlicesOf
+) -> Iterator[IngressRoute]:
     metadata = ingress["metadata"]
     rewrite = annotation_of(ingress, "rewrite-target")
     is_pattern = annotation_of(ingress, "use-regex") == "true" or "$" in rewrite
     for entry in (rule.get("http") or {}).get("paths") or ():
         path = entry.get("path") or "/"
-        target = _backend_of(ingress, entry.get("backend") or {}, lookup)
+        target = _backend_of(ingress, entry.get("backend") or {}, lookup, slices_of)
         is_exact = entry.get("pathType") == "Exact"
         if error := _path_error(path, rewrite, is_pattern=is_pattern and not is_exact):
             path, rewrite, target = "", "", target._replace(fault=error, addresses=())
@@ -225,7 +237,9 @@ def _path_error(path: str, rewrite: str, *, is_pattern: bool) -> str:
     return ""
 
 
-def _resolve_backend(backend: Json, namespace: str, lookup: Lookup) -> IngressBackend:
+def _resolve_backend(
+    backend: Json, namespace: str, lookup: Lookup, slices_of: SlicesOf
+) -> IngressBackend:
     service_ref = backend.get("service")
     if service_ref is None:
         return IngressBackend("", (), fault="only service backends are supported")
@@ -254,22 +268,17 @@ def _resolve_backend(backend: Json, namespace: str, lookup: Lookup) -> IngressBa
         return IngressBackend(
             upstream, (), fault=f'service "{namespace}/{name}" has no port {port_text}'
         )
-    return IngressBackend(
-        upstream, tuple(_ready_addresses(lookup(f"endpoints/{namespace}/{name}") or {}, port))
+    return IngressBackend(upstream, ready_addresses(slices_of(f"{namespace}/{name}"), port))
+
+
+def ready_addresses(slices: Iterable[Json], port: Json) -> tuple[str, ...]:
+    """Return `address:port` for each ready endpoint of a Service's port."""
+    return tuple(
+        f"{endpoint.address}:{number}"
+        for endpoint, number in endpoints_at_port(slices, port)
+        # Anything else keeps nginx from loading; the kubelets report such entries.
+        if endpoint.is_ready and _is_ipv4(endpoint.address) and 0 < number <= 65535
     )
-
-
-def _ready_addresses(endpoints: Json, port: Json) -> Iterator[str]:
-    for subset in endpoints.get("subsets") or ():
-        for endpoint_port in subset.get("ports") or ():
-            if (endpoint_port.get("name") or "") == (port.get("name") or ""):
-                for address in subset.get("addresses") or ():
-                    # Anything else keeps nginx from loading; the kubelets report such entries.
-                    if (
-                        _is_ipv4(address.get("ip"))
-                        and 0 < (endpoint_port.get("port") or 0) <= 65535
-                    ):
-                        yield f"{address['ip']}:{endpoint_port['port']}"
 
 
 def _is_ipv4(text: str | None) -> bool:

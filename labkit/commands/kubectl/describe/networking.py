@@ -9,6 +9,7 @@ from typing import Any
 from labkit.base.errors import CommandError
 from labkit.base.types import Json
 from labkit.commands.kubectl.describe.events import ApiGetter, show_events
+from labkit.commands.kubectl.describe.services import describe_endpoints, list_slices
 from labkit.commands.kubectl.describe.writer import PrefixWriter
 
 __all__ = ["describe_ingress", "describe_policy"]
@@ -67,21 +68,9 @@ def _addresses(ask: ApiGetter, namespace: str, name: str, port: Any) -> str:
         service = ask(f"/api/v1/namespaces/{namespace}/services/{name}")
     except CommandError:
         return f'<error: services "{name}" not found>'
-    port_name = next(
-        (declared.get("name") for declared in service["spec"].get("ports") or ()
-         if port in (declared["port"], declared.get("name"))), "",
-    )  # fmt: skip
-    query = {"fieldSelector": f"metadata.name={name}"}
-    endpoints = ask(f"/api/v1/namespaces/{namespace}/endpoints", **query).get("items") or ()
-    addresses = [
-        f"{address['ip']}:{declared['port']}"
-        for subset in (endpoints[0].get("subsets") or () if endpoints else ())
-        for declared in subset.get("ports") or ()
-        if (declared.get("name") or None) == (port_name or None)
-        for address in subset.get("addresses") or ()
-    ]
-    overflow = f" + {len(addresses) - 3} more..." if len(addresses) > 3 else ""
-    return ",".join(addresses[:3]) + overflow
+    ports = service["spec"].get("ports") or ()
+    matching = [declared for declared in ports if port in (declared["port"], declared.get("name"))]
+    return describe_endpoints(list_slices(ask, namespace, name), matching[0] if matching else {})
 
 
 def describe_policy(ask: ApiGetter, value: Json) -> str:  # noqa: ARG001

@@ -39,6 +39,7 @@ from labkit.daemon.workloads.images import Images
 from labkit.daemon.workloads.runtime import Workloads
 from labkit.host.isolation.spec import HostNamespaces
 from labkit.host.network.dns.server import Forwarder
+from labkit.kubeapi.endpoint_slices import SLICES
 from labkit.kubeapi.version import VERSION
 
 if TYPE_CHECKING:
@@ -52,7 +53,7 @@ _LEASE_S = 10.0
 _METER_S = 10.0
 _METER_FIRST_S = 2.0
 """The delay after a container's first reading, which gives no rate."""
-_SERVICE_PREFIXES = ("services/", "endpoints/")
+_SERVICE_PREFIXES = ("services/", f"{SLICES}/")
 _TOKEN_CHECK_S = 60.0
 _TOKEN_S = 2400.0
 """The interval for renewing pod tokens, which expire after an hour."""
@@ -302,7 +303,7 @@ class Kubelet:
             await self._refresh_volumes(changed)
 
     def _sanitize(self, keys: Iterable[str]) -> None:
-        """Strip invalid entries from these Services and Endpoints, with an event for each."""
+        """Strip invalid entries from these Services and slices, with an event for each."""
         for key in keys:
             if key.startswith(_SERVICE_PREFIXES) and key in self._objects:
                 self._objects[key], problems = sanitize(key, self._objects[key])

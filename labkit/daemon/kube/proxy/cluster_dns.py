@@ -14,9 +14,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from labkit.base.types import Json
+from labkit.daemon.kube.proxy.services import slices_by_service
 from labkit.host.network.dns import wire
 from labkit.host.network.dns.server import DnsServer, Forwarder
 from labkit.host.network.netlink.sockets import Address
+from labkit.kubeapi.endpoint_slices import SliceEndpoint, endpoints_in
 
 __all__ = ["ClusterDns", "ClusterNames", "DnsTarget"]
 
@@ -38,8 +40,17 @@ class ClusterNames:
     """The NameLookup for cluster names. It performs no I/O and reads only `objects`."""
 
     def __init__(self) -> None:
-        self.objects: Mapping[str, Json] = {}
-        """Services and Endpoints, by key."""
+        self.objects = {}
+
+    @property
+    def objects(self) -> Mapping[str, Json]:
+        """Services and EndpointSlices, by key. Assign them again after every change."""
+        return self._objects
+
+    @objects.setter
+    def objects(self, objects: Mapping[str, Json]) -> None:
+        self._objects = objects
+        self._slices = slices_by_service(objects)
 
     def alias(self, name: str) -> str:
         """Return the target of an ExternalName Service, or ""."""
@@ -47,6 +58,8 @@ class ClusterNames:
         if len(parts) != 3 or parts[-1] != "svc":
             return ""
         service = self.objects.get(f"services/{parts[1]}/{parts[0]}") or {"spec": {}}
+        if service["spec"].get("type") != "ExternalName":  # the field outlives a change of type
+            return ""
         return str(service["spec"].get("externalName") or "").lower().rstrip(".")
 
     def targets(self, name: str) -> Sequence[DnsTarget] | None:
@@ -90,17 +103,12 @@ class ClusterNames:
                         _port_name_and_protocol(port),
                     )
             return
-        for subset in (self.objects.get(f"endpoints/{namespace}/{name}") or {}).get(
-            "subsets"
-        ) or ():
-            for item in subset.get("addresses") or ():
-                host = item.get("hostname") or item["ip"].replace(".", "-")
-                fqdn = f"{host}.{zone}"
-                for port in subset.get("ports") or ({"port": 0},):
-                    yield (
-                        DnsTarget(fqdn, ipaddress.ip_address(item["ip"]), port["port"]),
-                        _port_name_and_protocol(port),
-                    )
+        for endpoint in endpoints_in(self._slices.get(f"{namespace}/{name}", ())):
+            if endpoint.is_ready:
+                fqdn, address = f"{_host(endpoint)}.{zone}", ipaddress.ip_address(endpoint.address)
+                for port in endpoint.ports or ({},):
+                    target = DnsTarget(fqdn, address, port.get("port") or 0)
+                    yield target, _port_name_and_protocol(port)
 
     def _is_empty_non_terminal(self, parts: Sequence[str]) -> bool:
         """Return whether a name has no records but exists because there are names below it."""
@@ -124,14 +132,11 @@ class ClusterNames:
             if key.startswith("services/") and text in (service["spec"].get("clusterIPs") or ()):
                 namespace, name = key.split("/")[1:]
                 return f"{name}.{namespace}.svc.{_DOMAIN}"
-        for key, endpoints in self.objects.items():
-            if key.startswith("endpoints/"):
-                namespace, name = key.split("/")[1:]
-                for subset in endpoints.get("subsets") or ():
-                    for item in subset.get("addresses") or ():
-                        if item["ip"] == text:
-                            host = item.get("hostname") or text.replace(".", "-")
-                            return f"{host}.{name}.{namespace}.svc.{_DOMAIN}"
+        for key, slices in self._slices.items():
+            for endpoint in endpoints_in(slices):
+                if endpoint.is_ready and endpoint.address == text:
+                    namespace, name = key.split("/")
+                    return f"{_host(endpoint)}.{name}.{namespace}.svc.{_DOMAIN}"
         return None
 
 
@@ -144,6 +149,10 @@ def _labels(name: str) -> list[str]:
     """Return the DNS labels before `cluster.local`."""
     inner = name.lower().rstrip(".").removesuffix(_DOMAIN).rstrip(".")
     return inner.split(".") if inner else []
+
+
+def _host(endpoint: SliceEndpoint) -> str:
+    return endpoint.hostname or endpoint.address.replace(".", "-").replace(":", "-")
 
 
 def _port_name_and_protocol(port: Json) -> tuple[str, str]:

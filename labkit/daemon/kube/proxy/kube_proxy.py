@@ -94,7 +94,7 @@ class KubeProxy:
             ComponentLog(self._node_dir, component).write(message)
 
     async def replace(self, objects: Mapping[str, Json]) -> None:
-        """Replace the Services, Endpoints and Corefile; update the rules. Raises NetlinkError."""
+        """Replace the Services, slices and Corefile; update the rules. Raises NetlinkError."""
         self._names.objects = objects
         is_logging = logs_queries(objects.get(COREFILE_KEY) or {})
         if self._server is not None and is_logging != (self._server.log is not None):

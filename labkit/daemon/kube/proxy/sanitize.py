@@ -1,4 +1,4 @@
-"""Removal of what a node cannot use from Services and Endpoints.
+"""Removal of what a node cannot use from Services and EndpointSlices.
 
 Stores of earlier releases hold objects that validation refuses today. The service proxy and the
 cluster DNS work on all objects at once, so each object is cleaned before they see it.
@@ -18,7 +18,7 @@ __all__ = ["is_valid_port", "sanitize"]
 
 
 def sanitize(key: str, obj: Mapping[str, Any]) -> tuple[Mapping[str, Any], list[str]]:
-    """Return a Service or Endpoints object without its invalid entries, and a message for each."""
+    """Return a Service or EndpointSlice without its invalid entries, and a message for each."""
     result = copy.deepcopy(dict(obj))
     problems: list[str] = []
 
@@ -42,9 +42,9 @@ def sanitize(key: str, obj: Mapping[str, Any]) -> tuple[Mapping[str, Any], list[
         )
         if not _is_dns_name(spec.get("externalName") or ""):
             problems.append(f"Ignoring invalid externalName: {spec.pop('externalName')!r}")
-    for subset in result.get("subsets") or ():
-        keep_valid(subset, "addresses", _is_endpoint_address)
-        keep_valid(subset, "ports", _is_service_port)
+    elif result.get("addressType") != "FQDN":
+        keep_valid(result, "endpoints", _is_endpoint)
+        keep_valid(result, "ports", lambda port: "port" not in port or _is_service_port(port))
     return (result if problems else obj), problems
 
 
@@ -60,8 +60,9 @@ def _is_service_port(port: Mapping[str, Any]) -> bool:
     return is_valid_port(port.get("protocol"), port.get("port"), *node_ports)
 
 
-def _is_endpoint_address(address: Mapping[str, Any]) -> bool:
-    return _is_ip(address.get("ip")) and _is_dns_name(address.get("hostname") or "")
+def _is_endpoint(endpoint: Mapping[str, Any]) -> bool:
+    addresses = endpoint.get("addresses") or [None]
+    return _is_ip(addresses[0]) and _is_dns_name(endpoint.get("hostname") or "")
 
 
 def _is_ip(text: object) -> bool:

@@ -1,4 +1,4 @@
-"""Translation of Services and Endpoints to one node's frontends and backends."""
+"""Translation of Services and EndpointSlices to one node's frontends and backends."""
 
 from __future__ import annotations
 
@@ -10,6 +10,12 @@ from labkit.base.types import Json
 from labkit.cluster.kube.controllers.load_balancer import nodes_of
 from labkit.daemon.kube.proxy.sanitize import is_valid_port
 from labkit.host.network.firewall.services import Backend, Frontend, Service
+from labkit.kubeapi.endpoint_slices import (
+    SLICES,
+    SliceEndpoint,
+    endpoints_at_port,
+    group_by_service,
+)
 
 __all__ = [
     "PublishedPort",
@@ -17,12 +23,14 @@ __all__ = [
     "host_ports",
     "published_ports",
     "services_of",
+    "slices_by_service",
     "source_ip_ports",
 ]
 
 
 _KUBE_DNS = "services/kube-system/kube-dns"
 """The kube-dns Service, which is not proxied: every node runs its own DNS server."""
+_OTHER_PROXY_LABEL = "service.kubernetes.io/service-proxy-name"
 
 
 class PublishedPort(NamedTuple):
@@ -36,8 +44,14 @@ class PublishedPort(NamedTuple):
     """The load balancer's address, or "" for a node port."""
 
 
+def slices_by_service(objects: Mapping[str, Json]) -> dict[str, list[Json]]:
+    """Return the EndpointSlices among a node's objects, by `namespace/name` of their Service."""
+    return group_by_service(objects[key] for key in sorted(objects) if key.startswith(f"{SLICES}/"))
+
+
 def services_of(objects: Mapping[str, Json], node: str = "") -> Iterator[Service]:
-    """Yield the proxy entries for the Services and their Endpoints, as seen from `node`."""
+    """Yield the proxy entries for the Services and their endpoints, as seen from `node`."""
+    slices = slices_by_service(objects)
     for key, service in _proxied_services(objects):
         namespace, name = key.split("/")[1:]
         spec = service["spec"]
@@ -46,7 +60,7 @@ def services_of(objects: Mapping[str, Json], node: str = "") -> Iterator[Service
         affinity = spec.get("sessionAffinity") == "ClientIP"
         for port in spec.get("ports") or ():
             protocol = str(port.get("protocol") or "TCP").lower()
-            backends = tuple(_backends(objects.get(f"endpoints/{namespace}/{name}") or {}, port))
+            endpoints = list(endpoints_at_port(slices.get(f"{namespace}/{name}", ()), port))
             title = f"{namespace}/{name}:{port.get('name') or port['port']}"
             from_outside = [Frontend(address, protocol, port["port"]) for address in outside]
             if port.get("nodePort"):
@@ -56,19 +70,17 @@ def services_of(objects: Mapping[str, Json], node: str = "") -> Iterator[Service
                 (title, from_inside, spec.get("internalTrafficPolicy")),
                 (f"{title} outside", from_outside, spec.get("externalTrafficPolicy")),
             ):
-                selected = [
-                    backend
-                    for backend, backend_node in backends
-                    if policy != "Local" or backend_node == node
-                ]
                 if frontends:
-                    yield Service(title_, frozenset(frontends), tuple(selected), affinity)
+                    backends = _backends(endpoints, node if policy == "Local" else None)
+                    yield Service(title_, frozenset(frontends), backends, affinity)
 
 
 def _proxied_services(objects: Mapping[str, Json]) -> Iterator[tuple[str, Json]]:
     for key, service in sorted(objects.items()):
         if key.startswith("services/") and key != _KUBE_DNS:
-            yield key, service
+            labels = (service.get("metadata") or {}).get("labels") or {}
+            if _OTHER_PROXY_LABEL not in labels:
+                yield key, service
 
 
 def _addresses(texts: Iterable[str]) -> list[ipaddress.IPv4Address]:
@@ -80,14 +92,22 @@ def _load_balancer_ips(service: Json) -> list[str]:
     return [item["ip"] for item in status.get("ingress") or () if item.get("ip")]
 
 
-def _backends(endpoints: Json, port: Json) -> Iterator[tuple[Backend, str]]:
-    """Yield the backends of a Service port, each with the name of its node."""
-    for subset in endpoints.get("subsets") or ():
-        for item in subset.get("ports") or ():
-            if (item.get("name") or "") == (port.get("name") or ""):
-                for address in subset.get("addresses") or ():
-                    for ip in _addresses([address["ip"]]):
-                        yield Backend(ip, item["port"]), str(address.get("nodeName") or "")
+def _backends(
+    endpoints: Sequence[tuple[SliceEndpoint, int]], node: str | None
+) -> tuple[Backend, ...]:
+    """Return the ready endpoints of a node, or of all nodes.
+
+    If none is ready, those that still serve while they terminate are used, as in kube-proxy.
+    """
+    ready, draining = [], []
+    for endpoint, port in endpoints:
+        if node in (None, endpoint.node):
+            backends = [Backend(address, port) for address in _addresses([endpoint.address])]
+            if endpoint.is_ready:
+                ready += backends
+            elif endpoint.is_draining:
+                draining += backends
+    return tuple(ready or draining)
 
 
 def host_ports(pods: Iterable[tuple[Json, str]]) -> Iterator[Service]:
@@ -148,11 +168,11 @@ def published_ports(objects: Mapping[str, Json], node: str = "") -> Sequence[Pub
     A Service with `externalTrafficPolicy: Local` is published only through nodes that run one of
     its pods.
     """
-    ports = []
+    ports, slices = [], slices_by_service(objects)
     for key, service in _proxied_services(objects):
         title = key.partition("/")[2]
         if service["spec"].get("externalTrafficPolicy") == "Local":
-            nodes = nodes_of(objects.get(f"endpoints/{title}") or {})
+            nodes = nodes_of(slices.get(title, ()))
             if nodes and node not in nodes:
                 continue
         for port in service["spec"].get("ports") or ():

@@ -31,6 +31,7 @@ METRICS_NAME = "metrics-server.kube-system.svc"
 METRICS_PORT = 4443
 API_SERVICE = f"apiservices.apiregistration.k8s.io/v1beta1.{GROUP}"
 _RBAC = "rbac.authorization.k8s.io"
+_NODE_ROLE = f"clusterroles.{_RBAC}/labkit:node"
 _CONTROL_PLANE_ROLE = "node-role.kubernetes.io/control-plane"
 _SHARED_WITH_BUILT_IN = ("services/kube-system/kube-dns", CLASSES, "ingressclasses.")
 
@@ -41,7 +42,7 @@ def addon_objects(authority: bytes) -> Iterator[Write]:
         {"apiGroups": [resource.group], "resources": [resource.plural], "verbs": ["list", "watch"]}
         for resource in map(CATALOG.of_key, NODE_RESOURCES)
     ]
-    yield Write(f"clusterroles.{_RBAC}/labkit:node", {"rules": rules}, NEW)
+    yield Write(_NODE_ROLE, {"rules": rules}, NEW)
     binding = {
         "roleRef": {"apiGroup": _RBAC, "kind": "ClusterRole", "name": "labkit:node"},
         "subjects": [{"apiGroup": _RBAC, "kind": "Group", "name": "system:nodes"}],
@@ -117,11 +118,15 @@ class Addons:
     async def _create_if_missing(self, write: Write) -> None:
         # Read first: a Service that exists is refused for its address, not for its name.
         try:
-            await self._client.request("GET", path_of(write.key))
+            current = await self._client.request("GET", path_of(write.key))
         except StatusError as error:
             if error.reason != "NotFound":
                 raise
             await self._client.create(write.key, write.value)
+        else:
+            # Nodes of an earlier release watched other resources.
+            if write.key == _NODE_ROLE and current.get("rules") != write.value["rules"]:
+                await self._client.request("PATCH", path_of(write.key), write.value)
 
     async def run_controllers(self, volumes_dir: Path) -> None:
         """Run the controllers until cancelled. `volumes_dir` holds the provisioned volumes."""

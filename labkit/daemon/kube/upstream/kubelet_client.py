@@ -48,7 +48,7 @@ from labkit.kubeapi.errors import StatusError, not_found
 __all__ = ["NODE_RESOURCES", "UpstreamKubeletClient"]
 
 NODE_RESOURCES = (
-    "endpoints",
+    "endpointslices.discovery.k8s.io",
     "namespaces",
     "networkpolicies.networking.k8s.io",
     "nodes",

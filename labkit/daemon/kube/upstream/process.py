@@ -58,6 +58,7 @@ _WATCHED = (
     *KINDS,
     CLASSES,
     VOLUMES,
+    "endpointslices.discovery.k8s.io",
     "ingresses.networking.k8s.io",
     "namespaces",
     "nodes",

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import NotFound
 from labkit.base.types import JsonDict
+from labkit.kubeapi.endpoint_slices import SLICES, endpoints_in, group_by_service
 from labkit.notebook.widgets.common import diagram
 from labkit.notebook.widgets.common.frames import WIDTH, Frame, Placed, ShapePool, describe, still
 from labkit.notebook.widgets.common.svg import Shapes, fit
@@ -46,24 +47,19 @@ def read(client: LabClient, words: list[str]) -> JsonDict:
     name, namespace = parse_workload_args(words)
     name, target_namespace = name.rpartition("/")[2], namespace or "default"
     services, pods, endpoints = (
-        client.json("GET", f"/v1/kube/objects/{kind}") for kind in ("services", "pods", "endpoints")
+        client.json("GET", f"/v1/kube/objects/{kind}") for kind in ("services", "pods", SLICES)
     )
     addresses: set[str] = set()
     if name:
-        service, service_endpoints = (
-            _named(kind, target_namespace, name) for kind in (services, endpoints)
-        )
+        service = _named(services, target_namespace, name)
+        slices = group_by_service(endpoints).get(f"{target_namespace}/{name}", [])
         if service is None:
             raise NotFound(f'service "{name}" not found in namespace {target_namespace}',
                            hint=f"kubectl get services -n {target_namespace}")  # fmt: skip
-        missing = missing_link(service, service_endpoints, pods)
+        missing = missing_link(service, slices, pods)
         if missing is not None:
             return _broken(name, target_namespace, missing)
-        addresses = {
-            item["ip"]
-            for subset in (service_endpoints or {}).get("subsets") or ()
-            for item in subset.get("addresses") or ()
-        }
+        addresses = {endpoint.address for endpoint in endpoints_in(slices) if endpoint.is_ready}
     recorded = [
         capture["id"] for capture in client.json("GET", "/v1/captures") if capture["kind"] == "pods"
     ]

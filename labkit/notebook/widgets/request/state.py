@@ -11,7 +11,8 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from labkit.base.types import JsonDict
+from labkit.base.types import Json, JsonDict
+from labkit.kubeapi.endpoint_slices import endpoints_in, group_by_service
 
 __all__ = ["Endpoint", "Step", "endpoints_of", "legs_of", "missing_link", "services_at", "steps_of"]
 
@@ -52,25 +53,23 @@ def endpoints_of(
 ) -> list[Endpoint]:
     """Return the current endpoints of the Service whose pod received the last of `legs`.
 
-    A proxy or a NodePort does not name the Service; then it is the first that has this pod.
+    `endpoints` holds all EndpointSlices. A proxy or a NodePort does not name the Service;
+    then it is the first that has this pod.
     """
     addressed = services.get(legs[-1]["hops"][0]["headers"]["ip"]["dst"])
     received = Counter(_ends(request)[1] for request in _requests(flows))
     candidates = {}
-    for obj in endpoints:
+    for key, slices in group_by_service(endpoints).items():
         members = {
-            item["ip"]: Endpoint(
-                (item.get("targetRef") or {}).get("name", item["ip"]),
-                item["ip"],
-                item.get("nodeName", ""),
-                field == "addresses",
-                received[item["ip"]],
+            member.address: Endpoint(
+                member.pod or member.address,
+                member.address,
+                member.node,
+                member.is_ready,
+                received[member.address],
             )
-            for subset in obj.get("subsets") or ()
-            for field in ("addresses", "notReadyAddresses")
-            for item in subset.get(field) or ()
+            for member in endpoints_in(slices)
         }
-        key = f"{obj['metadata']['namespace']}/{obj['metadata']['name']}"
         if key == addressed or (addressed is None and _ends(legs[-1])[1] in members):
             candidates[key] = sorted(members.values())
     return next(iter(candidates.values()), [])
@@ -214,10 +213,13 @@ def _leg(
 
 
 def missing_link(
-    service: JsonDict, endpoints: JsonDict | None, pods: Sequence[JsonDict]
+    service: JsonDict, endpoints: Sequence[Json] | None, pods: Sequence[JsonDict]
 ) -> JsonDict | None:
-    """Explain why a Service has no endpoints as {selector, said, near}; None if it has some."""
-    if any(subset.get("addresses") for subset in (endpoints or {}).get("subsets") or ()):
+    """Explain why a Service has no endpoints as {selector, said, near}; None if it has some.
+
+    `endpoints` holds the Service's EndpointSlices.
+    """
+    if any(endpoint.is_ready for endpoint in endpoints_in(endpoints or ())):
         return None
     spec, namespace = service["spec"], service["metadata"]["namespace"]
     if spec.get("type") == "ExternalName":
@@ -227,7 +229,7 @@ def missing_link(
     selected = [pod for pod in here if selector and selector.items() <= _labels(pod).items()]
     selector_text = ",".join(f"{key}={value}" for key, value in selector.items())
     if not selector:
-        reason = "It has no selector, and no Endpoints were created for it."
+        reason = "It has no selector, and no EndpointSlice lists an address for it."
     elif selected:
         reason = f"{len(selected)} pods have {selector_text}, and none of them is ready."
     else:

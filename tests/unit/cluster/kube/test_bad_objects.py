@@ -35,17 +35,12 @@ from labkit.daemon.kube.proxy.sanitize import sanitize
 from labkit.daemon.kube.proxy.services import host_port_problems, host_ports, services_of
 from labkit.daemon.workloads.runtime import Workloads
 from labkit.host.network.firewall.services import Backend, Frontend
+from tests.unit.cluster.kube.slices import slice_of
 
 INGRESSES = "ingresses.networking.k8s.io"
 SERVICE = {"spec": {"clusterIPs": ["10.96.0.7"], "ports": [{"port": 80}]}}
-ENDPOINTS = {
-    "subsets": [
-        {
-            "addresses": [{"ip": "db.example.com"}, {"ip": "fd00::1"}, {}, {"ip": "10.244.0.2"}],
-            "ports": [{"port": 8080}, {"port": 70000}],
-        }
-    ]
-}
+ADDRESSES = [{"ip": ip} for ip in ("db.example.com", "fd00::1", None, "10.244.0.2")]
+PORTS = [{"port": 8080}, {"port": 70000}]
 
 
 def view_of(objects):
@@ -66,7 +61,10 @@ def test_proxy_and_dns_use_the_valid_entries_of_services_and_endpoints():
     service = {"spec": {**SERVICE["spec"], "externalIPs": ["localhost"], "clusterIPs": ["None"]}}
     service["spec"]["externalIPs"].append("203.0.113.7")
     objects, problems = {}, []
-    for key, obj in (("services/default/db", service), ("endpoints/default/db", ENDPOINTS)):
+    for key, obj in (
+        ("services/default/db", service),
+        *slice_of("db", *ADDRESSES, ports=PORTS).items(),
+    ):
         objects[key], messages = sanitize(key, obj)
         problems += messages
     [proxied] = services_of(objects)
@@ -78,8 +76,8 @@ def test_proxy_and_dns_use_the_valid_entries_of_services_and_endpoints():
     assert list(map(str, answers)) == ["fd00::1", "10.244.0.2"]
     assert problems == [
         "Ignoring invalid entry of externalIPs: 'localhost'",
-        "Ignoring invalid entry of addresses: {'ip': 'db.example.com'}",
-        "Ignoring invalid entry of addresses: {}",
+        "Ignoring invalid entry of endpoints: {'addresses': ['db.example.com']}",
+        "Ignoring invalid entry of endpoints: {'addresses': [None]}",
         "Ignoring invalid entry of ports: {'port': 70000}",
     ]
 
@@ -163,7 +161,7 @@ def test_nginx_gets_no_invalid_certificate_address_or_path():
         {
             f"namespaces/{NAMESPACE}": {},
             "services/default/web": SERVICE,
-            "endpoints/default/web": ENDPOINTS,
+            **slice_of("web", *ADDRESSES, ports=PORTS),
             f"{INGRESSES}/default/a-bad-path": ingress("valid", "/x;y"),
             **{
                 f"{INGRESSES}/default/{host}": ingress(host, "/")

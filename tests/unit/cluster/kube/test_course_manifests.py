@@ -301,7 +301,7 @@ subsets:
 """,
         {
             "ingresses.networking.k8s.io/site": {"spec.ingressClassName": "nginx"},
-            "endpointslices.discovery.k8s.io/old": {"endpoints.0.addresses.0": "203.0.113.7"},
+            "endpoints/old": {"subsets.0.addresses.0.ip": "203.0.113.7"},
         },
     ),
     Case(

@@ -13,14 +13,14 @@ from labkit.cluster.kube.simulation import admitted
 from labkit.daemon.controlplane.memory_store import MemoryStore
 from labkit.daemon.kube.apiserver.cluster import Cluster
 from tests.sim.kube_kit import change, create
+from tests.unit.cluster.kube.slices import slice_of
 
 SERVICES = {
     f"services/default/{name}": {"spec": {"ports": [{"port": 80, "name": "http"}]}}
     for name in ("web", "api", "idle")
-} | {
-    f"endpoints/default/{name}": {
-        "subsets": [{"addresses": [{"ip": ip}], "ports": [{"name": "http", "port": 8080}]}]
-    }
+}
+SLICES = {
+    f"default/{name}": slice_of(name, ip, ports=[{"name": "http", "port": 8080}]).values()
     for name, ip in (("web", "10.244.0.2"), ("api", "10.244.0.3"))
 }
 
@@ -38,7 +38,8 @@ def ingress(name, host, *paths, annotations=None, **spec):
 
 def nginx_config(*ingresses, certificates=()):
     """Words of the configuration, one blank between them."""
-    return " ".join(configuration(hosts_of(ingresses, SERVICES.get), certificates).split())
+    hosts = hosts_of(ingresses, SERVICES.get, lambda service: SLICES.get(service, ()))
+    return " ".join(configuration(hosts, certificates).split())
 
 
 def test_a_path_leads_to_pods_and_what_begins_alike_does_not():

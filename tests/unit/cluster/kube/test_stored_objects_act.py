@@ -205,14 +205,6 @@ async def test_a_claim_binds_only_to_a_volume_that_its_selector_matches(plane):
     assert bound == {"huge": None, "large": "large"}
 
 
-async def test_an_endpoint_slice_of_a_user_is_kept_and_draws_a_warning(plane):
-    key = "endpointslices.discovery.k8s.io/default/db"
-    (warning,) = await plane.create(key, "addressType: IPv4, endpoints: []")
-    assert "write an Endpoints object" in warning
-    await plane.create("services/default/db", "spec: {ports: [{port: 80}]}")
-    assert plane.view.get(key) is not None
-
-
 async def test_cel_rules_draw_warnings_and_a_definition_takes_its_objects_along(plane):
     key = "customresourcedefinitions.apiextensions.k8s.io/spans.a.test"
     schema = "{openAPIV3Schema: {type: object, x-kubernetes-validations: [{rule: 'false'}]}}"

@@ -34,6 +34,7 @@ def row(age_s=60, *, ends_s=None, finalizers=(), **cells):
         ("pods", row(Status="Terminating", ends_s=60, finalizers=["a/b"]), "finalizers"),
         ("replicasets", row(Desired=3, Current=2, Ready=2), "describe replicasets"),
         ("replicasets", row(Desired=2, Current=2, Ready=2), None),
+        ("endpointslices", row(Endpoints="<unset>"), "--show-labels"),
         ("endpoints", row(Endpoints="<none>"), "describe service web"),
         ("nodes", row(Status="NotReady"), "describe node web"),
     ],

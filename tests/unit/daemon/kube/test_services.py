@@ -23,6 +23,7 @@ from labkit.daemon.kube.proxy.services import (
 from labkit.host.network.dns import wire
 from labkit.host.network.dns.server import make_sockets
 from labkit.host.network.firewall.services import Backend, Frontend
+from tests.unit.cluster.kube.slices import slice_of
 
 
 def service(**spec):
@@ -68,10 +69,9 @@ def test_ready_pods_serve_at_the_port_of_that_name():
 
 def test_an_address_of_a_service_leads_to_its_pods():
     ports = [{"port": 80, "nodePort": 30080, "protocol": "TCP"}]
-    subsets = [{"addresses": [{"ip": "10.244.0.2"}], "ports": [{"port": 8080}]}]
     objects = {
         "services/default/web": service(ports=ports),
-        "endpoints/default/web": {"subsets": subsets},
+        **slice_of("web", "10.244.0.2", ports=[{"port": 8080}]),
     }
     inside, outside = services_of(objects)
     assert inside.frontends == {Frontend(IPv4Address("10.96.7.7"), "tcp", 80)}
@@ -84,10 +84,9 @@ def test_traffic_that_stays_on_its_node_goes_to_the_pods_there():
     addresses = [
         {"ip": f"10.244.{number}.2", "nodeName": name} for number, name in enumerate(("one", "two"))
     ]
-    subsets = [{"addresses": addresses, "ports": [{"port": 80}]}]
     objects = {
         "services/default/web": service(ports=ports, externalTrafficPolicy="Local"),
-        "endpoints/default/web": {"subsets": subsets},
+        **slice_of("web", *addresses, ports=[{"port": 80}]),
     }
     inside, outside = services_of(objects, "two")
     assert len(inside.backends) == 2
@@ -107,11 +106,11 @@ def test_a_port_of_the_node_leads_to_its_pod():
 
 def test_names_of_services_and_of_pods_behind_a_headless_one():
     names = ClusterNames()
-    subsets = [{"addresses": [{"ip": "10.244.0.2", "hostname": "db-0"}, {"ip": "10.244.0.3"}]}]
+    unready = {"ip": "10.244.0.4", "conditions": {"ready": False}}
     names.objects = {
         "services/default/web": service(),
         "services/default/db": service(clusterIPs=["None"]),
-        "endpoints/default/db": {"subsets": subsets},
+        **slice_of("db", {"ip": "10.244.0.2", "hostname": "db-0"}, "10.244.0.3", unready),
     }
     zone = "default.svc.cluster.local"
     assert names.addresses(f"web.{zone}") == [IPv4Address("10.96.7.7")]
@@ -145,13 +144,13 @@ def ask(objects, name, kind=wire.A, outside=None):
 
 def test_ports_and_aliases_have_names_too():
     zone = "default.svc.cluster.local"
-    subsets = [{"addresses": [{"ip": "10.244.0.2"}], "ports": [{"name": "http", "port": 8080}]}]
     objects = {
         "services/default/web": service(ports=[{"name": "http", "port": 80}]),
         "services/default/db": service(clusterIPs=["None"]),
-        "endpoints/default/db": {"subsets": subsets},
-        "services/default/near": service(clusterIPs=None, externalName=f"web.{zone}"),
-        "services/default/far": service(clusterIPs=None, externalName="www.example.com"),
+        **slice_of("db", "10.244.0.2", ports=[{"name": "http", "port": 8080}]),
+        "services/default/near": service(type="ExternalName", externalName=f"web.{zone}"),
+        "services/default/far": service(type="ExternalName", externalName="www.example.com"),
+        "services/default/back": service(type="ClusterIP", externalName="www.example.com"),
     }
     assert ask(objects, f"_http._tcp.web.{zone}", wire.SRV) == (
         "NOERROR",
@@ -162,6 +161,7 @@ def test_ports_and_aliases_have_names_too():
     assert ask(objects, f"_dns._tcp.web.{zone}", wire.SRV) == ("NXDOMAIN", [])
     assert ask(objects, f"web.{zone}", wire.AAAA) == ("NOERROR", [])
     assert ask(objects, f"web.{zone}.{zone}") == ("NXDOMAIN", [])
+    assert ask(objects, f"back.{zone}") == ("NOERROR", [(f"back.{zone}", "10.96.7.7")])
     near = [(f"near.{zone}", f"web.{zone}"), (f"web.{zone}", "10.96.7.7")]
     assert ask(objects, f"near.{zone}") == ("NOERROR", near)
 
@@ -174,16 +174,16 @@ def test_ports_and_aliases_have_names_too():
     assert ask(objects, f"far.{zone}", outside=outside) == ("NOERROR", far)
 
 
-def test_endpoints_that_people_made_have_a_slice_too():
-    view = View()
-    view.put("services/default/web", service(selector=None, ports=[{"port": 80}]), 1)
-    subsets = [{"addresses": [{"ip": "192.0.2.7"}], "ports": [{"port": 5432}]}]
-    endpoints = {"metadata": {"name": "web", "namespace": "default"}, "subsets": subsets}
-    update = view.put("endpoints/default/web", endpoints, 2)
-    assert EndpointsController().keys(view, update) == ("services/default/web",)
-    [write] = EndpointsController().reconcile(view, "services/default/web", 0).writes
-    assert write.key == "endpointslices.discovery.k8s.io/default/web"
-    assert write.value["endpoints"][0]["addresses"] == ["192.0.2.7"]
+def test_terminating_endpoints_serve_only_while_no_other_is_ready():
+    def terminating(ip, serving):
+        return {"ip": ip, "conditions": {"ready": False, "serving": serving, "terminating": True}}
+
+    objects = {"services/default/web": service(ports=[{"port": 80}])}
+    ending = terminating("10.244.0.2", True), terminating("10.244.0.3", False)
+    objects |= slice_of("web", *ending, ports=[{"port": 80}])
+    assert next(services_of(objects)).backends == (Backend(IPv4Address("10.244.0.2"), 80),)
+    objects |= slice_of("web", "10.244.0.4", ports=[{"port": 80}], suffix="other")
+    assert next(services_of(objects)).backends == (Backend(IPv4Address("10.244.0.4"), 80),)
 
 
 def balanced(name, **spec):
@@ -235,8 +235,7 @@ def test_the_first_ready_node_answers_for_a_balancer():
     view.put("services/default/a", balanced("a") | status_patch, 5)
     assert announcing_nodes(view) == {"192.168.111.1": "three"}
     view.put("services/default/a", balanced("a", externalTrafficPolicy="Local") | status_patch, 6)
-    subsets = [{"addresses": [{"ip": "10.244.0.2", "nodeName": "two"}]}]
-    view.put("endpoints/default/a", {"subsets": subsets}, 7)
+    view.put(*slice_of("a", {"ip": "10.244.0.2", "nodeName": "two"}).popitem(), 7)
     assert announcing_nodes(view) == {"192.168.111.1": "two"}
 
 

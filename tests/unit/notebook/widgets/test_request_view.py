@@ -3,6 +3,7 @@
 from labkit.notebook.widgets.common.frames import describe, still
 from labkit.notebook.widgets.request.picture import request_story
 from labkit.notebook.widgets.request.state import endpoints_of, legs_of, missing_link, services_at
+from tests.unit.cluster.kube.slices import slice_of
 
 WEB, NGINX, API = "10.244.1.2", "10.244.0.4", "10.244.0.3"
 NAMES = {WEB: "web-x", NGINX: "nginx-y", API: "api-z"}
@@ -60,15 +61,11 @@ def test_every_endpoint_is_drawn_and_the_chosen_one_is_marked():
         sent = hop("one/api-z", "out", API, "10.96.1.1")
         return flow(at, sent, hop("one/web", "in", API, pod))
 
-    def endpoints(name, **addresses):
-        subset = {field: [{"ip": ip} for ip in ips] for field, ips in addresses.items()}
-        return {"metadata": {"namespace": "default", "name": name}, "subsets": [subset]}
-
     flows = [request(1, WEB), request(2, NGINX), request(3, WEB)]
     services, legs = {"10.96.1.1": "default/web"}, legs_of(flows, set())
     objects = [
-        endpoints("other", addresses=[WEB]),
-        endpoints("web", addresses=[NGINX, WEB], notReadyAddresses=["10.244.9.9"]),
+        *slice_of("other", WEB).values(),
+        *slice_of("web", NGINX, WEB, {"ip": "10.244.9.9", "conditions": {"ready": False}}).values(),
     ]
     backends = endpoints_of(legs, flows, objects, services)
     counted = [(backend.address, backend.is_ready, backend.requests) for backend in backends]
@@ -87,4 +84,4 @@ def test_a_selector_that_matches_nothing_is_the_missing_link():
     assert missing["near"] == ["app=web"]
     service["spec"]["selector"] = {"app": "web"}
     assert "none of them is ready" in missing_link(service, None, [pod])["said"]
-    assert missing_link(service, {"subsets": [{"addresses": [{"ip": WEB}]}]}, [pod]) is None
+    assert missing_link(service, list(slice_of("web", WEB).values()), [pod]) is None

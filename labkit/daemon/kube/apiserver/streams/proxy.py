@@ -10,10 +10,10 @@ from labkit.base.errors import LabkitError
 from labkit.base.types import Json
 from labkit.cluster.control import View
 from labkit.cluster.control.executor import Request, Stream
-from labkit.cluster.kube.conditions import is_condition_true
-from labkit.cluster.kube.selectors import matches
+from labkit.cluster.kube.service_pods import slices_of
 from labkit.daemon.kube.apiserver.streams.connector import PodConnector
 from labkit.daemon.kube.apiserver.streams.tls_stream import wrap_tls
+from labkit.kubeapi.endpoint_slices import endpoints_at_port
 from labkit.kubeapi.errors import StatusError, not_found
 
 __all__ = ["proxy_request"]
@@ -68,17 +68,13 @@ def _pod_and_port(view: View, kind: str, namespace: str, target: ProxyTarget) ->
         ]
         if not service_ports:
             raise _unavailable(f'no service port "{port}" found for service "{target.name}"')
-        port = service_ports[0].get("targetPort", service_ports[0]["port"])
-        selector = {"matchLabels": spec["selector"]} if spec.get("selector") else None
-        pods = [
-            pod.value
-            for pod in view.every("pods", f"pods/{namespace}/")
-            if matches(selector, pod.value["metadata"].get("labels"))
-            and is_condition_true(pod.value.get("status"), "Ready")
-        ]
-        if not pods:
-            raise _unavailable(f'no endpoints available for service "{target.name}"')
-        obj = pods[0]
+        slices = slices_of(view, f"{namespace}/{target.name}")
+        for endpoint, number in endpoints_at_port(slices, service_ports[0]):
+            # As in kube-apiserver, a written slice cannot direct the proxy to any other address.
+            pod = view.value(f"pods/{namespace}/{endpoint.pod}")
+            if endpoint.is_ready and pod and pod["status"].get("podIP") == endpoint.address:
+                return pod, number
+        raise _unavailable(f'no endpoints available for service "{target.name}"')
     container_ports = [
         port for container in obj["spec"]["containers"] for port in container.get("ports") or ()
     ]
