@@ -123,13 +123,30 @@ static const char *const TYPES[LK_MOUNT_KINDS] = {
     [LK_MOUNT_CGROUP2] = "cgroup2",
 };
 
-/* Bind-mounts the lab host's sysfs read-only. Only a network namespace's owner may mount a new
- * one. */
-static int bind_sysfs(int target, unsigned attributes, struct lk_error *error) {
-    LK_FD source = open("/sys", O_PATH | O_DIRECTORY | O_CLOEXEC);
+static bool has_host_namespace(const struct lk_spec *spec, uint32_t kind) {
+    for (size_t i = 0; i < spec->join_count; i++)
+        if (spec->joins[i].kind == kind)
+            return false;
+    return (spec->basics.clone_flags & kind) == 0;
+}
+
+/* Only the owner of a PID or cgroup namespace may mount its file system, and a rootless lab does not
+ * own the machine's. Returns the mount that shows the same, or NULL if the container has another
+ * namespace: the machine's mount would then reveal more than was asked for. */
+static const char *equivalent_host_mount(const struct lk_spec *spec, const struct lk_mount *mount) {
+    if (mount->kind == LK_MOUNT_PROC && has_host_namespace(spec, CLONE_NEWPID))
+        return "/proc";
+    if (mount->kind == LK_MOUNT_CGROUP2 && has_host_namespace(spec, CLONE_NEWCGROUP))
+        return "/sys/fs/cgroup";
+    return NULL;
+}
+
+static int bind_host_mount(const char *path, int target, unsigned attributes,
+                           struct lk_error *error) {
+    LK_FD source = open(path, O_PATH | O_DIRECTORY | O_CLOEXEC);
     if (source < 0)
-        return lk_fail(error, "bind mount", "/sys");
-    return lk_attach_copy(source, target, attributes | MOUNT_ATTR_RDONLY, true, error);
+        return lk_fail(error, "bind mount", "%s", path);
+    return lk_attach_copy(source, target, attributes, true, error);
 }
 
 /* Mounts one cgroup v1 hierarchy in the current directory. If the kernel refuses (in a user
@@ -176,7 +193,8 @@ static int mount_cgroup1(const struct lk_mount *mount, int root, struct lk_error
     return 0;
 }
 
-static int new_mount(const struct lk_mount *mount, int root, struct lk_error *error) {
+static int new_mount(const struct lk_spec *spec, const struct lk_mount *mount, int root,
+                     struct lk_error *error) {
     if (mount->kind == LK_MOUNT_CGROUP1)
         return mount_cgroup1(mount, root, error);
     /* The targets of these mounts must not be symlinks: if an image's /proc were one, the next step
@@ -195,8 +213,12 @@ static int new_mount(const struct lk_mount *mount, int root, struct lk_error *er
     const char *type = TYPES[mount->kind];
     const char *name = mount->kind == LK_MOUNT_TMPFS && mount->source[0] ? mount->source : type;
     int status = lk_mount_new(target, type, name, mount->data, attributes, error);
-    if (status < 0 && mount->kind == LK_MOUNT_SYSFS && status == -EPERM)
-        status = bind_sysfs(target, attributes, error);
+    const char *equivalent = status == -EPERM ? equivalent_host_mount(spec, mount) : NULL;
+    if (equivalent != NULL)
+        status = bind_host_mount(equivalent, target, attributes, error);
+    /* Only a network namespace's owner may mount a new sysfs. */
+    if (status == -EPERM && mount->kind == LK_MOUNT_SYSFS)
+        status = bind_host_mount("/sys", target, attributes | MOUNT_ATTR_RDONLY, error);
     if (status == -EINVAL && mount->kind == LK_MOUNT_DEVPTS)
         /* gid 5 is not mapped in a one-id user namespace. */
         status = lk_mount_new(target, "devpts", "devpts", "newinstance,ptmxmode=0666,mode=0620",
@@ -221,7 +243,7 @@ int lk_make_mounts(const struct lk_spec *spec, int root, size_t first, size_t en
                      named ? mount->source : mount->data, named || mount->data[0] ? ", " : "",
                      mount->flags & LK_RDONLY ? "read-only" : "writable");
         const int status = bind ? bind_mount(mount, root, trees != NULL ? trees[i] : -1, error)
-                                : new_mount(mount, root, error);
+                                : new_mount(spec, mount, root, error);
         if (lk_end(step, status) < 0)
             return fail_mount(mount, error);
     }

@@ -35,6 +35,7 @@ from labkit.host.engine.process import specs
 from labkit.host.engine.process.limits import limits_of
 from labkit.host.engine.storage.root_files import RootFiles
 from labkit.host.image.platforms import require_platform
+from labkit.host.isolation.cgroups.layout import find_layout
 from labkit.host.isolation.spec import RootSpec
 
 if TYPE_CHECKING:
@@ -141,7 +142,8 @@ class ContainerCreator:
         config = merge_with_image(requested, image_config(image.config))
         validate.check_config(config)
         argv = command_line(config)
-        host = self._resolve_container_modes(validate.with_defaults(host))
+        cgroup_v2 = host.privileged and find_layout().uses_unified
+        host = self._resolve_container_modes(validate.with_defaults(host, cgroup_v2=cgroup_v2))
         self._remapping.check(host)
         self._profiles.check(host)
         warnings = self._warnings(host, networking)

@@ -299,7 +299,7 @@ def _runtime_name(requested: str) -> str:
     return "labkit" if requested in ("", "io.containerd.runc.v2") else requested
 
 
-def with_defaults(host: HostConfig) -> HostConfig:
+def with_defaults(host: HostConfig, *, cgroup_v2: bool = False) -> HostConfig:
     """Return the HostConfig with Docker's defaults filled in, as `docker inspect` shows them."""
     swap = host.memory_swap or (2 * host.memory if host.memory > 0 else 0)
     network = "bridge" if host.network_mode in ("", "default") else host.network_mode
@@ -319,7 +319,8 @@ def with_defaults(host: HostConfig) -> HostConfig:
         memory_swappiness=swappiness,
         network_mode=network,
         ipc_mode=host.ipc_mode or "private",
-        cgroupns_mode=host.cgroupns_mode or ("host" if host.privileged else "private"),
+        cgroupns_mode=host.cgroupns_mode
+        or ("host" if host.privileged and not cgroup_v2 else "private"),
         shm_size=host.shm_size or DEFAULT_SHM_BYTES,
         runtime=_runtime_name(host.runtime),
         log_config=LogConfig(host.log_config.type or "json-file", host.log_config.config or {}),
