@@ -23,6 +23,7 @@ from labkit.base.errors import LabkitError
 from labkit.host.network.bridge_driver import BridgeDriver
 from labkit.host.network.firewall import nft
 from labkit.host.network.firewall.nft import expr
+from labkit.host.network.firewall.nft_text import read_rules
 from labkit.host.network.netlink import rtnetlink
 from labkit.host.network.netlink.sockets import (
     Message,
@@ -47,12 +48,13 @@ class Firewall:
     family: str
     table: str
     chain: str
+    cause: str = "policy drop"
 
     def describe_problem(self, interface: str) -> str:
         """Describe the problem and the command that allows the lab's traffic."""
         return (
             f"the machine's firewall drops forwarded packets (table {self.family} {self.table}, "
-            f"chain {self.chain}, policy drop); to allow the lab's traffic, run: nft insert "
+            f"chain {self.chain}, {self.cause}); to allow the lab's traffic, run: nft insert "
             f"rule {self.family} {self.table} {self.chain} iifname {interface} accept; nft insert "
             f"rule {self.family} {self.table} {self.chain} oifname {interface} ct state "
             "established,related accept"
@@ -94,8 +96,9 @@ def _is_forwarding() -> bool:
 
 
 def machine_firewall(own_table: str = "") -> Firewall | None:
-    """Find a forward base chain with policy drop in the calling thread's namespace.
+    """Find a forward base chain that drops by default in the calling thread's namespace.
 
+    Docker sets the chain's policy; firewalld ends the chain with an unconditional rule.
     Returns None if there is none or the rules cannot be read.
     """
     names = {number: name for name, number in nft.FAMILIES.items()}
@@ -114,9 +117,27 @@ def machine_firewall(own_table: str = "") -> Firewall | None:
         hook = dict(each_attribute(values.get(4, b"")))
         is_forward = struct.unpack("!I", hook[1])[0] == 2 if 1 in hook else False
         policy = struct.unpack("!I", values[5])[0] if 5 in values else nft.ACCEPT
-        if family in ("ip", "inet") and is_forward and policy == nft.DROP and table != own_table:
-            return Firewall(family, table, values.get(3, b"").rstrip(b"\0").decode())
+        if family not in ("ip", "inet") or not is_forward or table == own_table:
+            continue
+        chain = values.get(3, b"").rstrip(b"\0").decode()
+        if policy == nft.DROP:
+            return Firewall(family, table, chain)
+        if verdict := _final_refusal(family, table, chain):
+            return Firewall(family, table, chain, f"last rule: {verdict}")
     return None
+
+
+def _final_refusal(family: str, table: str, chain: str) -> str:
+    """Return "drop" or "reject" if the chain's last rule does that to every packet, else ""."""
+    try:
+        with nft.open_socket() as handle:
+            rules = [rule for rule in read_rules(handle, family, table) if rule.chain == chain]
+    except (NetlinkError, OSError):
+        return ""
+    actions = set(rules[-1].expressions) - {"counter", "log"} if rules else set()
+    if actions == {"reject"}:
+        return "reject"
+    return "drop" if actions == {"immediate"} and rules[-1].text.endswith("drop") else ""
 
 
 def _machine_routes() -> list[tuple[str, ipaddress.IPv4Network]]:

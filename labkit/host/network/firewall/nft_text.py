@@ -45,6 +45,8 @@ class RuleText:
     bytes: int | None = None
     family: str = "inet"
     table: str = ""
+    expressions: tuple[str, ...] = ()
+    """The kernel's names of the rule's expressions, including those that `text` omits."""
 
 
 def read_rules(handle: NetlinkSocket, family: str = "", table: str = "") -> list[RuleText]:
@@ -70,10 +72,12 @@ def _number(value: bytes | None) -> int:
 def _rule(values: Attributes, family: str) -> RuleText:
     registers: dict[int, str] = {}
     tokens: list[str] = []
+    names: list[str] = []
     packets = size = None
     for _, expression in each_attribute(values.get(4, b"")):
         parts = parse_attributes(expression)
         name, data = _text(parts.get(1, b"")), parse_attributes(parts.get(2, b""))
+        names.append(name)
         if name == "counter":
             size, packets = _number(data.get(1)), _number(data.get(2))
             tokens.append("counter")
@@ -82,7 +86,7 @@ def _rule(values: Attributes, family: str) -> RuleText:
     visible = [token for token in tokens if token not in ("meta nfproto ipv4", "meta nfproto ipv6")]
     return RuleText(
         _text(values.get(2, b"")), _number(values.get(3)), " ".join(visible), packets, size,
-        family, _text(values.get(1, b"")),
+        family, _text(values.get(1, b"")), tuple(names),
     )  # fmt: skip
 
 

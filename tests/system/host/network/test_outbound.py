@@ -112,6 +112,38 @@ def test_a_firewall_that_drops_what_is_forwarded_is_named(policy: str) -> None:
     assert "nft insert rule ip filter FORWARD iifname lk-1 accept" in texts
 
 
+@pytest.mark.parametrize(
+    ("last_rule", "cause"),
+    [
+        ("reject with icmpx admin-prohibited", "last rule: reject"),  # firewalld's
+        ("counter drop", "last rule: drop"),
+        ("ct state invalid drop", None),
+        ("tcp dport 25 reject", None),
+        ("meta nfproto ipv6 drop", None),
+    ],
+)
+def test_a_forward_chain_that_ends_in_a_refusal_is_named(last_rule: str, cause: str | None) -> None:
+    if shutil.which("nft") is None:
+        pytest.skip("nft is not installed")
+    space = new_namespace()
+    rules = f"""table inet firewalld {{
+      chain filter_FORWARD {{
+        type filter hook forward priority 10; policy accept;
+        ct state established,related accept
+        {last_rule}
+      }}
+    }}"""
+    try:
+        subprocess.run(
+            ["nsenter", f"--net=/proc/self/fd/{space}", "nft", "-f", "-"],
+            input=rules, text=True, pass_fds=[space], check=True,
+        )  # fmt: skip
+        firewall = NamespaceWorker.run_nowait(space, machine_firewall)
+    finally:
+        os.close(space)
+    assert firewall == (cause and Firewall("inet", "firewalld", "filter_FORWARD", cause))
+
+
 def test_the_machines_address_is_that_of_its_way_out() -> None:
     """Where an ordinary user's lab finds the machine."""
     space = new_namespace()
