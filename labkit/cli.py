@@ -20,12 +20,14 @@ _ALLOCATIONS_PER_COLLECTION = 100_000
 
 COMMANDS: dict[str, tuple[str, str]] = {
     "lab": ("Open JupyterLab on the course", "notebook.terminal:lab"),
+    "setup": ("Prepare this machine for a lab without root", "commands.lab.setup:main"),
     "up": ("Start the daemon", "commands.lab.daemon:main up"),
     "down": ("Stop every container and the daemon", "commands.lab.daemon:main down"),
     "status": ("Show what runs and where", "commands.lab.daemon:main status"),
     "reset": ("Delete everything the lab has created", "commands.lab.daemon:main reset"),
     "move": ("Move the lab's data to its other kernel", "commands.lab.daemon:main move"),
     "doctor": ("Check which features this machine supports", "commands.lab.daemon:main doctor"),
+    "tools": ("Install Helm and the upstream control plane", "commands.lab.tools:main"),
     "env": ("Print shell lines that point docker at the lab", "commands.lab.daemon:main env"),
     "docker": ("Run a docker command in the lab", "commands.entry_points:docker"),
     "compose": ("Run a Docker Compose command in the lab", "commands.entry_points:docker compose"),

@@ -70,7 +70,7 @@ add_custom_target(numbers DEPENDS ${NUMBERS})
 
 # Sources are grouped by side effects: PURE ones only process bytes and run under sanitizers.
 file(GLOB SHIM_SOURCES CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.c)
-list(FILTER SHIM_SOURCES EXCLUDE REGEX "/(spawn|names|frames|hello|pause)\\.c$")
+list(FILTER SHIM_SOURCES EXCLUDE REGEX "/(spawn|names|frames|hello|pause|userns)\\.c$")
 set(CORE_SOURCES spawn.c names.c frames.c ${SYSCALL_TABLE})
 
 if(LABKIT_SANITIZE)
@@ -113,8 +113,9 @@ foreach(applet anchor box oci)
   endif()
 endforeach()
 
-# These are the only programs in two images: the hello-world stand-in and the pod sandbox.
-foreach(program hello pause)
+# The only programs in two images, the hello-world stand-in and the pod sandbox, and the program
+# that creates user namespaces.
+foreach(program hello pause userns)
   add_executable(labkit-${program} ${program}.c)
   target_link_libraries(labkit-${program} PRIVATE labkit_warnings)
   target_compile_options(labkit-${program} PRIVATE -Os)
@@ -143,4 +144,5 @@ target_include_directories(_core PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(_core PRIVATE labkit_core)
 
 install(TARGETS _core DESTINATION labkit/host/isolation)
-install(TARGETS labkit-shim labkit-hello labkit-pause DESTINATION labkit/host/isolation/bin)
+install(TARGETS labkit-shim labkit-hello labkit-pause labkit-userns
+        DESTINATION labkit/host/isolation/bin)

@@ -1,9 +1,11 @@
 /*
  * The anchor: one small process per lab host that holds its namespaces and does nothing else.
  *
- *   anchor hold HOSTNAME READY_FD user|machine [bind SOURCE TARGET | link SOURCE TARGET]...
+ *   anchor hold HOSTNAME READY_FD USERNS_FD|machine [bind SOURCE TARGET | link SOURCE TARGET]...
  *   anchor enter PIDFD KINDS CWD PROGRAM [ARGUMENT]...
- *   anchor probe user|machine [FOLDER]
+ *   anchor probe USERNS_FD|machine [FOLDER]
+ *
+ * USERNS_FD is a new user namespace without id maps, from userns.c.
  *
  * `hold` mounts lab directories at fixed paths (the lab's data at /var/lib/docker) without creating
  * anything on the machine's file systems: if a mount point is missing, the nearest existing
@@ -57,9 +59,10 @@ static void mount_new_sysfs(void) {
 }
 
 /* Enters a new user namespace. The peer on `ready` writes its id maps. */
-static int enter_new_user_namespace(int ready, struct lk_error *error) {
-    if (unshare(CLONE_NEWUSER) < 0)
-        return lk_fail(error, "make a user namespace", "unshare(CLONE_NEWUSER)");
+static int enter_new_user_namespace(int userns, int ready, struct lk_error *error) {
+    if (setns(userns, CLONE_NEWUSER) < 0)
+        return lk_fail(error, "enter a user namespace", "setns(CLONE_NEWUSER)");
+    close(userns);
     char answer;
     if (write(ready, "u", 1) != 1 || read(ready, &answer, 1) != 1)
         return lk_fail_with(error, EPIPE, "map ids", "the daemon went away");
@@ -72,9 +75,9 @@ static int enter_new_user_namespace(int ready, struct lk_error *error) {
     return 0;
 }
 
-static int build_host(const char *node, int ready, bool user, struct lk_view *views, size_t count,
+static int build_host(const char *node, int ready, int userns, struct lk_view *views, size_t count,
                       struct lk_error *error) {
-    int rc = user ? enter_new_user_namespace(ready, error) : 0;
+    int rc = userns >= 0 ? enter_new_user_namespace(userns, ready, error) : 0;
     if (rc < 0)
         return rc;
     for (size_t i = 0; i < count; i++) {
@@ -140,7 +143,7 @@ static int hold(int argc, char **argv) {
     char node[65];
     snprintf(node, sizeof node, "%s", argv[2]);
     const int ready = atoi(argv[3]);
-    const bool user = strcmp(argv[4], "user") == 0;
+    const int userns = strcmp(argv[4], "machine") == 0 ? -1 : atoi(argv[4]);
     struct lk_view views[LK_VIEWS_MAX];
     size_t count = 0;
     for (int i = 5; i + 2 < argc && count < LK_VIEWS_MAX; i += 3)
@@ -148,7 +151,7 @@ static int hold(int argc, char **argv) {
     (void)fcntl(ready, F_SETFD, FD_CLOEXEC);
     (void)!chdir("/");
     struct lk_error error = {0};
-    if (build_host(node, ready, user, views, count, &error) < 0) {
+    if (build_host(node, ready, userns, views, count, &error) < 0) {
         report(ready, &error);
         return 1;
     }
@@ -207,17 +210,6 @@ static int enter(int argc, char **argv) {
     return reason == ENOENT ? 127 : 126;
 }
 
-/* Holds an otherwise empty user namespace until stdin closes. The parent writes its id maps and
- * opens it for an idmapped mount. */
-static int offer_user_namespace(void) {
-    char byte;
-    if (unshare(CLONE_NEWUSER) < 0)
-        return 1;
-    if (write(STDOUT_FILENO, "r", 1) != 1)
-        return 1;
-    return read(STDIN_FILENO, &byte, 1) < 0;
-}
-
 int lk_anchor_main(int argc, char **argv) {
     const char *command = argc > 1 ? argv[1] : "";
     if (strcmp(command, "hold") == 0)
@@ -228,8 +220,6 @@ int lk_anchor_main(int argc, char **argv) {
         return enter(argc, argv);
     if (strcmp(command, "probe") == 0)
         return lk_anchor_probe(argc, argv);
-    if (strcmp(command, "userns") == 0)
-        return offer_user_namespace();
     fprintf(stderr, "labkit-shim anchor: unknown word %s\n", command);
     return 125;
 }

@@ -84,12 +84,12 @@ static int try_overlay(const char *folder, bool user) {
 }
 
 int lk_anchor_probe(int argc, char **argv) {
-    const bool user = argc > 2 && strcmp(argv[2], "user") == 0;
+    const bool user = argc > 2 && strcmp(argv[2], "machine") != 0;
     char map[64];
     const uid_t uid = geteuid();
     const gid_t gid = getegid();
     if (user) {
-        if (attempt("user", unshare(CLONE_NEWUSER)) < 0)
+        if (attempt("user", setns(atoi(argv[2]), CLONE_NEWUSER)) < 0)
             return 0;
         snprintf(map, sizeof map, "0 %u 1", uid);
         (void)attempt("uid_map", write_text("/proc/self/uid_map", map));

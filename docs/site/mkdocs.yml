@@ -44,6 +44,7 @@ nav:
       - docs/installing.md
       - docs/upgrading.md
       - docs/machines.md
+      - docs/own-kernel.md
       - docs/views.md
       - docs/images.md
       - docs/networking.md

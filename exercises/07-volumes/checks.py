@@ -57,6 +57,7 @@ def total(world):
     ],
 )
 def back(world):
+    world.require_user_ids()
     container = world.container("ledger")
     yield expect(container.running, expected="running", found=container.state, look="docker ps -a")
     mount = mount_at(container, "/var/ledger")

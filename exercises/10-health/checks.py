@@ -30,6 +30,8 @@ def memory_hog(world):
     ],
 )
 def hungry(world):
+    if not any(limit["holds"] for limit in world.status()["limits"] if limit["name"] == "memory"):
+        raise world.not_gradable("docker stats cannot measure memory on this machine")
     culprit = memory_hog(world)
     answer = str(world.answer("hungry")).strip()
     yield expect(

@@ -10,8 +10,11 @@ __all__ = [
     "DIRECTORY_VARIABLE",
     "PROGRAMS",
     "UPSTREAM_NEED",
+    "find_program",
     "installed_programs",
     "locate_programs",
+    "program_search_path",
+    "tools_directory",
 ]
 
 PROGRAMS = ("etcd", "etcdctl", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
@@ -20,6 +23,22 @@ _OPTIONAL_PROGRAMS = ("etcdutl",)
 DIRECTORY_VARIABLE = "LABKIT_KUBE_BINARIES"
 UPSTREAM_NEED = "upstream-kubernetes"
 """The entry of `needs` with which an exercise asks for these programs."""
+
+
+def tools_directory() -> Path:
+    """Return where `labkit tools install` puts programs. They outlive a reset of the lab."""
+    data = os.environ.get("XDG_DATA_HOME") or os.path.expanduser("~/.local/share")
+    return Path(data, "labkit-tools", "bin")
+
+
+def program_search_path() -> str:
+    """Return PATH with absolute directories, followed by the directory of labkit's tools."""
+    return os.pathsep.join(map(os.path.abspath, (*os.get_exec_path(), str(tools_directory()))))
+
+
+def find_program(name: str) -> str | None:
+    """Return the path of a program on PATH or among labkit's tools, or None."""
+    return shutil.which(name, path=program_search_path())
 
 
 def locate_programs(search_path: str) -> dict[str, str]:
@@ -32,5 +51,5 @@ def locate_programs(search_path: str) -> dict[str, str]:
 def installed_programs() -> dict[str, str]:
     """Return the programs that this process's environment leads to, or {} if any is missing."""
     directory = os.path.expanduser(os.environ.get(DIRECTORY_VARIABLE, ""))
-    programs = locate_programs(directory or os.environ.get("PATH", ""))
+    programs = locate_programs(directory or program_search_path())
     return programs if programs.keys() >= set(PROGRAMS) else {}

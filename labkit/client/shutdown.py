@@ -91,13 +91,12 @@ def remove_lab(paths: LabPaths) -> None:
 
     Raises SystemFailure naming the first path that could not be removed.
     """
-    if os.geteuid() != 0 and not paths.home.is_symlink() and (paths.home / "hosts").exists():
-        import subprocess
+    for directory in (paths.home / "hosts", paths.home / "grading"):  # with subordinate owners
+        if os.geteuid() != 0 and not paths.home.is_symlink() and directory.exists():
+            import subprocess
 
-        # Anything this leaves behind is reported below.
-        subprocess.run(
-            [*AS_OWNER, "remove", paths.home / "hosts"], capture_output=True, check=False
-        )
+            # Anything this leaves behind is reported below.
+            subprocess.run([*AS_OWNER, "remove", directory], capture_output=True, check=False)
     for directory in (paths.home, paths.run):
         if directory.is_symlink() or not directory.exists():
             continue

@@ -115,7 +115,10 @@ def _serve(
         kernel_selection.requested_kernel(), options.mode, machine.mode if machine else ""
     ):
         from labkit.daemon.uml.supervisor import become_guest
+        from labkit.host.isolation.features import record_features
 
+        if own_kernel_requested:
+            record_features(paths, None)
         machine, guest = become_guest(paths, options, machine, own_kernel_requested)
         if guest is not None:
             report(0)

@@ -85,6 +85,20 @@ ALLOWED: dict[str, tuple[str, ...]] = {
         "labkit.daemon.swarm.manager.history",
     ),
     "labkit.commands": ("labkit.client", "labkit.kubeapi", "labkit.targets"),
+    # `setup` and `up` examine the machine as the user; a rootless daemon is root of a namespace.
+    "labkit.commands.lab": (
+        "labkit.commands",
+        "labkit.client",
+        "labkit.kubeapi",
+        "labkit.targets",
+        "labkit.host.isolation",
+    ),
+    # The sandbox gets its user IDs and cgroups as a rootless lab does.
+    "labkit.notebook.grading.sandbox": (
+        "labkit.notebook",
+        "labkit.client",
+        "labkit.host.isolation",
+    ),
     "labkit.notebook": (
         "labkit.client",
         "labkit.kubeapi",

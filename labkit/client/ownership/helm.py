@@ -6,7 +6,6 @@ release in an annotation of each object that it manages; what is new there after
 
 from __future__ import annotations
 
-import shutil
 import subprocess
 import sys
 from collections.abc import Sequence
@@ -14,6 +13,7 @@ from contextlib import closing
 from itertools import pairwise
 
 from labkit.base.errors import CommandError, LabkitError
+from labkit.base.kube_programs import find_program
 from labkit.base.paths import LabPaths
 from labkit.client.kube_api import KubeApi
 from labkit.client.kubeconfig import read_context
@@ -30,9 +30,9 @@ _CHANGES = ("install", "upgrade", "rollback", "uninstall", "delete", "del", "un"
 def main(arguments: Sequence[str]) -> int:
     """Run Helm on the lab's cluster, unless `--kubeconfig` names another, and return its status."""
     try:
-        program = shutil.which("helm")
+        program = find_program("helm")
         if program is None:
-            raise CommandError("helm is not installed", hint="https://helm.sh/docs/intro/install/")
+            raise CommandError("helm is not installed", hint="labkit tools install helm")
         config = _option(arguments, "--kubeconfig")
         command = [program, *arguments]
         if not config:

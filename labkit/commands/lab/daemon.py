@@ -140,8 +140,11 @@ def main(words: Sequence[str]) -> int:
 def up(call: Call) -> None:
     """Run `labkit up`: start the daemon and report its mode."""
     from labkit.client import ensure_daemon, is_daemon_running
+    from labkit.commands.lab.restart import stop_if_outdated
 
     flags = call.flags
+    if notice := stop_if_outdated(LabPaths.from_environment()):
+        call.surface.out(f"labkit: {notice}\n")
     # The daemon reads these settings from its environment.
     for name in ("kernel", "userns-remap", "publish-on"):
         if flags[name]:
@@ -254,7 +257,9 @@ def _format_status(lab_status: dict[str, Any], version: str | None) -> str:
 
 def doctor(call: Call) -> int:
     """Run `labkit doctor`. Return 1 if a required feature is missing."""
-    findings = call.client.json("GET", "/v1/doctor")
+    from labkit.commands.lab.restart import current_findings
+
+    findings = current_findings(call.client, LabPaths.from_environment())
     if call.flags["json"]:
         call.surface.out(json.dumps(findings, indent=2) + "\n")
     else:

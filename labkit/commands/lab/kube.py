@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import CommandError, NotFound
-from labkit.base.kube_programs import DIRECTORY_VARIABLE
+from labkit.base.kube_programs import DIRECTORY_VARIABLE, program_search_path
 from labkit.commands.grammar.dispatch import dispatch, whole_number
 from labkit.commands.grammar.flags import Validators
 from labkit.commands.grammar.tree import Call, Command, Tree
@@ -144,7 +144,7 @@ def _binaries_request(directory: str) -> dict[str, str]:
     """Return where the daemon, whose PATH and working directory differ, looks for the programs."""
     if directory := directory or os.environ.get(DIRECTORY_VARIABLE, ""):
         return {"directory": os.path.abspath(os.path.expanduser(directory))}
-    return {"search_path": os.pathsep.join(map(os.path.abspath, os.get_exec_path()))}
+    return {"search_path": program_search_path()}
 
 
 def status(call: Call) -> int:

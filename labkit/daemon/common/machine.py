@@ -44,6 +44,7 @@ def prepare_machine(paths: LabPaths, mode: str) -> Machine:
     the requested mode.
     """
     from labkit.host.isolation import anchor
+    from labkit.host.isolation.features import record_features
     from labkit.host.isolation.probe import probe
 
     if mode != "hollow" and os.geteuid() != 0:
@@ -58,9 +59,11 @@ def prepare_machine(paths: LabPaths, mode: str) -> Machine:
             hint="`labkit doctor` shows what is missing",
         )
     if "hollow" in (mode, capabilities.mode):
+        record_features(paths, capabilities if mode == "auto" else None)
         return Machine("hollow", capabilities, None)
     host = anchor.find_anchor(paths, DEFAULT_NODE)
     if host is None:
+        record_features(paths, capabilities)
         host = anchor.start_anchor(paths, DEFAULT_NODE, capabilities)
     findings: tuple[Finding, ...] = ()
     if capabilities.mode == "rootless":

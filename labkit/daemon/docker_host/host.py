@@ -67,12 +67,15 @@ async def open_host(
     is the image store of another open host, whose images this host may use in place.
     """
     from labkit.host.image.store.image_store import ImageStore
+    from labkit.host.image.store.owners import restore_owners
     from labkit.host.image.store.snapshots import Snapshotter
     from labkit.host.isolation.foreign import Runtimes
     from labkit.host.isolation.runtime import Runtime
 
     data = paths.host_data(node)
     data.mkdir(mode=0o711, parents=True, exist_ok=True)
+    if namespaces is not None:
+        await asyncio.to_thread(restore_owners, data)
     images = await asyncio.to_thread(ImageStore, data, shared=shared_images(), lender=lender)
     instance = paths.instance if node == _DEFAULT else f"{paths.instance}.{node}"
     if groups is None:

@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING, Any
 
 from labkit.daemon.common.sockets import is_listening
 from labkit.daemon.uml import report
-from labkit.host.isolation.findings import Finding
+from labkit.host.isolation.cgroups.layout import find_layout
+from labkit.host.isolation.findings import SETUP_FIX, Finding
 from labkit.host.isolation.spec import ResourceLimits
 
 if TYPE_CHECKING:
@@ -57,7 +58,7 @@ def one_id_warning(uid_map: Path = Path("/proc/self/uid_map")) -> list[str]:
     if sum(int(line.split()[2]) for line in uid_map.read_text().splitlines()) > 1:
         return []
     fails = "programs that change their user, as nginx does, fail"
-    return [f"one user id only: {fails}; `labkit doctor` shows how to fix this"]
+    return [f"one user id only: {fails}; `labkit setup` adds a range (see `labkit doctor`)"]
 
 
 _registry_probe: asyncio.Task[object] | None = None
@@ -115,10 +116,9 @@ def _limit_fix(machine: Machine) -> str:
     if machine.probe.cgroup == "v2":
         # The daemon requests its own delegated scope, so a missing controller is withheld by
         # systemd.
-        return (
-            "log in through systemd (not su); for all limits, as root: systemctl edit "
-            "user@.service, [Service] Delegate=cpu cpuset io memory pids, then log in again"
-        )
+        return SETUP_FIX
+    if find_layout().uses_unified:
+        return "log in through systemd (not su or sudo), and run `labkit setup`"
     return (
         "run the lab as root, or boot with systemd.unified_cgroup_hierarchy=1: "
         "cgroup v1 cannot be shared with ordinary users"

@@ -78,6 +78,21 @@ class Fleet:
         self._swarm = hollow or NodesSwarm.restore(self._paths, self._controls)
         if hollow is not None:
             await self._restore_managers(hollow)
+        if self.nodes.underlay is not None:
+            await self._remove_stand_ins()
+
+    async def _remove_stand_ins(self) -> None:
+        """Remove the hollow nodes, and their swarm, that a lab made for want of real ones.
+
+        Neither holds containers, services or files.
+        """
+        names = {name for name, node in self.nodes.all.items() if node.record.is_stand_in}
+        if not names:
+            return
+        _LOG.info("removing the hollow nodes %s: the lab now has real ones", ", ".join(names))
+        if isinstance(self._swarm, HollowSwarm) and names.issuperset(self._swarm.nodes):
+            await self._remove_swarm()
+        await self.nodes.remove([name for name in names if name in self.nodes.all])
 
     async def _restore_managers(self, swarm: HollowSwarm) -> None:
         """Start the managers whose nodes are running; a node may have started in the meantime."""

@@ -102,6 +102,8 @@ class KubernetesManager:
         """Reattach to the cluster of a previous labkitd, whose control process kept running."""
         if NAME in self._controls.all:
             await self._attach()
+            if self._home.namespaces is not None and self._read_record().get("stand_ins"):
+                await self.start()
 
     async def close(self) -> None:
         """Stop the kubelets. Containers that exit from now on are not replaced."""
@@ -122,6 +124,8 @@ class KubernetesManager:
                 # Earlier releases stored any count, even one that could never start.
                 "hollow": min(int(stored["hollow"]), HOLLOW_MAX),
                 "control_planes": int(stored.get("control_planes", 1)),
+                # The hollow nodes that took the place of real ones in a hollow lab.
+                **({"stand_ins": int(stored["stand_ins"])} if "stand_ins" in stored else {}),
             }
         except FileNotFoundError:
             return {"nodes": [], "hollow": 0, "control_planes": 0}
@@ -232,7 +236,9 @@ class KubernetesManager:
                 "cannot start the upstream control plane: a hollow lab has no real nodes",
                 hint="`labkit doctor` shows what real nodes need",
             )
+        stand_ins = 0
         if self._home.namespaces is None:  # nothing runs in a hollow lab, nor on its nodes
+            stand_ins = min(max(nodes, 0 if hollow else 1), REAL_MAX)
             nodes, hollow = 0, max(nodes, hollow, 1)
         if nodes > REAL_MAX or hollow > HOLLOW_MAX:
             raise InvalidParameter(
@@ -242,6 +248,11 @@ class KubernetesManager:
             )
         async with self._lock:
             record = await asyncio.to_thread(self._read_record)
+            if self._home.namespaces is None:
+                record["stand_ins"] = max(stand_ins, record.get("stand_ins", 0))
+            else:  # otherwise pods would be scheduled to nodes that run nothing
+                stand_ins = record.pop("stand_ins", 0)
+                nodes, record["hollow"] = max(nodes, stand_ins), record["hollow"] - stand_ins
             binaries = None
             if upstream is not None or "upstream" in record:
                 _check_upstream_options(record, hollow, control_planes)

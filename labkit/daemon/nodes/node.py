@@ -40,6 +40,8 @@ class NodeRecord:
     state: str
     id: str = ""
     """Tells a node from a later one of the same name. Nodes of earlier releases have none."""
+    is_stand_in: bool = False
+    """Whether the node is hollow only because the lab could not run containers."""
 
 
 class Agent(Protocol):

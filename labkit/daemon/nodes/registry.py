@@ -136,6 +136,7 @@ class Nodes:
         In hollow mode all nodes are hollow. A node for a platform other than Linux must be
         requested as hollow.
         """
+        is_stand_in = not hollow and self._home is None
         hollow = self._resolve_hollow(hollow, platform)
         async with self._lock:
             new_names = list(names) or self._free_names(count or 1)
@@ -144,7 +145,13 @@ class Nodes:
             try:
                 for name, number in zip(new_names, self._free_numbers(), strict=False):
                     record = NodeRecord(
-                        name, number, hollow, platform, "running", secrets.token_hex(16)
+                        name,
+                        number,
+                        hollow,
+                        platform,
+                        "running",
+                        secrets.token_hex(16),
+                        is_stand_in,
                     )
                     node = self.all[name] = self._make(record)
                     created.append(node)

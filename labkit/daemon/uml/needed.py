@@ -1,7 +1,7 @@
 """`python -m labkit.daemon.uml.needed`: check whether this host needs a UML kernel built.
 
 It prints the reason and exits with 0 if the host does not let the user run containers and no UML
-kernel is installed; `make lab` then builds one.
+kernel is installed; `make lab` prints this as an offer.
 """
 
 from __future__ import annotations
@@ -37,7 +37,11 @@ def main() -> int:
     """Return the exit code: 0 if a UML kernel must be built."""
     cause = reason()
     if cause:
-        print(f"labkit: a kernel of the lab's own is needed ({cause}).")
+        print(
+            f"labkit: this machine lets you run no containers ({cause}).\n"
+            "  With sudo, `make setup` may fix that in a minute; `labkit doctor` says whether.\n"
+            "  Without sudo, `make kernel` builds a kernel of the lab's own, in about 15 minutes."
+        )
     return not cause
 
 

@@ -87,9 +87,10 @@ def start_anchor(
     for source, target in mounts:
         mount_args += ["bind", str(source), target]
     parent_socket, child_socket = socket.socketpair()
-    with parent_socket, child_socket:
+    with parent_socket, child_socket, contextlib.ExitStack() as stack:
         ready_fd = child_socket.fileno()
-        kind = "user" if rootless else "machine"
+        userns = [stack.enter_context(idmap.unmapped_user_namespace())] if rootless else []
+        kind = str(userns[0]) if userns else "machine"
         args = ["anchor", "hold", hostname or host_name(node), str(ready_fd), kind, *mount_args]
         process = subprocess.Popen(
             [f"labkit-anchor {node}", *args],
@@ -98,7 +99,7 @@ def start_anchor(
             stdout=subprocess.DEVNULL,
             stderr=subprocess.DEVNULL,
             env={"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"},
-            pass_fds=[ready_fd],
+            pass_fds=[ready_fd, *userns],
             start_new_session=True,
         )
         child_socket.close()

@@ -20,6 +20,8 @@ __all__ = [
     "loaded_profiles",
     "parser",
     "remove_profile",
+    "restricts_user_namespaces",
+    "userns_profile",
 ]
 
 _POLICY = Path("/sys/kernel/security/apparmor")
@@ -128,3 +130,17 @@ def remove_profile(name: str) -> None:
     if name in loaded_profiles():
         with contextlib.suppress(OSError):
             (_POLICY / ".remove").write_text(name)
+
+
+def restricts_user_namespaces(root: Path = Path("/")) -> bool:
+    """Return whether only programs with a profile may use user namespaces, as on Ubuntu 24.04."""
+    try:
+        setting = root / "proc/sys/kernel/apparmor_restrict_unprivileged_userns"
+        return setting.read_text(encoding="ascii").strip() == "1"
+    except OSError:
+        return False
+
+
+def userns_profile(name: str, program: Path) -> str:
+    """Return a profile that lets `program` create user namespaces and changes nothing else."""
+    return f"abi <abi/4.0>,\nprofile {name} {program} flags=(unconfined) {{\n  userns,\n}}\n"

@@ -18,7 +18,8 @@ from labkit.base.paths import LabPaths
 from labkit.host.isolation import apparmor
 from labkit.host.isolation.capabilities import ALL_CAPABILITIES, names_from_mask
 from labkit.host.isolation.cgroups.layout import find_layout
-from labkit.host.isolation.idmap import subordinate_ranges
+from labkit.host.isolation.findings import SETUP_FIX
+from labkit.host.isolation.idmap import has_subordinate_ids, subordinate_ranges
 from labkit.host.isolation.probe import Finding, Probe, effective_capabilities
 from labkit.host.isolation.probe import probe as run_probe
 
@@ -89,9 +90,6 @@ def _check_user_namespaces(probe: Probe, paths: LabPaths) -> Iterable[Finding]:
     if _read("/proc/sys/kernel/unprivileged_userns_clone") == "0":
         fix = "sysctl -w kernel.unprivileged_userns_clone=1"
         problems.append(("kernel.unprivileged_userns_clone is 0", fix))
-    if _read("/proc/sys/kernel/apparmor_restrict_unprivileged_userns") == "1":
-        fix = "sysctl -w kernel.apparmor_restrict_unprivileged_userns=0"
-        problems.append(("AppArmor restricts user namespaces", fix))
     for problem, fix in problems:
         meaning = "ordinary users cannot run containers" if os.geteuid() else ""
         yield Finding(
@@ -140,7 +138,7 @@ def _check_cgroups(probe: Probe, paths: LabPaths) -> Iterable[Finding]:
     missing = sorted(expected - probe.controllers)
     if probe.cgroup == "none":
         host_kind = find_layout().kind
-        fix = "log in through systemd, or run as root"
+        fix = "log in through systemd (not su or sudo), and run `labkit setup`"
         if host_kind in ("v1", "hybrid"):
             fix = "cgroup v1 cannot be shared with ordinary users: run as root, or boot with v2"
         yield Finding(
@@ -155,7 +153,7 @@ def _check_cgroups(probe: Probe, paths: LabPaths) -> Iterable[Finding]:
     meaning = f"no limits for {', '.join(missing)}" if missing else ""
     fix = "no action needed: this kernel or its boot options disable them" if missing else ""
     if missing and os.geteuid() != 0:
-        fix = "as root: systemctl edit user@.service, [Service] Delegate=cpu cpuset io memory pids"
+        fix = SETUP_FIX
     yield Finding("cgroups", not missing, summary, meaning, fix)
     if probe.cgroup == "v2" and os.geteuid() != 0:
         session = Path(os.environ.get("XDG_RUNTIME_DIR") or f"/run/user/{os.getuid()}", "bus")
@@ -202,16 +200,15 @@ def _check_subordinate_ids(probe: Probe, paths: LabPaths) -> Iterable[Finding]:
         return
     helpers = all(shutil.which(f"new{kind}map") for kind in ("uid", "gid"))
     ranges = subordinate_ranges("uid")
-    if helpers and ranges:
+    if has_subordinate_ids():
         yield Finding("sub-ids", True, f"{sum(count for _, count in ranges)} ids")
         return
     yield Finding(
         "sub-ids",
         False,
-        "newuidmap is missing" if not helpers else "no range in /etc/subuid",
+        "newuidmap is missing" if not helpers else "no range in /etc/subuid and /etc/subgid",
         "one id only: files cannot belong to other users, and programs that switch users may fail",
-        "as root: apt-get install uidmap; usermod --add-subuids 100000-165535 "
-        "--add-subgids 100000-165535 USER",
+        SETUP_FIX,
     )
 
 
@@ -224,7 +221,7 @@ def _check_network(probe: Probe, paths: LabPaths) -> Iterable[Finding]:
             bool(tool),
             tool or "neither pasta nor slirp4netns",
             "" if tool else "containers can reach the lab but not external networks",
-            "" if tool else "as root: apt-get install passt (or slirp4netns)",
+            "" if tool else SETUP_FIX,
         )
         if tool and not os.access("/dev/net/tun", os.R_OK | os.W_OK):
             yield Finding(

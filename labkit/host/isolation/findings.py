@@ -5,8 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Literal
 
-__all__ = ["CgroupKind", "Finding", "Mode", "Probe"]
+__all__ = ["SETUP_FIX", "CgroupKind", "Finding", "Mode", "Probe"]
 
+SETUP_FIX = "run `labkit setup`; without sudo, send `labkit setup --print` to an administrator"
 
 CgroupKind = Literal["v1", "v2", "hybrid", "none"]
 

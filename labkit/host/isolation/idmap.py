@@ -16,19 +16,34 @@ from pathlib import Path
 from typing import Literal
 
 from labkit.base.errors import SystemFailure
+from labkit.host.isolation.shim_file import userns_path
 from labkit.host.isolation.spec import IdMapping
 
 __all__ = [
+    "UserNamespaceRefused",
     "become_root",
     "granted_ranges",
+    "has_subordinate_ids",
     "map_lines",
     "root_mapping",
     "subordinate_ranges",
+    "unmapped_user_namespace",
     "user_namespace",
     "write_maps",
 ]
 
 Kind = Literal["uid", "gid"]
+
+
+class UserNamespaceRefused(SystemFailure):
+    """The kernel refused to create a user namespace. `errno` is its reason."""
+
+    def __init__(self, purpose: str, errno: int) -> None:
+        super().__init__(
+            f"cannot create a user namespace {purpose}: {os.strerror(errno)}",
+            hint="run `labkit doctor` to see what this machine supports",
+        )
+        self.errno = errno
 
 
 def subordinate_ranges(
@@ -75,6 +90,11 @@ def root_mapping(kind: Kind) -> tuple[IdMapping, ...]:
         maps.append(IdMapping(inside, first, count))
         inside += count
     return tuple(maps)
+
+
+def has_subordinate_ids() -> bool:
+    """Return whether this user can map a range of user IDs and a range of group IDs."""
+    return len(root_mapping("uid")) > 1 and len(root_mapping("gid")) > 1
 
 
 def map_lines(maps: Sequence[IdMapping]) -> str:
@@ -151,7 +171,7 @@ def become_root(uids: Sequence[IdMapping], gids: Sequence[IdMapping]) -> None:
     """
     from labkit.base.syscalls import CLONE_NEWUSER, set_dumpable, setns
 
-    with _new_namespace("for the lab's files") as pid:
+    with _new_namespace("for the lab") as pid:
         write_maps(pid, uids, gids)
         try:
             with open(f"/proc/{pid}/ns/user", "rb") as namespace:
@@ -162,17 +182,22 @@ def become_root(uids: Sequence[IdMapping], gids: Sequence[IdMapping]) -> None:
 
 
 @contextlib.contextmanager
+def unmapped_user_namespace() -> Iterator[int]:
+    """Yield the descriptor of a new user namespace without ID maps. Raises UserNamespaceRefused."""
+    with _new_namespace("for the lab") as pid, open(f"/proc/{pid}/ns/user", "rb") as namespace:
+        yield namespace.fileno()
+
+
+@contextlib.contextmanager
 def _new_namespace(purpose: str) -> Iterator[int]:
     """Yield the PID of a process that keeps a new, unmapped user namespace alive."""
-    from labkit.host.isolation.shim_file import shim_path
-
     with subprocess.Popen(
-        [shim_path(), "anchor", "userns"],
+        [userns_path()],
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         stderr=subprocess.DEVNULL,
     ) as process:  # the process exits when its stdin is closed
         assert process.stdout is not None
         if process.stdout.read(1) != b"r":
-            raise SystemFailure(f"cannot create a user namespace {purpose}")
+            raise UserNamespaceRefused(purpose, abs(process.wait()))
         yield process.pid

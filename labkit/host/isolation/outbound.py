@@ -20,7 +20,7 @@ from pathlib import Path
 
 from labkit.base.paths import LabPaths
 from labkit.base.syscalls import pidfd_open, pidfd_send_signal
-from labkit.host.isolation.findings import Finding
+from labkit.host.isolation.findings import SETUP_FIX, Finding
 from labkit.host.isolation.process_record import read_process_record, write_process_record
 
 __all__ = ["TOOLS", "running_outbound", "start_outbound", "stop_outbound"]
@@ -111,8 +111,7 @@ def start_outbound(paths: LabPaths, node: str, anchor: int) -> Finding:
     if failures:
         fix = "as root: chmod 666 /dev/net/tun, if access to it was denied"
         return Finding(name, False, "; ".join(failures), meaning, fix)
-    fix = "as root: apt-get install passt (or slirp4netns)"
-    return Finding(name, False, f"neither {' nor '.join(TOOLS)} is installed", meaning, fix)
+    return Finding(name, False, f"neither {' nor '.join(TOOLS)} is installed", meaning, SETUP_FIX)
 
 
 def _start_tool(

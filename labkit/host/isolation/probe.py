@@ -6,6 +6,7 @@ overlay, which determines the mode. `labkit doctor` adds slower checks (doctor.p
 
 from __future__ import annotations
 
+import contextlib
 import errno
 import os
 import subprocess
@@ -16,9 +17,11 @@ from typing import Literal
 from labkit.base.errors import Unsupported
 from labkit.base.paths import LabPaths
 from labkit.base.privileges import effective_capabilities, is_administrator
+from labkit.host.isolation.apparmor import restricts_user_namespaces
 from labkit.host.isolation.cgroups.driver import usable_unified_base
 from labkit.host.isolation.cgroups.layout import Layout, find_layout
 from labkit.host.isolation.findings import CgroupKind, Finding, Mode, Probe
+from labkit.host.isolation.idmap import UserNamespaceRefused, unmapped_user_namespace
 from labkit.host.isolation.shim_file import shim_path
 
 __all__ = ["Finding", "Mode", "Probe", "effective_capabilities", "probe"]
@@ -36,14 +39,22 @@ def _run_probe_helper(kind: Literal["user", "machine"], home: Path | None) -> di
     Not every file system can hold an overlay's upper layer (another overlay cannot), so the overlay
     is tested where the lab's layers will be stored.
     """
-    process = subprocess.run(
-        [shim_path(), "anchor", "probe", kind, *([] if home is None else [home])],
-        stdin=subprocess.DEVNULL,
-        capture_output=True,
-        check=False,
-        timeout=10,
-        env={},
-    )
+    shim = shim_path()
+    with contextlib.ExitStack() as stack:
+        try:
+            userns = [stack.enter_context(unmapped_user_namespace())] if kind == "user" else []
+        except UserNamespaceRefused as error:
+            return {"user": error.errno}
+        operands = [str(userns[0]) if userns else kind, *([] if home is None else [str(home)])]
+        process = subprocess.run(
+            [shim, "anchor", "probe", *operands],
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            check=False,
+            timeout=10,
+            env={},
+            pass_fds=userns,
+        )
     pairs = (line.split() for line in process.stdout.decode().splitlines())
     return {pair[0]: int(pair[1]) for pair in pairs if len(pair) == 2}
 
@@ -166,7 +177,6 @@ def _sysctl_fixes_for_user_namespaces() -> list[str]:
     """Return the sysctl assignments still needed to allow unprivileged user namespaces."""
     sysctls = (
         ("kernel.unprivileged_userns_clone", "0", "1"),
-        ("kernel.apparmor_restrict_unprivileged_userns", "1", "0"),
         ("user.max_user_namespaces", "0", "10000"),
     )
     assignments = []
@@ -182,11 +192,14 @@ def _sysctl_fixes_for_user_namespaces() -> list[str]:
 
 def _failure_finding(name: str, code: int, attempts: dict[str, int]) -> Finding:
     reason = os.strerror(code) if code > 0 else "not tried"
-    fix = "run as root, or in a virtual machine"
+    fix = "run as root, or give the lab a kernel of its own: `make kernel`, about 15 minutes"
     if name == "user" or (attempts.get("user") == 0 and code in (1, 13)):
         settings = _sysctl_fixes_for_user_namespaces()
         if settings:
             fix = f"as root: sysctl -w {' '.join(settings)}"
+        elif restricts_user_namespaces():
+            reason += " (AppArmor restricts user namespaces)"
+            fix = "run `labkit setup`, which asks for sudo. Without sudo: `make kernel`"
         elif name == "user" and code == errno.EPERM:
             fix = (
                 "the sysctl settings allow them, but a chroot (unshare(2)) or a container's "

@@ -1,4 +1,4 @@
-"""The location of the static labkit-shim executable."""
+"""The locations of the C core's static executables."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from pathlib import Path
 
 from labkit.base.errors import Unsupported
 
-__all__ = ["built_program", "shim_path"]
+__all__ = ["built_program", "installed_userns_path", "shim_path", "userns_path"]
 
 
 def built_program(name: str) -> Path | None:
@@ -31,10 +31,28 @@ def shim_path() -> Path:
     override = os.environ.get("LABKIT_SHIM")
     if override:
         return Path(override)
-    path = built_program("labkit-shim")
-    if path is not None:
-        return path
-    raise Unsupported(
-        "labkit's native core is not built: labkit-shim is missing",
-        hint="run `make lab`, or `pip install .` in the source directory",
-    )
+    return _require_program("labkit-shim")
+
+
+def installed_userns_path(uid: int) -> Path:
+    """Return where `labkit setup` installs a user's copy of labkit-userns."""
+    return Path(f"/usr/local/libexec/labkit/userns-{uid}")
+
+
+def userns_path() -> Path:
+    """Return the program that creates user namespaces. Raises Unsupported if it is not built.
+
+    An installed copy is preferred, because AppArmor grants the right only to that path.
+    """
+    installed = installed_userns_path(os.getuid())
+    return installed if os.access(installed, os.X_OK) else _require_program("labkit-userns")
+
+
+def _require_program(name: str) -> Path:
+    path = built_program(name)
+    if path is None:
+        raise Unsupported(
+            f"labkit's native core is not built: {name} is missing",
+            hint="run `make lab`, or `pip install .` in the source directory",
+        )
+    return path

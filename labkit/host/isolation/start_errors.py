@@ -31,8 +31,8 @@ _HINTS = {
     "shell, or check the spelling",
     "stat program": "the path is looked up inside the container, not on your machine",
     "change directory": "the working directory must exist inside the container",
-    "change user": "this lab's user namespace has no such id: install newuidmap and newgidmap "
-    "(Debian package uidmap) and give yourself a range in /etc/subuid and /etc/subgid",
+    "change user": "a lab without root has only one user ID until it is given a range: "
+    "`labkit doctor` shows this lab's IDs, and `labkit setup` adds a range",
     "apply AppArmor profile": "the profile must be loaded: `apparmor_parser -r FILE`, as root; "
     "/sys/kernel/security/apparmor/profiles lists them",
     "start the process": "raise --memory: the limit also covers the memory needed to start "
@@ -77,6 +77,9 @@ def format_start_error(step: str, number: int, detail: str) -> str:
         )
         cause = f"{operation}: {reason}" if operation else reason
         return f'error mounting "{source}" to rootfs at "{target}": {cause}'
+    if step == "change user" and number == errno.EINVAL:
+        # Other clients do not show hints.
+        return f"{step}: {detail}: {reason} (the lab has no such ID; see `labkit doctor`)"
     return f"{step}: {detail}: {reason}"
 
 

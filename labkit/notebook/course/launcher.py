@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import shutil
 import signal
@@ -12,7 +13,7 @@ from pathlib import Path
 from labkit.base.errors import CommandError, LabkitError
 from labkit.base.paths import LabPaths
 
-__all__ = ["course_folder", "open_lab"]
+__all__ = ["course_folder", "open_lab", "start_lab"]
 
 
 def course_folder() -> Path:
@@ -39,7 +40,7 @@ def _update_learner_copy() -> Path:
         print(f"labkit: {folder / name} is not a valid notebook; it was left unchanged")
     for notice in result.kept_notices():
         print(f"labkit: {notice}")
-    print(f"labkit: your copy of the course is in {folder}")
+    print(f"labkit: your copy of the course is in {folder}", flush=True)
     return folder
 
 
@@ -49,6 +50,27 @@ def _first_page(folder: Path) -> str:
         return "start.md"
     first = min((folder / "notebooks").glob("[0-9]*.ipynb"), default=folder / "notebooks")
     return first.relative_to(folder).as_posix()
+
+
+def start_lab(paths: LabPaths, folder: Path) -> None:
+    """Start the daemon, and report what the machine lacks, also on the start page in `folder`."""
+    from labkit.client import LabClient, ensure_daemon
+    from labkit.commands.lab.restart import stop_if_outdated
+    from labkit.notebook.course.learner_copy import set_machine_notice
+    from labkit.notebook.course.machine_notice import machine_notice, start_failure_notice
+
+    try:
+        if message := stop_if_outdated(paths):
+            print(f"labkit: {message}", flush=True)
+        ensure_daemon(paths)
+        with contextlib.closing(LabClient(f"unix://{paths.lab_socket}")) as lab:
+            notice = machine_notice(lab.json("GET", "/v1/status"), lab.json("GET", "/v1/doctor"))
+    except LabkitError as error:
+        # The course is still readable, and its first cell reports the error again.
+        notice = start_failure_notice(str(error))
+    if notice:
+        print(f"\n{notice}", file=sys.stderr)
+    set_machine_notice(folder, notice)
 
 
 def open_lab(paths: LabPaths, argv: Sequence[str]) -> int:
@@ -62,13 +84,7 @@ def open_lab(paths: LabPaths, argv: Sequence[str]) -> int:
             "JupyterLab is not installed beside labkit",
             hint="run `make lab` in labkit's source directory, or `pip install '.[lab]'` there",
         )
-    try:
-        from labkit.client import ensure_daemon
-
-        ensure_daemon(paths)
-    except LabkitError as error:
-        # The course is still readable, and its first cell reports the error again.
-        print(f"labkit: {error}", file=sys.stderr)
+    start_lab(paths, folder)
     command = [
         jupyter,
         f"--ServerApp.root_dir={folder}",

@@ -25,9 +25,18 @@ from labkit.notebook.course.files import course_files, exercise_files
 from labkit.notebook.course.lesson import learners_form, source_of
 from labkit.notebook.course.start_page import start_page
 
-__all__ = ["MARK", "CopyResult", "copy_course", "merge", "outdated_copy", "refresh_start_page"]
+__all__ = [
+    "MARK",
+    "CopyResult",
+    "copy_course",
+    "merge",
+    "outdated_copy",
+    "refresh_start_page",
+    "set_machine_notice",
+]
 
 MARK = ".labkit-course.json"
+_MACHINE_NOTICE = ".labkit-machine.md"
 _FORMAT = 1
 # Releases up to 0.2.0 recorded no hash of these files, and replaced them on each update.
 _REFERENCE_SUFFIXES = (".svg", ".md")
@@ -84,7 +93,7 @@ def copy_course(folder: Path) -> CopyResult:
             for path in _support_files(source):
                 _sync_file(folder, path.relative_to(source).as_posix(), path.read_bytes(), manifest)
             _write(folder / MARK, json.dumps({"format": _FORMAT, **asdict(manifest)}))
-        _write(folder / "start.md", start_page(source, folder))
+        _write_start_page(folder)
         _write(folder / "cheat-sheet.md", cheat_sheet(source))
         if not (playground := folder / "playground.ipynb").exists():
             _write(playground, Path(__file__).with_name(playground.name).read_text("utf-8"))
@@ -112,7 +121,25 @@ def refresh_start_page(folder: Path) -> None:
     """Rewrite the start page with the current progress, if `folder` is a writable course copy."""
     with contextlib.suppress(OSError):
         if (folder / MARK).is_file():
-            _write(folder / "start.md", start_page(course_files(), folder))
+            _write_start_page(folder)
+
+
+def set_machine_notice(folder: Path, notice: str) -> None:
+    """Put Markdown about the machine at the top of the start page, or with "" remove it."""
+    with contextlib.suppress(OSError):
+        if (folder / MARK).is_file():
+            if notice:
+                _write(folder / _MACHINE_NOTICE, f"{notice}\n---\n\n")
+            else:
+                (folder / _MACHINE_NOTICE).unlink()
+            _write_start_page(folder)
+
+
+def _write_start_page(folder: Path) -> None:
+    notice = ""
+    with contextlib.suppress(OSError, ValueError):
+        notice = (folder / _MACHINE_NOTICE).read_text(encoding="utf-8")
+    _write(folder / "start.md", notice + start_page(course_files(), folder))
 
 
 def _notebooks(source: Path) -> list[Path]:

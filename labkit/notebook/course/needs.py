@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import shutil
 from functools import cache
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.kube_programs import DIRECTORY_VARIABLE, installed_programs
+from labkit.base.kube_programs import find_program, installed_programs
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
@@ -30,7 +29,7 @@ _NEEDS = {
     "ipvlan": f"ipvlan {_OWN_KERNEL}",
     "macvlan": f"macvlan {_OWN_KERNEL}",
     "builtin-control-plane": "labkit's built-in control plane, and this cluster has another",
-    "upstream": f"the upstream Kubernetes programs, on PATH or in `{DIRECTORY_VARIABLE}`",
+    "upstream": "the upstream Kubernetes programs; `labkit tools install kubernetes` gets them",
 }
 _INFO_FIELDS = {
     "memory-limit": "MemoryLimit",
@@ -67,7 +66,7 @@ def missing_need(session: Session, needs: str) -> str:
 
 def _is_available(session: Session, need: str) -> bool:
     if need.startswith(_PROGRAM):
-        return shutil.which(need.removeprefix(_PROGRAM)) is not None
+        return find_program(need.removeprefix(_PROGRAM)) is not None
     if need in _INFO_FIELDS:
         return bool(session.docker().json("GET", "/info").get(_INFO_FIELDS[need]))
     if need == "pause":

@@ -55,7 +55,7 @@ def unmet_needs(exercise: Exercise, factory: LabFactory) -> tuple[str, ...]:
     unmet = [need for need in limits if need not in factory.controllers]
     if UPSTREAM_NEED in exercise.needs and not installed_programs():
         unmet.append(UPSTREAM_NEED)
-    if _USER_IDS_NEED in exercise.needs and factory.id_base is None:
+    if _USER_IDS_NEED in exercise.needs and not factory.has_user_ids:
         unmet.append(_USER_IDS_NEED)
     return tuple(unmet)
 
@@ -151,20 +151,22 @@ def run_self_check(
     """Run the reference solution (must reach 100 %) and the untouched exercise (must get 0 %)."""
     exercise, self_check = grader.exercise, SelfCheck()
     factory = grader.factory
-    ids = f"ids from {factory.id_base}" if factory.id_base is not None else "one id, this user's"
+    ids = "this user's subordinate ids" if factory.has_user_ids else "one id, this user's"
+    if factory.id_base is not None:
+        ids = f"ids from {factory.id_base}"
     limits = ", ".join(sorted(factory.controllers & _LIMIT_NEEDS)) or "none enforced by the kernel"
     self_check.lines.append(f"sandbox: a user namespace with {ids}; limits: {limits}")
     self_check.unmet = unmet_needs(exercise, factory)
     if UPSTREAM_NEED in self_check.unmet:
         self_check.problems.append(
             f"{exercise.name} is not gradable here: it needs {', '.join(PROGRAMS)} on PATH or in "
-            f"{DIRECTORY_VARIABLE} (conda-forge has them as kubernetes-server and etcd)"
+            f"{DIRECTORY_VARIABLE} (`labkit tools install kubernetes` gets them)"
         )
         return self_check
     if _USER_IDS_NEED in self_check.unmet:
         self_check.problems.append(
             f"{exercise.name} is not gradable here: its containers do not all run as root, and "
-            "the sandbox has a range of user IDs only if root runs the grader"
+            "you have no range of user IDs; `labkit setup` adds one"
         )
         return self_check
     if self_check.unmet:

@@ -136,6 +136,11 @@ ADVICE: tuple[tuple[str, str, str], ...] = (
     (r"invalid signal: (\S+)", ("`%host kill -l` lists the signals; stop and kill take a name or a number"), ""),
     (r"get (\S+): no such volume", "`%docker volume ls` lists the volumes", ""),
     (r"No public port '\S+' published", "only `docker run -p` publishes a port, when the container is created", ""),
+    (
+        r"^(?:chown: .*Invalid argument|nginx: .*(?:chown|set[gu]id)\(.*Invalid argument)",
+        "the lab has no such user ID; without root it has only one until `labkit setup` adds a range",
+        "",
+    ),
     (r"no basic auth credentials", "this registry requires a login: `%docker login HOST:PORT`", ""),
     (r"[Cc]annot connect to the Docker daemon", ("`%lab status` starts the lab again, `%lab doctor` says what is wrong"), ""),
     (r"no space left on device", ("`%docker system df` shows what uses the space, `%docker image prune` frees some"), ""),
@@ -144,7 +149,8 @@ ADVICE: tuple[tuple[str, str, str], ...] = (
 _COMPILED = [(re.compile(pattern, re.MULTILINE), text, kind) for pattern, text, kind in ADVICE]
 _DOCKERS_WORDS = re.compile(
     r"^(?:docker: |Error|OCI runtime|unknown |invalid |template |failed to parse|cannot |Cannot "
-    r"|no basic auth |/docker-entrypoint\.sh: |npm (?:ERR!|error) )",
+    r"|no basic auth |/docker-entrypoint\.sh: |npm (?:ERR!|error) "
+    r"|(?:chown|nginx): .*Invalid argument)",
     re.MULTILINE,
 )
 

@@ -311,7 +311,10 @@ def _logs(_notebook: Notebook, words: list[str], surface: NotebookSurface) -> in
 
 def _doctor(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
     _expect(words, 0, "doctor")
-    findings = notebook.session.lab().json("GET", "/v1/doctor")
+    from labkit.base.paths import LabPaths
+    from labkit.commands.lab.restart import current_findings
+
+    findings = current_findings(notebook.session.lab(), LabPaths.from_environment())
     columns = ("OK", "WHAT", "FOUND", "MEANS", "FIX")
     rows = [
         (
@@ -329,6 +332,11 @@ def _doctor(notebook: Notebook, words: list[str], surface: NotebookSurface) -> i
 
 def _up(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
     _expect(words, 0, "up")
+    from labkit.base.paths import LabPaths
+    from labkit.commands.lab.restart import stop_if_outdated
+
+    if notice := stop_if_outdated(LabPaths.from_environment()):
+        surface.out(f"labkit: {notice}\n")
     status = notebook.session.lab().json("GET", "/v1/status")
     surface.out(f"labkit is up ({status['mode']}, pid {status['pid']}).\n")
     return 0

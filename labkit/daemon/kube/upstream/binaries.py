@@ -16,10 +16,7 @@ __all__ = ["Binaries", "BinariesRequest", "select_binaries"]
 _OLDEST = (1, 31)
 _VERSION = re.compile(r"v(\d+)\.(\d+)\.\d+")
 _VERSION_TIMEOUT_S = 30.0
-_INSTALL_HINT = (
-    "micromamba create -y -p ~/kubernetes -c conda-forge kubernetes-server etcd && "
-    "labkit kube start --upstream --binaries ~/kubernetes/bin"
-)
+_INSTALL_HINT = "labkit tools install kubernetes"
 
 
 class Binaries(NamedTuple):

@@ -15,10 +15,12 @@ import subprocess
 import time
 from pathlib import Path
 
+from labkit.base.polling import wait_until
+from labkit.host.isolation.cgroups.directories import move_processes
 from labkit.host.isolation.cgroups.driver import DAEMON_LEAF, usable_unified_base
 from labkit.host.isolation.cgroups.layout import find_layout
 
-__all__ = ["enter_delegated_scope", "scope_name"]
+__all__ = ["delegate_process", "enter_delegated_scope", "scope_name"]
 
 _MANAGER = (
     "org.freedesktop.systemd1",
@@ -38,6 +40,11 @@ def _call_user_manager(method: str, *args: str) -> bool:
     program = shutil.which("busctl")
     if program is None:
         return False
+    if "DBUS_SESSION_BUS_ADDRESS" not in os.environ:
+        # A service or `su` has no session variables; the bus has a fixed path.
+        runtime = os.environ.setdefault("XDG_RUNTIME_DIR", f"/run/user/{os.getuid()}")
+        if not os.path.exists(f"{runtime}/bus"):
+            return False
     try:
         completed = subprocess.run(
             [program, "--user", "--quiet", "call", *_MANAGER, method, *args],
@@ -49,6 +56,38 @@ def _call_user_manager(method: str, *args: str) -> bool:
     except (OSError, subprocess.SubprocessError):
         return False
     return completed.returncode == 0
+
+
+def _start_scope(name: str, pid: int) -> bool:
+    """Ask the user manager for a new delegated scope that contains the process `pid`."""
+    return _call_user_manager(
+        "StartTransientUnit",
+        *("ssa(sv)a(sa(sv))", name, "fail", "3"),
+        *("PIDs", "au", "1", str(pid)),
+        *("Delegate", "b", "true"),
+        *("Description", "s", "labkit's containers"),
+        "0",
+    )
+
+
+def delegate_process(instance: str, pid: int) -> Path | None:
+    """Move this user's process `pid` into a new delegated scope, and return the scope's cgroup.
+
+    The process ends up in a leaf, so that controllers can be enabled. systemd removes the scope
+    with its last process. Returns None if there is no v2 tree or no user manager.
+    """
+    layout, name = find_layout(), scope_name(instance)
+    if layout.unified is None or not layout.uses_unified or not _start_scope(name, pid):
+        return None
+
+    def current_cgroup() -> str:
+        return Path(f"/proc/{pid}/cgroup").read_text().rpartition("0::/")[2].strip()
+
+    if not wait_until(lambda: current_cgroup().endswith(name), _TIMEOUT_S):
+        return None
+    scope = layout.unified / current_cgroup()
+    move_processes(scope, scope / DAEMON_LEAF)
+    return scope
 
 
 def enter_delegated_scope(instance: str, *, timeout_s: float = 2.0) -> Path | None:
@@ -65,20 +104,7 @@ def enter_delegated_scope(instance: str, *, timeout_s: float = 2.0) -> Path | No
     base = usable_unified_base(layout)
     if base is not None and (base == layout.unified or base.name == name):
         return base
-    if "DBUS_SESSION_BUS_ADDRESS" not in os.environ:
-        # A service or `su` has no session variables; the bus has a fixed path.
-        runtime = os.environ.setdefault("XDG_RUNTIME_DIR", f"/run/user/{os.getuid()}")
-        if not os.path.exists(f"{runtime}/bus"):
-            return None
-    started = _call_user_manager(
-        "StartTransientUnit",
-        *("ssa(sv)a(sa(sv))", name, "fail", "3"),
-        *("PIDs", "au", "1", pid),
-        *("Delegate", "b", "true"),
-        *("Description", "s", "labkit's containers"),
-        "0",
-    )
-    if not started:
+    if not _start_scope(name, os.getpid()):
         # The scope already exists. Its inner cgroups have controllers enabled, so only a leaf
         # accepts processes.
         leaf = f"/{DAEMON_LEAF}"

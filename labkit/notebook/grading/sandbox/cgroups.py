@@ -5,6 +5,7 @@
     labkit/grade-XXXX/N/shell    the student's cells
     labkit/grade-XXXX/N/outside  v2: processes that wait for the lab but are not part of it
 
+An ordinary user's tree is below a scope that systemd delegates.
 Limits are set above the cgroups that the sandbox can write to.
 """
 
@@ -18,6 +19,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from labkit.host.isolation.cgroups.delegation import delegate_process
 from labkit.notebook.grading.submissions.exercise import Limits
 
 __all__ = ["CgroupHierarchies", "SubmissionCgroup", "usable_controllers"]
@@ -30,22 +32,27 @@ _CPU_PERIOD_US = 100_000
 
 @dataclass(frozen=True)
 class CgroupHierarchies:
-    """The writable cgroup hierarchies. `tops` holds the v1 controllers' roots, or the v2 root."""
+    """The writable cgroup hierarchies. `tops` holds the v1 controllers' roots, or the v2 tree."""
 
     version: str
     tops: dict[str, Path]
     name: str = field(default_factory=lambda: f"labkit/grade-{secrets.token_hex(4)}")
 
     @classmethod
-    def find(cls) -> CgroupHierarchies:
-        """Detect the hierarchies that this process can write to; without privileges there
-        are none.
+    def find(cls, pid: int | None = None) -> CgroupHierarchies:
+        """Detect the hierarchies that this process can write to.
+
+        An ordinary user has one only on cgroup v2: a scope that systemd delegates. `pid` is the
+        process that forks the sandboxes. It is moved into that scope, because a user can move
+        processes only within it.
         """
         if (_ROOT / "cgroup.controllers").is_file():
-            offered = set((_ROOT / "cgroup.controllers").read_text().split())
-            usable = os.access(_ROOT / "cgroup.subtree_control", os.W_OK)
-            tops = {"cgroup2": _ROOT} if usable and {"memory", "pids"} <= offered else {}
-            return cls("v2" if tops else "none", tops)
+            top: Path | None = _ROOT
+            if not os.access(_ROOT / "cgroup.subtree_control", os.W_OK):
+                top = delegate_process(f"grade-{secrets.token_hex(4)}", pid) if pid else None
+            if top is not None and {"memory", "pids"} <= _v2_controllers(top):
+                return cls("v2", {"cgroup2": top})
+            return cls("none", {})
         tops = {
             name: _ROOT / name
             for name in _V1_CONTROLLERS
@@ -57,7 +64,7 @@ class CgroupHierarchies:
     def controllers(self) -> frozenset[str]:
         """Return the controllers that can enforce limits, such as memory, pids and cpu."""
         if self.version == "v2":
-            return frozenset((_ROOT / "cgroup.controllers").read_text().split())
+            return _v2_controllers(self.tops["cgroup2"])
         return frozenset(self.tops)
 
     def make(self, number: int, limits: Limits, owner: int | None) -> SubmissionCgroup:
@@ -91,7 +98,7 @@ class CgroupHierarchies:
         controllers = " ".join(
             f"+{name}" for name in ("memory", "pids", "cpu") if name in self.controllers
         )
-        directory = _ROOT
+        directory = self.tops["cgroup2"]
         for component in ("", *path.parts):
             directory = directory / component
             directory.mkdir(exist_ok=True)
@@ -177,6 +184,10 @@ def usable_controllers() -> frozenset[str]:
     return CgroupHierarchies.find().controllers
 
 
+def _v2_controllers(cgroup: Path) -> frozenset[str]:
+    return frozenset((cgroup / "cgroup.controllers").read_text().split())
+
+
 def _write_limits(groups: CgroupHierarchies, group: SubmissionCgroup, limits: Limits) -> None:
     total_memory = limits.memory_bytes + _LAB_SHARE_BYTES
     table: list[tuple[str, str, str, str]] = [
@@ -195,9 +206,9 @@ def _write_limits(groups: CgroupHierarchies, group: SubmissionCgroup, limits: Li
     ]
     for controller, child, name, value in table:
         top = groups.tops.get(controller)
-        if top is not None:
-            with contextlib.suppress(FileNotFoundError):  # swap accounting may be off
-                (top / group.path / child / name).write_text(value)
+        # Swap accounting may be off, and systemd may not delegate the cpu controller.
+        if top is not None and (file := top / group.path / child / name).exists():
+            file.write_text(value)
 
 
 def _delegate(cgroup: Path, owner: int) -> None:

@@ -19,6 +19,8 @@ from typing import Any
 from labkit.base.errors import LabkitError, SystemFailure, Unavailable
 from labkit.base.kube_programs import DIRECTORY_VARIABLE, UPSTREAM_NEED, installed_programs
 from labkit.client import Client
+from labkit.host.isolation.idmap import has_subordinate_ids
+from labkit.host.isolation.probe import probe
 from labkit.notebook.common.answers import parse_answers
 from labkit.notebook.grading.sandbox.cgroups import CgroupHierarchies, SubmissionCgroup
 from labkit.notebook.grading.sandbox.launcher import Child, Zygote
@@ -219,7 +221,7 @@ class LabFactory:
     def __init__(self, zygote: Zygote, *, images: Path) -> None:
         self._zygote = zygote
         self._images = images
-        self._groups = CgroupHierarchies.find()
+        self._groups = CgroupHierarchies.find(zygote.pid)
         self._work = WorkFolder()
         self._numbers = itertools.count(1)
         self.id_base = ID_BASE if os.geteuid() == 0 and _may_map_ranges() else None
@@ -231,6 +233,13 @@ class LabFactory:
     def taken(self) -> Path:
         """Return the file that records the IDs of images copied from the instructor's lab."""
         return self._images / "taken.json"
+
+    @property
+    def has_user_ids(self) -> bool:
+        """Return whether a sandbox has a range of IDs, so that containers can change their user."""
+        if os.geteuid() != 0:
+            return has_subordinate_ids()
+        return self.id_base is not None
 
     @property
     def controllers(self) -> frozenset[str]:
@@ -430,4 +439,10 @@ def refuse_without_namespaces() -> None:
             "cannot grade here: this machine allows no user namespaces, so submissions could "
             "not be kept apart",
             hint="run labkit doctor for details",
+        )
+    if os.geteuid() != 0 and (features := probe()).mode == "hollow":
+        cause = features.reasons[0]
+        raise SystemFailure(
+            f"cannot grade here: the sandbox needs {cause.name}: {cause.found}",
+            hint="run `labkit setup`; `%check` works without a sandbox",
         )

@@ -7,14 +7,16 @@
           reaper        pid 1 of a second pid namespace, with the lab's state hidden
             shell       the student's cells: no capabilities, no way up
 
-Started by root, the keeper arranges the files first and then enters a user namespace whose ids
-are a range that owns nothing on the machine. Started by another user, it enters a user
-namespace with its one id first, and may then arrange the files.
+The keeper arranges the files first and then enters a user namespace, which locks its mounts.
+Started by root, that namespace's ids are a range that owns nothing on the machine. Another user
+first becomes root of an outer user namespace, as in a rootless lab, and the sandbox has the same
+ids: the user's own, and the subordinate ones.
 Everything ends when the keeper is killed, or when the grader closes its socket.
 """
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import resource
@@ -23,9 +25,12 @@ import signal
 import socket
 import stat
 import sys
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from labkit.base import syscalls as sc
+from labkit.host.isolation import idmap
+from labkit.host.isolation.spec import IdMapping
 from labkit.notebook.grading.sandbox.plan import LAB_HOME, LAB_RUN, STUDENT_HOME, Plan
 from labkit.notebook.grading.sandbox.rootfs import build_root, locked_flags
 
@@ -35,6 +40,7 @@ if TYPE_CHECKING:
 __all__ = ["run_sandbox"]
 
 _READ_LIMIT = 1 << 20
+_Maps = tuple[IdMapping, ...]
 
 
 def run_sandbox(plan: Plan, descriptors: list[int], shell: LabShell) -> None:
@@ -88,29 +94,39 @@ def _enter(plan: Plan) -> None:
     later = sc.CLONE_NEWPID | sc.CLONE_NEWNET | sc.CLONE_NEWIPC | sc.CLONE_NEWUTS
     if plan.cgroups:
         later |= sc.CLONE_NEWCGROUP
-    if plan.id_base is None:
-        uid, gid = os.geteuid(), os.getegid()
-        sc.unshare(sc.CLONE_NEWUSER)
-        _write("/proc/self/setgroups", "deny")
-        _write("/proc/self/uid_map", f"0 {uid} 1")
-        _write("/proc/self/gid_map", f"0 {gid} 1")
-        sc.unshare(sc.CLONE_NEWNS)
-        build_root(plan)
-        sc.unshare(later)
+    uids: _Maps
+    gids: _Maps
+    if plan.id_base is not None:
+        uids = gids = (IdMapping(0, plan.id_base, 65536),)
     else:
-        sc.unshare(sc.CLONE_NEWNS)
-        build_root(plan)
-        release = _map_range_from_outside(plan.id_base)
-        sc.unshare(sc.CLONE_NEWUSER | sc.CLONE_NEWNS | later)
-        release()
+        uids, gids = _enter_outer_user_namespace()
+    sc.unshare(sc.CLONE_NEWNS)
+    build_root(plan)
+    release = _map_ids_from_outside(uids, gids)
+    sc.unshare(sc.CLONE_NEWUSER | sc.CLONE_NEWNS | later)
+    release()
+    with contextlib.suppress(PermissionError):  # denied with a single ID
         os.setgroups([])
-        os.setresgid(0, 0, 0)
-        os.setresuid(0, 0, 0)
+    os.setresgid(0, 0, 0)
+    os.setresuid(0, 0, 0)
     # Changing IDs clears the parent-death signal, which ends the sandbox with the zygote.
     sc.die_with_parent()
 
 
-def _map_range_from_outside(base: int) -> Any:
+def _enter_outer_user_namespace() -> tuple[_Maps, _Maps]:
+    """Become root of a new user namespace, and return the maps that pass on all its IDs."""
+    uids: _Maps = (IdMapping(0, 0, 1),)  # root of a container has no IDs to spare
+    gids = uids
+    if os.geteuid() != 0:
+        uids, gids = idmap.root_mapping("uid"), idmap.root_mapping("gid")
+    idmap.become_root(uids, gids)
+    return (
+        tuple(replace(mapping, outside=mapping.inside) for mapping in uids),
+        tuple(replace(mapping, outside=mapping.inside) for mapping in gids),
+    )
+
+
+def _map_ids_from_outside(uids: _Maps, gids: _Maps) -> Any:
     """Fork a helper that stays outside and writes our id maps once we have asked for them."""
     target = os.getpid()
     ask_read, ask_write = os.pipe()
@@ -121,8 +137,8 @@ def _map_range_from_outside(base: int) -> Any:
         try:
             os.close(ask_write)
             if os.read(ask_read, 1):
-                _write(f"/proc/{target}/uid_map", f"0 {base} 65536")
-                _write(f"/proc/{target}/gid_map", f"0 {base} 65536")
+                _write(f"/proc/{target}/uid_map", idmap.map_lines(uids))
+                _write(f"/proc/{target}/gid_map", idmap.map_lines(gids))
                 os.write(done_write, b"1")
                 code = 0
         except OSError as error:

@@ -51,6 +51,8 @@ def build_root(plan: Plan) -> None:
     # either only where a whole one can already be seen (mount_namespaces(7)).
     for name in ("proc", "sys"):
         sc.mount(f"/{name}", f"{root}/{name}", flags=sc.MS_BIND | sc.MS_REC)
+    # An ordinary user owns cgroups in the machine's tree, among them those with the limits.
+    sc.mount("labkit", f"{root}/sys/fs/cgroup", "tmpfs", sc.MS_RDONLY, "size=4k")
     os.mkdir(f"{root}/.old")
     _to_the_true_root(root)
     sc.pivot_root(".", ".old")

@@ -40,7 +40,9 @@ def test_an_ordinary_users_host_gets_a_route_or_a_reason(
                     if line[:3] != b"lo "
                 ]
                 assert any(len(args) > 2 for args in others), others
-            assert start_outbound(lab_paths, "default", host.anchor_pid).found == "there already"
+            assert (
+                start_outbound(lab_paths, "default", host.anchor_pid).found == "already configured"
+            )
         else:
             assert outcome.meaning
             assert outcome.fix

@@ -72,7 +72,7 @@ def test_without_the_helper_there_is_one_id_and_the_doctor_says_so(
         assert finding is not None
         assert not finding.ok
         assert "one id only" in finding.meaning
-        assert "apt-get install uidmap" in finding.fix
+        assert "labkit setup" in finding.fix
         maps = Path(f"/proc/{host.anchor_pid}/uid_map").read_text().split()
         assert maps == ["0", str(os.getuid()), "1"]
         assert Path(f"/proc/{host.anchor_pid}/setgroups").read_text() == "deny\n"

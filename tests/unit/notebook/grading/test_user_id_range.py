@@ -15,8 +15,8 @@ from labkit.notebook.grading.submissions.exercise import Exercise
 
 def test_the_grader_needs_a_range_for_exercise_21() -> None:
     exercise = Exercise.load(course_files() / "exercises/21-access-control")
-    assert unmet_needs(exercise, Mock(id_base=None)) == ("user-ids",)
-    assert unmet_needs(exercise, Mock(id_base=100_000)) == ()
+    assert unmet_needs(exercise, Mock(has_user_ids=False)) == ("user-ids",)
+    assert unmet_needs(exercise, Mock(has_user_ids=True)) == ()
 
 
 def test_a_check_recognizes_the_warning_of_the_daemon(tmp_path: Path) -> None:

@@ -1,0 +1,64 @@
+"""The restart of a lab that started before the machine gained a feature."""
+
+from __future__ import annotations
+
+import sys
+from typing import Any
+
+from labkit.base.paths import LabPaths
+from labkit.client import Client, LabClient, is_daemon_running
+from labkit.client.shutdown import take_down
+
+__all__ = ["current_findings", "stop_if_outdated"]
+
+_RESTART = "labkit down && labkit up"
+
+
+def _gained_features(paths: LabPaths) -> str:
+    if sys.platform != "linux" or not is_daemon_running(paths):
+        return ""
+    from labkit.host.isolation.features import gained_features
+
+    return ", ".join(gained_features(paths))
+
+
+def stop_if_outdated(paths: LabPaths) -> str:
+    """Stop the lab if the machine can now do more, and return a sentence that says so, or "".
+
+    A lab with running containers or nodes is left alone, and the sentence asks for a restart.
+    """
+    features = _gained_features(paths)
+    if not features:
+        return ""
+    if _is_busy(paths):
+        return f"this machine now offers {features}; when your work can stop, run: {_RESTART}"
+    take_down(paths)
+    return f"restarting the lab, because this machine now offers {features}"
+
+
+def _is_busy(paths: LabPaths) -> bool:
+    engine = Client(f"unix://{paths.docker_socket}")
+    lab = LabClient(f"unix://{paths.lab_socket}")
+    try:
+        status = lab.json("GET", "/v1/status")
+        has_nodes_or_boxes = len(status["nodes"]) > 1 or status["leftovers"]["boxes"]
+        return bool(has_nodes_or_boxes or engine.json("GET", "/containers/json"))
+    finally:
+        engine.close()
+        lab.close()
+
+
+def current_findings(lab: Client, paths: LabPaths) -> list[dict[str, Any]]:
+    """Return the doctor's findings. Advice is withheld until an outdated lab has restarted."""
+    findings: list[dict[str, Any]] = lab.json("GET", "/v1/doctor")
+    features = _gained_features(paths)
+    if not features:
+        return findings
+    outdated = {
+        "name": "lab",
+        "ok": False,
+        "found": f"started before this machine offered {features}",
+        "meaning": "the findings below describe the machine as it was then",
+        "fix": _RESTART,
+    }
+    return [outdated, *({**finding, "fix": ""} for finding in findings)]

@@ -1,0 +1,61 @@
+"""`labkit tools install`, from a channel in a temporary directory."""
+
+from __future__ import annotations
+
+import hashlib
+import io
+import os
+import tarfile
+import zipfile
+from dataclasses import replace
+
+import pytest
+import zstandard
+
+from labkit.base.errors import SystemFailure, Unavailable
+from labkit.base.kube_programs import find_program, tools_directory
+from labkit.commands.lab.tools import Package, install_package
+
+
+def publish(channel, file):
+    """Write a package with two programs, and return a description that asks for one."""
+    content = io.BytesIO()
+    with tarfile.open(fileobj=content, mode="w" if file.endswith(".conda") else "w:bz2") as tar:
+        for name in ("bin/demo-tool", "bin/unwanted"):
+            entry = tarfile.TarInfo(name)
+            entry.size = 5
+            tar.addfile(entry, io.BytesIO(b"hello"))
+    path = channel / "linux-64" / file
+    path.parent.mkdir()
+    if file.endswith(".conda"):
+        with zipfile.ZipFile(path, "w") as archive:
+            archive.writestr("pkg-demo.tar.zst", zstandard.compress(content.getvalue()))
+    else:
+        path.write_bytes(content.getvalue())
+    data = path.read_bytes()
+    return Package(file, len(data), hashlib.sha256(data).hexdigest(), ("demo-tool",))
+
+
+@pytest.mark.parametrize("file", ["demo.conda", "demo.tar.bz2"])
+def test_a_program_is_downloaded_once_and_found_without_path(file, tmp_path, monkeypatch):
+    monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
+    package, progress = publish(tmp_path, file), []
+    for _ in range(2):
+        install_package(package, tmp_path.as_uri(), tools_directory(), progress.append)
+    assert progress == [package.size_bytes]
+    assert find_program("demo-tool") == str(tools_directory() / "demo-tool")
+    assert not (tools_directory() / "unwanted").exists()
+
+
+@pytest.mark.parametrize(
+    ("change", "error", "message"),
+    [
+        ({"sha256": "0" * 64}, SystemFailure, "wrong SHA-256"),
+        ({"file": "gone.conda"}, Unavailable, "cannot download gone.conda"),
+    ],
+)
+def test_a_failed_download_installs_nothing(change, error, message, tmp_path):
+    package = replace(publish(tmp_path, "demo.conda"), **change)
+    with pytest.raises(error, match=message):
+        install_package(package, tmp_path.as_uri(), tmp_path / "bin", lambda _: None)
+    assert os.listdir(tmp_path / "bin") == []
