@@ -24,14 +24,19 @@ LOCK := constraints.txt
 # for what it builds with.
 PIP_INSTALL := PIP_CONSTRAINT=$(LOCK) PIP_BUILD_CONSTRAINT=$(LOCK) $(BIN)/python -m pip install --quiet --disable-pip-version-check
 
+CHECK_PYTHON := $(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' || { echo "labkit needs Python 3.11 or newer; $(PYTHON) is $$($(PYTHON) -V). Name another: make lab PYTHON=python3.12" >&2; exit 1; }
+# `labkit setup` needs only the standard library, so it can run before the installation.
+SETUP := $(PYTHON) -B -m labkit.cli setup
+
 .DEFAULT_GOAL := help
-.PHONY: dist site screenshots test-platforms
+.PHONY: setup test-rootless dist site screenshots test-platforms
 .PHONY: help lab test test-long test-all diff-docker test-unit test-host test-browser test-vm sim check format bench lock packages packages-test packages-long packages-browser packages-vm packages-kernel kernel kernel-wheel clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 packages: ## the OS packages: as root installs them, otherwise prints the one line to run
+	@$(CHECK_PYTHON)
 	@$(PYTHON) binder/packages.py binder/apt.txt
 
 packages-test: packages
@@ -50,20 +55,13 @@ packages-kernel:
 	@$(PYTHON) binder/packages.py native/kernel/apt.txt
 
 $(VENV)/bin/python:
-	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' || { echo "labkit needs Python 3.11 or newer; $(PYTHON) is $$($(PYTHON) -V)" >&2; exit 1; }
-	@$(PYTHON) -m venv $(VENV) || { rm -rf $(VENV); echo "python3-venv is missing: make packages" >&2; exit 1; }
+	@$(CHECK_PYTHON)
+	@$(PYTHON) -m venv $(VENV) || { rm -rf $(VENV); echo "python3-venv is missing: make setup" >&2; exit 1; }
 
-# One stamp for a student's installation and one for a developer's, so `make lab` stays small.
-$(VENV)/.lab: pyproject.toml $(LOCK) $(INSTALLED) | $(VENV)/bin/python
-	$(PIP_INSTALL) --editable '.[lab]'
-	@touch $@
-
-$(VENV)/.dev: pyproject.toml $(LOCK) $(INSTALLED) | $(VENV)/bin/python
-	$(PIP_INSTALL) --editable '.[dev]'
-	@touch $@ $(VENV)/.lab
-
-$(VENV)/.site: pyproject.toml $(LOCK) $(INSTALLED) | $(VENV)/bin/python
-	$(PIP_INSTALL) --editable '.[site]'
+# One stamp for each extra of pyproject.toml, so that a student's installation stays small.
+$(VENV)/.lab $(VENV)/.dev $(VENV)/.site: $(VENV)/.%: pyproject.toml $(LOCK) $(INSTALLED)
+	@$(CHECK_PYTHON)
+	@$(PYTHON) binder/install.py $(VENV) $*
 	@touch $@ $(VENV)/.lab
 
 lock: $(VENV)/bin/python ## renew constraints.txt: the newest versions that pyproject.toml allows
@@ -71,9 +69,19 @@ lock: $(VENV)/bin/python ## renew constraints.txt: the newest versions that pypr
 	$(BIN)/uv pip compile --quiet --upgrade --universal --python-version 3.11 --all-extras --group core \
 		--no-header --no-annotate --output-file $(LOCK) pyproject.toml
 
-lab: packages $(VENV)/.lab ## set up everything and open JupyterLab on the course
-	@if $(BIN)/python -P -m labkit.daemon.uml.needed; then $(MAKE) --no-print-directory kernel \
-		|| echo "labkit: going on without a kernel of its own: notebooks can be read, nothing runs"; fi
+setup: ## list what this machine lacks for a lab without root, and with your consent add it; ARGS=--print or --undo
+	@$(CHECK_PYTHON)
+	@$(SETUP) $(ARGS)
+
+# An ordinary user is asked once; later, the start page names what is still missing.
+build/.setup-offered:
+	@$(CHECK_PYTHON)
+	@$(SETUP) || echo 'labkit: going on without that; `make setup` offers it again, and `make setup ARGS=--print` prints it.'
+	@mkdir -p build && touch $@
+
+lab: $(if $(filter 0,$(shell id -u)),packages,build/.setup-offered) ## set up everything and open JupyterLab on the course
+	@$(MAKE) --no-print-directory --silent $(VENV)/.lab
+	@$(BIN)/python -P -m labkit.daemon.uml.needed || true
 	@if [ -n "$$(find native/kernel -type f -newer $(KERNEL) 2>/dev/null)" ]; then $(MAKE) --no-print-directory kernel \
 		|| echo "labkit: going on with the kernel that was built before"; fi
 	$(BIN)/labkit lab
@@ -96,6 +104,10 @@ test-long: packages-long $(VENV)/.dev ## what CI runs after the quick tier, apar
 test-all: packages-long packages-browser check ## every test, the slow ones and the browser included
 	HYPOTHESIS_PROFILE=explores $(PARALLEL) --cache-clear --ignore=tests/platforms $(RETRY)
 	$(MAKE) --no-print-directory test-platforms
+
+test-rootless: packages-long ## chapters, solutions, rehearsals and drills as an ordinary user; ITEMS="chapter:03 rehearsal:07" selects
+	$(if $(filter 0,$(shell id -u)),$(PYTHON) tests/rootless/as_user.py python,$(MAKE) $(VENV)/.dev && $(BIN)/python) -m tests.rootless.course $(ITEMS)
+	$(if $(filter 0,$(shell id -u)),$(PYTHON) tests/rootless/as_user.py --mock-network python -m tests.rootless.outbound)
 
 test-unit: $(VENV)/.dev ## the tests that need no privilege and no daemon
 	$(PYTEST) -n $(WORKERS) tests/unit

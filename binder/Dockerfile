@@ -6,10 +6,10 @@ ARG BASE=docker.io/library/debian:12
 
 FROM ${BASE} AS system
 COPY binder/apt.txt /tmp/apt.txt
-# e2fsprogs and slirp4netns give the lab's own kernel a disk and outbound connections.
+# e2fsprogs gives the lab's own kernel a disk.
 RUN apt-get update \
     && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends \
-        $(sed 's/#.*//' /tmp/apt.txt) ca-certificates e2fsprogs slirp4netns tini \
+        $(sed 's/#.*//' /tmp/apt.txt) ca-certificates e2fsprogs tini \
     && apt-get clean && rm -rf /var/lib/apt/lists/* /tmp/apt.txt
 
 # An unprivileged container cannot create namespaces, so the lab boots User-Mode Linux (x86_64 only).
@@ -64,6 +64,8 @@ ENV HOME=/home/${NB_USER} \
     PATH=/opt/labkit/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin \
     SHELL=/bin/bash
 USER ${NB_UID}
+# A dev container opens this directory, and so needs it before the entrypoint has filled it.
+RUN mkdir "$HOME/labkit-course"
 WORKDIR ${HOME}
 EXPOSE 8888
 # tini reaps the lab's detached processes, which Jupyter as PID 1 would leave as zombies.

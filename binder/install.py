@@ -1,0 +1,107 @@
+"""Install labkit from this clone into a virtual environment, and show the progress.
+
+Usage: install.py VENV EXTRA. Runs on the system's own Python, in the repository's root.
+
+uv installs several times faster than pip, but reads none of pip's configuration. This script passes
+that configuration on, so that a package mirror keeps working, and falls back to pip if uv fails.
+"""
+
+import ast
+import os
+import shutil
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+LOCK = "constraints.txt"
+# pip's sections, from the lowest precedence to the highest.
+SECTIONS = ("global", "install", ":env:")
+# pip's settings, with uv's variable for each and the separator of its values.
+UV_VARIABLES = {
+    "index-url": ("UV_INDEX_URL", " "),
+    "extra-index-url": ("UV_EXTRA_INDEX_URL", " "),
+    "find-links": ("UV_FIND_LINKS", ","),
+    "trusted-host": ("UV_INSECURE_HOST", " "),
+    "proxy": ("ALL_PROXY", " "),
+    "cert": ("SSL_CERT_FILE", " "),
+    "client-cert": ("SSL_CLIENT_CERT", " "),
+}
+
+
+def pip_settings(listing):
+    """Return the settings that apply to `pip install`, from the output of `pip config list`."""
+    pairs = [line.partition("=") for line in listing.splitlines()]
+    return {
+        key.removeprefix(f"{section}."): ast.literal_eval(value)
+        for section in SECTIONS
+        for key, _, value in pairs
+        if key.startswith(f"{section}.")
+    }
+
+
+def uv_options(settings):
+    """Return the arguments and environment variables that make uv use pip's package sources.
+
+    URLs go into the environment, because they may contain passwords.
+    """
+    variables = {
+        variable: separator.join(settings[name].split())
+        for name, (variable, separator) in UV_VARIABLES.items()
+        if settings.get(name)
+    }
+    # Like pip, consider every index. The lock file fixes the versions.
+    arguments = ["--index-strategy=unsafe-first-match"]
+    if settings.get("no-index", "").lower() in ("1", "true", "yes", "on"):
+        arguments.append("--no-index")
+    return arguments, variables
+
+
+def run(*argv, **variables):
+    """Run a command with additional environment variables, and return whether it succeeded."""
+    return subprocess.run(argv, env={**os.environ, **variables}, check=False).returncode == 0
+
+
+def install_with_pip(python, *arguments):
+    # pip reads the first variable for what it installs (up to 25.2 also for what it builds with),
+    # the second for what it builds with.
+    argv = [python, "-m", "pip", "install", "--disable-pip-version-check", *arguments]
+    return run(*argv, PIP_CONSTRAINT=LOCK, PIP_BUILD_CONSTRAINT=LOCK)
+
+
+def install_with_uv(python, *arguments):
+    uv = python.with_name("uv")
+    if not uv.exists() and not install_with_pip(python, "-qq", "--only-binary=uv", "uv"):
+        return False
+    argv = [python, "-m", "pip", "config", "list"]
+    listing = subprocess.run(argv, capture_output=True, text=True, check=False).stdout
+    options, variables = uv_options(pip_settings(listing))
+    options += [f"--python={python}", f"--constraint={LOCK}", f"--build-constraint={LOCK}"]
+    # uv would keep the C core of an earlier installation.
+    options.append("--reinstall-package=labkit")
+    if not sys.stderr.isatty():
+        options.append("--quiet")  # it would show no progress, only a list of 150 packages
+    # Settings that the user made for uv itself take precedence.
+    return run(uv, "pip", "install", *options, *arguments, **{**variables, **os.environ})
+
+
+def main(directory, extra):
+    start, venv = time.monotonic(), Path(directory).absolute()
+    python = venv / "bin" / "python"
+    if not python.exists():
+        print(f"labkit: creating the Python environment {directory}", flush=True)
+        if not run(sys.executable, "-m", "venv", venv):
+            shutil.rmtree(venv, ignore_errors=True)
+            return "labkit: cannot create a Python environment; `make setup` installs venv."
+    print("labkit: installing the Python packages and compiling the C core", flush=True)
+    arguments = ("--editable", f".[{extra}]")
+    if not install_with_uv(python, *arguments):
+        print("labkit: uv failed; installing with pip, which takes a minute or more", flush=True)
+        if not install_with_pip(python, *arguments):
+            return "labkit: the installation failed. `make setup` installs a missing C compiler."
+    print(f"labkit: installed in {time.monotonic() - start:.0f} s")
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main(*sys.argv[1:]))

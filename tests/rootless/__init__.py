@@ -1,0 +1,1 @@
+"""The course as an ordinary user runs it."""

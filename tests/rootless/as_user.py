@@ -1,0 +1,106 @@
+"""Run a command in a copy of this tree, as an ordinary user with subordinate IDs.
+
+    as_user.py [--one-id] [--mock-network] [--directory DIR] COMMAND...
+
+Root starts it. The machine's accounts do not change: the user is `nobody`, and /etc/subuid and
+/etc/subgid are replaced in a private mount namespace. The network namespace has only loopback.
+That user may be unable to read this clone or root's Python, so the copy is installed with the
+system's Python in DIR, where it is kept for the next run.
+"""
+
+import argparse
+import hashlib
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+USER = 65534
+PASSED_ON = ("LABKIT_OFFLINE", "LABKIT_KUBE_BINARIES")
+MOCK_ADDRESS, MOCK_RESOLVER = "192.0.2.1", "127.0.0.53"
+ENTER = """
+mount --bind "$0/ranges" /etc/subuid
+mount --bind "$0/ranges" /etc/subgid
+ip link set lo up
+"""
+# A default route that leads nowhere, and a tap device that everybody may open, as on a laptop.
+MOCK_NETWORK = f"""
+ip link add mock type veth peer name nowhere
+ip address add {MOCK_ADDRESS}/24 dev mock
+ip link set nowhere up
+ip link set mock up
+ip route add default via 192.0.2.254
+echo 0 > /proc/sys/net/ipv4/ip_unprivileged_port_start
+echo nameserver {MOCK_RESOLVER} > "$0/resolv.conf"
+mount --bind "$0/resolv.conf" /etc/resolv.conf
+mount -t tmpfs -o mode=755 tmpfs /dev/net
+mknod -m 666 /dev/net/tun c 10 200
+"""
+
+
+def install(tree):
+    """Update the copy in `tree`, and install it again if its compiled parts have changed."""
+    listing = ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"]
+    names = subprocess.check_output(listing, cwd=ROOT, text=True).split("\0")
+    names = sorted(name for name in names if (ROOT / name).is_file())
+    manifest, stamp = tree / ".files", tree / ".venv/.installed"
+    for name in set(manifest.read_text().splitlines() if manifest.exists() else ()) - set(names):
+        (tree / name).unlink(missing_ok=True)
+    digest = hashlib.sha256()
+    for name in names:
+        source, target = ROOT / name, tree / name
+        if not target.exists() or target.stat().st_mtime != source.stat().st_mtime:
+            target.parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy2(source, target)
+            target.chmod(target.stat().st_mode | 0o044)
+        if name.startswith(("native/", "pyproject.toml", "constraints.txt")):
+            digest.update(source.read_bytes())
+    manifest.write_text("\n".join(names))
+    if not stamp.exists() or stamp.read_text() != digest.hexdigest():
+        subprocess.run(
+            ["/usr/bin/python3", "binder/install.py", ".venv", "dev"], cwd=tree, check=True
+        )
+        stamp.write_text(digest.hexdigest())
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    parser.add_argument("--one-id", action="store_true", help="grant no subordinate IDs")
+    parser.add_argument("--mock-network", action="store_true", help="for outbound.py")
+    parser.add_argument("--directory", type=Path, default=Path("/var/cache/labkit-rootless"))
+    parser.add_argument("command", nargs=argparse.REMAINDER)
+    args = parser.parse_args()
+    if os.geteuid() != 0:
+        parser.error("only root can become another user")
+    os.umask(0o022)
+    tree = args.directory / "tree"
+    tree.mkdir(parents=True, exist_ok=True)
+    install(tree)
+    bytecode = args.directory / "bytecode"  # the user cannot write beside the sources
+    bytecode.mkdir(exist_ok=True)
+    os.chown(bytecode, USER, USER)
+    with tempfile.TemporaryDirectory(dir=args.directory) as directory:
+        os.chmod(directory, 0o755)
+        home, ranges = Path(directory, "home"), Path(directory, "ranges")
+        home.mkdir()
+        os.chown(home, USER, USER)
+        ranges.write_text("" if args.one_id else f"{USER}:500000:65536\n")
+        environment = {name: os.environ[name] for name in PASSED_ON if name in os.environ} | {
+            "HOME": str(home),
+            "LABKIT_RUN": str(home / "run"),
+            "LANG": "C.UTF-8",
+            "PATH": f"{tree}/.venv/bin:/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin",
+            "PYTHONPYCACHEPREFIX": str(bytecode),
+        }
+        script = ENTER + (MOCK_NETWORK if args.mock_network else "") + 'exec "$@"'
+        unshare = ["unshare", "--mount", "--net", "sh", "-ec", script, directory]
+        setpriv = ["setpriv", f"--reuid={USER}", f"--regid={USER}", "--clear-groups"]
+        argv = [*unshare, *setpriv, *args.command]
+        return subprocess.run(argv, cwd=tree, env=environment, check=False).returncode
+
+
+if __name__ == "__main__":
+    sys.exit(main())

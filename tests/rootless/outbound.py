@@ -1,0 +1,60 @@
+"""Check that a rootless container resolves a name and reaches a server outside the lab.
+
+    as_user.py --mock-network python -m tests.rootless.outbound
+
+Both servers are mocks in a private network namespace. The resolver is on loopback, as Ubuntu's is.
+"""
+
+import http.server
+import socket
+import subprocess
+import sys
+import threading
+
+import dns.message
+import dns.rrset
+
+from tests.rootless.as_user import MOCK_ADDRESS, MOCK_RESOLVER
+
+
+class Mirror(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.send_response(200)
+        self.end_headers()
+        self.wfile.write(b"from the mirror")
+
+
+def serve_dns(sock):
+    while True:
+        data, peer = sock.recvfrom(512)
+        response = dns.message.make_response(dns.message.from_wire(data))
+        question = response.question[0]
+        if question.rdtype == dns.rdatatype.A:
+            response.answer.append(dns.rrset.from_text(question.name, 60, "IN", "A", MOCK_ADDRESS))
+        sock.sendto(response.to_wire(), peer)
+
+
+def labkit(*arguments):
+    argv = [sys.executable, "-m", "labkit.cli", *arguments]
+    return subprocess.run(argv, stdout=subprocess.PIPE, text=True, check=False).stdout
+
+
+def main():
+    mirror = http.server.HTTPServer((MOCK_ADDRESS, 0), Mirror)  # fails on any other network
+    resolver = socket.socket(type=socket.SOCK_DGRAM)
+    resolver.bind((MOCK_RESOLVER, 53))
+    threading.Thread(target=mirror.serve_forever, daemon=True).start()
+    threading.Thread(target=serve_dns, args=(resolver,), daemon=True).start()
+    wget = ("busybox", "wget", "-T", "30", "-qO-", f"http://mirror.test:{mirror.server_port}/")
+    try:
+        labkit("docker", "network", "create", "custom")
+        for network in ("bridge", "custom"):
+            page = labkit("docker", "run", "--rm", "--network", network, *wget)
+            assert page == "from the mirror", (network, page, labkit("doctor"))
+    finally:
+        labkit("down")
+    print("containers reach the mirror")
+
+
+if __name__ == "__main__":
+    main()

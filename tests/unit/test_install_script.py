@@ -1,0 +1,25 @@
+"""binder/install.py gives uv the package sources that pip is configured for."""
+
+from __future__ import annotations
+
+import runpy
+from pathlib import Path
+
+SCRIPT = runpy.run_path(str(Path(__file__).resolve().parents[2] / "binder/install.py"))
+LISTING = r""":env:.find-links='/wheels /more'
+download.index-url='https://other.test/simple'
+global.extra-index-url='\nhttps://a.test/simple\nhttps://b.test/simple'
+global.find-links='/overridden'
+install.index-url='https://user:secret@mirror.test/simple'
+global.index-url='https://overridden.test/simple'
+"""
+
+
+def test_a_mirror_reaches_uv_with_pips_precedence_and_outside_the_arguments():
+    arguments, variables = SCRIPT["uv_options"](SCRIPT["pip_settings"](LISTING))
+    assert variables == {
+        "UV_INDEX_URL": "https://user:secret@mirror.test/simple",
+        "UV_EXTRA_INDEX_URL": "https://a.test/simple https://b.test/simple",
+        "UV_FIND_LINKS": "/wheels,/more",
+    }
+    assert "secret" not in " ".join(arguments)
