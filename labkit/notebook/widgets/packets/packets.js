@@ -23,6 +23,9 @@ const CSS = `
 .lkpk-way .lkpk-pk{transition:transform .38s ease-in-out}
 @media (prefers-reduced-motion:reduce){.lkpk-way .lkpk-pk{transition:none}}
 .lkpk-scroll{overflow-x:auto}
+.lkpk-table{max-height:230px;overflow:auto;position:relative}
+.lkpk-table thead{position:sticky;top:0;background:var(--back)}
+.lkpk-list:has(~.lkpk-table){max-height:86px}
 .lkpk table.lkpk-steps{border-collapse:separate;border-spacing:0 3px;width:100%;min-width:760px;font-size:12px;margin:0}
 .lkpk-steps th{color:var(--soft);font-weight:400;text-align:left!important;padding:0 8px!important;background:none!important;border:0!important}
 .lkpk-steps tbody tr{cursor:pointer;background:var(--panel)!important}
@@ -92,6 +95,9 @@ function render({ model, el }) {
       if (Number(row.dataset.step) === step) row.setAttribute("aria-current", "step");
       else row.removeAttribute("aria-current");
     }
+    // Only the table scrolls to the current step; scrollIntoView would move the notebook too.
+    const box = root.querySelector(".lkpk-table");
+    if (box) box.scrollTop = (box.querySelector("[aria-current]")?.offsetTop ?? 0) - box.clientHeight / 3;
     if (isOverlay) placeParts(stage, route.scene.parts, route.scene.steps[step]);
     steps.tell(isOverlay ? now.say : `${station.owner}, ${station.name}: ${now.say}`);
   }
@@ -163,7 +169,7 @@ function render({ model, el }) {
       if (hop.rules.length) rows.push(h("tr", { class: `rules${hop.lost ? " lost" : ""}` }, h("td"), h("td", { colspan: "5" }, h("ul", { class: "lkpk-rules", "aria-label": "rules it met" },
         hop.rules.map((rule) => h("li", { class: rule.verdict === "drop" ? "drop" : null }, h("b", {}, rule.chain), h("span", {}, rule.meaning, rule.meaning ? h("br") : null, h("code", {}, rule.text))))))));
     });
-    return h("div", { class: "lkpk-scroll" }, h("table", { class: "lkpk-steps", tabindex: "0", "data-key": "steps", "aria-label": "headers at each step; arrow keys move the packet", onkeydown: keys },
+    return h("div", { class: "lkpk-table" }, h("table", { class: "lkpk-steps", tabindex: "0", "data-key": "steps", "aria-label": "headers at each step; arrow keys move the packet", onkeydown: keys },
       h("thead", {}, h("tr", {}, h("th", {}, ""), h("th", {}, "where"), FIELDS.map(([, title]) => h("th", { scope: "col" }, title)))), h("tbody", {}, rows)));
   }
 

@@ -19,7 +19,7 @@ const CSS = `
 .lkt-seg button:focus-visible{outline:2px solid var(--focus);outline-offset:-3px}
 .lkt-legend{align-items:center}
 .lkt-legend i{display:inline-block;width:12px;height:12px;border-radius:3px;margin-right:6px;vertical-align:-1px}
-.lkt-rows{border:1px solid var(--line);border-radius:9px;overflow:auto;max-height:560px;position:relative}
+.lkt-rows{border:1px solid var(--line);border-radius:9px;overflow:auto;max-height:370px;position:relative}
 .lkt-row{all:unset;box-sizing:border-box;display:grid;grid-template-columns:minmax(11em,20em) minmax(8em,17em) minmax(9em,1fr) 5.6em;gap:0 12px;
 align-items:center;width:100%;padding:2px 12px;cursor:pointer;font-size:12.5px;border-bottom:1px solid transparent}
 .lkt-row:nth-child(odd){background:var(--panel)}
