@@ -35,6 +35,11 @@ ip link set mock up
 ip route add default via 192.0.2.254
 echo 0 > /proc/sys/net/ipv4/ip_unprivileged_port_start
 echo nameserver {MOCK_RESOLVER} > "$0/resolv.conf"
+mount -t tmpfs -o mode=755 tmpfs /run
+mkdir -p /run/systemd/resolve
+echo nameserver {MOCK_ADDRESS} > /run/systemd/resolve/resolv.conf
+# Where the machine itself uses systemd-resolved, /etc/resolv.conf is a link to this file.
+cp "$0/resolv.conf" /run/systemd/resolve/stub-resolv.conf
 mount --bind "$0/resolv.conf" /etc/resolv.conf
 mount -t tmpfs -o mode=755 tmpfs /dev/net
 mknod -m 666 /dev/net/tun c 10 200

@@ -2,7 +2,8 @@
 
     as_user.py --mock-network python -m tests.rootless.outbound
 
-Both servers are mocks in a private network namespace. The resolver is on loopback, as Ubuntu's is.
+Both servers are mocks in a private network namespace. As on Ubuntu, /etc/resolv.conf names a stub
+resolver on loopback, which containers cannot reach.
 """
 
 import http.server
@@ -14,7 +15,7 @@ import threading
 import dns.message
 import dns.rrset
 
-from tests.rootless.as_user import MOCK_ADDRESS, MOCK_RESOLVER
+from tests.rootless.as_user import MOCK_ADDRESS
 
 
 class Mirror(http.server.BaseHTTPRequestHandler):
@@ -42,7 +43,7 @@ def labkit(*arguments):
 def main():
     mirror = http.server.HTTPServer((MOCK_ADDRESS, 0), Mirror)  # fails on any other network
     resolver = socket.socket(type=socket.SOCK_DGRAM)
-    resolver.bind((MOCK_RESOLVER, 53))
+    resolver.bind((MOCK_ADDRESS, 53))
     threading.Thread(target=mirror.serve_forever, daemon=True).start()
     threading.Thread(target=serve_dns, args=(resolver,), daemon=True).start()
     wget = ("busybox", "wget", "-T", "30", "-qO-", f"http://mirror.test:{mirror.server_port}/")

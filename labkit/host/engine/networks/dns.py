@@ -24,12 +24,14 @@ __all__ = [
     "dns_names",
     "machine_resolvers",
     "query_machine_resolvers",
+    "reachable_resolvers",
     "register_dns_names",
     "runs_own_dns",
     "unregister_dns_names",
 ]
 
 _RESOLV_CONF = ("/etc/resolv.conf", "/run/systemd/resolve/resolv.conf")
+_DOCKER_FALLBACK = ("8.8.8.8", "8.8.4.4")
 
 
 def dns_names(container: Container, endpoint: Endpoint) -> tuple[str, ...]:
@@ -78,6 +80,17 @@ def machine_resolvers() -> list[str]:
         if any(not text.startswith("127.") for text in servers):
             break
     return servers
+
+
+def reachable_resolvers() -> tuple[str, ...]:
+    """Return the name servers for a container that asks them itself, as on the default bridge.
+
+    It cannot reach the machine's loopback, where systemd-resolved and dnsmasq listen. If there is
+    no other server, the result is Docker's fallback.
+    """
+    servers = machine_resolvers()
+    others = tuple(text for text in servers if not text.startswith("127.") and text != "::1")
+    return others or (_DOCKER_FALLBACK if servers else ())
 
 
 async def query_machine_resolvers(data: bytes) -> bytes | None:

@@ -22,6 +22,7 @@ from labkit.host.engine.networks import port_bindings as networking_ports
 from labkit.host.engine.networks.dns import (
     ContainerNames,
     dns_names,
+    reachable_resolvers,
     register_dns_names,
     runs_own_dns,
     unregister_dns_names,
@@ -239,7 +240,7 @@ class NetworkSandboxes:
             links=tuple(self._links(container)),
             host_gateway=str(gateway or ""),
             has_resolver=has_names,
-            resolvers=self._uplink.resolvers,
+            resolvers=self._uplink.resolvers or (() if has_names else reachable_resolvers()),
         )
         host_files.write_host_files(
             self._paths.container_dir(container.id), container.config, container.host, view
