@@ -36,6 +36,7 @@ __all__ = ["Interrupted", "Notebook", "docker_main"]
 
 _INTERRUPTED = 130
 _INTERRUPT_NOTICE_DELAY_S = 1.5
+_INTERRUPT_RETRY_S = 0.05
 
 
 class Interrupted(KeyboardInterrupt):
@@ -220,7 +221,7 @@ def _counting_interrupts(seen: list[int]) -> Iterator[None]:
 
     def note(number: int, frame: FrameType | None) -> None:
         seen.append(number)
-        if not timers:
+        if len(seen) == 1:
             # The copied context attributes the remark to this cell.
             context = contextvars.copy_context()
             timers.append(
@@ -228,16 +229,31 @@ def _counting_interrupts(seen: list[int]) -> Iterator[None]:
             )
             timers[0].daemon = True
             timers[0].start()
-        handler(number, frame)
+        if not _is_importing(frame):
+            handler(number, frame)
+            return
+        # A package whose import was interrupted can stay broken until the kernel restarts.
+        arguments = (threading.get_ident(), number)
+        timers.append(threading.Timer(_INTERRUPT_RETRY_S, signal.pthread_kill, arguments))
+        timers[-1].start()
 
     timers: list[threading.Timer] = []
     signal.signal(signal.SIGINT, note)
     try:
         yield
     finally:
-        signal.signal(signal.SIGINT, handler)
         for timer in timers:
             timer.cancel()
+        signal.signal(signal.SIGINT, handler)
+
+
+def _is_importing(frame: FrameType | None) -> bool:
+    """Return whether `frame` belongs to an import that the running command has started."""
+    while frame is not None and frame.f_code is not _run_with_last_handler.__code__:
+        if frame.f_code.co_filename.startswith("<frozen importlib"):
+            return True
+        frame = frame.f_back
+    return False
 
 
 def _show_still_running() -> None:

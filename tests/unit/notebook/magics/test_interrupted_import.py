@@ -1,0 +1,33 @@
+"""The stop button never leaves a module half imported."""
+
+import importlib
+import signal
+import sys
+import time
+
+import pytest
+
+from labkit.notebook.magics.line import Interrupted, Notebook
+from labkit.notebook.magics.session import Session
+
+
+def test_an_interrupt_acts_once_the_import_has_finished(tmp_path, monkeypatch):
+    source = "import signal\nsignal.raise_signal(signal.SIGINT)\nis_complete = True\n"
+    (tmp_path / "interrupted_module.py").write_text(source)
+    monkeypatch.syspath_prepend(tmp_path)
+    reached = []
+
+    def work(_surface):
+        reached.append(importlib.import_module("interrupted_module").is_complete)
+        time.sleep(30)
+        reached.append("the end")
+        return 0
+
+    previous = signal.signal(signal.SIGINT, signal.default_int_handler)
+    try:
+        with pytest.raises(Interrupted):
+            Notebook(None, Session()).guard(work, keep=True)
+    finally:
+        signal.signal(signal.SIGINT, previous)
+        sys.modules.pop("interrupted_module", None)
+    assert reached == [True]
