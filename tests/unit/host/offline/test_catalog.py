@@ -33,13 +33,16 @@ async def lines_of(store: ImageStore, name: str, options: PullOptions = OFFLINE)
 
 
 @pytest.fixture(autouse=True)
-def nothing_is_downloaded(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """What is installed is enough here; tests/wire fetches packages, into a folder of its own."""
-    monkeypatch.setenv("PATH", str(tmp_path))
+def only_long_tests_download(
+    request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    """Hide apt from the quick tests, which use only installed packages."""
+    if not any(request.node.get_closest_marker(tier) for tier in ("long", "slow")):
+        monkeypatch.setenv("PATH", str(tmp_path))
     monkeypatch.setenv("LABKIT_HOME", str(tmp_path / "home"))
 
 
-LARGE = ("httpd", "mariadb", "mysql", "node", "postgres", "python")
+LARGE = ("httpd", "mariadb", "mysql", "node", "php", "postgres", "python", "wordpress")
 
 
 @pytest.mark.long
