@@ -1,0 +1,37 @@
+name: nightly
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  slow:
+    name: slow tests of ${{ matrix.paths }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 350
+    strategy:
+      fail-fast: false
+      matrix:
+        paths:
+          - tests/notebooks
+          - tests/wire
+          - tests/browser
+          - tests --ignore=tests/notebooks --ignore=tests/wire --ignore=tests/browser
+    # The package lists have Debian's names. The tests create namespaces, mounts and cgroups.
+    container:
+      image: debian:12
+      options: --privileged --init --cgroupns=host --volume /tmp
+    steps:
+      - run: apt-get update && apt-get install -y --no-install-recommends bzip2 ca-certificates curl git make python3
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # the upgrade tests install the earlier releases
+          persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: .ci/slow ${{ matrix.paths }}
