@@ -97,6 +97,7 @@ class Outbound:
     """The outbound security association of one network to one node."""
 
     def __init__(self, key: bytes, epoch: int, source: bytes, target: bytes) -> None:
+        # The SPI's top three bits tell the receiver which epoch's key to derive from.
         spi = (epoch & 7) << 29 | int.from_bytes(os.urandom(4), "big") >> 3
         self._spi = struct.pack("!I", spi)
         self._cipher = _Cipher(key, self._spi, source, target)
@@ -115,6 +116,7 @@ class Outbound:
         self._iv = (self._iv + 1) & 0xFFFFFFFFFFFFFFFF
         iv = self._iv.to_bytes(8, "big")
         header = self._spi + struct.pack("!I", self._sequence)
+        # RFC 4303, 2.4: the payload and two trailer bytes are padded to four with 1, 2, 3.
         padding = -(len(packet) + 2) & 3
         trailer = bytes(range(1, padding + 1)) + bytes((padding, _IN_IP))
         cipher = self._cipher
@@ -231,7 +233,7 @@ def tunnel_address_requests(index: int, own: IPv4Address) -> list[Message]:
     return [
         rtnetlink.add_address(index, f"{tunnel_address(own)}/{SEALED.prefixlen}"),
         # Without the device, they must be unreachable and never routed to the underlay.
-        rtnetlink.add_route(str(SEALED), metric=4096, route_type=7),
+        rtnetlink.add_route(str(SEALED), metric=4096, route_type=7),  # RTN_UNREACHABLE
     ]
 
 
@@ -240,6 +242,7 @@ def drop_unencrypted(numbers: Iterable[int]) -> None:
     vnis = sorted(numbers)
     messages: list[Message] = [nft.add_table(*TABLE), nft.delete_table(*TABLE)]
     if vnis:
+        # The VXLAN header holds the VNI in the top three bytes of its second word (RFC 7348).
         elements = [nft.Element((number << 8).to_bytes(4, "big")) for number in vnis]
         messages += [
             nft.add_table(*TABLE),
@@ -333,16 +336,21 @@ class _EspTunnel:
                 packet = os.read(self._device, 65535)
             except BlockingIOError:
                 return
+            # Bytes 12 to 15 of an IPv4 header are the source, 16 to 19 the destination (RFC 791).
             target, vni = packet[16:20], packet[_VNI_AT]
             association = self._outbound.get((target, vni))
             if association is None or association.is_exhausted:
                 association = self._association(target, vni)
                 if association is None:
                     continue
-            node = self._local_address[:2] + target[2:]
+            node = self._node_behind(target)
             # Drop the packet if the queue is full or there is no route.
             with contextlib.suppress(OSError):
                 self._wire.sendto(association.seal(packet), (socket.inet_ntoa(node), 0))
+
+    def _node_behind(self, tunnel: bytes) -> bytes:
+        """Invert `tunnel_address`. All nodes are in one /16, so this node supplies the prefix."""
+        return self._local_address[:2] + tunnel[2:]
 
     def _association(self, target: bytes, vni: bytes) -> Outbound | None:
         epochs = self._keys.get(int.from_bytes(vni, "big"))
@@ -350,9 +358,7 @@ class _EspTunnel:
             return None
         # The middle of the three epochs is current; the others allow for clock skew.
         epoch = sorted(epochs)[len(epochs) // 2]
-        association = Outbound(
-            epochs[epoch], epoch, self._local_address, self._local_address[:2] + target[2:]
-        )
+        association = Outbound(epochs[epoch], epoch, self._local_address, self._node_behind(target))
         self._outbound[target, vni] = association
         return association
 
@@ -362,7 +368,7 @@ class _EspTunnel:
                 packet = self._wire.recv(65535)
             except BlockingIOError:
                 return
-            size = (packet[0] & 15) * 4
+            size = (packet[0] & 15) * 4  # a raw socket includes the IP header; IHL counts words
             plain = self._inbound.open(packet[12:16], packet[size:])
             if plain is not None:
                 with contextlib.suppress(OSError):
