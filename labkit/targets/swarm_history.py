@@ -7,7 +7,7 @@ import time
 from labkit.base.types import JsonDict
 from labkit.client import Client
 from labkit.cluster.swarm.specs import mode_of
-from labkit.daemon.swarm.manager.history import template_image, template_version
+from labkit.cluster.swarm.task_templates import template_image, template_version
 from labkit.kubeapi.timestamps import seconds_of
 from labkit.targets.source import Query
 

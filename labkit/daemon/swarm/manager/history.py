@@ -6,15 +6,13 @@ before it was opened.
 
 from __future__ import annotations
 
-import json
-import zlib
 from typing import Any
 
-from labkit.base.types import Json
 from labkit.cluster.store.interface import Stored
 from labkit.cluster.store.keyspace import Keyspace
 from labkit.cluster.swarm.objects import EMPTY, Claim, Node, Record, Service, Task, decode
 from labkit.cluster.swarm.specs import mode_of
+from labkit.cluster.swarm.task_templates import template_image, template_version
 
 __all__ = ["history", "row_of", "template_image", "template_version"]
 
@@ -53,17 +51,6 @@ def row_of(record: Record) -> dict[str, Any]:
     assert not isinstance(record, Claim)
     row: dict[str, Any] = _ROWS[type(record)](record)
     return {**row, "at": round(record.updated_at, 3)}
-
-
-def template_image(template: Json) -> str:
-    """Return the short name of a task template's image."""
-    image = str((template.get("ContainerSpec") or EMPTY).get("Image") or "")
-    return image.partition("@")[0].removeprefix("docker.io/library/").removeprefix("docker.io/")
-
-
-def template_version(template: Json) -> int:
-    """Return a checksum that distinguishes the versions of a task template."""
-    return zlib.crc32(json.dumps(template, sort_keys=True).encode())
 
 
 def _node(node: Node) -> dict[str, Any]:
