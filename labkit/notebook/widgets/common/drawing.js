@@ -62,7 +62,7 @@ function render({ model, el }) {
   }
 
   function unfold() {
-    const detail = (model.get("state").details || {})[selected];
+    const detail = model.get("state").details?.[selected];
     const key = JSON.stringify(detail) || "";
     if (more.dataset.key === key) return;
     more.dataset.key = key;
@@ -127,8 +127,8 @@ function render({ model, el }) {
   }
 
   const unthemed = onTheme(() => { last = ""; draw(); });
-  const escape = (event) => { if (event.key === "Escape" && selected) leave(); };
-  root.addEventListener("keydown", escape);
+  const leaveOnEscape = (event) => { if (event.key === "Escape" && selected) leave(); };
+  root.addEventListener("keydown", leaveOnEscape);
   const sizes = new ResizeObserver(() => draw());
   sizes.observe(el);
   model.on("change:state", draw);

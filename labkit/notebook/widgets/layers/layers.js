@@ -118,7 +118,7 @@ function render({ model, el }) {
         layer.more ? h("li", {}, h("span"), h("span", { style: { "text-align": "left" } }, `and ${layer.more} more`)) : null));
   }
 
-  function layerOf(state, layer, lit) {
+  function layerOf(layer, lit) {
     const open = selected === layer.number;
     return [h("button", {
       class: `lky-layer${layer.kind === "writable" ? " own" : layer.kind === "init" ? " init" : ""}${lit && layer.kind === "writable" ? " lit" : ""}`, type: "button", style: colourStyle(layer), "data-key": `layer${layer.number}`,
@@ -208,7 +208,7 @@ function render({ model, el }) {
     const tree = h("div", { class: "lky-tree", role: "tree", tabindex: "0", "data-key": "tree", "aria-label": "files and the layer each comes from", "aria-activedescendant": at ? `${id}${at}` : null, onkeydown: move }, state.rows.map(rowOf));
     more.replaceChildren(
       h("div", { class: "lky-cols" },
-        h("div", { class: "lky-col" }, h("h2", {}, "Layers, from the top down"), state.layers.flatMap((layer) => layerOf(state, layer, litUntil.size > 0)).filter(Boolean),
+        h("div", { class: "lky-col" }, h("h2", {}, "Layers, from the top down"), state.layers.flatMap((layer) => layerOf(layer, litUntil.size > 0)).filter(Boolean),
           state.metadata.length ? h("p", { class: "lky-meta" }, `Steps without a layer: ${state.metadata.join(" · ")}`) : null),
         h("div", { class: "lky-col" }, h("h2", {}, "Files, and the layer each comes from"), tree, h("div", { class: "lky-say" }, sentence(state)))),
       ...(state.other ? [comparison(state.other)] : []));

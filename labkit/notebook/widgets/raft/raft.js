@@ -301,7 +301,7 @@ function render({ model, el }) {
   });
 
   function draw(fullRedraw) {
-    if (!trace || !trace.events.length) return;
+    if (!trace?.events.length) return;
     const where = places(), radius = where.size <= 5 ? 36 : where.size <= 7 ? 31 : 27, now = performance.now();
     drawCuts(where);
     drawFlights(where);
@@ -328,7 +328,7 @@ function render({ model, el }) {
   }
 
   function loadTrace(piece) {
-    const same = trace && trace.meta.swarm && trace.meta.swarm === piece.meta.swarm;
+    const same = trace?.meta.swarm && trace.meta.swarm === piece.meta.swarm;
     if (!same) {
       nodeGroups.clear();
       ring.querySelector(".nodes").replaceChildren();
