@@ -1,4 +1,4 @@
-"""labkit: a Jupyter teaching lab for containers in which nothing is faked.
+"""labkit: a Jupyter teaching lab with real containers.
 
 Importing this package is cheap on purpose; everything heavier is loaded on first use.
 """

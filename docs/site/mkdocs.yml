@@ -1,6 +1,6 @@
 # build.py collects the pages in build/site-source, and adds the chapters to `nav`.
 site_name: labkit
-site_description: A Jupyter teaching lab for containers in which nothing is faked
+site_description: A Jupyter teaching lab with real containers
 docs_dir: ../../build/site-source
 site_dir: ../../build/site
 use_directory_urls: false

@@ -30,8 +30,9 @@ identify it as one.
 
 ## Stand-ins
 
-- Programs, directories, accounts, variables, the entry point and ports match the official image, so
-  Dockerfiles work unchanged.
+- Directories, accounts, variables, the entry point and ports follow the official image, so most
+  Dockerfiles work unchanged. The programs differ: the table names those that are missing, and a
+  stand-in can have more (alpine's has `httpd`).
 - The software version is that of this machine's packages, whatever the tag. Tags that contain
   `alpine` have Alpine's layout, `apk` and accounts.
 - In images without `slim` in their tag, compilers, git and wget come from this machine or from apt.

@@ -22,8 +22,8 @@ _NAMES = (
     "kicbase/echo-server:1.0 nicolaka/netshoot:latest "
     "registry.k8s.io/e2e-test-images/jessie-dnsutils:1.3"
 )
-_BUILT = ("whoami", "vote", "result", "worker", "visualizer")
-"""Small applications that the chapters build, which are never pulled."""
+_BUILT = ("vote",)
+"""The capstone's application, which is built and never pulled."""
 
 
 @dataclass(frozen=True, slots=True)

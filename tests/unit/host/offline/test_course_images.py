@@ -41,7 +41,7 @@ def test_every_image_of_the_course_is_something_or_refused_with_a_sentence() -> 
         assert image.kind in ("stand-in", "built", "refused")
         assert image.what
     names = {image.name.partition(":")[0] for image in course_images()}
-    assert {"java", "maven", "microsoft/dotnet", "visualizer", "nextcloud"} <= names
+    assert {"java", "maven", "microsoft/dotnet", "nextcloud"} <= names
     assert "nginx:1.25" in default_bundle_images()
     assert "mongo:3.7" not in default_bundle_images()
 
