@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 import shutil
+import signal
+import threading
+import time
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
@@ -13,6 +16,7 @@ from labkit.base.errors import Forbidden
 from labkit.base.polling import wait_until
 from labkit.client import LabClient, ownership
 from labkit.client.ownership import helm
+from labkit.client.ownership.lab_guard import LabGuard
 from labkit.notebook.common.cell_rerun import begin_step
 from tests.notebooks.decoys import succeed as learner
 from tests.notebooks.decoys import terminal as run
@@ -163,6 +167,9 @@ def test_a_swarm_goes_only_if_it_holds_nothing_of_the_learners() -> None:
         "docker on manager-1 service create --name web --mount src=data,dst=/a "
         "--mode global --stop-grace-period 0s busybox sleep 1d"
     )
+    chapter("docker on manager-1 build -t shared -", "FROM busybox\nENV A=5\n", step="build")
+    ownership.remove(CHAPTER, "build")
+    assert "shared" not in learner("docker on manager-1 images")
     chapter("docker on manager-1 build -t shared -", "FROM busybox\nENV A=6\n")
     learner("docker on manager-1 secret create mine -", "text")
     assert_refused("docker on manager-1 secret rm mine")
@@ -183,6 +190,24 @@ def test_a_swarm_goes_only_if_it_holds_nothing_of_the_learners() -> None:
     assert ownership.conflicts(CHAPTER, {"swarm": True}) == {"the swarm": None}
     ownership.remove("chapter:12")
     lab_api("DELETE", "/v1/swarm")
+
+
+def test_nodes_whose_creation_was_interrupted_are_the_chapters(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    create = LabGuard._create
+
+    def interrupt_and_create(*args):
+        time.sleep(0.2)  # the caller is waiting by then
+        signal.pthread_kill(threading.main_thread().ident, signal.SIGINT)
+        return create(*args)
+
+    monkeypatch.setattr(LabGuard, "_create", interrupt_and_create)
+    with pytest.raises(KeyboardInterrupt):
+        lab_api("POST", "/v1/swarm", {"managers": 1, "workers": 0, "clock": "fast"}, CHAPTER)
+    assert ownership.conflicts("chapter:08", {"swarm": True}) == {"the swarm": CHAPTER}
+    remove_cleanly()
+    assert lab_api("GET", "/v1/inventory")["nodes"] == {}
 
 
 def test_a_swarm_that_was_formed_by_hand_is_removed_with_its_nodes() -> None:
@@ -223,6 +248,7 @@ def test_a_cluster_and_a_namespace_go_only_if_they_hold_nothing_of_the_learners(
     chapter("kubectl create deployment web --image busybox -- sleep 1d")
     chapter("kubectl apply --server-side -f -", STATEFUL_SET)
     assert wait_until(lambda: learner("kubectl get pods,pv -o name").count("/") == 3, 60)
+    assert ownership.conflicts(CHAPTER, {"objects": ["persistentvolumeclaims/data-db-0"]}) == {}
     chapter("kubectl label pods -l app=web --overwrite app=released")
     learner("kubectl create configmap mine -n shop")
     assert_refused("kubectl delete configmap mine -n shop")

@@ -71,8 +71,11 @@ class ImageRecorder:
             short_id = image["Id"].removeprefix("sha256:")[:12]
             if image["Id"] not in known and (image["Id"] in tagged or short_id in self._named):
                 added.append(guard.entry("image", image["Id"], short_id, **detail))
-        if engine.id == "lab":  # they outlive the node that built them
-            added = [entry._replace(place="default") for entry in added]
+        if engine.id == "lab":  # other nodes copy them, so they outlive the node that built them
+            added = [
+                entry._replace(place="default", detail={**entry.detail, "on_any_node": True})
+                for entry in added
+            ]
         record.add(*added, *self._failed_steps())
         if taken:
             raise guard.refusal(f"image {taken[0]}")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import closing, suppress
 from typing import Any
 
@@ -15,10 +15,16 @@ from labkit.client.ownership.guard import Guard
 from labkit.client.ownership.lab_objects import Lab
 from labkit.client.streams import Response
 
-__all__ = ["LabGuard"]
+__all__ = ["LabGuard", "finish_creations"]
 
 _GUARDED = re.compile(r"/v1/(boxes(/[^/]+)?|nodes(/.+)?|swarm(/clock)?|kube(/stop)?|chaos)")
 _CREATE = ("/v1/nodes", "/v1/swarm", "/v1/kube")
+_creations: set[Future[Response]] = set()
+
+
+def finish_creations() -> None:
+    """Wait until what interrupted requests are still creating has been recorded."""
+    wait(_creations.copy())
 
 
 class LabGuard(Guard):
@@ -43,7 +49,10 @@ class LabGuard(Guard):
         # The lab finishes creating even if the cell is interrupted, so the record must too.
         executor = ThreadPoolExecutor(1)
         try:
-            return executor.submit(self._create, path, send).result()
+            creation = executor.submit(self._create, path, send)
+            _creations.add(creation)
+            creation.add_done_callback(_creations.discard)
+            return creation.result()
         finally:
             executor.shutdown(wait=False)
 

@@ -13,6 +13,7 @@ from labkit.client.engine_api import EngineApi
 from labkit.client.ownership import record
 from labkit.client.ownership.engine_guard import full_tag
 from labkit.client.ownership.engine_objects import Engine, labels_of
+from labkit.client.ownership.lab_guard import finish_creations
 from labkit.client.ownership.lab_objects import Lab
 from labkit.client.ownership.record import Entry
 from labkit.client.spawn import ensure_daemon
@@ -43,6 +44,7 @@ def conflicts(owner: str, names: Mapping[str, Any]) -> dict[str, str | None]:
     """
     for kind in names.keys() - _KINDS:
         raise InvalidParameter(f"unknown kind of name: {kind}", hint=f"one of: {', '.join(_KINDS)}")
+    finish_creations()
     by_owner: dict[str, list[Entry]] = {}
     for entry in record.course_entries(owner):
         by_owner.setdefault(entry.owner, []).append(entry)
@@ -120,4 +122,4 @@ def _in_cluster(names: Mapping[str, Any]) -> Candidates:
                     if value := cluster.read(
                         cluster.path(version, resource["kind"], "default", name)
                     ):
-                        yield title(value), _has_id(value["metadata"]["uid"])
+                        yield title(value), partial(cluster.owns, value=value)

@@ -20,6 +20,7 @@ from labkit.client.ownership.engine_objects import (
     identity,
     labels_of,
 )
+from labkit.client.ownership.lab_guard import finish_creations
 from labkit.client.ownership.lab_objects import Lab, foreign_swarm_objects, node_engine
 from labkit.client.ownership.record import Entry
 from labkit.client.spawn import ensure_daemon
@@ -197,6 +198,7 @@ def remove(
     directory when a step is removed. With `restoring`, the work directory is kept, and the cluster
     if the owner has changed neither its nodes nor its system objects.
     """
+    finish_creations()
     files.record_written(keep_watching=True)
     recorded = [*record.entries(owner), *also]
     recorded += _unfinished_swarms(recorded)
@@ -271,8 +273,8 @@ class _Remover:
         self.remaining += [e for e in self._of_kind("file") if files.stamp(e.name) == e.id]
 
     def _of_kind(self, kind: str) -> list[Entry]:
-        """Return the chosen entries of a kind. A service's volume is wherever a task has run."""
-        nodes = ("default", *self._targets.inventory["running"])
+        """Return the chosen entries of a kind. Images and a service's volume are on any node."""
+        nodes = (*self._targets.inventory["running"], "default")  # borrowers before the lender
         return [
             entry._replace(place=place)
             for entry in reversed(self._chosen)
