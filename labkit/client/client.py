@@ -110,8 +110,8 @@ class Client(EngineApi):
         return stream
 
     def _note(self, method: str, path: str, query: _Query, body: Any) -> None:
-        if method not in _READS and self.address.startswith("unix://") and current() is None:
-            note_engine_request(method, path, query, body)
+        if method not in _READS and current() is None:
+            note_engine_request(self.address, method, path, query, body)
 
     def _guarded(
         self,

@@ -38,7 +38,7 @@ _REDACTED = (
     r"(?i)(--from-literal[= ]'?[^=\s]+=|--(?:[\w-]*password|token)[= ]"
     r"|\w*(?:password|secret|token)\w*=)(?:(?<=['=])[^']*(?=')|\S+)"
 )
-_command: list[Callable[[], str]] = []
+_command: list[Callable[[], str | None]] = []
 
 
 def owner_of(exercise: str) -> str:
@@ -56,10 +56,13 @@ def open_exercise(exercise: str) -> None:
         _marker().write_text(owner_of(exercise), encoding="utf-8")
 
 
-def set_command(command: Sequence[str] | Callable[[], str]) -> None:
-    """Name what this process runs: a magic's arguments, or a function that returns its line."""
+def set_command(command: Sequence[str] | Callable[[], str | None]) -> None:
+    """Name what this process runs: a magic's arguments, or a function that returns its line.
 
-    def line() -> str:
+    While the function returns None, requests are not recorded.
+    """
+
+    def line() -> str | None:
         from shlex import join
 
         if callable(command):
@@ -70,26 +73,28 @@ def set_command(command: Sequence[str] | Callable[[], str]) -> None:
     _command[:] = [line]
 
 
-def note_engine_request(method: str, path: str, query: Mapping[str, Any] | None, body: Any) -> None:
+def note_engine_request(
+    address: str, method: str, path: str, query: Mapping[str, Any] | None, body: Any
+) -> None:
     """Record a request that the lab's engine or the lab itself has accepted."""
-    if not (run := _current_run()):
+    if not (run := _current_run()) or not address.startswith(f"unix://{_marker().parent}/"):
         return
     query, body = query or {}, body if isinstance(body, Mapping) else {}
     is_start = path == "/v1/kube" and method == "POST" and not body.get("nodes")
     is_base_image = not re.match(r"$|localhost|127\.", str(query.get("fromImage", "")))
     if re.fullmatch(_HARMLESS, path) or is_start or is_base_image:
         return
+    is_typed = bool(body.get("Tty") and body.get("AttachStdin"))
     match = re.match(r"/(?:container|network|volume|service|secret|config|node)s/([^/]+)", path)
     name = query.get("name") or body.get("Name") or ""
     target = match[1] if match else ""
     if target == "create":
-        if not name:
+        if not (name or is_typed):
             return  # the request that starts it names it
         target = str(name)
     elif path == "/build" and query.get("t"):
         tag = query["t"] if isinstance(query["t"], str) else query["t"][0]
         target = tag if ":" in tag else f"{tag}:latest"
-    is_typed = bool(body.get("Tty") and body.get("AttachStdin"))
     _note(run, method, path, target, _command_line(), name=str(name), is_interactive=is_typed)
 
 
@@ -136,7 +141,7 @@ def _current_run() -> tuple[str, str] | None:
     return (owner, "") if owner else None
 
 
-def _command_line() -> str:
+def _command_line() -> str | None:
     if _command:
         return _command[0]()
     from shlex import join
@@ -146,10 +151,12 @@ def _command_line() -> str:
 
 
 def _note(
-    run: tuple[str, str], method: str, path: str, target: str, command: str, **detail: Any
+    run: tuple[str, str], method: str, path: str, target: str, command: str | None, **detail: Any
 ) -> None:
     from labkit.client.ownership import record
 
+    if command is None:
+        return
     if not run[1]:  # a cell's text is in the notebook anyway
         command = re.sub(_REDACTED, r"\1…", command)
     detail |= {"command": command, "request": f"{method} {path}"}

@@ -51,7 +51,7 @@ class ExerciseHistory:
     def install(self) -> None:
         """Register the hooks, and begin with the cell that loads labkit."""
         record.forget(self._owner, record.entries(self._owner)[:-_MAX_ENTRIES])
-        history.set_command(lambda: f"%{line}" if (line := running_magic()) else "")
+        history.set_command(self._command)
         self._shell.events.register("pre_run_cell", self._before_cell)
         self._shell.events.register("post_run_cell", self._after_cell)
         self._begin(
@@ -83,6 +83,12 @@ class ExerciseHistory:
         unsaved = find_unsaved(entries, saved, live)
         sources = [*current_cells(entries, saved).values(), *(work.code for work in unsaved)]
         return unsaved, self._pasted("\n".join(sources))
+
+    def _command(self) -> str | None:
+        """Return the running magic, or None between cells, where only cells' own threads act."""
+        if not self._run:
+            return None
+        return f"%{line}" if (line := running_magic()) else ""
 
     def _request(self, part: str) -> dict[str, Any]:
         return dict((getattr(self._shell, "parent_header", None) or {}).get(part) or {})

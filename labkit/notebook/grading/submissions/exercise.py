@@ -242,6 +242,11 @@ class Exercise:
     def provides(self, path: str) -> bool:
         """Return whether a relative path is the exercise's, which no student may replace."""
         target = self.folder / path
+        # A given link is copied as a link, and a file copied over it would be written elsewhere.
+        top = self.folder / path.partition("/")[0]
+        linkable = [p for p in (target, *target.parents) if top in p.parents or p == target]
+        if any(map(os.path.islink, linkable)):
+            return True
         if os.path.isfile(target) and self.is_editable(path):
             return False
         return (

@@ -91,3 +91,25 @@ def test_marks_equal_a_local_runs_although_a_worker_dies(
     assert remote == local
     assert (remote["spy"][0], remote["s2"]) == ("forbidden", ("ok", "5"))
     assert len(list((tmp_path / "remote" / "notebooks").glob("*.ipynb"))) == 17
+
+
+def test_the_grader_says_that_the_last_worker_is_gone(
+    exercise: Path, tmp_path: Path, start: Start
+) -> None:
+    for number in range(8):
+        hand_in(
+            tmp_path / "in", f"s{number}", tiny.as_bytes(tiny.RIGHT, "import time; time.sleep(2)")
+        )
+    info = tmp_path / "scheduler.json"
+    arguments = [*LOOPBACK, "--scheduler-file", info]
+    scheduler = start("dask", "scheduler", "--port", 0, *arguments, stderr=subprocess.PIPE)
+    arguments += ["--no-nanny", "--nthreads", 1, "--local-directory", tmp_path]
+    worker = start("dask", "worker", *arguments)
+    wait_for_line(scheduler, "Starting worker compute stream")
+    options = ["--submissions", tmp_path / "in", "--out", tmp_path / "out"]
+    options += ["--scheduler", json.loads(info.read_text())["address"]]
+    grade = start("labkit.cli", "grade", exercise, *options, stderr=subprocess.PIPE)
+    wait_for_line(grade, "1 of 8 graded")
+    worker.kill()
+    assert "the last worker of the Dask scheduler" in grade.communicate()[1]
+    assert grade.returncode == 2

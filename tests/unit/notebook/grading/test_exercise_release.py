@@ -163,3 +163,16 @@ def test_canvas_takes_the_seeds_as_a_column_of_its_gradebook(folder):
     seeds = {row["student"]: row["seed"] for row in rows(Path("release/21-ticket/seeds.csv"))}
     first = rows(Path("release/21-ticket/canvas-seeds.csv"))[0]
     assert (first["ID"], first["21-ticket seed"]) == ("1", seeds["quillada_1"])
+
+
+def test_no_file_of_a_student_is_copied_over_a_given_link(folder, tmp_path):
+    (folder / "exercise.toml").write_text('editable = ["*"]')
+    (folder / "app").mkdir()
+    (folder / "app/data").symlink_to(tmp_path)
+    (folder / "page").symlink_to(folder.resolve() / "exercise.toml")
+    exercise = Exercise.load(folder)
+    assert [exercise.provides(p) for p in ("app/data/new", "page", "app/new")] == [
+        True,
+        True,
+        False,
+    ]
