@@ -23,6 +23,7 @@ table { border-collapse: collapse; width: 100%; margin: 0.5rem 0; }
 th, td { text-align: left; vertical-align: top; padding: 0.25rem 0.8rem 0.25rem 0; }
 tr { border-bottom: 1px solid var(--line); }
 td, h3, li { overflow-wrap: anywhere; }
+#several td:nth-child(2) { white-space: nowrap; }
 td:first-child { min-width: 9rem; }
 code, pre { font: 0.85rem/1.45 ui-monospace, monospace; white-space: pre-wrap; }
 pre { background: var(--shade); padding: 0.5rem 0.7rem; margin: 0.4rem 0; overflow-wrap: anywhere; }

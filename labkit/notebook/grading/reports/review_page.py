@@ -52,7 +52,7 @@ def render_review(
             f"<p>{len(grades)} students · {len(cases)} to review · "
             f'<a href="#similar">{len(pairs)} similar</a> · '
             f'<a href="#absent">{len(absent)} handed in nothing</a> · '
-            f'<a href="#decided">{len(decided)} set by hand</a></p>'
+            f'<a href="#decided">{len(decided)} set by hand or policy</a></p>'
         ),
         "<h2>To review</h2>",
     ]
@@ -83,7 +83,7 @@ def render_review(
     parts += [
         '<h2 id="absent">Handed in nothing</h2>',
         f"<p>{', '.join(text(row.student) for row in absent) or 'Nobody on a roster.'}</p>",
-        '<h2 id="decided">Set by hand</h2>',
+        '<h2 id="decided">Set by hand or by the policy</h2>',
         table(
             ("Student", "Points", "Reason", "Comment"),
             [
