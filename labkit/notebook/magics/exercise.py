@@ -29,7 +29,7 @@ def run_check(notebook: Notebook, text: str, *, keep: bool) -> Any:
         args = notebook.parse(text).words
         names = [arg for arg in args if arg != "--add"]
         _start_lab_if_selected(notebook)
-        reports.append(_with_history(notebook, instant.check(names[0] if names else None)))
+        reports.append(_with_history(instant.check(names[0] if names else None)))
         if "--add" in args and not os.environ.get("LABKIT_GRADING"):
             _add_missing_cell(notebook, reports[0], surface)
         return 0
@@ -40,9 +40,11 @@ def run_check(notebook: Notebook, text: str, *, keep: bool) -> Any:
     return _deliver(reports, keep=keep)
 
 
-def _with_history(notebook: Notebook, report: Any) -> Any:
+def _with_history(report: Any) -> Any:
     """Return a report with the work that the grader will not see, and the pasted IDs."""
-    extension = getattr(notebook.shell, "_labkit_notebook", None)
+    from IPython.core.getipython import get_ipython
+
+    extension = getattr(get_ipython(), "_labkit_notebook", None)
     history = extension[0].exercise_setup.history if extension else None
     if history is None or history.exercise != report.exercise or report.target:
         return report
