@@ -24,6 +24,7 @@ __all__ = [
     "dashboard",
     "delete",
     "docker_env",
+    "gateway",
     "ip",
     "load",
     "run",
@@ -99,6 +100,13 @@ TABLE = Tree(
             "",
             "Start the web dashboard and show how to sign in",
             "kube:dashboard",
+            operands=(0, 0),
+        ),
+        Command(
+            "gateway",
+            "",
+            "Enable the Gateway API, with the GatewayClass nginx",
+            "kube:gateway",
             operands=(0, 0),
         ),
         Command(
@@ -202,6 +210,15 @@ def dashboard(call: Call) -> None:
 
     call.surface.out(f"{start(call.client)}\n")
     call.surface.out(f"Sign in with a token:  kubectl -n {NAME} create token admin-user\n")
+
+
+def gateway(call: Call) -> None:
+    """Run `kube gateway`: install the Gateway API's definitions and a GatewayClass."""
+    from labkit.commands.lab.gateway import GATEWAY_CLASS, enable
+
+    if foreign := enable(_running(call.client)["kubeconfig"]):
+        call.surface.out(f"Kept the definitions that were installed: {', '.join(foreign)}\n")
+    call.surface.out(f"The Gateway API is enabled. Use gatewayClassName: {GATEWAY_CLASS}\n")
 
 
 def stop(call: Call) -> None:

@@ -14,7 +14,7 @@ __all__ = ["main", "translate"]
 _SAME_IN_KUBE = ("dashboard", "delete", "docker-env", "ip", "service", "status", "stop")
 _INSTEAD = {
     "minikube addons": "the ingress controller, metrics and storage need no add-on; "
-    "labkit kube dashboard starts the dashboard",
+    "labkit kube dashboard starts the dashboard, and labkit kube gateway enables the Gateway API",
     "minikube node": "labkit kube start --nodes COUNT",
     "minikube ssh": "minikube ssh COMMAND; for a shell, "
     "kubectl debug node/kube-1 -it --image busybox",

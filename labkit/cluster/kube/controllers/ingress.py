@@ -1,4 +1,4 @@
-"""The Ingress controller, like ingress-nginx. It starts nginx when the first Ingress appears."""
+"""The controller for Ingresses and Gateways. It starts nginx when the first of them appears."""
 
 from __future__ import annotations
 
@@ -14,6 +14,12 @@ from labkit.cluster.control.view import IndexOf, kind_of
 from labkit.cluster.kube.apiserver.resources import Catalog
 from labkit.cluster.kube.apiserver.schema.objects import with_defaults
 from labkit.cluster.kube.controllers.load_balancer import load_balancer_ip
+from labkit.cluster.kube.gateway.attachment import Server, attach_routes
+from labkit.cluster.kube.gateway.listeners import gateways_of
+from labkit.cluster.kube.gateway.nginx import gateway_files
+from labkit.cluster.kube.gateway.service import service_writes
+from labkit.cluster.kube.gateway.status import status_writes
+from labkit.cluster.kube.ingress.certificates import key_pair
 from labkit.cluster.kube.ingress.manifests import (
     ADDON,
     DEPLOYMENT,
@@ -32,6 +38,7 @@ from labkit.cluster.kube.ingress.routes import (
 )
 from labkit.cluster.kube.service_pods import slices_of
 from labkit.kubeapi.endpoint_slices import SLICES
+from labkit.kubeapi.gateway_api import GATEWAY_CLASSES, GATEWAY_RESOURCES, GATEWAYS
 
 __all__ = ["IngressController"]
 
@@ -41,7 +48,11 @@ _WATCHED_RESOURCES = (_KIND, "services", SLICES, "secrets", "namespaces", "deplo
 
 
 class IngressController:
-    """The controller that builds one nginx configuration from all Ingresses."""
+    """The controller that builds one nginx configuration from all Ingresses and Gateways.
+
+    The key "" stands for that configuration and for every status. Each Gateway's own key stands for
+    its Service, so that a namespace that refuses one does not hold up the rest.
+    """
 
     indexes: ClassVar[Mapping[str, Mapping[str, IndexOf]]] = {}
 
@@ -50,17 +61,29 @@ class IngressController:
         self._fallback = certificate, key
 
     def keys(self, view: View, update: Update) -> Iterable[str]:
-        """Return the single key for any change to a watched resource, once an Ingress exists."""
         kind = kind_of(update.key)
-        return ("",) if kind in _WATCHED_RESOURCES and (kind == _KIND or view.count(_KIND)) else ()
+        if kind not in (_KIND, *GATEWAY_RESOURCES) and not (
+            kind in _WATCHED_RESOURCES and (view.count(_KIND) or view.count(GATEWAYS))
+        ):
+            return ()
+        affects_services = kind in (GATEWAY_CLASSES, GATEWAYS, "services", SLICES)
+        return ("", *(obj.key for obj in view.every(GATEWAYS) if affects_services))
 
     def reconcile(self, view: View, key: str, now: float) -> Outcome:
-        """Write the nginx configuration, deploy nginx and publish its address in each Ingress's
-        status.
-        """
-        del now
+        """Write nginx's configuration and the statuses, or the Service of one Gateway."""
+        if key:
+            obj = view.get(key)
+            gateway = next((item for item in gateways_of(view) if item.obj.key == key), None)
+            return Outcome(service_writes(view, obj, gateway) if obj is not None else ())
+        attachments = attach_routes(view)
+        servers = [server for _, own in attachments.gateways for server in own if server.is_served]
+        outcome = self._sync_nginx(view, servers)
+        return outcome._replace(writes=[*outcome.writes, *status_writes(view, attachments, now)])
+
+    def _sync_nginx(self, view: View, servers: list[Server]) -> Outcome:
+        """Configure and deploy nginx, and publish its address in each Ingress's status."""
         ingresses = [obj for obj in view.every(_KIND) if is_managed_ingress(obj.value)]
-        if key or (not ingresses and view.get(SECRET) is None):
+        if not ingresses and not servers and view.get(SECRET) is None:
             return Outcome()
         namespace = view.value(f"namespaces/{NAMESPACE}")
         if namespace is not None and namespace["metadata"].get("deletionTimestamp"):
@@ -71,7 +94,7 @@ class IngressController:
             return Outcome(missing[:1])  # create the namespace first
         hosts = hosts_of((obj.value for obj in ingresses), view.value, partial(slices_of, view))
         missing += _upgrade_deployment(view.get(DEPLOYMENT))
-        files, warnings = self._files(view, hosts)
+        files, warnings = self._files(view, hosts, servers)
         data = {name: base64.b64encode(text.encode()).decode() for name, text in files.items()}
         writes, events = [], []
         secret = view.get(SECRET)
@@ -88,7 +111,9 @@ class IngressController:
                 events.append(Event(ingress.key, "Sync", "Scheduled for sync"))
         return Outcome([*writes, *missing], None, events)
 
-    def _files(self, view: View, hosts: list[IngressHost]) -> tuple[dict[str, str], list[Event]]:
+    def _files(
+        self, view: View, hosts: list[IngressHost], servers: list[Server]
+    ) -> tuple[dict[str, str], list[Event]]:
         """Return nginx's files, and warnings about certificates that the default one replaces."""
         warnings = []
         files = {"default.crt": self._fallback[0], "default.key": self._fallback[1]}
@@ -97,7 +122,7 @@ class IngressController:
             secret_data = (view.value(host.secret) or {}).get("data") or {} if host.secret else {}
             if secret_data.get("tls.crt") and secret_data.get("tls.key"):
                 try:
-                    pair = _key_pair(secret_data["tls.crt"], secret_data["tls.key"])
+                    pair = key_pair(secret_data["tls.crt"], secret_data["tls.key"])
                 except ValueError as error:
                     message = f"Using the default certificate: {host.secret}: {error}"
                     keys = sorted({host.secret, *(route.ingress for route in host.routes)})
@@ -106,28 +131,13 @@ class IngressController:
                 hosts_with_certificate.append(host.name)
                 files[f"{number}.crt"], files[f"{number}.key"] = pair
         files.update(filter(None, (target.options.password_file for target in backends_of(hosts))))
-        files["nginx.conf"] = configuration(hosts, hosts_with_certificate)
+        gateways, certificates = gateway_files(servers)
+        files |= {
+            **certificates,
+            "nginx.conf": configuration(hosts, hosts_with_certificate, gateways),
+        }
         contents = "".join(f"{name}\n{text}" for name, text in sorted(files.items()))
         return {**files, "version": hashlib.sha256(contents.encode()).hexdigest() + "\n"}, warnings
-
-
-def _key_pair(certificate_data: str, key_data: str) -> tuple[str, str]:
-    """Decode a TLS Secret to PEM. Raises ValueError if it would keep nginx from loading."""
-    from cryptography import x509
-    from cryptography.exceptions import UnsupportedAlgorithm
-    from cryptography.hazmat.primitives.serialization import load_pem_private_key
-
-    try:
-        certificate, key = base64.b64decode(certificate_data), base64.b64decode(key_data)
-        public_key = x509.load_pem_x509_certificates(certificate)[0].public_key()
-        # The full RSA check takes tens of milliseconds, and this key is never used here.
-        private_key = load_pem_private_key(key, None, unsafe_skip_rsa_key_validation=True)
-        pair = certificate.decode(), key.decode()
-    except (ValueError, TypeError, UnsupportedAlgorithm):
-        raise ValueError("tls.crt and tls.key must hold a certificate and its key as PEM") from None
-    if private_key.public_key() != public_key:
-        raise ValueError("the private key does not match the certificate")
-    return pair
 
 
 def _upgrade_deployment(current: Object | None) -> list[Write]:

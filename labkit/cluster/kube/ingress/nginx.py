@@ -15,11 +15,21 @@ from labkit.cluster.kube.ingress.routes import (
     backends_of,
 )
 
-__all__ = ["CONFIG_DIR", "STATUS_PORT", "configuration"]
+__all__ = ["CONFIG_DIR", "PROXY_HEADERS", "STATUS_PORT", "configuration", "upstream_block"]
 
 CONFIG_DIR = "/etc/ingress"
 """The directory of the configuration files in the pod."""
 STATUS_PORT = 10254
+PROXY_HEADERS = {
+    "Host": "$http_host",
+    "Upgrade": "$http_upgrade",
+    "Connection": "$connection_upgrade",
+    "X-Request-ID": "$request_id",
+    "X-Real-IP": "$remote_addr",
+    "X-Forwarded-For": "$remote_addr",
+    "X-Forwarded-Host": "$http_host",
+    "X-Forwarded-Proto": "$scheme",
+}
 
 _HEAD = """\
 user nginx;
@@ -35,21 +45,13 @@ http {
         '$upstream_status $request_id';
     access_log /var/log/nginx/access.log upstreaminfo;
     server_tokens off;
-    server_names_hash_bucket_size 256;
+    server_names_hash_bucket_size 512;
     resolver 10.96.0.10 valid=10s ipv6=off;
     client_max_body_size 1m;
     keepalive_requests 10000;
     map $http_upgrade $connection_upgrade { default upgrade; '' ''; }
     proxy_http_version 1.1;
     proxy_connect_timeout 5s;
-    proxy_set_header Host $http_host;
-    proxy_set_header Upgrade $http_upgrade;
-    proxy_set_header Connection $connection_upgrade;
-    proxy_set_header X-Request-ID $request_id;
-    proxy_set_header X-Real-IP $remote_addr;
-    proxy_set_header X-Forwarded-For $remote_addr;
-    proxy_set_header X-Forwarded-Host $http_host;
-    proxy_set_header X-Forwarded-Proto $scheme;
     server {
         listen %d;
         access_log off;
@@ -59,28 +61,33 @@ http {
 """
 
 
-def configuration(hosts: Sequence[IngressHost], has_certificate: Iterable[str]) -> str:
+def configuration(
+    hosts: Sequence[IngressHost], has_certificate: Iterable[str], gateways: str = ""
+) -> str:
     """Return the text of nginx.conf.
 
     The hosts in `has_certificate` use `INDEX.crt` and `INDEX.key`, named by their index in `hosts`.
-    The others use `default.crt`.
+    The others use `default.crt`. `gateways` holds the directives for Gateways.
     """
     tls_hosts = set(has_certificate)
     lines = [_HEAD % STATUS_PORT]
+    lines += [f"    proxy_set_header {name} {value};\n" for name, value in PROXY_HEADERS.items()]
     backends = list(backends_of(hosts))
     targets = {backend.name: backend for backend in backends if backend.addresses}
     for share in sorted({backend.canary[1].share for backend in backends if backend.canary} - {0}):
         choices = f"{share / 100:.2f}% 1; * 0;"
         lines.append(f"    split_clients $request_id $canary_{share} {{ {choices} }}\n")
-    for name, target in sorted(targets.items()):
-        lines.append(f"    upstream {name} {{\n")
-        # A terminating pod is tried once, and then the request goes to the next pod.
-        lines += [f"        server {address} max_fails=0;\n" for address in target.addresses]
-        lines.append("        keepalive 64;\n    }\n")
+    lines += [upstream_block(name, target.addresses) for name, target in sorted(targets.items())]
     for number, host in enumerate(hosts):
         lines += _server(host, str(number) if host.name in tls_hosts else "default")
-    lines.append("}\n")
-    return "".join(lines)
+    return "".join([*lines, gateways, "}\n"])
+
+
+def upstream_block(name: str, addresses: Iterable[str]) -> str:
+    """Return the `upstream` block for the pods of one Service port."""
+    # A terminating pod is tried once, and then the request goes to the next pod.
+    servers = "".join(f"        server {address} max_fails=0;\n" for address in addresses)
+    return f"    upstream {name} {{\n{servers}        keepalive 64;\n    }}\n"
 
 
 def _server(host: IngressHost, certificate: str) -> Iterator[str]:

@@ -66,7 +66,7 @@ def addon_objects(authority: bytes) -> Iterator[Write]:
 
 
 class Addons:
-    """The volume provisioner, load balancer and Ingress controller of an upstream cluster."""
+    """The volume provisioner, load balancer and nginx controller of an upstream cluster."""
 
     def __init__(
         self, client: RestClient, informers: Informers, credentials: Credentials, node: str

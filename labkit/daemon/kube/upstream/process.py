@@ -50,10 +50,15 @@ from labkit.daemon.kube.upstream.metrics_server import metrics_app, scrape_forev
 from labkit.daemon.kube.upstream.rest import CATALOG, RestClient, path_of
 from labkit.host.network.proxy import relay
 from labkit.kubeapi.errors import StatusError
+from labkit.kubeapi.gateway_api import GATEWAY_RESOURCES
 
 __all__ = ["serve"]
 
+_GATEWAY_CRDS = {
+    f"customresourcedefinitions.apiextensions.k8s.io/{name}": name for name in GATEWAY_RESOURCES
+}
 _WATCHED = (
+    *_GATEWAY_CRDS,
     *WORKLOADS,
     *KINDS,
     CLASSES,
@@ -105,6 +110,7 @@ class _UpstreamProcess:
         self._addons = Addons(self._client, self._informers, credentials, self._node)
         self._history = WatchHistory(_HISTORY_MAX)
         self._informers.subscribe(self._add_to_history)
+        self._informers.subscribe(self._follow_gateway_crds)
         self._metrics = NodeListener(
             context.paths, partial(metrics_app, self._view), self._metrics_tls, METRICS_PORT
         )
@@ -135,7 +141,19 @@ class _UpstreamProcess:
 
     async def _run_controllers(self) -> None:
         await self._informers.wait_synced(_WATCHED)
+        # A controller that saw Gateways before their class would delete their Services. A CRD
+        # that serves none of the lab's versions never syncs.
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(_HEALTH_TIMEOUT_S):
+                await self._informers.wait_synced(self._gateway_resources())
         await self._addons.run_controllers(self._context.home / "volumes")
+
+    def _gateway_resources(self) -> list[str]:
+        return [name for key, name in _GATEWAY_CRDS.items() if self._view.get(key) is not None]
+
+    def _follow_gateway_crds(self, update: Update) -> None:
+        if update.key in _GATEWAY_CRDS:
+            self._informers.watch_only([*_WATCHED, *self._gateway_resources()])
 
     def _add_to_history(self, update: Update) -> None:
         kind = update.key.partition("/")[0]

@@ -18,10 +18,21 @@ from labkit.cluster.kube.apiserver.resources import Catalog, Resource
 from labkit.daemon.kube.kubelet.api_client import with_keepalive
 from labkit.daemon.kube.upstream.manifests import API_PORT
 from labkit.kubeapi.errors import StatusError
+from labkit.kubeapi.gateway_api import GATEWAY_CLASSES, GATEWAY_GROUP, GATEWAY_RESOURCES
 
 __all__ = ["CATALOG", "RestClient", "path_of", "revision_of", "typed"]
 
-CATALOG = Catalog()
+
+def _catalog() -> Catalog:
+    """Return the built-in resources, and the custom ones that the add-ons serve."""
+    catalog = Catalog()
+    for name, (kind, version) in GATEWAY_RESOURCES.items():
+        plural, is_namespaced = name.partition(".")[0], name != GATEWAY_CLASSES
+        catalog.add(Resource(plural, kind, GATEWAY_GROUP, version, is_namespaced))
+    return catalog
+
+
+CATALOG = _catalog()
 _REQUEST_TIMEOUT_S = 15.0
 _NETWORK_ERRORS = (OSError, TimeoutError, aiohttp.ClientError)
 

@@ -108,7 +108,7 @@ _COLUMNS = {
     "pods.metrics.k8s.io": "Name, CPU, Memory, Window",
 }
 _DEFAULT_COLUMNS = "Name, Age"
-_STEP = re.compile(r"\.([\w-]+)|\[(\d+)\]")
+_STEP = re.compile(r"""\.([\w-]+)|\[(\d+|\*)\]|\[\?\(@\.(\w+) *== *["']([^"']*)["']\)\]""")
 _TYPES = {"#": "integer", "?": "boolean"}
 _ROW_CACHE_MAX = 10_000
 
@@ -122,15 +122,21 @@ def _custom_column(column: Json) -> dict[str, Any]:
 
 
 def _custom_cell(column: Json, value: Json) -> Any:
-    """Return the value at a column's JSONPath, such as `.status.conditions[0].type`."""
-    cell: Any = value
-    for name, position in _STEP.findall(column["jsonPath"]):
+    """Return the first value at a column's JSONPath, which may use `[0]`, `[*]` and `==`."""
+    cells: list[Any] = [value]
+    for name, position, field, expected in _STEP.findall(column["jsonPath"]):
         if name:
-            cell = cell.get(name) if isinstance(cell, Mapping) else None
-        elif isinstance(cell, list) and int(position) < len(cell):
-            cell = cell[int(position)]
-        else:
-            cell = None
+            cells = [cell[name] for cell in cells if isinstance(cell, Mapping) and name in cell]
+            continue
+        cells = [
+            item
+            for cell in cells
+            if isinstance(cell, list)
+            for index, item in enumerate(cell)
+            if position in ("*", str(index))
+            or (field and isinstance(item, Mapping) and item.get(field) == expected)
+        ]
+    cell = next(iter(cells), None)
     if column.get("type") == "date" and isinstance(cell, str):
         return AgeCell(seconds_of(cell))
     return orjson.dumps(cell).decode() if isinstance(cell, Mapping | list) else cell
