@@ -13,12 +13,12 @@ from labkit.cluster.control.controller import NEW, Event
 from labkit.cluster.control.view import IndexOf, kind_of
 from labkit.cluster.kube.apiserver.resources import Catalog
 from labkit.cluster.kube.apiserver.schema.objects import with_defaults
+from labkit.cluster.kube.controllers.gateway_service import service_writes
+from labkit.cluster.kube.controllers.gateway_status import status_writes
 from labkit.cluster.kube.controllers.load_balancer import load_balancer_ip
 from labkit.cluster.kube.gateway.attachment import Server, attach_routes
 from labkit.cluster.kube.gateway.listeners import gateways_of
 from labkit.cluster.kube.gateway.nginx import gateway_files
-from labkit.cluster.kube.gateway.service import service_writes
-from labkit.cluster.kube.gateway.status import status_writes
 from labkit.cluster.kube.ingress.certificates import key_pair
 from labkit.cluster.kube.ingress.manifests import (
     ADDON,

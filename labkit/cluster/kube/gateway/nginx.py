@@ -106,7 +106,12 @@ def _routing(server: Server, number: int) -> tuple[list[str], list[str]]:
                 own_host = "" if hostname == server.listener.hostname else hostname
                 tests.append((_precedence(hostname, match), _test(own_host, match, target)))
     tests.sort(key=lambda test: test[0], reverse=True)  # stable: among equals the first one wins
-    dispatch = ['set $target "";', "error_page 418 = $target;", *(text for _, text in tests), "return 404;"]
+    dispatch = [
+        'set $target "";',
+        "error_page 418 = $target;",
+        *(text for _, text in tests),
+        "return 404;",
+    ]
     return splits, ["location / {", *(f"    {line}" for line in dispatch), "}", *locations]
 
 
