@@ -58,7 +58,7 @@ def test_nothing_on_the_page_gives_an_answer_away(chapter):
 def test_a_learner_fills_gaps_and_answers_questions_in_chapter_01(chapter):
     page = chapter(filled=False)
     cells = learners_form(DOCUMENT)["cells"]
-    gap = next(index for index, cell in enumerate(cells) if BLANK in source_of(cell))
+    gap = [cell["id"] for cell in cells].index(next(step.id for step in LESSON.steps if step.gap))
     run = "window.jupyterapp.commands.execute('notebook:run-cell-and-select-next')"
     page.page.evaluate("window.jupyterapp.shell.currentWidget.content.activeCellIndex = 1")
     page.page.evaluate(run)
