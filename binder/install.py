@@ -50,8 +50,9 @@ def uv_options(settings):
         for name, (variable, separator) in UV_VARIABLES.items()
         if settings.get(name)
     }
-    # Like pip, consider every index. The lock file fixes the versions.
-    arguments = ["--index-strategy=unsafe-first-match"]
+    # Like pip, consider every index and trust the system's certificates. The lock file fixes the
+    # versions.
+    arguments = ["--index-strategy=unsafe-first-match", "--system-certs"]
     if settings.get("no-index", "").lower() in ("1", "true", "yes", "on"):
         arguments.append("--no-index")
     return arguments, variables

@@ -6,10 +6,9 @@ user only, and none changes a sysctl. This module runs before labkit's dependenc
 
 from __future__ import annotations
 
-import os
 import pwd
+import re
 import shlex
-import shutil
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -77,12 +76,12 @@ class MachineSetup:
         steps = []
         for kind in ("uid", "gid"):
             record = self._range_record(kind)
-            for owner, first, count in granted_ranges(self._path(record)):
+            for _, first, count in granted_ranges(self._path(record)):
                 ids = f"{first}-{first + count - 1}"
-                command = f"usermod --del-sub{kind}s {ids} {shlex.quote(self._user.pw_name)}"
-                if not self._is_local_user():
-                    expression = shlex.quote(f"/^{owner}:{first}:{count}$/d")
-                    command = f"sed -i {expression} /etc/sub{kind}"
+                # Not with usermod, which refuses while the user is logged in.
+                owners = f"{re.escape(self._user.pw_name)}|{self._user.pw_uid}"
+                expression = shlex.quote(f"/^({owners}):{first}:{count}$/d")
+                command = f"sed -E -i {expression} /etc/sub{kind}"
                 title = f"Take back the subordinate {kind.upper()}s {ids}"
                 steps.append(SetupStep(title, (command, *_remove(record))))
         if self._path(self.drop_in).exists():
@@ -161,8 +160,7 @@ class MachineSetup:
         if built is not None:
             create = f"install -m 0700 {shlex.quote(str(built))} {program}"
         else:
-            compiler = "cc" if shutil.which("cc", path=os.defpath) else "gcc"
-            create = f"(umask 077; {compiler} -static -Os -o {program} {shlex.quote(str(source))})"
+            create = f"(umask 077; gcc -static -Os -o {program} {shlex.quote(str(source))})"
         commands = (
             f"mkdir -p {program.parent}",
             create,

@@ -82,7 +82,7 @@ def test_a_user_from_a_directory_service_gets_a_range_without_usermod(machine):
 
 def test_undo_takes_back_only_the_ranges_that_setup_recorded(machine):
     script = shell_script(machine(PREPARED).undo_steps())
-    assert "usermod --del-subuids 165546-231081 ada" in script
+    assert "sed -E -i '/^(ada|1001):165546:65536$/d' /etc/subuid" in script
     assert "subgid" not in script
     assert "rm -f /usr/local/libexec/labkit/userns-1001" in script
 
