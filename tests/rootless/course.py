@@ -2,8 +2,8 @@
 
     python -m tests.rootless.course [ITEM...]
 
-An item is chapter:NN, solution:NN, rehearsal:NN or drill:EXPRESSION, where the expression selects
-tests of test_drills.py as `pytest -k` does. Without items, everything runs. An item may be skipped
+An item is chapter:NN, solution:NN, rehearsal:NN, drill or containers. The last two may be followed
+by a colon and an expression of `pytest -k`. Without items, everything runs. An item may be skipped
 only for a stated reason; the exit status is 1 if any fails.
 """
 
@@ -49,6 +49,10 @@ def drill(expression):
     return outcome(run(*PYTEST, "tests/wire/test_drills.py", "-k", expression))
 
 
+def containers(expression):
+    return outcome(run(*PYTEST, "tests/rootless/test_containers.py", "-k", expression))
+
+
 def rehearsal(number):
     (source,) = ROOT.glob(f"exercises/{number}-*")
     with tempfile.TemporaryDirectory() as directory:
@@ -66,13 +70,13 @@ def rehearsal(number):
     return True, f"{report['score']:g} of {report['max']:g}"
 
 
-KINDS = {function.__name__: function for function in (chapter, solution, rehearsal, drill)}
+KINDS = {kind.__name__: kind for kind in (chapter, solution, rehearsal, drill, containers)}
 
 
 def all_items():
     numbers = sorted(path.name[:2] for path in ROOT.glob("notebooks/[0-9]*.ipynb"))
     kinds = ("chapter", "solution", "rehearsal")
-    return [*(f"{kind}:{number}" for number in numbers for kind in kinds), "drill:test_"]
+    return [*(f"{kind}:{n}" for n in numbers for kind in kinds), "drill", "containers"]
 
 
 def main(items):

@@ -24,7 +24,7 @@ from labkit.commands.grammar.tree import Command
 from labkit.commands.surface import Surface
 from labkit.commands.terminal import TerminalSurface
 
-__all__ = ["TABLE", "TOOLS", "Package", "install_package", "main"]
+__all__ = ["TABLE", "TOOLS", "Package", "install_package", "main", "run"]
 
 TABLE = Command(
     "",
@@ -80,8 +80,12 @@ TOOLS = {
 
 def main(argv: Sequence[str]) -> int:
     """Run `labkit tools`. Raises LabkitError."""
-    surface = TerminalSurface()
-    line = parse_command_line("labkit tools", TABLE, argv, surface, {})
+    return run(argv, TerminalSurface(), "labkit tools")
+
+
+def run(argv: Sequence[str], surface: Surface, program: str) -> int:
+    """Run the command under the name `program`, in a terminal or a notebook."""
+    line = parse_command_line(program, TABLE, argv, surface, {})
     if line is None:
         return 0
     if not (operands := line[1]):
@@ -91,8 +95,8 @@ def main(argv: Sequence[str]) -> int:
         return 0
     if operands[0] != "install" or not TOOLS.keys() >= set(operands[1:]):
         raise InvalidParameter(
-            f"unknown arguments: labkit tools {' '.join(operands)}",
-            hint="labkit tools install [helm] [kubernetes]",
+            f"unknown arguments: {program} {' '.join(operands)}",
+            hint=f"{program} install [helm] [kubernetes]",
         )
     if (sys.platform, platform.machine()) != ("linux", "x86_64"):
         raise Unsupported(

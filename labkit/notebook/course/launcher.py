@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from labkit.base.errors import CommandError, LabkitError
+from labkit.base.kube_programs import program_search_path
 from labkit.base.paths import LabPaths
 
 __all__ = ["course_folder", "open_lab", "start_lab"]
@@ -103,5 +104,7 @@ def open_lab(paths: LabPaths, argv: Sequence[str]) -> int:
     if os.geteuid() == 0:
         # Jupyter refuses to run as root by default, but rootful containers need it.
         command.append("--allow-root")
+    # `make lab` does not activate the environment, and terminals need `labkit` and its tools.
+    os.environ["PATH"] = os.pathsep.join((program_search_path(), os.path.dirname(sys.executable)))
     signal.signal(signal.SIGINT, signal.SIG_DFL)
     os.execv(jupyter, [*command, *argv])

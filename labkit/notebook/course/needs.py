@@ -29,7 +29,7 @@ _NEEDS = {
     "ipvlan": f"ipvlan {_OWN_KERNEL}",
     "macvlan": f"macvlan {_OWN_KERNEL}",
     "builtin-control-plane": "labkit's built-in control plane, and this cluster has another",
-    "upstream": "the upstream Kubernetes programs; `labkit tools install kubernetes` gets them",
+    "upstream": "the upstream Kubernetes programs; `%lab tools install kubernetes` gets them",
 }
 _INFO_FIELDS = {
     "memory-limit": "MemoryLimit",

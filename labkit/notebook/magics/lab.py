@@ -309,6 +309,12 @@ def _logs(_notebook: Notebook, words: list[str], surface: NotebookSurface) -> in
     return 0
 
 
+def _tools(_notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+    from labkit.commands.lab.tools import run
+
+    return run(words, surface, "%lab tools")
+
+
 def _doctor(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
     _expect(words, 0, "doctor")
     from labkit.base.paths import LabPaths
@@ -490,6 +496,9 @@ SUBCOMMANDS: dict[str, Subcommand] = {
     ),
     "logs": Subcommand("logs [LINES]", "Show the end of the daemon's log", _logs),
     "doctor": Subcommand("doctor", "Check this machine's features and suggest fixes", _doctor),
+    "tools": Subcommand(
+        "tools [install [NAME]]", "Install Helm and the upstream control plane", _tools
+    ),
     "up": Subcommand("up", "Start the daemon (it also starts automatically)", _up),
     "down": Subcommand("down", "Stop every container and the daemon", _down),
     "reset": Subcommand("reset [--force]", "Remove everything that the lab has created", _reset),
