@@ -17,6 +17,7 @@ import os
 import sys
 import threading
 import time
+import traceback
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -212,7 +213,7 @@ def _run_in_kernel(
     folder = (
         Path(manager.nb.metadata.get("papermill", {}).get("input_path") or "").absolute().parent
     )
-    place = {"cwd": str(folder)} if _is_exercise(folder) else {}
+    place = {"cwd": str(folder)} if _is_exercise(folder) and not _has_cwd_option() else {}
 
     class LabKernelManager(AsyncKernelManager):
         """A kernel manager that sets the environment, for which papermill has no option."""
@@ -226,6 +227,14 @@ def _run_in_kernel(
         execution_timeout=math.ceil(timeout_s) if timeout_s else None,
         kernel_manager_class=LabKernelManager,
         **options,
+    )
+
+
+def _has_cwd_option() -> bool:
+    """Return whether papermill was given `--cwd`, which it does not pass on to an engine."""
+    return any(
+        frame.f_globals.get("__name__") == "papermill.execute" and frame.f_locals.get("cwd")
+        for frame, _ in traceback.walk_stack(None)
     )
 
 

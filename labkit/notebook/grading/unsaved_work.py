@@ -47,6 +47,8 @@ class _Step:
     created: Mapping[str, str] = field(default_factory=dict)
     changed: Mapping[str, str] = field(default_factory=dict)
     answers: Collection[str] = ()
+    files: Collection[str] = ()
+    """The files in the notebook's directory that it wrote."""
 
 
 def current_cells(history: Sequence[Entry], saved: SavedNotebook) -> dict[str, str]:
@@ -124,6 +126,7 @@ class _Comparison:
         self._never_replayed = {id_ for step in steps for id_ in step.created} - replayed
         self._never_replayed.update(steps[0].names)
         self._answered_by = {key: step for step in steps for key in step.answers}
+        self._written_by = {path: step for step in steps for path in step.files}
         self._targets = {request.name for step in steps for request in step.requests}
 
     def _is_held(self, code: str | None) -> bool:
@@ -183,8 +186,11 @@ class _Comparison:
             _mentions(self._text, name) for name in _bound(lost_text) - _bound(self._text)
         )
         file = _WRITEFILE.match(source)
-        is_file_lost = file and file[1] not in _WRITEFILE.findall(self._text)
-        is_whole = has_unnamed_effect or is_answer_lost or is_name_lost or is_file_lost
+        is_file_lost = file is not None and file[1] not in _WRITEFILE.findall(self._text)
+        is_file_lost = is_file_lost or any(self._written_by[path] is step for path in step.files)
+        # Python and shell lines may have prepared what the commands used, such as a Dockerfile.
+        is_mixed = needed and any(line[:1] != "%" and "answer(" not in line for line in lost)
+        is_whole = is_mixed or has_unnamed_effect or is_answer_lost or is_name_lost or is_file_lost
         lines = {_normal(line) for line in lost if line.startswith("%")}
         if (
             is_whole

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import LabkitError
 from labkit.base.paths import LabPaths
-from labkit.client.ownership import history, record
+from labkit.client.ownership import files, history, record
 from labkit.notebook.common.answers import answers_for
 from labkit.notebook.common.statuses import running_magic
 from labkit.notebook.grading.replay.recorded_ids import describe_pasted
@@ -25,6 +25,7 @@ if TYPE_CHECKING:
 __all__ = ["ExerciseHistory", "notebook_file"]
 
 _TIMEOUT_S = 3.0
+_MAX_FILES = 1000
 _MAX_ENTRIES = 4000
 
 
@@ -32,6 +33,18 @@ def notebook_file(exercise: str) -> str:
     """Return the file name of this kernel's notebook if Jupyter set it, else the exercise's."""
     name = Path(os.environ.get("JPY_SESSION_NAME", "")).name
     return name if name.endswith(".ipynb") and Path(name).is_file() else f"{exercise}.ipynb"
+
+
+def _stamps(directory: Path) -> dict[str, str]:
+    """Return a value for each supporting file that changes when the file does."""
+    stamps: dict[str, str] = {}
+    for parent, folders, names in os.walk(directory):
+        folders[:] = [name for name in folders if not name.startswith((".", "__"))]
+        for path in (os.path.join(parent, name) for name in names if not name.endswith(".ipynb")):
+            if len(stamps) == _MAX_FILES:
+                return {}
+            stamps[os.path.relpath(path, directory)] = files.stamp(path)
+    return stamps
 
 
 class ExerciseHistory:
@@ -46,6 +59,7 @@ class ExerciseHistory:
         self._known: dict[str, Item] = {}
         """Every object that this kernel has seen: a cell may name one that it has removed."""
         self._answers: dict[str, Any] = {}
+        self._stamps: dict[str, str] = {}
         self._run = ""
 
     def install(self) -> None:
@@ -138,7 +152,9 @@ class ExerciseHistory:
         earlier, self._inventory = self._inventory, self._take_inventory()
         answers, self._answers = self._answers, answers_for(self.exercise)
         before, after = earlier.items, self._inventory.items
+        stamps, self._stamps = self._stamps, _stamps(self._path.parent)
         detail: dict[str, Any] = {
+            "files": [path for path, now in self._stamps.items() if stamps.get(path) != now],
             "answers": [key for key, value in self._answers.items() if answers.get(key) != value],
             "names": {
                 id_: [item.name, *item.volumes]

@@ -170,10 +170,14 @@ def test_a_notebook_gets_a_lab_of_its_own_and_its_output_is_logged(
     assert str(home) in caplog.text
 
 
-def test_by_default_an_exercise_runs_in_a_real_kernel_in_its_own_directory(tmp_path: Path) -> None:
+@pytest.mark.parametrize("cwd", [None, "/"])
+def test_an_exercise_runs_in_a_real_kernel_and_by_default_in_its_directory(
+    tmp_path: Path, cwd: str | None
+) -> None:
     (tmp_path / "checks.py").touch()
-    result = run(tmp_path, "import os\nprint(type(get_ipython()).__name__, os.getcwd())", engine="")
-    assert last(result)[0]["text"] == f"ZMQInteractiveShell {tmp_path}\n"
+    source = "import os\nprint(type(get_ipython()).__name__, os.getcwd())"
+    result = run(tmp_path, source, engine="", cwd=cwd)
+    assert last(result)[0]["text"] == f"ZMQInteractiveShell {cwd or tmp_path}\n"
 
 
 def test_the_graders_shell_draws_inline_figures(tmp_path: Path) -> None:
