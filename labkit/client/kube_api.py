@@ -7,7 +7,7 @@ import http.client
 import json
 import socket
 import ssl
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -72,6 +72,9 @@ class RepeatedHeaders(dict[str, Any]):
 
 class KubeApi:
     """A client for one cluster with one user's credentials."""
+
+    on_read: Callable[[http.client.HTTPMessage], object] | None = None
+    """A function that gets the response headers of each `get`, for the warnings among them."""
 
     def __init__(
         self,
@@ -231,7 +234,10 @@ class KubeApi:
     def get(self, path: str, /, *, table: bool = False, **query: Any) -> Any:
         """GET a path and return the decoded JSON; with `table`, request a server-side Table."""
         accept = _TABLE if table else "application/json"
-        return self.request("GET", path, query, accept=accept)[0]
+        value, headers = self.request("GET", path, query, accept=accept)
+        if self.on_read is not None:
+            self.on_read(headers)
+        return value
 
     def exchange(
         self, method: str, path: str, body: bytes | None, headers: Mapping[str, str]

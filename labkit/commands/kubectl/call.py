@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from email.message import Message
 from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -45,6 +46,7 @@ class Call:
     change_cause: str = ""
     """The command line that `--record` stores in every object that is written."""
     _has_printed_object = False
+    _printed_warnings: tuple[str, ...] = field(default=(), init=False)
 
     @cached_property
     def client(self) -> KubeClient:
@@ -71,6 +73,7 @@ class Call:
         if key not in self.known:
             self.known[key] = KubeClient(kube_context, None, timeout_s)
         client: KubeClient = self.known[key]
+        client.on_read = self._print_warnings
         return client
 
     def _overrides(self) -> dict[str, Any]:
@@ -163,17 +166,23 @@ class Call:
             body = {"apiVersion": "v1", "kind": "DeleteOptions", **body, **dry}
         params = {"fieldManager": manager, **query, **dry}
         value, headers = self.client.request(method, path, params, body, content=content)
-        messages = []
-        for warning in headers.get_all("Warning") or ():
-            text = warning.partition('"')[2].rpartition('"')[0]
-            messages.append(text.replace('\\"', '"').replace("\\\\", "\\"))
-            self.warn(f"Warning: {messages[-1]}")
-        if messages:
+        if messages := self._print_warnings(headers):
             self.warnings.append((str(value.get("kind", "")), messages))
         if is_recorded and not holds_metadata:
             merge = "application/merge-patch+json"
             self.write("PATCH", path.removesuffix("/scale"), cause, content=merge, manager=manager)
         return value
+
+    def _print_warnings(self, headers: Message) -> list[str]:
+        """Return the warnings of a response, and print those that this command has not yet."""
+        messages = []
+        for warning in headers.get_all("Warning") or ():
+            text = warning.partition('"')[2].rpartition('"')[0]
+            messages.append(text.replace('\\"', '"').replace("\\\\", "\\"))
+            if messages[-1] not in self._printed_warnings:
+                self._printed_warnings += (messages[-1],)
+                self.warn(f"Warning: {messages[-1]}")
+        return messages
 
     def selected_objects(
         self, words: Sequence[str] | None = None

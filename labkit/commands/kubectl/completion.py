@@ -33,7 +33,7 @@ _RESOURCE_COMMANDS = frozenset(
 _VALUES = {
     "cascade": ("background", "foreground", "orphan"),
     "dry-run": ("client", "none", "server"),
-    "output": ("wide", "yaml", "json", "name", "jsonpath=", "custom-columns="),
+    "output": ("wide", "yaml", "kyaml", "json", "name", "jsonpath=", "custom-columns="),
     "restart": ("Always", "Never", "OnFailure"),
     "type": ("json", "merge", "strategic"),
 }

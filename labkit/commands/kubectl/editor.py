@@ -33,6 +33,7 @@ def edit_document(
     *,
     content: str,
     manager: str,
+    subresource: str = "",
 ) -> None:
     """Open `document` in an editor, and patch `live` whenever it is saved. Raises CommandError.
 
@@ -51,7 +52,9 @@ def edit_document(
         # A save may come from another thread after the command ends, so use a new connection.
         saving = replace(call, known={})
         try:
-            saving.write("PATCH", path_of(kind, live), changes, content=content, manager=manager)
+            saving.write(
+                "PATCH", path_of(kind, live, subresource), changes, content=content, manager=manager
+            )
         finally:
             saving.client.close()
         document = edited

@@ -13,6 +13,7 @@ __all__ = [
     "RECORD",
     "SELECTOR",
     "SHOW_MANAGED_FIELDS",
+    "SUBRESOURCE",
     "TEMPLATE",
     "UPDATE_FLAGS",
 ]
@@ -36,7 +37,7 @@ OPTIONS = """\
 -v, --v int                        | Log API requests: 6 URLs, 7 also headers, 8 and 9 also bodies
 """
 OUTPUT = """\
--o, --output string | Output format: wide, yaml, json, name, jsonpath=…, custom-columns=…
+-o, --output string | Output format: wide, yaml, kyaml, json, name, jsonpath=…, custom-columns=…
 """
 TEMPLATE = """\
     --template string | The template for -o go-template, which it implies, or for -o jsonpath
@@ -49,6 +50,9 @@ RECORD = """\
 """
 SELECTOR = """\
 -l, --selector string | Select objects by label, such as app=web,tier!=test
+"""
+SUBRESOURCE = """\
+    --subresource string | Work on this subresource instead: status, scale or resize
 """
 DRY_RUN = """\
     --dry-run string | Change nothing: client only prints the object, server also validates it

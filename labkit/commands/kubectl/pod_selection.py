@@ -6,24 +6,29 @@ from labkit.base.errors import CommandError
 from labkit.base.types import JsonDict
 from labkit.commands.kubectl.call import Call
 
-__all__ = ["get_pod", "pods_of", "resolve_pod", "select_container"]
+__all__ = ["get_pod", "pods_of", "resolve_pod", "resolve_pods", "select_container"]
 
 _DEFAULT_CONTAINER_ANNOTATION = "kubectl.kubernetes.io/default-container"
 
 
 def resolve_pod(call: Call, args: list[str]) -> JsonDict:
     """Return the named pod, or the first pod of the named workload or Service."""
+    return resolve_pods(call, args)[0]
+
+
+def resolve_pods(call: Call, args: list[str]) -> list[JsonDict]:
+    """Return the named pod, or all pods of the named workload or Service, ready ones first."""
     reference = args[0]
     if "/" not in reference:
-        return get_pod(call, reference)
+        return [get_pod(call, reference)]
     kind, name = call.single_resource([reference])
     if kind.plural == "pods":
-        return get_pod(call, name)
+        return [get_pod(call, name)]
     owner = call.client.get(kind.path(call.namespace, name))
     pods = pods_of(call, owner)
     if not pods:
         raise CommandError(f"error: timed out waiting for the condition: {reference} has no pods")
-    return pods[0]
+    return pods
 
 
 def get_pod(call: Call, name: str) -> JsonDict:

@@ -13,7 +13,7 @@ from labkit.commands.kubectl.deletion import recreate
 from labkit.commands.kubectl.discovery import Kind
 from labkit.commands.kubectl.dry_run import DryRun
 from labkit.commands.kubectl.manifests import each_manifest
-from labkit.commands.kubectl.options import DRY_RUN, FILES, OUTPUT, RECORD, SELECTOR
+from labkit.commands.kubectl.options import DRY_RUN, FILES, OUTPUT, RECORD, SELECTOR, SUBRESOURCE
 from labkit.commands.kubectl.prune import prunable_kinds, prune
 from labkit.commands.kubectl.suggestions import report_error
 from labkit.commands.kubectl.three_way_merge import LAST_APPLIED, last_applied, three_way_patch
@@ -41,6 +41,7 @@ COMMANDS = (
         + OUTPUT
         + RECORD
         + SELECTOR
+        + SUBRESOURCE
         + """\
     --prune                | Delete applied objects that are no longer in the manifests
     --prune-allowlist list | Prune only this GROUP/VERSION/KIND, such as core/v1/ConfigMap
@@ -69,6 +70,8 @@ def apply(call: Call) -> int:
         )
     if call.flags["force"] and (call.flags["server-side"] or call.dry_run is DryRun.SERVER):
         raise CommandError("error: --force cannot be used with --server-side or --dry-run=server")
+    if call.flags["subresource"] and not call.flags["server-side"]:
+        raise CommandError("error: --subresource can only be specified for --server-side")
     kinds_to_prune = prunable_kinds(call) if call.flags["prune"] else []
     applied = set()
     failed = 0
@@ -105,7 +108,7 @@ def _server_side_apply(call: Call, kind: Kind, path: str, value: JsonDict) -> No
     try:
         applied = call.write(
             "PATCH",
-            path,
+            f"{path}/{call.flags['subresource']}".rstrip("/"),
             value,
             content="application/apply-patch+yaml",
             manager=call.flags["field-manager"] or "kubectl",

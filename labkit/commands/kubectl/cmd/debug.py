@@ -6,11 +6,13 @@ import secrets
 import time
 
 from labkit.base.errors import CommandError
+from labkit.base.text_files import read_text
 from labkit.base.types import JsonDict
 from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.generators import parse_labels, required_flag
 from labkit.commands.kubectl.options import AT_LEAST_ONE
+from labkit.commands.kubectl.patches import strategically_merged
 from labkit.commands.kubectl.streams import attach_or_print_log
 
 __all__ = ["COMMANDS", "debug"]
@@ -33,7 +35,8 @@ COMMANDS = (
     --same-node                | With --copy-to, run the copy on the same node
     --keep-labels              | With --copy-to, keep the labels, so that Services select the copy
     --replace                  | With --copy-to, delete the original pod
-    --profile string           | Privileges: legacy, baseline, general, netadmin or sysadmin
+    --profile string           | Privileges: general, baseline, restricted, netadmin or sysadmin
+    --custom string            | A JSON or YAML file with more fields for the container
     --env list                 | Set an environment variable, as KEY=VALUE
     --image-pull-policy string | When to pull the image: Always, IfNotPresent or Never
     --attach                   | Attach to the debugging container once it starts
@@ -51,6 +54,12 @@ _PROFILES: dict[str, JsonDict] = {
     "legacy": {},
     "baseline": {},
     "general": {"capabilities": {"add": ["SYS_PTRACE"]}},
+    "restricted": {
+        "allowPrivilegeEscalation": False,
+        "capabilities": {"drop": ["ALL"]},
+        "runAsNonRoot": True,
+        "seccompProfile": {"type": "RuntimeDefault"},
+    },
     "netadmin": {"capabilities": {"add": ["NET_ADMIN", "NET_RAW"]}},
     "sysadmin": {"privileged": True},
 }
@@ -158,12 +167,14 @@ def _debug_node(call: Call, path: str) -> int:
     node = call.client.get(path)["metadata"]["name"]
     name, container = f"node-debugger-{node}-{_suffix()}", call.flags["container"] or "debugger"
     host_mount = {"mountPath": "/host", "name": "host-root"}
+    debugger = _container(call, container)
+    debugger["volumeMounts"] = [host_mount, *debugger.get("volumeMounts", ())]
     value = {
         "apiVersion": "v1",
         "kind": "Pod",
         "metadata": {"name": name},
         "spec": {
-            "containers": [{**_container(call, container), "volumeMounts": [host_mount]}],
+            "containers": [debugger],
             "hostIPC": True,
             "hostNetwork": True,
             "hostPID": True,
@@ -206,7 +217,30 @@ def _container(call: Call, name: str) -> JsonDict:
         container["env"] = [{"name": key, "value": text} for key, _, text in pairs]
     if flags["stdin"]:  # without a TTY there is no reattaching, so stdin closes with ours
         container |= {"stdin": True, "stdinOnce": not flags["tty"]}
-    return container | ({"tty": True} if flags["tty"] else {})
+    container |= {"tty": True} if flags["tty"] else {}
+    return strategically_merged(container, _custom_profile(call)) if flags["custom"] else container
+
+
+def _custom_profile(call: Call) -> JsonDict:
+    """Read the partial container spec of `--custom`. Raises CommandError."""
+    import yaml
+
+    from labkit.base.yaml_loader import Loader
+
+    name = call.flags["custom"]
+    invalid = f"error: {name} does not contain a valid container spec"
+    try:
+        profile = yaml.load(read_text(call.cwd / name, name), Loader)  # noqa: S506  a safe loader
+    except yaml.YAMLError as error:
+        raise CommandError(f"{invalid}: {error}") from None
+    if not isinstance(profile, dict):
+        raise CommandError(invalid, hint="write fields of a container, such as `env:`")
+    if profile.keys() & {"name", "command", "image", "lifecycle", "volumeDevices"}:
+        raise CommandError(
+            "error: name, command, image, lifecycle and volume devices are not modifiable via "
+            "custom profile"
+        )
+    return profile
 
 
 def _attach_if_requested(call: Call, path: str, container: str, field: str) -> int:

@@ -9,9 +9,9 @@ from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.editor import EDIT_FORMAT, edit_document
 from labkit.commands.kubectl.manifests import target_objects
-from labkit.commands.kubectl.options import FILES, RECORD
+from labkit.commands.kubectl.options import FILES, RECORD, SUBRESOURCE
 from labkit.commands.kubectl.three_way_merge import three_way_patch
-from labkit.commands.kubectl.updates import MERGE, STRATEGIC
+from labkit.commands.kubectl.updates import MERGE, STRATEGIC, path_of
 
 __all__ = ["COMMANDS", "edit"]
 
@@ -22,14 +22,16 @@ COMMANDS = (
         "TYPE NAME",
         "Edit an object in a text editor",
         "cmd.edit:edit",
-        flags=FILES + RECORD + EDIT_FORMAT,
+        flags=FILES + RECORD + SUBRESOURCE + EDIT_FORMAT,
     ),
 )
 
 
 def edit(call: Call) -> int:
     """Run `kubectl edit`."""
-    for kind, live in target_objects(call):
+    subresource = call.flags["subresource"]
+    for kind, obj in target_objects(call):
+        live = call.client.get(path_of(kind, obj, subresource)) if subresource else obj
         metadata = {k: v for k, v in live["metadata"].items() if k != "managedFields"}
         strategic = kind.is_built_in
         edit_document(
@@ -40,6 +42,7 @@ def edit(call: Call) -> int:
             partial(_patch, strategic=strategic),
             content=STRATEGIC if strategic else MERGE,
             manager="kubectl-edit",
+            subresource=subresource,
         )
     return 0
 

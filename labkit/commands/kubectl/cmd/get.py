@@ -48,7 +48,7 @@ COMMANDS = (
     --show-kind             | Prefix each name with its resource type
     --show-labels           | Add a column with all labels of each object
     --sort-by string        | Sort by a field, such as .metadata.creationTimestamp
-    --subresource string    | Show this subresource instead: status or scale
+    --subresource string    | Show this subresource instead: status, scale or resize
     --output-watch-events   | With --watch, also print the type of each change
 -w, --watch                 | After listing, keep printing changes
     --watch-only            | Print changes only, without listing first
@@ -68,10 +68,10 @@ def get(call: Call) -> int:
                 call.surface.out_bytes(data)
         return 0
     requested = requested_paths(call)
-    if call.flags["subresource"] not in ("", "status", "scale"):
+    if call.flags["subresource"] not in ("", "status", "scale", "resize"):
         raise CommandError(
             f'error: invalid subresource value: "{call.flags["subresource"]}". '
-            "Must be one of [status scale]"
+            "Must be one of [status scale resize]"
         )
     if call.flags["watch"] or call.flags["watch-only"]:
         if len(requested) > 1:

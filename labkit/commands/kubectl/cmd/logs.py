@@ -10,7 +10,7 @@ from labkit.client.kube import KubeError
 from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.options import SELECTOR
-from labkit.commands.kubectl.pod_selection import resolve_pod, select_container
+from labkit.commands.kubectl.pod_selection import resolve_pods, select_container
 
 __all__ = ["COMMANDS", "logs"]
 
@@ -24,6 +24,7 @@ COMMANDS = (
         flags=SELECTOR
         + """\
     --all-containers       | Print the logs of all containers in the pod
+    --all-pods             | Print the logs of all pods of a workload; implies --prefix
 -c, --container string     | The name of the container, if the pod has several
 -f, --follow               | Keep printing new log lines as they are written
     --limit-bytes int      | Print at most this many bytes of the log
@@ -55,7 +56,7 @@ def logs(call: Call) -> int:
         )
     else:
         try:
-            pods = [resolve_pod(call, call.args)]
+            pods = resolve_pods(call, call.args)[: None if flags["all-pods"] else 1]
         except KubeError as error:
             if error.reason != "NotFound":
                 raise
@@ -105,7 +106,8 @@ def logs(call: Call) -> int:
 def _stream_log(call: Call, source: tuple[str, str, str], query: JsonDict) -> None:
     namespace, pod, container = source
     path = f"/api/v1/namespaces/{namespace}/pods/{pod}/log"
-    prefix = f"[pod/{pod}/{container}] ".encode() if call.flags["prefix"] else b""
+    has_prefix = call.flags["prefix"] or call.flags["all-pods"]
+    prefix = f"[pod/{pod}/{container}] ".encode() if has_prefix else b""
     with call.client.stream(path, {"container": container, **query}) as response:
         if not prefix:
             for data in response.chunks():

@@ -7,7 +7,7 @@ from labkit.base.text_files import read_text
 from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.manifests import target_objects
-from labkit.commands.kubectl.options import DRY_RUN, FILES, LOCAL, OUTPUT, RECORD
+from labkit.commands.kubectl.options import DRY_RUN, FILES, LOCAL, OUTPUT, RECORD, SUBRESOURCE
 from labkit.commands.kubectl.updates import (
     MERGE,
     STRATEGIC,
@@ -31,11 +31,11 @@ COMMANDS = (
         + FILES
         + LOCAL
         + RECORD
+        + SUBRESOURCE
         + """\
 -p, --patch string       | The patch to apply, as JSON or YAML
     --patch-file string  | Read the patch from this file
     --type string        | The patch format: strategic, merge or json (default "strategic")
-    --subresource string | Patch this subresource instead: status or scale
 """,
     ),
 )

@@ -9,7 +9,7 @@ from labkit.commands.grammar.tree import Command
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.deletion import wait_deleted
 from labkit.commands.kubectl.manifests import each_manifest
-from labkit.commands.kubectl.options import DRY_RUN, FILES, OUTPUT
+from labkit.commands.kubectl.options import DRY_RUN, FILES, OUTPUT, SUBRESOURCE
 from labkit.commands.kubectl.suggestions import report_error
 from labkit.commands.kubectl.three_way_merge import last_applied
 from labkit.commands.kubectl.updates import field_validation_mode, print_write_result
@@ -26,6 +26,7 @@ COMMANDS = (
         flags=FILES
         + DRY_RUN
         + OUTPUT
+        + SUBRESOURCE
         + """\
     --force           | Delete each object and create it again
     --save-config     | Store the manifest in an annotation for a later apply
@@ -39,6 +40,8 @@ def replace(call: Call) -> int:
     """Run `kubectl replace`."""
     if call.flags["force"] and call.dry_run:
         raise CommandError("error: --dry-run can not be used when --force is set")
+    if call.flags["force"] and call.flags["subresource"]:
+        raise CommandError("error: --subresource can not be used when --force is set")
     failed = 0
     for source, kind, path, value in each_manifest(call):
         sent = last_applied(value) if call.flags["save-config"] else value
@@ -56,6 +59,7 @@ def replace(call: Call) -> int:
 def _replace_object(call: Call, path: str, value: JsonDict) -> JsonDict:
     manager_option: JsonDict = {"manager": "kubectl-replace"}
     if not call.flags["force"]:
+        path = f"{path}/{call.flags['subresource']}".rstrip("/")
         updated: JsonDict = call.write(
             "PUT", path, value, fieldValidation=field_validation_mode(call), **manager_option
         )

@@ -33,6 +33,7 @@ _OUTPUT_FORMATS = (
     "jsonpath",
     "jsonpath-as-json",
     "jsonpath-file",
+    "kyaml",
     "name",
     "template",
     "templatefile",
@@ -131,6 +132,10 @@ def format_object(output: str, value: Json, names: Sequence[str]) -> str:
             return "".join(f"{name}\n" for name in names)
         case "yaml":
             return as_yaml(value)
+        case "kyaml":
+            from labkit.commands.kubectl.printers.kyaml import as_kyaml
+
+            return as_kyaml(value)
         case "json":
             return as_json(value)
         case "jsonpath" if argument:

@@ -8,6 +8,9 @@ import pytest
 
 from labkit.base.yaml_loader import load_documents
 from labkit.client.kube import KubeClient
+from labkit.cluster.kube.apiserver.resources import BUILT_IN
+from labkit.commands.kubectl.discovery import Kind
+from labkit.commands.kubectl.printers.kyaml import as_kyaml
 from labkit.commands.kubectl.serialization import as_yaml
 from tests.unit.commands.kubectl.kubectl_kit import Sandbox, api_server, config_map
 
@@ -241,3 +244,62 @@ def test_scalars_are_read_as_by_kubectl():
     )
     texts = ["y", "1e3", "08", "0o17"]
     assert load_documents(as_yaml(texts)) == [texts]
+
+
+def test_autoscale_takes_percentages_and_quantities(sandbox):
+    line = "autoscale deploy web --max 3 --dry-run=server -o jsonpath={.spec.metrics[*]..target}"
+    targets = output(sandbox, f"{line} --cpu 50% --memory 200").split()
+    assert [json.loads(target) for target in targets] == [
+        {"type": "Utilization", "averageUtilization": 50},
+        {"type": "AverageValue", "averageValue": "200Mi"},
+    ]
+    assert "invalid resource cpu value: half" in sandbox.run(f"{line} --cpu half")[1].stderr
+
+
+def test_kyaml_is_yaml_that_keeps_every_type():
+    value = {"no": "y", "1": [1, "2"], "a/b": [{"c": None}, {}], "text": "x\n  y\n\n\x85z"}
+    text = as_kyaml(value)
+    assert list(load_documents(text)) == [value]
+    assert '  a/b: [{\n    c: null,\n  }, {}],\n  "no": "y",\n' in text
+
+
+def test_a_pod_is_resized_only_through_its_subresource_and_within_its_quota(sandbox):
+    container = {"name": "c", "image": "busybox", "resources": {"requests": {"cpu": "100m"}}}
+    sandbox.create(
+        f"/api/v1/namespaces/{sandbox.name}/pods", "big", spec={"containers": [container]}
+    )
+    output(sandbox, "create quota cpu --hard requests.cpu=300m")
+
+    def resize(resources, flag="--subresource resize"):
+        patch = json.dumps({"spec": {"containers": [{"name": "c", "resources": resources}]}})
+        return sandbox.run(f"patch pod big {flag} -p '{patch}'")[1].stderr
+
+    assert "may not change fields" in resize({"requests": {"cpu": "200m"}}, "")
+    assert "exceeded quota: cpu, requested: requests.cpu=300m" in resize(
+        {"requests": {"cpu": "400m"}}
+    )
+    assert "QOS Class may not change" in resize({"requests": None})
+    assert resize({"requests": {"cpu": "300m"}}) == ""
+    assert output(sandbox, "get pod big -o jsonpath={.metadata.generation}") == "2"
+
+
+def test_debug_merges_a_custom_profile(sandbox, tmp_path):
+    (tmp_path / "custom.yaml").write_text("securityContext: {runAsUser: 7}")
+    output(sandbox, "debug web --image busybox --profile general --custom custom.yaml")
+    context = output(sandbox, "get pod web -o jsonpath={..ephemeralContainers[0].securityContext}")
+    assert json.loads(context) == {"runAsUser": 7, "capabilities": {"add": ["SYS_PTRACE"]}}
+
+
+def test_reading_a_deprecated_api_warns_once(sandbox):
+    stderr = sandbox.run("get endpoints,endpoints")[1].stderr
+    assert stderr.count("Warning: v1 Endpoints is deprecated in v1.33+") == 1
+
+
+def test_a_custom_resource_in_a_kubernetes_group_gets_a_merge_patch():
+    assert Kind("ingresses", "Ingress", "networking.k8s.io", "v1", True).is_built_in
+    assert not Kind("gateways", "Gateway", "gateway.networking.k8s.io", "v1", True).is_built_in
+    assert all(
+        Kind("", resource.kind, resource.group, resource.version, True).is_built_in
+        for resource in BUILT_IN
+        if resource.custom is None
+    )
