@@ -130,7 +130,7 @@ int lk_groups_make(const struct lk_spec *spec, const struct lk_ground *ground,
         return 0;
     const char *name = spec->group_name;
     if (spec->group_folder_count > LK_GROUP_FOLDERS_MAX || name[0] == 0 || strlen(name) > 255 ||
-        strchr(name, '/') != NULL || strcmp(name, ".") == 0 || strcmp(name, "..") == 0)
+        name[0] == '/' || strcmp(name, ".") == 0 || strstr(name, "..") != NULL)
         return lk_fail_with(error, EBADMSG, "make control groups", "%.64s", name);
     struct lk_step *step = lk_begin(
         timeline, LK_BY_SHIM,

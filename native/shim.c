@@ -140,7 +140,7 @@ static int start_shim(struct lk_shim *shim, struct lk_error *error) {
         snprintf(shim->log_name, sizeof shim->log_name, "%s", shim->spec.log_name) >=
             (int)sizeof shim->log_name ||
         strpbrk(shim->id, "\"\\/") != NULL || strchr(shim->log_name, '/') != NULL ||
-        strpbrk(shim->spec.group_name, "\"\\/") != NULL)
+        strpbrk(shim->spec.group_name, "\"\\") != NULL)
         return lk_fail_with(error, EINVAL, "begin", "id, group or name of the log");
     lk_set_title(shim->id);
     if ((status = lk_shim_start(shim, error)) < 0)

@@ -7,6 +7,7 @@ import re
 import shutil
 import subprocess
 import time
+from pathlib import Path
 from urllib.parse import urlencode
 
 import pytest
@@ -312,3 +313,77 @@ def test_pythons_own_client_watches_patches_and_talks(cluster, kubectl):
     assert (container.image, container.tty) == ("busybox", True)
     api_client.rest_client.pool_manager.clear()
     api_client.close()
+
+
+def start(kubectl, manifest):
+    kubectl("apply", "-f", "-", stdin=manifest)
+    kubectl("wait", "--for=condition=Ready", "pod", "--all", "--timeout=80s")
+
+
+def field(kubectl, name, path):
+    return kubectl("get", "pod", name, "-o", f"jsonpath={{{path}}}")
+
+
+MEMORY_LIMIT = "cd /sys/fs/cgroup; cat memory.max memory/memory.limit_in_bytes 2>/dev/null; true"
+
+
+def test_a_resize_changes_the_limit_of_a_running_container(kubectl):
+    def resources(memory):
+        return {"resources": {"limits": {"memory": memory}, "requests": {"memory": "16Mi"}}}
+
+    start(kubectl, pod("grows", container=resources("32Mi")))
+    patch = json.dumps({"spec": {"containers": [{"name": "c", **resources("64Mi")}]}})
+    kubectl("patch", "pod", "grows", "--subresource=resize", "-p", patch)
+    status = ".status.containerStatuses[0]"
+    until(lambda: field(kubectl, "grows", f"{status}.resources.limits.memory") == "64Mi")
+    assert kubectl("exec", "grows", "--", "sh", "-c", MEMORY_LIMIT) == f"{64 << 20}\n"
+    assert field(kubectl, "grows", f"{status}.restartCount") == "0"
+
+
+def test_containers_share_the_memory_limit_of_their_pod(kubectl):
+    """Each holds 40 MiB, so either fits alone."""
+    script = "mkfifo /f; sleep 1d < /f & exec dd if=/dev/zero of=/f bs=40M count=1"
+    manifest = json.loads(pod("both", script, resources={"limits": {"memory": "64Mi"}}))
+    containers = manifest["spec"]["containers"]
+    containers.append({**containers[0], "name": "d"})
+    kubectl("apply", "-f", "-", stdin=json.dumps(manifest))
+    until(lambda: "OOMKilled" in field(kubectl, "both", ".status.containerStatuses"))
+    uid = field(kubectl, "both", ".metadata.uid")
+    cgroups = Path("/sys/fs/cgroup")
+
+    def pod_cgroups():
+        return [*cgroups.glob(f"labkit/*/*{uid}"), *cgroups.glob(f"*/labkit/*/*{uid}")]
+
+    assert pod_cgroups()
+    kubectl("delete", "pod", "both")
+    assert not pod_cgroups()
+
+
+def test_a_pod_gets_its_own_user_ids_and_keeps_the_owners_of_its_volumes(kubectl):
+    mounts = {"volumeMounts": [{"name": "v", "mountPath": "/v"}]}
+    start(kubectl, pod("users", container=mounts, hostUsers=False, volumes=[{"name": "v"}]))
+    script = "cat /proc/self/uid_map; touch /v/x; stat -c %u /v/x /var/run/secrets/*/*/token"
+    inside, outside, count, *owners = kubectl("exec", "users", "--", "sh", "-c", script).split()
+    assert (inside, count, owners) == ("0", "65536", ["0", "0"])
+    assert int(outside) > 65536
+
+
+def test_an_image_volume_is_read_only_and_the_kubelet_names_what_it_ignores(kubectl):
+    mounts = {"volumeMounts": [{"name": "v", "mountPath": "/v"}]}
+    volumes = [{"name": "v", "image": {"reference": "alpine"}}]
+    start(
+        kubectl,
+        pod(
+            "reads",
+            container=mounts,
+            volumes=volumes,
+            securityContext={"fsGroupChangePolicy": "OnRootMismatch"},
+        ),
+    )
+    output = kubectl(
+        "exec", "reads", "--", "sh", "-c", "ls /v/etc/alpine-release; touch /v/x", rc=1
+    )
+    assert output.startswith("/v/etc/alpine-release\n")
+    assert "Read-only file system" in output
+    events = ("get", "events", "--field-selector=reason=NotImplemented")
+    until(lambda: "spec.securityContext.fsGroupChangePolicy has no effect" in kubectl(*events))

@@ -168,8 +168,8 @@ class Runtime:
         and, on exit, exit.json. Raises ContainerStartFailure with Docker's message, leaving only
         timeline.bin behind.
         """
-        group = self.cgroups.open(spec.id)
-        cgroup_plan = self.cgroups.order(spec.id, spec.limits)
+        group = self.cgroups.open(f"{spec.cgroup_parent}/{spec.id}".lstrip("/"))
+        cgroup_plan = self.cgroups.order(group.name, spec.limits)
         try:
             shim = await self._launch(
                 spec, spec.process, io, directory, group, cgroup_plan, hold, connect=connect

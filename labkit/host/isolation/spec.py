@@ -272,6 +272,8 @@ class ContainerSpec:
     init: bool = False
     """True if PID 1 is a small init that forwards signals and reaps zombies (`--init`)."""
     privileged: bool = False
+    cgroup_parent: str = ""
+    """The existing cgroup of a pod, in which this container's cgroup is created."""
 
 
 class Streams(IntFlag):

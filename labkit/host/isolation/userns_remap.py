@@ -20,7 +20,7 @@ from labkit.base.errors import InvalidParameter, SystemFailure, Unavailable
 from labkit.host.isolation.idmap import granted_ranges, map_lines, user_namespace
 from labkit.host.isolation.spec import IdMapping
 
-__all__ = ["Remapping", "open_remapping", "remapped_ranges"]
+__all__ = ["Remapping", "open_range", "open_remapping", "remapped_ranges"]
 
 _DEFAULT_USER = "dockremap"
 _DEFAULT_COUNT = 65_536
@@ -47,7 +47,16 @@ def open_remapping(setting: str, store: Path) -> Remapping:
     `store` is the layer directory. Raises InvalidParameter for a user without subordinate IDs, and
     Unavailable if the kernel or the file system does not support idmapped mounts.
     """
-    uids, gids = remapped_ranges(setting)
+    return _open(*remapped_ranges(setting), store)
+
+
+def open_range(first: int, store: Path) -> Remapping:
+    """Create the remapping to the 65,536 IDs from `first` on. Raises Unavailable."""
+    maps = (IdMapping(0, first, _DEFAULT_COUNT),)
+    return _open(maps, maps, store)
+
+
+def _open(uids: tuple[IdMapping, ...], gids: tuple[IdMapping, ...], store: Path) -> Remapping:
     userns_fd = user_namespace(map_lines(uids), map_lines(gids))
     try:
         _check_idmapped_mount(store, userns_fd)

@@ -14,7 +14,12 @@ from labkit.cluster.kube.system_pods import COREFILE_KEY, ignored_plugins
 from labkit.cluster.kube.volumes import UNSUPPORTED_SOURCES
 from labkit.kubeapi.schema_types import SchemaType, type_of
 
-__all__ = ["UNIMPLEMENTED_FIELDS", "UNIMPLEMENTED_KINDS", "unimplemented_warnings"]
+__all__ = [
+    "UNIMPLEMENTED_FIELDS",
+    "UNIMPLEMENTED_KINDS",
+    "unimplemented_on_node",
+    "unimplemented_warnings",
+]
 
 _CEL = " (CEL)"
 UNIMPLEMENTED_KINDS = frozenset(
@@ -52,7 +57,7 @@ UNIMPLEMENTED_FIELDS: Mapping[str, tuple[str, ...]] = {
     "autoscaling.v2.HPAScalingRules": ("tolerance",),
     "autoscaling.v2.MetricSpec": ("external", "object", "pods"),
     "batch.v1.JobSpec": ("managedBy",),
-    "core.v1.Container": ("resizePolicy", "restartPolicyRules", "volumeDevices"),
+    "core.v1.Container": ("volumeDevices",),
     "core.v1.EnvVarSource": ("fileKeyRef",),
     "core.v1.EphemeralContainer": ("resizePolicy", "restartPolicyRules", "volumeDevices"),
     "core.v1.PersistentVolumeClaimSpec": (
@@ -73,10 +78,8 @@ UNIMPLEMENTED_FIELDS: Mapping[str, tuple[str, ...]] = {
         "supplementalGroupsPolicy",
     ),
     "core.v1.PodSpec": (
-        "hostnameOverride",
         "os",
         "resourceClaims",
-        "resources",
         "runtimeClassName",
         "setHostnameAsFQDN",
     ),
@@ -91,7 +94,7 @@ UNIMPLEMENTED_FIELDS: Mapping[str, tuple[str, ...]] = {
         "trafficDistribution",
     ),
     "core.v1.TopologySpreadConstraint": ("matchLabelKeys",),
-    "core.v1.Volume": ("gitRepo", "image", *UNSUPPORTED_SOURCES),
+    "core.v1.Volume": ("gitRepo", *UNSUPPORTED_SOURCES),
     "core.v1.VolumeMount": ("mountPropagation", "recursiveReadOnly"),
     "core.v1.VolumeProjection": ("clusterTrustBundle", "podCertificate"),
     "networking.v1.IngressBackend": ("resource",),
@@ -131,6 +134,7 @@ _NEUTRAL_VALUES: Mapping[str, tuple[Any, ...]] = {
     "os": ({"name": "linux"},),
     "procMount": ("Default",),
     "recursiveReadOnly": ("Disabled",),
+    "supplementalGroupsPolicy": ("Merge",),
     "sessionAffinityConfig": ({"clientIP": {"timeoutSeconds": 10800}},),
 }
 """The values that ask for what the lab does anyway, where that is not the zero value."""
@@ -138,6 +142,7 @@ _TOPOLOGY_ANNOTATIONS = (
     "service.kubernetes.io/topology-aware-hints",
     "service.kubernetes.io/topology-mode",
 )
+_SCHEDULER_PATHS = ("spec.affinity", "spec.topologySpreadConstraints")
 _POD_SECURITY_AUDIT = "pod-security.kubernetes.io/audit"
 """The label of the audit mode. The lab has no audit log."""
 
@@ -151,6 +156,12 @@ def unimplemented_warnings(resource: Resource, obj: Json) -> Iterator[str]:
             f"{subject} is stored but has no effect in this lab; "
             f"{advice or 'see docs/differences.md'}"
         )
+
+
+def unimplemented_on_node(pod: Json) -> list[str]:
+    """Return the paths of the fields that a pod sets and the lab's kubelet does not implement."""
+    paths = _unimplemented_fields(type_of("core.v1.Pod"), pod, "")
+    return [path for path in paths if not path.startswith(_SCHEDULER_PATHS)]
 
 
 def _unimplemented_parts(resource: Resource, obj: Json) -> Iterator[str]:

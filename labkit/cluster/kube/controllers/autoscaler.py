@@ -149,7 +149,9 @@ def _is_starting(pod: Json, measured_from: float, now: float) -> bool:
 def _pod_request(pod: Json, name: str, container_name: str) -> int:
     """Return the sum of a pod's requests. Raises MetricUnavailableError if a container has none."""
     total = 0
-    for container in pod["spec"]["containers"]:
+    spec = pod["spec"]
+    is_pod_level = not container_name and name in (spec.get("resources") or {}).get("requests", ())
+    for container in [spec] if is_pod_level else spec["containers"]:
         if container_name and container["name"] != container_name:
             continue
         request = ((container.get("resources") or {}).get("requests") or {}).get(name)

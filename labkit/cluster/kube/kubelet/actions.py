@@ -6,7 +6,10 @@ reason. A real node executes actions with a container engine; a hollow node only
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import NamedTuple
+
+from labkit.base.types import Json
 
 __all__ = [
     "INSUFFICIENT_MEMORY",
@@ -25,6 +28,7 @@ __all__ = [
     "RecoveredPod",
     "RemoveContainers",
     "RemovePod",
+    "ResizePod",
     "RunPostStartHook",
     "RunProbe",
     "RunSandbox",
@@ -108,6 +112,16 @@ class StopContainer(NamedTuple):
     attempt: int
     id: str
     grace_s: float
+
+
+class ResizePod(NamedTuple):
+    """A request to give a pod these resources, and these running containers (IDs by name) too.
+
+    It fails with the reason Infeasible or Deferred if the node has no room.
+    """
+
+    allocation: Mapping[str, Json]
+    container_ids: Mapping[str, str]
 
 
 class RemoveContainers(NamedTuple):

@@ -40,6 +40,7 @@ __all__ = [
     "handle_container_result",
     "pull_policy",
     "restart_changed_containers",
+    "restart_container",
     "run_due_probes",
     "start_containers",
 ]
@@ -182,9 +183,14 @@ def restart_changed_containers(turn: PodSync, before: Mapping[str, Any]) -> None
             continue
         if container.stage is ContainerStage.RUNNING:
             why = f"Container {container.name} definition changed, will be restarted"
-            _kill_container(turn, turn.put(container, is_outdated=True, delay_s=0.0), why, None)
+            restart_container(turn, container, why)
         elif container.stage in (ContainerStage.WAITING, ContainerStage.OVER):
             turn.put(container, not_before=0.0, delay_s=0.0, pull_delay_s=0.0)
+
+
+def restart_container(sync: PodSync, container: ContainerState, why: str) -> None:
+    """Stop a running container so that it starts again with its new spec, without back-off."""
+    _kill_container(sync, sync.put(container, is_outdated=True, delay_s=0.0), why, None)
 
 
 # -- action results --------------------------------------------------------------------------------

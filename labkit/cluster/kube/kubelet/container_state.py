@@ -109,7 +109,7 @@ class ContainerState:
     grace_s: float = 0.0
     """The grace period with which it was asked to stop."""
     is_outdated: bool = False
-    """True if it was stopped for a new image, so that it restarts whatever the restartPolicy."""
+    """True if it was stopped for a new spec, so that it restarts whatever the restartPolicy."""
 
     @property
     def is_alive(self) -> bool:

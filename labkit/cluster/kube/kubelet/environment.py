@@ -26,7 +26,7 @@ __all__ = [
 Lookup: TypeAlias = Callable[[str, str], Json | None]
 """A function that returns an object of the pod's namespace: `("configmaps", "conf")`."""
 
-_NAME = re.compile(r"[-._a-zA-Z][-._a-zA-Z0-9]*\Z")
+_NAME = re.compile(r"[ -<>-~]+\Z")
 _REFERENCE = re.compile(r"\$(?:\$|\(([^()]*)\))")
 _SUBSCRIPT = re.compile(r"metadata\.(labels|annotations)\['(.*)'\]\Z")
 
@@ -163,7 +163,8 @@ def resource_of(pod: Json, container: Json, reference: Json, around: PodPlacemen
     resources = container.get("resources") or {}
     text = (resources.get(field) or {}).get(resource)
     if text is None and field == "limits":
-        text = around.allocatable.get(resource)
+        pod_limits = (pod["spec"].get("resources") or {}).get("limits") or {}
+        text = pod_limits.get(resource) or around.allocatable.get(resource)
     if text is None:
         text = (resources.get("limits") or {}).get(resource, "0")
     divisor = millis(reference.get("divisor") or "1") or 1000

@@ -16,6 +16,7 @@ from labkit.cluster.control import Object, Outcome, Update, View, Write
 from labkit.cluster.control.view import IndexOf
 from labkit.cluster.kube.conditions import condition
 from labkit.cluster.kube.kubelet.actions import ContainerExit, SandboxStatus
+from labkit.cluster.kube.kubelet.allocation import desired_allocation
 from labkit.cluster.kube.kubelet.container_state import (
     ContainerKind,
     ContainerState,
@@ -31,7 +32,7 @@ __all__ = ["HOLLOW_LABEL", "HollowKubelets", "hollow_node", "on_node"]
 
 
 HOLLOW_LABEL = "labkit.io/hollow"
-_UNCACHEABLE_FIELDS = ("initContainers", "ephemeralContainers", "readinessGates")
+_UNCACHEABLE_FIELDS = ("initContainers", "ephemeralContainers", "readinessGates", "resources")
 _STATUS_CACHE_MAX = 64
 WORK_S = 1.0
 """The time after which a pod with restartPolicy Never or OnFailure completes."""
@@ -92,7 +93,12 @@ class HollowKubelets:
         if update.now is None or not update.key.startswith("pods/"):
             return ()
         pod = update.now.value
-        if not (is_terminating(pod) or phase(pod) == "Pending" or _runs_to_completion(pod)):
+        if not (
+            is_terminating(pod)
+            or phase(pod) == "Pending"
+            or _runs_to_completion(pod)
+            or _is_stale(pod)
+        ):
             return ()
         node_key = f"nodes/{node_of(pod)}"
         node = view.value(node_key)
@@ -117,6 +123,11 @@ class HollowKubelets:
                 writes.append(
                     Write(obj.key, {"status": self._running_status(obj, next(addresses), now)})
                 )
+            elif _is_stale(pod):
+                started_at = seconds_of(pod["status"].get("startTime"), now)
+                writes.append(
+                    _status(obj, _running(obj, pod["status"].get("podIP", ""), started_at), now)
+                )
             elif _runs_to_completion(pod):
                 ready = condition(pod.get("status"), "Ready") or {}
                 completes_at = seconds_of(ready.get("lastTransitionTime"), now) + WORK_S
@@ -134,6 +145,7 @@ class HollowKubelets:
         pod = obj.value
         spec, conditions = pod["spec"], (pod.get("status") or {}).get("conditions") or ()
         is_uncacheable = any(spec.get(field) for field in _UNCACHEABLE_FIELDS)
+        is_uncacheable = is_uncacheable or pod["metadata"].get("generation") != 1
         if is_uncacheable or any(entry["type"] != "PodScheduled" for entry in conditions):
             run = _running(obj, address, now)
             return with_times(status_of(run), pod.get("status"), now)
@@ -156,6 +168,12 @@ class HollowKubelets:
             "containerStatuses": statuses,
             "conditions": [*status["conditions"], *conditions],
         }
+
+
+def _is_stale(pod: Json) -> bool:
+    """Return whether a pod's spec has changed since its status was written."""
+    observed = (pod.get("status") or {}).get("observedGeneration", 1)
+    return bool(observed != pod["metadata"].get("generation", 1))
 
 
 def _runs_to_completion(pod: Json) -> bool:
@@ -198,7 +216,14 @@ def _running(obj: Object, address: str, now: float) -> PodState:
     containers = tuple(
         _simulate_start(container, pod, now) for container in initial_containers(pod)
     )
-    return PodState(pod, containers, now, is_mounted=True, network=SandboxStatus("", address))
+    return PodState(
+        pod,
+        containers,
+        now,
+        is_mounted=True,
+        network=SandboxStatus("", address),
+        allocation=desired_allocation(pod),
+    )
 
 
 def _completed(obj: Object, now: float) -> PodState:
@@ -213,4 +238,6 @@ def _completed(obj: Object, now: float) -> PodState:
         for container in containers
     )
     start_time = seconds_of(pod["status"].get("startTime"), now)
-    return PodState(pod, ended, start_time, is_mounted=True, is_resting=True)
+    return PodState(
+        pod, ended, start_time, is_mounted=True, is_resting=True, allocation=desired_allocation(pod)
+    )

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from labkit.base.types import Json
-from labkit.cluster.kube.kubelet.actions import RecordEvent, SandboxStatus
+from labkit.cluster.kube.kubelet.actions import ActionFailure, RecordEvent, SandboxStatus
+from labkit.cluster.kube.kubelet.allocation import Allocation
 from labkit.cluster.kube.kubelet.container_state import (
     ContainerKind,
     ContainerStage,
@@ -42,6 +43,12 @@ class PodState:
     reason: str = ""
     message: str = ""
     """The reason (DeadlineExceeded, Evicted) and the message of a pod-level failure."""
+    allocation: Allocation = field(default_factory=dict)
+    resize_failure: ActionFailure | None = None
+    resize_at: float = 0.0
+    """The time at which a resize that has failed is retried."""
+    is_restarting: bool = False
+    """True while a RestartAllContainers rule stops the containers."""
 
     @property
     def should_end(self) -> bool:
@@ -56,25 +63,47 @@ class PodState:
         """Return the container with this name, or None."""
         return next((container for container in self.parts if container.name == name), None)
 
+    def spec_of(self, name: str) -> Json:
+        """Return a container's entry in the pod spec."""
+        kinds = ("containers", "initContainers", "ephemeralContainers")
+        specs = (spec for kind in kinds for spec in self.pod["spec"].get(kind) or ())
+        container: Json = next(spec for spec in specs if spec["name"] == name)
+        return container
+
+    def restart_action(self, container: ContainerState) -> str:
+        """Return the action of the first restart rule that a container's exit code matches."""
+        if container.exit_code is not None and not container.is_outdated:
+            for rule in self.spec_of(container.name).get("restartPolicyRules") or ():
+                codes = rule["exitCodes"]
+                if (container.exit_code in codes.get("values", ())) == (codes["operator"] == "In"):
+                    return str(rule["action"])
+        return ""
+
     def should_restart(self, part: ContainerState) -> bool:
         """Return whether an exited container is to be restarted."""
-        policy = self.pod["spec"].get("restartPolicy") or "Always"
         if self.should_end or part.kind is ContainerKind.EPHEMERAL:
             return False
         if part.kind is ContainerKind.SIDECAR:
             return not self.is_done
-        if part.kind is ContainerKind.MAIN and (policy == "Always" or part.is_outdated):
+        return self._is_restartable(part)
+
+    def _is_restartable(self, container: ContainerState) -> bool:
+        if self.is_restarting or container.is_outdated or self.restart_action(container):
             return True
-        return policy != "Never" and bool(part.exit_code)
+        own_policy = self.spec_of(container.name).get("restartPolicy")
+        policy = own_policy or self.pod["spec"].get("restartPolicy") or "Always"
+        if container.kind is ContainerKind.MAIN and policy == "Always":
+            return True
+        return policy != "Never" and bool(container.exit_code)
 
     @property
     def is_done(self) -> bool:
         """Return whether all main containers have finished for good, or an init container has
         failed.
         """
-        policy = self.pod["spec"].get("restartPolicy") or "Always"
-        if policy == "Never" and any(
-            container.exit_code for container in self.of(ContainerKind.INIT)
+        if any(
+            container.exit_code and not self._is_restartable(container)
+            for container in self.of(ContainerKind.INIT)
         ):
             return True
         mains = self.of(ContainerKind.MAIN)

@@ -33,12 +33,15 @@ from labkit.cluster.kube.kubelet.actions import (
     PullImage,
     RecordEvent,
     RecoveredPod,
+    RemoveContainers,
     RemovePod,
+    ResizePod,
     RunSandbox,
     SandboxStatus,
     StopContainer,
     StopSandbox,
 )
+from labkit.cluster.kube.kubelet.allocation import reported_allocation
 from labkit.cluster.kube.kubelet.container_start import (
     handle_container_result,
     restart_changed_containers,
@@ -47,6 +50,7 @@ from labkit.cluster.kube.kubelet.container_start import (
 )
 from labkit.cluster.kube.kubelet.container_state import (
     ALIVE_STAGES,
+    STARTING_STAGES,
     ContainerKind,
     ContainerStage,
     ContainerState,
@@ -54,6 +58,7 @@ from labkit.cluster.kube.kubelet.container_state import (
     started,
 )
 from labkit.cluster.kube.kubelet.pod_state import PodState, PodSync
+from labkit.cluster.kube.kubelet.resize import handle_resize_result, start_resize
 from labkit.cluster.kube.kubelet.status import status_of
 from labkit.cluster.kube.pods import grace_s, has_ended, is_terminating
 from labkit.kubeapi.timestamps import seconds_of
@@ -62,7 +67,7 @@ __all__ = ["PodLifecycle"]
 
 
 _RETRY_DELAY_S = 2.0
-_POD_LEVEL_ACTIONS = (MountVolumes, RunSandbox, StopSandbox, RemovePod, ConfirmDeletion)
+_POD_LEVEL_ACTIONS = (MountVolumes, RunSandbox, ResizePod, StopSandbox, RemovePod, ConfirmDeletion)
 
 
 class PodLifecycle:
@@ -117,7 +122,11 @@ def _initial_state(run: PodState | None, event: Any, now: float) -> PodState | N
         _recover_container(container, pod, recovered, now) for container in run.parts
     )
     run = replace(
-        run, parts=containers, network=recovered.network, sandboxes=int(bool(recovered.containers))
+        run,
+        allocation=reported_allocation(pod),
+        parts=containers,
+        network=recovered.network,
+        sandboxes=int(bool(recovered.containers)),
     )
     if has_ended(pod):
         return replace(
@@ -180,7 +189,9 @@ def _apply_event(sync: PodSync, event: Any) -> None:
                 existing.get(container.name, container) for container in initial_containers(pod)
             )
             before = run.pod
-            sync.set(pod=pod, parts=containers, is_leaving=False)
+            sync.set(pod=pod, parts=containers, is_leaving=False, resize_at=0.0)
+            if not run.allocation:  # the pod was unassigned when this kubelet first saw it
+                sync.set(allocation=reported_allocation(pod))
             restart_changed_containers(sync, before)
         case Unassigned():
             sync.set(is_leaving=True)
@@ -232,11 +243,16 @@ def _on_container_exit(sync: PodSync, end: ContainerExit) -> None:
     if container.stage in ALIVE_STAGES or container.stage is ContainerStage.STARTING:
         if not container.started_at:
             container = replace(container, started_at=end.at)
-        sync.put(container.after_exit(end))
+        container = sync.put(container.after_exit(end))
+        if sync.run.restart_action(container) == "RestartAllContainers":
+            sync.set(is_restarting=True)
 
 
 def _on_pod_action_result(sync: PodSync, action: Any, result: Any) -> None:
     """Handle the result of an action on the pod as a whole."""
+    if isinstance(action, ResizePod):
+        handle_resize_result(sync, action, result)
+        return
     has_failed = isinstance(result, ActionFailure)
     if has_failed:
         sync.set(again_at=sync.now + _RETRY_DELAY_S)
@@ -282,7 +298,9 @@ def _sync_pod(sync: PodSync) -> None:
         _start_pod_action(sync, MountVolumes())
     elif run.network is None:
         _create_sandbox(sync)
-    else:
+    elif run.is_restarting:
+        _restart_all_containers(sync)
+    elif not start_resize(sync):
         start_containers(sync)
         run_due_probes(sync)
 
@@ -307,6 +325,21 @@ def _create_sandbox(sync: PodSync) -> None:
         for container in sync.run.of(ContainerKind.MAIN, ContainerKind.SIDECAR):
             sync.put(container, not_before=0.0)
     _start_pod_action(sync, RunSandbox(sync.run.sandboxes))
+
+
+def _restart_all_containers(sync: PodSync) -> None:
+    """Kill all containers, and start again from the first init container in the same sandbox."""
+    containers = sync.run.of(ContainerKind.INIT, ContainerKind.SIDECAR, ContainerKind.MAIN)
+    _stop_containers(sync, [container for container in containers if container.is_alive])
+    if any(container.is_alive or container.stage in STARTING_STAGES for container in containers):
+        return
+    for container in containers:
+        if container.stage is ContainerStage.OVER:
+            if container.last_id:
+                sync.do(RemoveContainers((container.last_id,)))
+            sync.put(container.next_attempt())
+    sync.set(is_restarting=False)
+    start_containers(sync)
 
 
 def _terminate(sync: PodSync) -> None:
@@ -350,7 +383,7 @@ def _stop_containers(sync: PodSync, containers: Sequence[ContainerState]) -> Non
     grace = metadata.get("deletionGracePeriodSeconds")
     grace_period_s = (
         0.0
-        if sync.run.is_leaving or sync.run.reason == "Evicted"
+        if sync.run.is_leaving or sync.run.is_restarting or sync.run.reason == "Evicted"
         else float(grace_s(sync.run.pod) if grace is None else grace)
     )
     for container in containers:

@@ -14,6 +14,8 @@ def qos_class(pod: Json) -> str:
     """Return Guaranteed if all requests equal limits, BestEffort if none is set, else Burstable."""
     spec = pod.get("spec") or {}
     containers = [*(spec.get("containers") or ()), *(spec.get("initContainers") or ())]
+    if any((spec.get("resources") or {}).values()):  # those at pod level decide alone
+        containers = [spec]
     resources = [_requests_and_limits(container.get("resources") or {}) for container in containers]
     if not any(requests or limits for requests, limits in resources):
         return "BestEffort"

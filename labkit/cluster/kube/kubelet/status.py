@@ -7,6 +7,7 @@ from typing import Any
 
 from labkit.base.types import Json
 from labkit.cluster.kube.conditions import condition
+from labkit.cluster.kube.kubelet.allocation import POD_LEVEL, desired_allocation
 from labkit.cluster.kube.kubelet.container_state import (
     ContainerKind,
     ContainerStage,
@@ -24,6 +25,8 @@ _KUBELET_CONDITIONS = (
     "Initialized",
     "Ready",
     "ContainersReady",
+    "PodResizePending",
+    "PodResizeInProgress",
 )
 
 
@@ -55,11 +58,18 @@ def phase_of(run: PodState) -> str:
 def status_of(run: PodState) -> dict[str, Any]:
     """Return a pod's status. `with_times` adds the conditions' timestamps when it is written."""
     phase = phase_of(run)
+    observed = run.pod["metadata"].get("generation")
+    generation = {"observedGeneration": observed} if observed else {}
     status: dict[str, Any] = {
         "phase": phase,
         "startTime": stamp(run.began_at),
         "qosClass": qos_class(run.pod),
-        "conditions": _conditions(run, phase),
+        "conditions": [
+            {**entry, **generation}
+            for entry in (*_conditions(run, phase), *_resize_conditions(run))
+        ],
+        **generation,
+        **(_resources(run, POD_LEVEL) if run.allocation.get(POD_LEVEL) else {}),
         "containerStatuses": [
             _container_status(run, container)
             for container in sorted(
@@ -147,6 +157,22 @@ def _conditions(run: PodState, phase: str) -> list[Json]:
     ]
 
 
+def _resize_conditions(run: PodState) -> list[Json]:
+    if run.should_end or run.is_done or run.allocation == desired_allocation(run.pod):
+        return []
+    failure = run.resize_failure
+    is_pending = failure is not None and failure.reason in ("Deferred", "Infeasible")
+    type_ = "PodResizePending" if is_pending else "PodResizeInProgress"
+    return [{"type": type_, "status": "True", **(failure._asdict() if failure else {})}]
+
+
+def _resources(run: PodState, name: str) -> Json:
+    """Return the status fields for the allocation of a container or of the pod."""
+    resources = run.allocation.get(name) or {}
+    requests = {"allocatedResources": resources["requests"]} if "requests" in resources else {}
+    return {**requests, "resources": resources}
+
+
 def _has_initialized(container: ContainerState) -> bool:
     return (
         container.is_started
@@ -159,12 +185,7 @@ def _has_initialized(container: ContainerState) -> bool:
 
 
 def _container_status(run: PodState, container: ContainerState) -> Json:
-    image = next(
-        str(spec.get("image", ""))
-        for kind in ("containers", "initContainers", "ephemeralContainers")
-        for spec in run.pod["spec"].get(kind) or ()
-        if spec["name"] == container.name
-    )
+    image = str(run.spec_of(container.name).get("image", ""))
     identifier = container.id or container.last_id
     completed = container.kind is ContainerKind.INIT and container.exit_code == 0
     return {
@@ -177,6 +198,7 @@ def _container_status(run: PodState, container: ContainerState) -> Json:
         "imageID": container.image_id,
         **({"containerID": f"docker://{identifier}"} if identifier else {}),
         "started": container.is_started,
+        **_resources(run, container.name),
     }
 
 

@@ -165,6 +165,7 @@ def _equivalence_key(pod: Object) -> tuple[Any, ...]:
         metadata.get("labels"),
         sizes,
         init_resources,
+        spec.get("resources"),
         spec.get("nodeSelector"),
         spec.get("affinity"),
         spec.get("tolerations"),

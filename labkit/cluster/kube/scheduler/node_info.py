@@ -73,7 +73,7 @@ def _sum(left: Amounts, right: Amounts) -> dict[str, int]:
 
 def pod_requests(spec: Json) -> dict[str, int]:
     """Return a pod's effective requests: the sum of its containers, or an init container's if
-    larger.
+    larger, unless the pod sets them itself.
     """
     total: dict[str, int] = {}
     for container in spec.get("containers") or ():
@@ -95,6 +95,8 @@ def pod_requests(spec: Json) -> dict[str, int]:
     total = {
         name: max(total.get(name, 0), init_max.get(name, 0)) for name in total.keys() | init_max
     }
+    if "resources" in spec:
+        total |= _requests(spec)
     return _sum(total, {name: millis(text) for name, text in (spec.get("overhead") or {}).items()})
 
 

@@ -209,6 +209,12 @@ def _volume(volume: Json) -> list[tuple[str, Any]]:
     kind = next((name for name in volume if name != "name"), "emptyDir")
     source = volume.get(kind) or {}
     match kind:
+        case "image":
+            return [
+                ("Type", "Image (a container image or OCI artifact)"),
+                ("Reference", source.get("reference", "")),
+                ("PullPolicy", source.get("pullPolicy", "")),
+            ]
         case "emptyDir":
             return [
                 ("Type", "EmptyDir (a temporary directory that shares a pod's lifetime)"),

@@ -13,6 +13,7 @@ from labkit.commands.kubectl.describe.writer import (
     format_bool,
     format_timestamp,
 )
+from labkit.kubeapi.pod_resources import pod_totals
 from labkit.kubeapi.quantity import exact, format_quantity
 
 __all__ = ["describe_node"]
@@ -97,27 +98,9 @@ def _show_lease(text: PrefixWriter, ask: ApiGetter, name: str) -> None:
 
 
 def _pod_resource(pod: Json, section: str, name: str) -> Fraction:
-    """Return a pod's effective request or limit of a resource.
-
-    This is the larger of the containers' sum and the peak during initialization, plus the pod
-    overhead.
-    """
-
-    def container_amount(container: Json) -> Fraction:
-        amounts = (container.get("resources") or {}).get(section) or {}
-        return exact(str(amounts.get(name, "0")))
-
-    spec = pod["spec"]
-    total, init_peak = sum(map(container_amount, spec["containers"]), Fraction(0)), Fraction(0)
-    sidecars = Fraction(0)
-    for item in spec.get("initContainers") or ():
-        if item.get("restartPolicy") == "Always":
-            sidecars += container_amount(item)
-            init_peak = max(init_peak, sidecars)
-        else:
-            init_peak = max(init_peak, sidecars + container_amount(item))
-    overhead = exact(str((spec.get("overhead") or {}).get(name, "0")))
-    return max(total + sidecars, init_peak) + overhead
+    """Return a pod's effective request or limit of a resource, with the pod overhead."""
+    overhead = exact(str((pod["spec"].get("overhead") or {}).get(name, "0")))
+    return pod_totals(pod["spec"], section).get(name, 0) + overhead
 
 
 def _show_pods(text: PrefixWriter, pods: Sequence[Json], allocatable: Json) -> None:

@@ -64,6 +64,11 @@ def describe_pod(ask: ApiGetter, pod: Json) -> str:
         text.field(0, "Controlled By", owner)
     if status.get("nominatedNodeName"):
         text.field(0, "NominatedNodeName", status["nominatedNodeName"])
+    if resources := spec.get("resources"):
+        text.line(0, "Resources:")
+        for field in sorted(resources.keys() & {"limits", "requests"}):
+            text.line(1, f"{field.capitalize()}:")
+            text.fields(2, sorted(resources[field].items()))
     _show_containers(text, pod)
     _show_conditions(text, status)
     show_volumes(text, spec.get("volumes") or (), 0)

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import ipaddress
 from collections.abc import Mapping, Sequence
 from typing import Any
 
 from labkit.base.types import Json
+from labkit.host.isolation.cgroups.driver import PARENT_PREFIX
 from labkit.host.network.pod_network import POD_ADDRESS
 from labkit.kubeapi.quantity import amount, millis
 
@@ -14,13 +16,17 @@ __all__ = [
     "CLUSTER_LABEL",
     "PAUSE",
     "TERMINATION_MESSAGE_POLICY",
+    "cgroup_parent",
     "container_body",
     "container_name",
     "container_of",
+    "container_resources",
     "format_container",
     "labels_of",
+    "resource_settings",
     "sandbox_body",
     "security_setting",
+    "userns_mode",
 ]
 
 
@@ -29,6 +35,8 @@ CLUSTER_LABEL = "io.kubernetes.cluster"
 ATTEMPT = "annotation.io.kubernetes.container.restartCount"
 TERMINATION_MESSAGE_POLICY = "annotation.io.kubernetes.container.terminationMessagePolicy"
 _CPU_SHARES_MIN = 2
+_FIRST_USERNS_SLOT, _USERNS_SLOTS = 0x3000, 0x4000
+"""The blocks of 65,536 IDs for pods: above those of /etc/subuid, and below 2**31."""
 
 
 def container_name(pod: Json, container: str, attempt: int) -> str:
@@ -77,7 +85,9 @@ def sandbox_body(
     """Return the create request for a pod's sandbox, which only holds its namespaces."""
     spec = pod["spec"]
     on_host = bool(spec.get("hostNetwork"))
-    name = str(spec.get("hostname") or pod["metadata"]["name"])[:63].rstrip("-.")
+    name = str(spec.get("hostnameOverride") or spec.get("hostname") or pod["metadata"]["name"])[
+        :63
+    ].rstrip("-.")
     hosts = [
         f"{hostname}:{alias['ip']}"
         for alias in spec.get("hostAliases") or ()
@@ -95,6 +105,7 @@ def sandbox_body(
             "RestartPolicy": {"Name": "no"},
             "ExtraHosts": ([f"{name}:{address}"] if address else []) + hosts,
             "OomScoreAdj": -998,
+            "CgroupParent": cgroup_parent(pod),
             **_dns_config(pod, names),
             "Sysctls": {
                 item["name"]: str(item["value"])
@@ -191,13 +202,10 @@ def _host_config(pod: Json, container: Json, sandbox: str, binds: Sequence[str])
     pod_security = spec.get("securityContext") or {}
     security = container.get("securityContext") or {}
     capabilities = security.get("capabilities") or {}
-    resources = container.get("resources") or {}
-    limits, requests = resources.get("limits") or {}, resources.get("requests") or {}
     groups = [str(group) for group in pod_security.get("supplementalGroups") or ()]
     if pod_security.get("fsGroup") is not None:
         groups.append(str(pod_security["fsGroup"]))
-    cpu_request = requests.get("cpu", limits.get("cpu", "0"))
-    host: dict[str, Any] = {
+    return {
         "NetworkMode": "host" if spec.get("hostNetwork") else f"container:{sandbox}",
         "IpcMode": "host" if spec.get("hostIPC") else f"container:{sandbox}",
         "PidMode": _pid_mode(spec, sandbox),
@@ -209,13 +217,44 @@ def _host_config(pod: Json, container: Json, sandbox: str, binds: Sequence[str])
         "CapAdd": _capabilities(capabilities.get("add")),
         "CapDrop": _capabilities(capabilities.get("drop")),
         "SecurityOpt": _security(pod, container),
-        "Memory": amount(limits.get("memory", "0")),
+        "CgroupParent": cgroup_parent(pod),
+        **container_resources(pod, container),
+    }
+
+
+def resource_settings(resources: Json) -> dict[str, int]:
+    """Return the HostConfig fields for the `resources` of a container or a pod."""
+    limits, requests = resources.get("limits") or {}, resources.get("requests") or {}
+    cpu_request = requests.get("cpu", limits.get("cpu", "0"))
+    memory = amount(limits.get("memory", "0"))
+    return {
+        "Memory": memory,
+        "MemorySwap": memory,  # pods do not swap
         "NanoCpus": millis(limits.get("cpu", "0")) * 1_000_000,
         "CpuShares": max(_CPU_SHARES_MIN, millis(cpu_request) * 1024 // 1000),
     }
-    if host["Memory"]:
-        host["MemorySwap"] = host["Memory"]  # pods do not swap
-    return host
+
+
+def container_resources(pod: Json, container: Json) -> dict[str, int]:
+    """Return the HostConfig fields for a container's resources. A missing limit is its pod's."""
+    own = resource_settings(container.get("resources") or {})
+    inherited = resource_settings(pod["spec"].get("resources") or {})
+    return {name: value or inherited[name] for name, value in own.items()}
+
+
+def cgroup_parent(pod: Json) -> str:
+    """Return the name of the cgroup that enforces a pod's own resources, or "" if it has none."""
+    return f"{PARENT_PREFIX}{pod['metadata']['uid']}" if pod["spec"].get("resources") else ""
+
+
+def userns_mode(address: str) -> str:
+    """Return the UsernsMode for a pod with its own user IDs.
+
+    The range follows from the pod's address, so it differs between pods even across nodes, which
+    share one kernel.
+    """
+    slot = _FIRST_USERNS_SLOT + int(ipaddress.ip_address(address)) % _USERNS_SLOTS
+    return f"range:{slot << 16}"
 
 
 def _pid_mode(spec: Json, sandbox: str) -> str:

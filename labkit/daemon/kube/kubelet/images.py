@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import LabkitError, NotFound
@@ -13,6 +16,7 @@ from labkit.daemon.kube.kubelet import container_config
 from labkit.daemon.kube.kubelet.node_context import NodeContext
 from labkit.daemon.workloads.images import Images
 from labkit.host.image.registry import availability
+from labkit.host.image.store.unpack import unpack_tree
 
 if TYPE_CHECKING:
     from labkit.host.engine.engine import Engine
@@ -54,6 +58,19 @@ class PodImages:
             return await self.describe(image, since)
         except LabkitError as error:
             return ActionFailure("ErrImagePull", error.message)
+
+    async def volume_source(self, pod: Json, source: Json) -> Callable[[Path], None]:
+        """Provide the image of an image volume; return a function that copies its files.
+
+        Raises NotFound.
+        """
+        image, policy = source["reference"], source.get("pullPolicy")
+        if policy == "Always" or not await self.find(image):
+            if policy == "Never":
+                raise NotFound(f'image "{image}" is not present with pull policy of Never')
+            if isinstance(result := await self.pull(pod, image), ActionFailure):
+                raise NotFound(f'Failed to pull image "{image}": {result.message}')
+        return partial(unpack_tree, self._engine.ports.images, image)
 
     async def _is_stand_in(self, image: str) -> bool:
         """Return whether the image is a stand-in, which no registry can have a newer version of."""

@@ -22,6 +22,7 @@ from labkit.base.types import Json
 from labkit.base.wall_clock import sleep_until
 from labkit.cluster.control.executor import SetVersion
 from labkit.cluster.kube.kubelet.actions import Evicted, RecordEvent
+from labkit.cluster.kube.kubelet.allocation import with_allocation
 from labkit.cluster.kube.kubelet.pod_worker import PodLifecycle
 from labkit.cluster.kube.network_policy import PodPolicyGroup, from_json
 from labkit.cluster.kube.system_pods import COREFILE_KEY
@@ -217,10 +218,11 @@ class Kubelet:
                 self._images,
                 volumes,
                 self._provide_pause,
-                lambda uid: self._known_pods.get(uid) or {},
+                self._allocated_pod,
                 self._record_event,
                 self._confirm_deletion,
                 self._token,
+                self._active_pods,
             )
             file = self._data_dir / "kubelet" / "set.json"
             workloads: Workloads[Json, Json] = Workloads(
@@ -233,6 +235,21 @@ class Kubelet:
             raise
         self._node_context, self._runner, self._workloads = node_context, runner, workloads
         self._pressure = NodePressure(self._data_dir, volumes)
+
+    def _allocated_pod(self, uid: str) -> Json:
+        """Return a pod with its allocated resources, which lag behind its spec in a resize."""
+        pod = self._known_pods.get(uid) or {}
+        state = self._workloads.state(uid) if self._workloads is not None else None
+        return with_allocation(pod, state.allocation) if pod and state and state.allocation else pod
+
+    def _active_pods(self) -> list[Json]:
+        assert self._workloads is not None
+        states = {uid: self._workloads.state(uid) for uid in self._desired_pods}
+        return [
+            self._allocated_pod(uid)
+            for uid, state in states.items()
+            if state and not state.is_resting
+        ]
 
     def actions_for(self, uid: str) -> list[Any]:
         """Return the recent actions for a pod, with their times."""

@@ -9,6 +9,7 @@ from labkit.base.errors import LabkitError, NotFound
 from labkit.base.types import Json
 from labkit.cluster.kube.kubelet.environment import PodPlacement, expand
 from labkit.cluster.kube.kubelet.volume_files import files_of, token_audiences
+from labkit.daemon.kube.kubelet.images import PodImages
 from labkit.daemon.kube.kubelet.node_context import NodeContext
 from labkit.daemon.kube.kubelet.volumes import Volumes
 
@@ -27,7 +28,9 @@ class PodMounts:
         volumes: Volumes,
         around: Callable[[Json], PodPlacement],
         token_for: Callable[[Json, str], Awaitable[str]],
+        images: PodImages | None = None,
     ) -> None:
+        self._images = images
         self._node = place
         self._volumes = volumes
         self._runtime_info = around
@@ -66,6 +69,11 @@ class PodMounts:
         if "hostPath" in volume:
             await self._volumes.mount_provisioned(volume)
             await asyncio.to_thread(self._volumes.check_path, volume)
+            return
+        if "image" in volume:
+            if self._images is not None and not self._volumes.exists(pod, volume):
+                copy_files = await self._images.volume_source(pod, volume["image"])
+                await asyncio.to_thread(self._volumes.populate, pod, volume, copy_files)
             return
         self._volumes.source(pod, volume)
         files = files_of(pod, volume, self._node.lookup(pod), runtime_info, tokens=tokens)

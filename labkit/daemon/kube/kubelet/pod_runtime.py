@@ -11,12 +11,13 @@ import asyncio
 import contextlib
 import logging
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import LabkitError, NotFound
 from labkit.base.types import Json
 from labkit.cluster.control.executor import ObservedContainer
+from labkit.cluster.kube.apiserver.unimplemented import unimplemented_on_node
 from labkit.cluster.kube.kubelet import actions
 from labkit.cluster.kube.kubelet.actions import (
     ActionFailure,
@@ -26,12 +27,14 @@ from labkit.cluster.kube.kubelet.actions import (
     RecoveredPod,
     SandboxStatus,
 )
+from labkit.cluster.kube.kubelet.allocation import lack_of_room, with_allocation
 from labkit.cluster.kube.kubelet.environment import command_line, environment
 from labkit.daemon.kube.kubelet import container_config
 from labkit.daemon.kube.kubelet.action_log import ActionLog
 from labkit.daemon.kube.kubelet.images import PodImages
 from labkit.daemon.kube.kubelet.mounts import PodMounts
 from labkit.daemon.kube.kubelet.node_context import NodeContext
+from labkit.daemon.kube.kubelet.pod_cgroups import PodCgroups
 from labkit.daemon.kube.kubelet.probes import HandlerRunner, remaining_grace_s
 from labkit.daemon.kube.kubelet.sandboxes import PodSandboxes
 from labkit.daemon.kube.kubelet.volumes import Volumes
@@ -54,7 +57,9 @@ _TAIL_LINES = 80
 
 
 class PodRuntime:
-    """The executor of pod actions. `pod_of` returns a pod by its uid."""
+    """The executor of pod actions. `pod_of` returns a pod by its uid, and `active_pods` those
+    that take room on the node; both with the resources that are allocated to them.
+    """
 
     def __init__(
         self,
@@ -68,7 +73,12 @@ class PodRuntime:
         tell: Callable[[Json, actions.RecordEvent], None],
         bury: Callable[[Json], Awaitable[None]],
         token_for: Callable[[Json, str], Awaitable[str]],
+        active_pods: Callable[[], Iterable[Json]] = tuple,
     ) -> None:
+        self._active_pods = active_pods
+        self._cgroups = PodCgroups(engine)
+        self._can_remap_users = engine.ports.probe.mode == "rootful"
+        self._resize_lock = asyncio.Lock()
         self._node = place
         self._engine = engine
         self._containers = containers
@@ -79,8 +89,12 @@ class PodRuntime:
         self._confirm_deletion = bury
         self._handlers = HandlerRunner(engine, place)
         self._label = f"{container_config.CLUSTER_LABEL}={place.cluster}"
-        self._sandboxes = PodSandboxes(place, containers, self._images, provide_pause)
-        self._mounts = PodMounts(place, volumes, self._sandboxes.runtime_info, token_for)
+        self._sandboxes = PodSandboxes(
+            place, containers, self._images, provide_pause, self._cgroups, self._can_remap_users
+        )
+        self._mounts = PodMounts(
+            place, volumes, self._sandboxes.runtime_info, token_for, self._images
+        )
         self._stopping: set[str] = set()
         self.action_log = ActionLog()
 
@@ -204,6 +218,7 @@ class PodRuntime:
                 self._record_event(self._pod_of(uid), action)
             case actions.MountVolumes():
                 await self.mount(self._pod_of(uid))
+                self._report_unimplemented(self._pod_of(uid))
             case actions.RunSandbox(attempt):
                 return await self._sandboxes.make(uid, self._pod_of(uid), attempt)
             case actions.InspectImage(_, image):
@@ -220,6 +235,8 @@ class PodRuntime:
                 return await self._probe(uid, container, kind)
             case actions.StopContainer():
                 return await self._stop(uid, action)
+            case actions.ResizePod():
+                return await self._resize(uid, action)
             case actions.RemoveContainers(ids):
                 for reference in ids:
                     await self._containers.remove(reference)
@@ -231,6 +248,31 @@ class PodRuntime:
             case actions.ConfirmDeletion():
                 await self._confirm_deletion(self._pod_of(uid))
         return None
+
+    def _report_unimplemented(self, pod: Json) -> None:
+        """Record an event for each field of a pod that has no effect on this node."""
+        reason = "this lab's kubelet does not implement it; see docs/differences.md"
+        messages = [f"{path} has no effect: {reason}" for path in unimplemented_on_node(pod)]
+        if pod["spec"].get("hostUsers") is False and not self._can_remap_users:
+            messages.append(
+                "spec.hostUsers has no effect: in a rootless lab all pods share one user namespace"
+            )
+        messages += [f"spec.resources: {warning}" for warning in self._cgroups.warnings_for(pod)]
+        for message in messages:
+            self._record_event(pod, actions.RecordEvent("NotImplemented", message, True))
+
+    async def _resize(self, uid: str, action: actions.ResizePod) -> ActionFailure | None:
+        async with self._resize_lock:  # or two pods could take the same room
+            current = self._pod_of(uid)
+            desired = with_allocation(current, action.allocation)
+            others = [pod for pod in self._active_pods() if pod["metadata"]["uid"] != uid]
+            if failure := lack_of_room(desired, current, others, self._node.allocatable):
+                return failure
+            if container_config.cgroup_parent(desired) != container_config.cgroup_parent(current):
+                message = "this lab cannot add pod-level resources to a running pod: recreate it"
+                return ActionFailure("Infeasible", message)
+            await self._cgroups.resize(desired, action.container_ids)
+            return None
 
     # -- containers --------------------------------------------------
 
@@ -271,6 +313,7 @@ class PodRuntime:
             node=self._node.node,
             names=self._node.names,
         )
+        body["HostConfig"]["UsernsMode"] = self._sandboxes.userns_mode(pod, self.address_of(uid))
         try:
             if target := container.get("targetContainerName"):  # `kubectl debug --target`
                 body["HostConfig"]["PidMode"] = (

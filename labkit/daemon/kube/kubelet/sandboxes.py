@@ -12,6 +12,7 @@ from labkit.cluster.kube.kubelet.environment import PodPlacement
 from labkit.daemon.kube.kubelet import container_config
 from labkit.daemon.kube.kubelet.images import PodImages
 from labkit.daemon.kube.kubelet.node_context import NodeContext
+from labkit.daemon.kube.kubelet.pod_cgroups import PodCgroups
 from labkit.daemon.workloads.containers import Containers
 from labkit.daemon.workloads.memory_reserve import InsufficientMemory
 from labkit.host.network.pod_network import POD_ADDRESS
@@ -28,7 +29,11 @@ class PodSandboxes:
         containers: Containers,
         images: PodImages,
         provide_pause: Callable[[], None],
+        cgroups: PodCgroups | None = None,
+        can_remap_users: bool = False,
     ) -> None:
+        self._cgroups = cgroups
+        self._can_remap_users = can_remap_users
         self._node = place
         self._containers = containers
         self._images = images
@@ -45,6 +50,11 @@ class PodSandboxes:
         address = self.address_of(pod["metadata"]["uid"])
         return PodPlacement(address, self._node.address, self._node.allocatable)
 
+    def userns_mode(self, pod: Json, address: str) -> str:
+        """Return the UsernsMode of a pod's containers."""
+        is_remapped = pod["spec"].get("hostUsers") is False and self._can_remap_users
+        return container_config.userns_mode(address) if is_remapped else ""
+
     async def make(self, uid: str, pod: Json, attempt: int) -> SandboxStatus:
         """Create a pod's sandbox, replacing any that has exited. Raises LabkitError."""
         self._containers.reserve.check()
@@ -53,11 +63,14 @@ class PodSandboxes:
             await asyncio.to_thread(self._provide_pause)
             await self._images.find(container_config.PAUSE)
         await self._remove_ended(uid)
+        if self._cgroups is not None:  # the runtime removes the cgroup with its last container
+            await self._cgroups.ensure(pod)
         address = self._node.address if on_host else self._node.addresses.next()
         try:
             body = container_config.sandbox_body(
                 pod, attempt, self._node.cluster, address, self._node.names
             )
+            body["HostConfig"]["UsernsMode"] = self.userns_mode(pod, address)
             name = container_config.container_name(pod, "POD", attempt)
             reference = await self._containers.make(name, body)
             try:

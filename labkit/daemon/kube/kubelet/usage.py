@@ -10,7 +10,7 @@ from labkit.base.errors import LabkitError
 from labkit.base.types import Json
 from labkit.daemon.workloads.containers import Containers
 
-__all__ = ["Meter"]
+__all__ = ["Meter", "working_set_bytes"]
 
 
 class StatsPort(Protocol):
@@ -49,7 +49,7 @@ class Meter:
                     since, before_ns = self._before[container.id]
                     rate = int(max(0, used_ns - before_ns) / max(read_at - since, 0.001))
                     pod = usage.setdefault(container.labels["io.kubernetes.pod.uid"], {})
-                    pod[name] = [rate, _memory_bytes(sample)]
+                    pod[name] = [rate, working_set_bytes(sample)]
         self.is_partial = not readings.keys() <= self._before.keys()
         self._before = readings
         return usage
@@ -59,7 +59,7 @@ def _cpu_ns(sample: Json) -> int:
     return int(((sample.get("cpu_stats") or {}).get("cpu_usage") or {}).get("total_usage") or 0)
 
 
-def _memory_bytes(sample: Json) -> int:
+def working_set_bytes(sample: Json) -> int:
     """Return the working set: the usage without the page cache that can be reclaimed at once."""
     memory = sample.get("memory_stats") or {}
     detail = memory.get("stats") or {}

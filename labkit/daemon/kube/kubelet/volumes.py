@@ -1,6 +1,6 @@
 """The volumes of a node's pods: directories that are bound into containers.
 
-/var/lib/docker/kubelet/pods/UID/NAME     emptyDir, and files of each container
+/var/lib/docker/kubelet/pods/UID/NAME     emptyDir, image volumes, and files of each container
 /var/lib/docker/kubelet/memory/UID/NAME   volumes from API objects and in-memory emptyDir:
                                           a tmpfs, so no Secret is written to disk
 /var/lib/docker/kubelet/volumes/pvc-UID   the data of a claim: LABKIT_HOME/kube/volumes on all nodes
@@ -15,7 +15,7 @@ import asyncio
 import os
 import shutil
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter, Unsupported
@@ -70,12 +70,14 @@ class Volumes:
         """
         if "hostPath" in volume:
             return str(volume["hostPath"]["path"])
-        for kind in ("gitRepo", "image", *UNSUPPORTED_SOURCES):
+        for kind in ("gitRepo", *UNSUPPORTED_SOURCES):
             if kind in volume:
                 raise Unsupported(
                     f"volume {volume['name']}: this lab does not support {kind} volumes"
                 )
-        in_memory = "emptyDir" not in volume or volume["emptyDir"].get("medium") == "Memory"
+        in_memory = "image" not in volume and (
+            "emptyDir" not in volume or volume["emptyDir"].get("medium") == "Memory"
+        )
         return self._volume_dir(pod["metadata"]["uid"], volume["name"], in_memory=in_memory)
 
     @staticmethod
@@ -98,6 +100,19 @@ class Volumes:
         directory.chmod(0o2777 if group is not None else 0o777)
         if group is not None:
             os.chown(directory, -1, int(group))
+
+    def exists(self, pod: Json, volume: Json) -> bool:
+        """Return whether a volume has been set up."""
+        return self._local_path(self.source(pod, volume)).exists()
+
+    def populate(self, pod: Json, volume: Json, copy_files: Callable[[Path], None]) -> None:
+        """Create a volume with the files that `copy_files` writes: all of them, or no volume."""
+        directory = self._local_path(self.source(pod, volume))
+        staging = directory.with_name(f".{directory.name}")
+        shutil.rmtree(staging, ignore_errors=True)
+        staging.mkdir(mode=0o755, parents=True)
+        copy_files(staging)
+        staging.rename(directory)
 
     async def mount_provisioned(self, volume: Json) -> None:
         """Mount the provisioned volumes on the node if this hostPath volume is among them.

@@ -59,7 +59,7 @@ class NodeRegistration:
         except StatusError as error:
             if error.reason != "NotFound":
                 raise
-            node = await self._client.create(self._key, self._new_node(now))
+            node = await self._client.create(self._key, await self._new_node(now))
         await self._renew_lease(node, now)
         before = node["status"].get("conditions") or ()
         current = conditions(now, before, self.shortages)
@@ -68,7 +68,7 @@ class NodeRegistration:
             return
         own_types = {condition["type"] for condition in current}
         others = [condition for condition in before if condition["type"] not in own_types]
-        patch = {"status": {**self.status, "conditions": [*current, *others]}}
+        patch = {"status": {**await self._versioned_status(), "conditions": [*current, *others]}}
         await self._client.request("PATCH", f"{path_of(self._key)}/status", patch)
         if not self.is_registered:
             self._record_event(Event(self._key, "Starting", "Starting kubelet."))
@@ -80,11 +80,17 @@ class NodeRegistration:
             message = f"Attempting to reclaim {resource}"
             self._record_event(Event(self._key, "EvictionThresholdMet", message, warning=True))
 
-    def _new_node(self, now: float) -> JsonDict:
+    async def _versioned_status(self) -> JsonDict:
+        """Return the status with the server's version, because no kubelet may be newer."""
+        version = (await self._client.request("GET", "/version"))["gitVersion"]
+        info = {**self.status.get("nodeInfo", {}), "kubeletVersion": version}
+        return {**self.status, "nodeInfo": info}
+
+    async def _new_node(self, now: float) -> JsonDict:
         return {
             "metadata": {"labels": self.labels},
             "spec": {"podCIDR": self._pod_cidr, "podCIDRs": [self._pod_cidr]},
-            "status": {**self.status, "conditions": conditions(now)},
+            "status": {**await self._versioned_status(), "conditions": conditions(now)},
         }
 
     async def _renew_lease(self, node: Json, now: float) -> None:

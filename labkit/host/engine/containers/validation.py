@@ -261,7 +261,8 @@ def _check_namespaces(host: HostConfig) -> None:
         ("userns", host.userns_mode, ("host",)),
     ):
         shared = namespace in ("PID", "IPC") and value.startswith("container:") and len(value) > 10
-        if value not in _PRIVATE and value not in allowed and not shared:
+        is_range = namespace == "userns" and value.startswith("range:")
+        if value not in _PRIVATE and value not in allowed and not shared and not is_range:
             raise InvalidParameter(f"invalid {namespace} mode: {value}")
 
 

@@ -26,7 +26,7 @@ from labkit.host.engine.model.host_config import HostConfig
 from labkit.host.engine.networks import host_files
 from labkit.host.engine.networks.links import with_link_variables
 from labkit.host.engine.process.devices import devices_of
-from labkit.host.engine.process.limits import limits_of
+from labkit.host.engine.process.limits import limits_of, pod_cgroup_of
 from labkit.host.engine.process.namespaces import NamespaceSelection, with_shared_hostname
 from labkit.host.engine.process.users import Identity, is_user_cached, resolve_user
 from labkit.host.engine.storage.root_files import RootFiles
@@ -324,6 +324,7 @@ class SpecBuilder:
             namespaces=namespaces,
             sysctls={**_default_sysctls(namespaces), **(host.sysctls or {})},
             limits=limits_of(host),
+            cgroup_parent=pod_cgroup_of(host),
             init=bool(host.init),
             privileged=host.privileged,
         )

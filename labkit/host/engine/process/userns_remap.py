@@ -7,6 +7,8 @@ from __future__ import annotations
 
 import ctypes
 import os
+import re
+import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
@@ -15,7 +17,7 @@ from typing import TYPE_CHECKING
 from labkit.base.errors import InvalidParameter
 from labkit.host.engine.model.host_config import HostConfig
 from labkit.host.isolation.spec import ContainerSpec, Remap
-from labkit.host.isolation.userns_remap import Remapping, open_remapping
+from labkit.host.isolation.userns_remap import Remapping, open_range, open_remapping
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -24,6 +26,9 @@ if TYPE_CHECKING:
 
 __all__ = ["IdMapping", "UserRemapping", "ids_of_process"]
 
+_RANGE = re.compile(r"range:([1-9][0-9]{5,8}|1[0-9]{9})")
+"""The UsernsMode of a container with IDs of its own, which kubelets use: the first host ID."""
+_RANGES_OPEN_MAX = 64
 _NOBODY = 65_534
 _PR_SET_SECUREBITS, _SECBIT_NO_SETUID_FIXUP = 28, 4
 
@@ -56,6 +61,9 @@ class UserRemapping:
     ) -> None:
         self._data = data
         self._remapping = _configured_remapping(data, settings, mode)
+        self._is_rootful = mode == "rootful"
+        self._ranges: dict[str, Remapping] = {}
+        self._ranges_lock = threading.Lock()
 
     @property
     def is_enabled(self) -> bool:
@@ -66,16 +74,26 @@ class UserRemapping:
         """Close the user namespace's descriptor."""
         if self._remapping is not None:
             os.close(self._remapping.users)
+        while self._ranges:
+            os.close(self._ranges.popitem()[1].users)
 
     def applies_to(self, host: HostConfig) -> bool:
         """Return whether a container with this HostConfig gets its own user namespace."""
-        return self._remapping is not None and host.userns_mode != "host"
+        has_range = host.userns_mode.startswith("range:")
+        return has_range or (self._remapping is not None and host.userns_mode != "host")
 
     def check(self, host: HostConfig) -> None:
         """Reject options that are incompatible with remapping, with Docker's messages."""
         if not self.applies_to(host):
             return
         hint = "run this container with --userns=host"
+        if host.userns_mode.startswith("range:") and not (
+            self._is_rootful and _RANGE.fullmatch(host.userns_mode)
+        ):
+            raise InvalidParameter(
+                f"invalid userns mode: {host.userns_mode}",
+                hint="a range needs a lab started by root, and begins at 100000 or above",
+            )
         if host.privileged:
             raise InvalidParameter(
                 "privileged mode is incompatible with user namespaces.  You must run the container "
@@ -99,12 +117,32 @@ class UserRemapping:
     def apply(self, host: HostConfig, spec: ContainerSpec) -> ContainerSpec:
         """Return `spec` with ID maps and ID-mapped layers, if the container is remapped."""
         remapping = self._remapping
+        if match := _RANGE.fullmatch(host.userns_mode):
+            remapping = self._open_range(match[1])
+            # As in Kubernetes, and unlike in Docker, the files of every volume keep their owners.
+            targets = {
+                os.path.normpath(bind.split(":")[1]) for bind in host.binds or () if ":" in bind
+            }
+            mounts = (
+                replace(mount, mapped=True) if mount.target in targets else mount
+                for mount in spec.mounts
+            )
+            spec = replace(spec, mounts=tuple(mounts))
         if remapping is None or not self.applies_to(host):
             return spec
         data_prefix = f"{self._data}/"
         shared = [layer for layer in spec.root.lowers if not str(layer).startswith(data_prefix)]
         remap = Remap(remapping.users, (self._data, *dict.fromkeys(shared)))
         return replace(spec, uid_map=remapping.uids, gid_map=remapping.gids, remap=remap)
+
+    def _open_range(self, first: str) -> Remapping:
+        """Return a range's remapping. It is needed only during a start, so old ones are closed."""
+        with self._ranges_lock:
+            remapping = self._ranges.pop(first, None) or open_range(int(first), self._data)
+            self._ranges[first] = remapping
+            if len(self._ranges) > _RANGES_OPEN_MAX:
+                os.close(self._ranges.pop(next(iter(self._ranges))).users)
+            return remapping
 
 
 @dataclass(frozen=True, slots=True)

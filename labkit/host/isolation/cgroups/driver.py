@@ -37,11 +37,13 @@ from labkit.host.isolation.spec import ResourceLimits
 if TYPE_CHECKING:
     from labkit.host.isolation.findings import Probe
 
-__all__ = ["DAEMON_LEAF", "CgroupDriver", "usable_unified_base"]
+__all__ = ["DAEMON_LEAF", "PARENT_PREFIX", "CgroupDriver", "usable_unified_base"]
 
 _TOP = "labkit"
 _ORDERS_MAX = 256
 _PRECREATED_PREFIX = "~"  # native/groups.c
+PARENT_PREFIX = "kubepods-pod"
+"""The start of the name of a cgroup that holds the cgroups of a pod's containers."""
 DAEMON_LEAF = "labkit.daemon"
 """The leaf cgroup for the processes of a delegated v2 cgroup: only leaves may have processes."""
 
@@ -159,7 +161,8 @@ class CgroupDriver:
     # Groups ------------------------------------------------------------------------------
 
     def _group(self, name: str) -> Cgroup:
-        if "/" in name or name in ("", ".", ".."):
+        leaf = name.partition("/")[2] if name.startswith(PARENT_PREFIX) and "/" in name else name
+        if "/" in leaf or leaf in ("", ".", ".."):
             raise InvalidParameter(f"invalid cgroup name {name!r}")
         return Cgroup(name, self._v1, self._unified, leaf=name)
 
@@ -322,6 +325,25 @@ class CgroupDriver:
             group.remove(timeout_s=0.2)
             raise
         return group
+
+    def ensure_parent(self, name: str, limits: ResourceLimits) -> None:
+        """Create or update a cgroup whose limits hold for the cgroups `name/…` together.
+
+        It is removed with the last of them. Raises InvalidParameter and SystemFailure.
+        """
+        group = self._group(name)
+        self.prepare()
+        try:
+            for directory in group.folders:
+                directory.mkdir(exist_ok=True)
+            if group.unified is not None:
+                for controller in self._v2_controllers:
+                    write_file(group.unified / "cgroup.subtree_control", f"+{controller}")
+        except OSError as error:
+            raise SystemFailure(
+                f"cannot create cgroup {name}: {error.filename}: {error.strerror}"
+            ) from error
+        group.update(limits)
 
     def open(self, name: str, *, leader: int | None = None) -> Cgroup:
         """Return an existing cgroup, for example one that a previous daemon created."""

@@ -370,6 +370,9 @@ class Cgroup:
         gone = True
         for directory in self.folders:
             gone = _remove_tree(directory) and gone
+            if "/" in self._leaf:
+                with contextlib.suppress(OSError):  # other containers of the pod are still there
+                    os.rmdir(directory.parent)
         return gone
 
 

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 from labkit.cluster.kube.apiserver.admission.limit_ranger import apply_limit_ranges
+from labkit.cluster.kube.apiserver.admission.pod_resize import check_node_capacity
 from labkit.cluster.kube.apiserver.admission.pod_security import (
     check_security_labels,
     enforce_pod_security,
@@ -20,6 +21,7 @@ from labkit.cluster.kube.apiserver.admission.volumes import (
     set_default_storage_class,
 )
 from labkit.cluster.kube.apiserver.resources import Resource
+from labkit.cluster.kube.kubelet.allocation import desired_allocation
 from labkit.world.interfaces import Rng
 
 __all__ = ["AdmissionContext", "admit", "drop_stale_node_ports"]
@@ -64,6 +66,12 @@ def admit(
     if before is not None:
         if resource.name == "persistentvolumeclaims":
             check_claim_resize(known.newest, before, value)
+        elif resource.name == "pods" and desired_allocation(value) != desired_allocation(before):
+            apply_limit_ranges(
+                known.every, "pods", value
+            )  # only to check: a resize gets no defaults
+            check_node_capacity(known.newest, value)
+            check_quotas(known.every, "pods", value, before)
         return value
     if resource.name in ("pods", "persistentvolumeclaims"):
         value = apply_limit_ranges(known.every, resource.name, value)

@@ -9,6 +9,7 @@ from labkit.base.types import JsonDict
 from labkit.cluster.kube.apiserver.validation.containers import check_resources
 from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
 from labkit.kubeapi.errors import forbidden, invalid
+from labkit.kubeapi.pod_resources import pod_totals
 from labkit.kubeapi.quantity import exact
 
 __all__ = ["apply_limit_ranges"]
@@ -84,11 +85,7 @@ def _pod_violations(spec: JsonDict, limits: list[JsonDict]) -> Iterator[str]:
 
 
 def _sum(spec: JsonDict, field: str) -> dict[str, str]:
-    totals: dict[str, Any] = {}
-    for container in spec.get("containers") or ():
-        for name, quantity in ((container.get("resources") or {}).get(field) or {}).items():
-            totals[name] = totals.get(name, 0) + exact(quantity)
-    return {name: f"{float(total):g}" for name, total in totals.items()}
+    return {name: f"{float(total):g}" for name, total in pod_totals(spec, field).items()}
 
 
 def _violations(

@@ -51,7 +51,8 @@ def _policy_of(labels: Json, mode: str) -> _Policy:
 def _is_significant(pod: Json, before: Json | None) -> bool:
     """Return whether a pod is new or runs other images. Other updates are exempt."""
     return before is None or any(
-        pod["spec"].get(field) != before["spec"].get(field)
+        [container.get("image") for container in pod["spec"].get(field) or ()]
+        != [container.get("image") for container in before["spec"].get(field) or ()]
         for field in ("containers", "initContainers", "ephemeralContainers")
     )
 

@@ -56,6 +56,7 @@ def violations_of(pod: Json, level: str, minor: int) -> list[Violation]:
     # A check of `restricted` replaces the weaker one of `baseline` from the version that added it.
     since = minor if level == "restricted" else -1
     is_linux = minor < 25 or (checks.spec.get("os") or {}).get("name") != "windows"
+    is_remapped = minor >= 35 and checks.spec.get("hostUsers") is False
     applicable = (
         (True, checks.apparmor()),
         (since < 22, checks.added_capabilities()),
@@ -64,6 +65,7 @@ def violations_of(pod: Json, level: str, minor: int) -> list[Violation]:
         (True, checks.host_ports()),
         (minor >= 34, checks.probe_hosts()),
         (True, checks.privileged()),
+        (level == "restricted" or not is_remapped, checks.proc_mount()),
         (True, checks.selinux()),
         (since < 19 <= minor, checks.seccomp(is_required=False)),
         (True, checks.sysctls(minor)),
@@ -71,8 +73,8 @@ def violations_of(pod: Json, level: str, minor: int) -> list[Violation]:
         (since >= 8 and is_linux, checks.privilege_escalation()),
         (since >= 22 and is_linux, checks.dropped_capabilities()),
         (since >= 0, checks.volume_types()),
-        (since >= 0, checks.non_root()),
-        (since >= 23, checks.root_user()),
+        (since >= 0 and not is_remapped, checks.non_root()),
+        (since >= 23 and not is_remapped, checks.root_user()),
         (since >= 19 and is_linux, checks.seccomp(is_required=True)),
     )
     return [violation for applies, check in applicable if applies for violation in check]
@@ -213,6 +215,18 @@ class _PodChecks:
     def privileged(self) -> Iterator[Violation]:
         if setters := self._containers_where(lambda context: context.get("privileged")):
             yield Violation("privileged", f"{setters} must not set securityContext.privileged=true")
+
+    def proc_mount(self) -> Iterator[Violation]:
+        def bad_types(context: Json) -> list[str]:
+            return (
+                [] if context.get("procMount", "Default") == "Default" else [context["procMount"]]
+            )
+
+        if setters := self._containers_where(bad_types):
+            types = _quoted(self._values(bad_types))
+            yield Violation(
+                "procMount", f"{setters} must not set securityContext.procMount to {types}"
+            )
 
     def selinux(self) -> Iterator[Violation]:
         def bad_types(context: Json) -> list[str]:

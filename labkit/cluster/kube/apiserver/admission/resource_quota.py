@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from fractions import Fraction
 from typing import TypeAlias
@@ -10,7 +9,8 @@ from typing import TypeAlias
 from labkit.base.types import Json
 from labkit.cluster.kube.kubelet.qos import qos_class
 from labkit.kubeapi.errors import forbidden
-from labkit.kubeapi.quantity import canonical, exact
+from labkit.kubeapi.pod_resources import format_amount, pod_totals
+from labkit.kubeapi.quantity import exact
 
 __all__ = ["check_quotas", "object_usage", "quota_usage"]
 
@@ -33,27 +33,10 @@ _COMPUTE_RESOURCES = ("cpu", "memory", "ephemeral-storage")
 def _pod_usage(value: Json) -> Iterator[tuple[str, Fraction]]:
     spec = value.get("spec") or {}
     for field in ("requests", "limits"):
-        for name, quantity in _effective_resources(spec, field).items():
+        for name, quantity in pod_totals(spec, field).items():
             yield f"{field}.{name}", quantity
             if field == "requests" and name in _COMPUTE_RESOURCES:
                 yield name, quantity
-
-
-def _effective_resources(spec: Json, field: str) -> dict[str, Fraction]:
-    """Return a pod's peak requests or limits: init containers run one at a time, beside the
-    sidecars before them.
-    """
-    running: defaultdict[str, Fraction] = defaultdict(Fraction)
-    peak: defaultdict[str, Fraction] = defaultdict(Fraction)
-    for kind in ("initContainers", "containers"):
-        for container in spec.get(kind) or ():
-            keeps_running = kind == "containers" or container.get("restartPolicy") == "Always"
-            for name, quantity in ((container.get("resources") or {}).get(field) or {}).items():
-                total = running[name] + exact(quantity)
-                peak[name] = max(peak[name], total)
-                if keeps_running:
-                    running[name] = total
-    return peak
 
 
 def object_usage(resource: str, value: Json) -> dict[str, Fraction]:
@@ -157,25 +140,26 @@ def quota_usage(every: ListObjects, quota: Json) -> dict[str, str]:
 
 def _format_like(quantity: Fraction, like: str) -> str:
     """Format an amount in the style of its limit: `512Mi`, `500m`."""
-    if quantity and str(like).endswith("i") and quantity.denominator == 1:
-        for power, suffix in ((3, "Gi"), (2, "Mi"), (1, "Ki")):
-            if quantity % 1024**power == 0:
-                return f"{quantity // 1024**power}{suffix}"
-    return canonical(f"{int(quantity * 1000)}m")
+    return format_amount(quantity, is_binary=str(like).endswith("i"))
 
 
-def check_quotas(every: ListObjects, resource: str, value: Json) -> None:
-    """Raise Forbidden if a new object would exceed a quota of its namespace."""
+def check_quotas(
+    every: ListObjects, resource: str, value: Json, before: Json | None = None
+) -> None:
+    """Raise Forbidden if a new object, or its growth since `before`, would exceed a quota."""
     namespace, name = value["metadata"].get("namespace"), value["metadata"].get("name", "")
     for quota in every("resourcequotas"):
         if quota["metadata"]["namespace"] != namespace or not _is_in_scope(quota, resource, value):
             continue
         hard = (quota.get("spec") or {}).get("hard") or {}
+        counted = object_usage(resource, before) if before is not None else {}
         requested = {
-            key: amount for key, amount in object_usage(resource, value).items() if key in hard
+            key: amount - counted.get(key, 0)
+            for key, amount in object_usage(resource, value).items()
+            if key in hard
         }
         quota_name = quota["metadata"]["name"]
-        if resource == "pods":
+        if resource == "pods" and before is None and not value["spec"].get("resources"):
             _check_resources_specified(quota_name, name, hard, value)
         if not any(requested.values()):
             continue
@@ -183,7 +167,7 @@ def check_quotas(every: ListObjects, resource: str, value: Json) -> None:
         exceeded = [
             key
             for key, amount in sorted(requested.items())
-            if amount and exact(usage[key]) + amount > exact(hard[key])
+            if amount > 0 and exact(usage[key]) + amount > exact(hard[key])
         ]
         if exceeded:
             requested_text = ",".join(

@@ -14,6 +14,7 @@ from typing import Any
 
 from labkit.base.types import JsonDict
 from labkit.cluster.kube.apiserver.schema.decoder import Defaulter
+from labkit.kubeapi.pod_resources import container_totals, format_amount
 
 __all__ = ["DEFAULTS"]
 
@@ -62,7 +63,6 @@ _CONTAINER = _static_defaults(
 
 def _pod_spec(obj: JsonDict) -> None:
     _POD_SPEC(obj)
-    obj.pop("hostUsers", None)
     obj.pop("schedulingGroup", None)
     if account := obj.get("serviceAccountName") or obj.get("serviceAccount"):
         obj["serviceAccountName"] = obj["serviceAccount"] = account  # a deprecated alias
@@ -93,6 +93,13 @@ def _pod(obj: JsonDict) -> None:
         limits = resources.get("limits")
         if limits:  # a missing request defaults to the limit
             resources["requests"] = {**limits, **resources.get("requests", {})}
+    if limits := spec.get("resources", {}).get("limits"):
+        totals = {
+            name: format_amount(total, is_binary=name == "memory")
+            for name, total in container_totals(spec, "requests").items()
+            if name in ("cpu", "memory")
+        }
+        spec["resources"]["requests"] = limits | totals | spec["resources"].get("requests", {})
 
 
 _NON_SOURCE_FIELDS = frozenset({"name"})

@@ -15,12 +15,14 @@ __all__ = ["check_containers", "check_port", "check_resource_name", "check_resou
 
 PROTOCOLS = ("SCTP", "TCP", "UDP")
 _PORT = "must be between 1 and 65535, inclusive"
-_SOURCES = ("fieldRef", "resourceFieldRef", "configMapKeyRef", "secretKeyRef")
+_SOURCES = ("fieldRef", "resourceFieldRef", "configMapKeyRef", "secretKeyRef", "fileKeyRef")
 _HANDLERS = ("exec", "httpGet", "tcpSocket", "grpc")
 _FIELD_PATH = re.compile(
     r"metadata\.(name|namespace|uid|(labels|annotations)\['.+'\])"
     r"|spec\.(nodeName|serviceAccountName)|status\.(host|pod)IPs?"
 )
+_NOT_EPHEMERAL = ("resizePolicy", "restartPolicy", "restartPolicyRules")
+_RESTART_RULES_MAX = 20
 _STANDARD = frozenset({"cpu", "memory", "ephemeral-storage"})
 
 
@@ -55,10 +57,12 @@ def check_containers(
         _check_mounts(at, container, volumes)
         check_resources(at.at("resources"), container.get("resources") or {})
         is_sidecar = container.get("restartPolicy") == "Always"
-        if field == "initContainers":
-            at.one_of("restartPolicy", container.get("restartPolicy"), ("Always",))
-        elif container.get("restartPolicy"):
-            at.forbidden("restartPolicy", "may not be set for non-init containers")
+        if field != "ephemeralContainers":
+            _check_restart_rules(at, container)
+            _check_resize_policy(at, container, spec.get("restartPolicy"))
+        for name in _NOT_EPHEMERAL if field == "ephemeralContainers" else ():
+            if container.get(name):
+                at.forbidden(name, "cannot be set for an Ephemeral Container")
         for kind in ("livenessProbe", "readinessProbe", "startupProbe"):
             probe = container.get(kind)
             if probe is None:
@@ -72,6 +76,42 @@ def check_containers(
         for hook, handler in (container.get("lifecycle") or {}).items():
             _check_handler(at.at("lifecycle", hook), handler)
         _check_security_context(at.at("securityContext"), container.get("securityContext") or {})
+
+
+def _check_restart_rules(errors: FieldErrors, container: Json) -> None:
+    errors.one_of("restartPolicy", container.get("restartPolicy"), ("Always", "Never", "OnFailure"))
+    rules = container.get("restartPolicyRules") or ()
+    if rules and "restartPolicy" not in container:
+        errors.required("restartPolicy", "must specify restartPolicy when restart rules are used")
+    if len(rules) > _RESTART_RULES_MAX:
+        errors.invalid(
+            "restartPolicyRules", len(rules), f"must have at most {_RESTART_RULES_MAX} items"
+        )
+    for at, rule in errors.each("restartPolicyRules", container):
+        at.one_of("action", rule.get("action", ""), ("Restart", "RestartAllContainers"))
+        if "exitCodes" in rule:
+            at.one_of("exitCodes.operator", rule["exitCodes"].get("operator", ""), ("In", "NotIn"))
+        else:
+            at.required("exitCodes", "must be specified")
+
+
+def _check_resize_policy(errors: FieldErrors, container: Json, pod_policy: str | None) -> None:
+    at, seen = errors.at("resizePolicy"), set()
+    for index, policy in enumerate(container.get("resizePolicy") or ()):
+        resource, restart = policy.get("resourceName", ""), policy.get("restartPolicy", "")
+        if resource in seen:
+            at.at(index).duplicate("", resource)
+        seen.add(resource)
+        for value, choices in (
+            (resource, ("cpu", "memory")),
+            (restart, ("NotRequired", "RestartContainer")),
+        ):
+            if value:
+                at.one_of("", value, choices)
+            else:
+                at.required()
+        if pod_policy == "Never" and restart != "NotRequired":
+            at.invalid("", restart, "must be 'NotRequired' when pod `restartPolicy` is 'Never'")
 
 
 def check_port(faults: FieldErrors, name: str, value: Any) -> None:
@@ -118,8 +158,8 @@ def _check_environment(faults: FieldErrors, container: Json) -> None:
         at = at.at("valueFrom")
         specified = [name for name in _SOURCES if name in source]
         if not specified:
-            why = "must specify one of: `fieldRef`, `resourceFieldRef`, `configMapKeyRef` or "
-            at.invalid("", "", why + "`secretKeyRef`")
+            why = "must specify one of: `fieldRef`, `resourceFieldRef`, `configMapKeyRef`"
+            at.invalid("", "", f"{why}, `secretKeyRef` or `fileKeyRef`")
         elif entry.get("value"):
             at.invalid("", "", "may not be specified when `value` is not empty")
         elif len(specified) > 1:
@@ -178,7 +218,7 @@ def _check_mounts(faults: FieldErrors, container: Json, volumes: set[Any]) -> No
 
 
 def check_resources(faults: FieldErrors, resources: Json) -> None:
-    """Validate the requests and limits of a container."""
+    """Validate the requests and limits of a container or a pod."""
     limits, requests = resources.get("limits") or {}, resources.get("requests") or {}
     for field, quantities in (("limits", limits), ("requests", requests)):
         for name, quantity in quantities.items():

@@ -291,6 +291,7 @@ _RULES: Mapping[str, tuple[Rule, ...]] = {
     "core.v1.HostAlias": (_format("hostnames", names.dns_subdomain),),
     "core.v1.HostPathVolumeSource": (_one_of("type", *_HOST_PATH_TYPES),),
     "core.v1.HTTPGetAction": (_http_headers,),
+    "core.v1.ImageVolumeSource": (_one_of("pullPolicy", "Always", "IfNotPresent", "Never"),),
     "core.v1.KeyToPath": (_required("key"),),
     "core.v1.NFSVolumeSource": (_nfs_path,),
     "core.v1.ObjectFieldSelector": (_field_ref,),

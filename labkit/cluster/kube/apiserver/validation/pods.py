@@ -7,12 +7,13 @@ from typing import Any
 
 from labkit.base.types import Json
 from labkit.cluster.kube.apiserver.validation import names
-from labkit.cluster.kube.apiserver.validation.containers import check_containers
+from labkit.cluster.kube.apiserver.validation.containers import check_containers, check_resources
 from labkit.cluster.kube.apiserver.validation.field_errors import FieldErrors
 from labkit.cluster.kube.apiserver.validation.field_rules import check_field_rules
 from labkit.cluster.kube.apiserver.validation.metadata import check_labels
 from labkit.cluster.kube.apiserver.validation.scheduling import TAINT_EFFECTS, check_placement
 from labkit.cluster.kube.apiserver.validation.storage import check_claim
+from labkit.kubeapi.pod_resources import amounts_of, container_totals, format_amount
 from labkit.kubeapi.schema_types import type_of
 
 __all__ = ["check_pod_spec", "check_pod_status", "check_pod_update"]
@@ -21,6 +22,7 @@ __all__ = ["check_pod_spec", "check_pod_status", "check_pod_update"]
 _REQUIRED_VOLUME_FIELDS: Mapping[str, tuple[str, ...]] = {
     "secret": ("secretName",),
     "configMap": ("name",),
+    "image": ("reference",),
     "ephemeral": ("volumeClaimTemplate",),
 }
 """The required fields of volume sources that their schemas do not mark as such."""
@@ -44,6 +46,16 @@ def check_pod_spec(faults: FieldErrors, spec: Json) -> None:
     for field in ("containers", "initContainers", "ephemeralContainers"):
         check_containers(faults, field, spec, container_names, volumes)
     check_placement(faults, spec)
+    if spec.get("resources"):
+        _check_pod_resources(faults.at("resources"), spec)
+    if spec.get("hostUsers") is False:
+        for field, path in (
+            ("hostNetwork", "hostNetwork"),
+            ("hostPID", "HostPID"),
+            ("hostIPC", "HostIPC"),
+        ):
+            if spec.get(field):
+                faults.forbidden(path, "when `hostUsers` is false")
     for name in ("fsGroup", "runAsUser", "runAsGroup"):
         if not 0 <= (number := (spec.get("securityContext") or {}).get(name, 0)) <= 2147483647:
             why = "must be between 0 and 2147483647, inclusive"
@@ -73,11 +85,34 @@ def check_pod_spec(faults: FieldErrors, spec: Json) -> None:
     for name in ("hostname", "subdomain"):
         if spec.get(name):
             faults.check_format(name, spec[name], names.dns_label)
-    for name in ("serviceAccountName", "nodeName"):
+    for name in ("serviceAccountName", "nodeName", "hostnameOverride"):
         if spec.get(name):
             faults.check_format(name, spec[name], names.dns_subdomain)
     for position, toleration in enumerate(spec.get("tolerations") or ()):
         _check_toleration(faults.at("tolerations", position), toleration)
+
+
+def _check_pod_resources(errors: FieldErrors, spec: Json) -> None:
+    """Validate the resources at pod level, which must cover those of the containers."""
+    resources = spec["resources"]
+    if "claims" in resources:
+        errors.forbidden("claims", "claims may not be set for Resources at pod-level")
+    check_resources(errors, resources)
+    for field in ("limits", "requests"):
+        for name in resources.get(field) or ():
+            if not name.startswith("hugepages-"):
+                errors.item(field, name).one_of("", name, ("cpu", "hugepages-", "memory"))
+    requests, limits = amounts_of(spec, "requests"), amounts_of(spec, "limits")
+    for name, total in container_totals(spec, "requests").items():
+        if total > requests.get(name, total):
+            reason = "must be greater than or equal to aggregate container requests of "
+            reason += format_amount(total, is_binary=name == "memory")
+            errors.item("requests", name).invalid("", resources["requests"][name], reason)
+    for at, container in errors.each("containers", spec):
+        for name, limit in amounts_of(container, "limits").items():
+            if limit > limits.get(name, limit):
+                reason = f"must be less than or equal to pod limits of {resources['limits'][name]}"
+                at.item("", name).invalid("limits", container["resources"]["limits"][name], reason)
 
 
 def _check_toleration(faults: FieldErrors, toleration: Json) -> None:

@@ -65,8 +65,7 @@ OTHERWISE_HANDLED = {
     "acts under a computed name": "Container.livenessProbe Container.readinessProbe "
     "Container.startupProbe EphemeralContainer.livenessProbe EphemeralContainer.readinessProbe "
     "EphemeralContainer.startupProbe",
-    "is dropped, as by the feature gates": "Lifecycle.stopSignal PodSpec.hostUsers "
-    "PodSpec.schedulingGroup",
+    "is dropped, as by the feature gates": "Lifecycle.stopSignal PodSpec.schedulingGroup",
     "is refused": "CustomResourceDefinitionSpec.preserveUnknownFields JSONSchemaProps.$ref "
     "JSONSchemaProps.additionalItems JSONSchemaProps.definitions JSONSchemaProps.dependencies "
     "JSONSchemaProps.id JSONSchemaProps.patternProperties JSONSchemaProps.uniqueItems",

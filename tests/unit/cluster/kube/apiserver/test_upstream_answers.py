@@ -122,8 +122,8 @@ async def test_a_stored_version_cannot_be_removed(api):
         (
             "pod",
             "spec.volumes",
-            [{"name": "v", "image": {"reference": "a"}}],
-            ["spec.volumes[0].image"],
+            [{"name": "v", "csi": {"driver": "a.test"}}],
+            ["spec.volumes[0].csi"],
         ),
         ("daemonset", "spec.updateStrategy.rollingUpdate.maxSurge", 0, []),
         (

@@ -1,6 +1,7 @@
 """What a pod's containers see: variables, files, addresses, and the body that makes them."""
 
 import ipaddress
+from unittest.mock import ANY
 
 import pytest
 
@@ -43,11 +44,11 @@ def test_variables_refer_to_earlier_ones_and_objects():
     assert (command, args) == (["echo", "one-$(NONE)-$(A)"], None)
 
 
-def test_envfrom_leaves_out_what_no_variable_can_be_called():
+def test_envfrom_takes_any_printable_name():
     pod_value = pod(envFrom=[{"configMapRef": {"name": "conf"}}])
     env, skipped = environment(pod_value, pod_value["spec"]["containers"][0], lookup, AROUND)
-    assert env == {"k": "one", "of": "$(A)"}
-    assert skipped == ["1st"]
+    assert env == {"k": "one", "of": "$(A)", "1st": ANY}
+    assert skipped == []
 
 
 def test_a_missing_object_is_named_as_kubelets_do():

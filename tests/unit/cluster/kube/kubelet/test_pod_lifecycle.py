@@ -29,6 +29,7 @@ from labkit.cluster.kube.kubelet.actions import (
     RecoveredContainer,
     RecoveredPod,
     RemovePod,
+    ResizePod,
     RunPostStartHook,
     RunProbe,
     RunSandbox,
@@ -119,6 +120,8 @@ class Node:
                 result = ContainerExit(name, attempt, 137, self.now + delay)
             case RunPostStartHook(name):
                 result = self.hooks.get(name)
+            case ResizePod():
+                result = self.hooks.get("resize")
         self.later(delay, Done(action, result))
 
     def run(self, seconds):
