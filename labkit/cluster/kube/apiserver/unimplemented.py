@@ -97,6 +97,7 @@ UNIMPLEMENTED_FIELDS: Mapping[str, tuple[str, ...]] = {
     "core.v1.Volume": ("gitRepo", *UNSUPPORTED_SOURCES),
     "core.v1.VolumeMount": ("mountPropagation", "recursiveReadOnly"),
     "core.v1.VolumeProjection": ("clusterTrustBundle", "podCertificate"),
+    "discovery.v1.Endpoint": ("hints",),
     "networking.v1.IngressBackend": ("resource",),
     "networking.v1.IngressClassSpec": ("parameters",),
     "storage.v1.StorageClass": ("allowedTopologies", "mountOptions", "parameters"),

@@ -27,7 +27,8 @@ READERS = {
     "CustomResourceSubresourceScale": "apiserver/subresources.py",
     "DaemonSet": "controllers/daemonset.py controllers/controller_revision.py selectors.py",
     "Deployment": "controllers/deployment.py",
-    "Endpoints": "proxy/*",
+    "Endpoints": "controllers/endpoint_slices.py ../../kubeapi/endpoint_slices.py",
+    "EndpointSlice": "../../kubeapi/endpoint_slices.py proxy/*",
     "HorizontalPodAutoscaler": "controllers/autoscaler.py",
     "Ingress IngressClass": "ingress/routes.py",
     "Job JobSpec": "controllers/job*.py selectors.py apiserver/admission/__init__.py",
@@ -38,7 +39,7 @@ READERS = {
     "PersistentVolume PersistentVolumeClaimSpec StorageClass": "volumes.py "
     "controllers/persistent_volume.py kubelet/node_context.py apiserver/admission/volumes.py",
     "PersistentVolumeClaim PodTemplate PodTemplateSpec": "",
-    "Pod PodSpec": f"{KUBELET} scheduler/* apiserver/admission/pods.py controllers/endpoints.py",
+    "Pod PodSpec": f"{KUBELET} scheduler/* apiserver/admission/pods.py service_pods.py",
     "Container EphemeralContainer PodSecurityContext": KUBELET,
     "ContainerPort": "proxy/services.py",
     "Affinity TopologySpreadConstraint": "scheduler/*",
@@ -46,12 +47,13 @@ READERS = {
     "Toleration": "taints.py controllers/node_lifecycle.py",
     "Volume": "kubelet/volume*.py kubelet/mounts.py volumes.py controllers/ephemeral_volume.py",
     "HostPathVolumeSource LocalVolumeSource": "kubelet/volumes.py",
+    "ImageVolumeSource": "kubelet/images.py",
     "ObjectFieldSelector ResourceFieldSelector": "kubelet/environment.py kubelet/volume_files.py",
     "PodDisruptionBudget": "controllers/disruption.py apiserver/subresources.py",
     "PriorityClass ServiceAccount": "apiserver/admission/pods.py",
     "ReplicaSet ReplicationController": "controllers/replicaset.py selectors.py",
     "ResourceQuota": "apiserver/admission/resource_quota.py",
-    "Service": "proxy/* controllers/endpoints.py controllers/load_balancer.py "
+    "Service": "proxy/* service_pods.py controllers/load_balancer.py "
     "apiserver/admission/services.py",
     "StatefulSet": "controllers/statefulset.py controllers/controller_revision.py",
 }
@@ -72,12 +74,13 @@ OTHERWISE_HANDLED = {
     "draws a warning where it would matter": "CustomResourceDefinitionSpec.conversion "
     "IngressClassSpec.controller",
     "only informs, in Kubernetes too": "CertificateSigningRequestSpec.groups "
-    "CertificateSigningRequestSpec.username EndpointAddress.targetRef EndpointPort.appProtocol "
-    "EndpointSubset.notReadyAddresses JSONSchemaProps.$schema JSONSchemaProps.description "
+    "CertificateSigningRequestSpec.username Endpoint.deprecatedTopology Endpoint.zone "
+    "EndpointPort.appProtocol ObjectReference.uid "
+    "JSONSchemaProps.$schema JSONSchemaProps.description "
     "JSONSchemaProps.example JSONSchemaProps.externalDocs JSONSchemaProps.title "
     "LocalVolumeSource.fsType NodeSpec.configSource NodeSpec.externalID NodeSpec.providerID "
     "ObjectReference.fieldPath ObjectReference.resourceVersion PodTemplate.template "
-    "PriorityClass.description ServiceAccount.secrets ServicePort.appProtocol "
+    "PriorityClass.description ServiceAccount.secrets "
     "VolumeResourceRequirements.limits",
     "differs as docs/differences.md says": "CertificateSigningRequestSpec.usages "
     "CustomResourceDefinitionNames.listKind JSONSchemaProps.x-kubernetes-map-type",
