@@ -158,7 +158,7 @@ def placement(world):
         "Utilization is a percentage of the request, so the container needs a CPU request.",
         (
             "Example: %kubectl set resources deployment shop --requests cpu=100m, and %kubectl "
-            "autoscale deployment shop --cpu-percent 80 --min 1 --max 5"
+            "autoscale deployment shop --cpu 80% --min 1 --max 5"
         ),
     ],
 )

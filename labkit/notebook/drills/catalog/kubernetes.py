@@ -366,7 +366,7 @@ spec:
     task("kube-autoscaler", "22", must.AUTOSCALED,
          "Utilization is a percentage of what a pod requests.", domain="deployment",
          repair=f"{_K} set resources deployment/<web> --requests cpu=100m\n"
-                f"{_K} autoscale deployment/<web> --min <replicas> --max 6 --cpu-percent 80"),
+                f"{_K} autoscale deployment/<web> --min <replicas> --max 6 --cpu 80%"),
     # Application observability and maintenance
     _observability("kube-readiness-path", "15", PAGE,
                    "The readiness probe requests a path that does not exist, so no pod is ready.",
