@@ -23,7 +23,7 @@ from labkit.kubeapi.endpoint_slices import endpoints_in
 from labkit.kubeapi.gateway_api import CONTROLLER_NAME, GATEWAY_GROUP
 from labkit.kubeapi.timestamps import stamp
 
-__all__ = ["status_writes"]
+__all__ = ["release_write", "status_writes"]
 
 _MESSAGE_MAX = 2000
 
@@ -46,6 +46,16 @@ def status_writes(view: View, attachments: Attachments, now: float) -> Iterator[
     for obj, status in statuses:
         if status != obj.value.get("status"):
             yield Write(obj.key, {**obj.value, "status": status}, obj.revision)
+
+
+def release_write(obj: Object, now: float) -> Write:
+    """Return the write that resets the status of a Gateway which is no longer the lab's."""
+    pending = {"status": "Unknown", "reason": "Pending", "message": "Waiting for controller"}
+    conditions = [
+        {"type": kind, **pending, "lastTransitionTime": stamp(now)}
+        for kind in ("Accepted", "Programmed")
+    ]
+    return Write(obj.key, {**obj.value, "status": {"conditions": conditions}}, obj.revision)
 
 
 def _verdicts(**problems: Problem | None) -> dict[str, tuple[bool, Problem]]:

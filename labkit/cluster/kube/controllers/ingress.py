@@ -14,7 +14,7 @@ from labkit.cluster.control.view import IndexOf, kind_of
 from labkit.cluster.kube.apiserver.resources import Catalog
 from labkit.cluster.kube.apiserver.schema.objects import with_defaults
 from labkit.cluster.kube.controllers.gateway_service import service_writes
-from labkit.cluster.kube.controllers.gateway_status import status_writes
+from labkit.cluster.kube.controllers.gateway_status import release_write, status_writes
 from labkit.cluster.kube.controllers.load_balancer import load_balancer_ip
 from labkit.cluster.kube.gateway.attachment import Server, attach_routes
 from labkit.cluster.kube.gateway.listeners import gateways_of
@@ -72,9 +72,12 @@ class IngressController:
     def reconcile(self, view: View, key: str, now: float) -> Outcome:
         """Write nginx's configuration and the statuses, or the Service of one Gateway."""
         if key:
-            obj = view.get(key)
+            if (obj := view.get(key)) is None:
+                return Outcome()
             gateway = next((item for item in gateways_of(view) if item.obj.key == key), None)
-            return Outcome(service_writes(view, obj, gateway) if obj is not None else ())
+            writes = service_writes(view, obj, gateway)
+            is_released = gateway is None and bool(writes)  # its Service is being deleted
+            return Outcome([release_write(obj, now), *writes] if is_released else writes)
         attachments = attach_routes(view)
         servers = [server for _, own in attachments.gateways for server in own if server.is_served]
         outcome = self._sync_nginx(view, servers)

@@ -22,7 +22,9 @@ from labkit.kubeapi.gateway_api import GATEWAY_GROUP, GATEWAYS, HTTP_ROUTES
 __all__ = ["Attachments", "Route", "Server", "attach_routes"]
 
 _CONFIG_BYTES_MAX = 400_000
-"""The routes' share of the Secret that holds nginx's configuration, which is limited to 1 MiB."""
+"""The Gateways' share of the Secret that holds nginx's files, which is limited to 1 MiB."""
+_KEY_PAIR_BYTES_MAX = 32_000
+_NO_ROOM = "the lab's nginx has no room for"
 
 
 class Route(NamedTuple):
@@ -56,17 +58,18 @@ class Attachments(NamedTuple):
 
 def attach_routes(view: View) -> Attachments:
     """Attach every HTTPRoute to the listeners that it names and that admit it."""
-    gateways = {
-        gateway.obj.key: (
-            gateway,
-            [
-                Server(listener, certificate_of(view, gateway.obj.value, listener), [])
-                for listener in gateway.listeners
-            ],
-        )
-        for gateway in gateways_of(view)
-    }
-    routes, remaining_bytes = [], _CONFIG_BYTES_MAX
+    gateways, routes, remaining_bytes = {}, [], _CONFIG_BYTES_MAX
+    for gateway in gateways_of(view):
+        own = []
+        for listener in gateway.listeners:
+            certificate = certificate_of(view, gateway.obj.value, listener)
+            if certificate is not None and not isinstance(certificate, Problem):
+                if (size := sum(map(len, certificate))) > min(remaining_bytes, _KEY_PAIR_BYTES_MAX):
+                    certificate = Problem("InvalidCertificateRef", f"{_NO_ROOM} this certificate")
+                else:
+                    remaining_bytes -= size
+            own.append(Server(listener, certificate, []))
+        gateways[gateway.obj.key] = gateway, own
     for obj in by_age(view, HTTP_ROUTES):
         route = Route(obj, *rules_of(view, obj.value), [])
         routes.append(route)
@@ -78,7 +81,7 @@ def attach_routes(view: View) -> Attachments:
             size = sum(_size_estimate(route) * len(hostnames) for _, hostnames in servers)
             problem = rejection or problem
             if problem is None and size > remaining_bytes:
-                problem = Problem("UnsupportedValue", "the lab's nginx has no room for this route")
+                problem = Problem("UnsupportedValue", f"{_NO_ROOM} this route")
             route.parents.append((reference, problem))
             if problem is None:
                 remaining_bytes -= size

@@ -9,16 +9,19 @@ from typing import TYPE_CHECKING, Any
 from labkit.base.errors import NotFound
 from labkit.base.types import JsonDict
 from labkit.kubeapi.endpoint_slices import SLICES, endpoints_in, group_by_service
+from labkit.kubeapi.gateway_api import HTTP_ROUTES
 from labkit.notebook.widgets.common import diagram
 from labkit.notebook.widgets.common.frames import WIDTH, Frame, Placed, ShapePool, describe, still
 from labkit.notebook.widgets.common.svg import Shapes, fit
 from labkit.notebook.widgets.objects.picture import parse_workload_args
+from labkit.notebook.widgets.request.routes import gateways_at, routes_between
 from labkit.notebook.widgets.request.state import (
     Endpoint,
     Step,
     endpoints_of,
     legs_of,
     missing_link,
+    receiver_of,
     services_at,
     steps_of,
 )
@@ -50,9 +53,11 @@ def read(client: LabClient, words: list[str]) -> JsonDict:
         client.json("GET", f"/v1/kube/objects/{kind}") for kind in ("services", "pods", SLICES)
     )
     addresses: set[str] = set()
+    by_service = group_by_service(endpoints)
+    gateways = gateways_at(services, by_service)
     if name:
         service = _named(services, target_namespace, name)
-        slices = group_by_service(endpoints).get(f"{target_namespace}/{name}", [])
+        slices = by_service.get(f"{target_namespace}/{name}", [])
         if service is None:
             raise NotFound(f'service "{name}" not found in namespace {target_namespace}',
                            hint=f"kubectl get services -n {target_namespace}")  # fmt: skip
@@ -65,11 +70,15 @@ def read(client: LabClient, words: list[str]) -> JsonDict:
     ]
     for identifier in reversed(recorded):
         response = client.json("GET", f"/v1/captures/{identifier}/flows")
-        legs = legs_of(response["flows"], addresses)
+        legs = legs_of(response["flows"], addresses, gateways)
         if legs:
             by_address = services_at(services)
             backends = endpoints_of(legs, response["flows"], endpoints, by_address)
-            return request_story(legs, by_address, response["names"], backends)
+            gateway = gateways.get(receiver_of(legs[-2]), "") if len(legs) > 1 else ""
+            listed = client.json("GET", f"/v1/kube/objects/{HTTP_ROUTES}") if gateway else ()
+            address = receiver_of(legs[-1]).rpartition(":")[0]
+            routes = routes_between(gateway, address, listed, by_service)
+            return request_story(legs, by_address, response["names"], backends, gateway, routes)
     raise NotFound("no such request was recorded", hint=_RECORD)
 
 
@@ -89,11 +98,20 @@ def request_story(
     services: Mapping[str, str],
     names: Mapping[str, str],
     endpoints: Sequence[Endpoint] = (),
+    gateway: str = "",
+    routes: Sequence[tuple[str, str]] = (),
 ) -> JsonDict:
-    """Build the view state: a frame for each hop, and the `endpoints` among which it chose."""
+    """Build the view state: a frame for each hop, and the `endpoints` among which it chose.
+
+    `routes` holds the HTTPRoutes, each with its Service, that lead from `gateway` to the last pod.
+    """
     steps, pool, shapes = steps_of(legs, services, names), ShapePool(), Shapes()
     # The last rule or proxy chose the endpoint; the nodes after it only forward the packet.
     chooser = max((n for n, step in enumerate(steps[:-1]) if step.kind != "node"), default=0)
+    via = "through an Ingress" if len(legs) > 1 else "through a Service"
+    if gateway:
+        via = f"through Gateway {gateway}"
+        steps[chooser] = steps[chooser]._replace(said=_route_caption(legs, gateway, routes))
     stations, forwarders = steps[: chooser + 1], steps[chooser + 1 : -1]
     shown, hidden = _shown_endpoints(steps[-1], endpoints)
     right = WIDTH - _ENDPOINT_W - 12
@@ -150,12 +168,23 @@ def request_story(
         time = f"{(step.at_ns - steps[0].at_ns) / 1e6:.3f} ms"
         frames.append(Frame(str(number), time, step.said, _TOP + height + 34, placements))
     return _story(
-        f"The path of {legs[-1]['payload']['opening']}",
-        ["through an Ingress" if len(legs) > 1 else "through a Service",
+        f"The path of {legs[0]['payload']['opening']}",
+        [via,
          "nodes " + ", ".join(dict.fromkeys(step.node for step in steps))],
         pool,
         frames,
     )  # fmt: skip
+
+
+def _route_caption(
+    legs: Sequence[JsonDict], gateway: str, routes: Sequence[tuple[str, str]]
+) -> str:
+    sent, proxied = (leg["payload"]["opening"].split(" ")[1] for leg in legs[-2:])
+    choices = " or ".join(f"HTTPRoute {route} to Service {service}" for route, service in routes)
+    rewrite = f", and rewrites the path to {proxied}" if sent != proxied else ""
+    return (
+        f"The proxy of Gateway {gateway} follows {choices or 'a route that has changed'}{rewrite}."
+    )
 
 
 def _shown_endpoints(last: Step, endpoints: Sequence[Endpoint]) -> tuple[list[Endpoint], int]:

@@ -1,4 +1,4 @@
-"""The request view's state: a path from pod to pod, through a Service or an Ingress.
+"""The request view's state: a path from pod to pod, through a Service, Gateway or Ingress.
 
 A *leg* is one connection, such as client to nginx or nginx to its backend. A *step* is the
 request's packet at one point of a leg.
@@ -8,13 +8,22 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from labkit.base.types import Json, JsonDict
 from labkit.kubeapi.endpoint_slices import endpoints_in, group_by_service
 
-__all__ = ["Endpoint", "Step", "endpoints_of", "legs_of", "missing_link", "services_at", "steps_of"]
+__all__ = [
+    "Endpoint",
+    "Step",
+    "endpoints_of",
+    "legs_of",
+    "missing_link",
+    "receiver_of",
+    "services_at",
+    "steps_of",
+]
 
 
 _REQUEST = re.compile(r"(GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS) ")
@@ -90,8 +99,13 @@ def services_at(services: Sequence[JsonDict]) -> dict[str, str]:
 # -- which packets ----------------------------------------------------------------------------
 
 
-def legs_of(flows: Sequence[JsonDict], pods: set[str]) -> list[JsonDict]:
-    """Return the newest request to one of `pods`, preceded by the requests that it proxies."""
+def legs_of(
+    flows: Sequence[JsonDict], pods: set[str], gateways: Collection[str] = ()
+) -> list[JsonDict]:
+    """Return the newest request to one of `pods`, preceded by the requests that it proxies.
+
+    At the `address:port` of one of `gateways`, a route may have rewritten the path.
+    """
     requests = _requests(flows)
     last = next(
         (request for request in reversed(requests) if not pods or _ends(request)[1] in pods),
@@ -107,7 +121,10 @@ def legs_of(flows: Sequence[JsonDict], pods: set[str]) -> list[JsonDict]:
             for request in requests
             if request["started_ns"] < first["started_ns"]
             and _ends(request)[1] == _ends(first)[0]
-            and request["payload"]["opening"] == first["payload"]["opening"]
+            and (
+                request["payload"]["opening"] == first["payload"]["opening"]
+                or receiver_of(request) in gateways
+            )
         ]
         if not earlier or len(legs) > 3:
             return legs
@@ -128,6 +145,11 @@ def _ends(flow: Mapping[str, Any]) -> tuple[str, str]:
     """Return a flow's source address and final destination address."""
     hops = flow["hops"]
     return hops[0]["headers"]["ip"]["src"], hops[-1]["headers"]["ip"]["dst"]
+
+
+def receiver_of(flow: Mapping[str, Any]) -> str:
+    """Return the `address:port` at which a flow arrived."""
+    return f"{_ends(flow)[1]}:{flow['hops'][-1]['headers']['l4']['dst_port']}"
 
 
 def _is_probe(flow: Mapping[str, Any]) -> bool:

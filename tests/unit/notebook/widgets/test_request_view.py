@@ -1,7 +1,11 @@
 """The request view: a way told from packets, and what is missing between a Service and pods."""
 
+from types import SimpleNamespace
+
+from labkit.kubeapi.endpoint_slices import SLICES
+from labkit.kubeapi.gateway_api import GATEWAY_NAME_LABEL, HTTP_ROUTES
 from labkit.notebook.widgets.common.frames import describe, still
-from labkit.notebook.widgets.request.picture import request_story
+from labkit.notebook.widgets.request.picture import read, request_story
 from labkit.notebook.widgets.request.state import endpoints_of, legs_of, missing_link, services_at
 from tests.unit.cluster.kube.slices import slice_of
 
@@ -54,6 +58,41 @@ def test_a_request_through_an_ingress_has_two_legs():
     ]
     assert "through an Ingress" in describe(story)
     assert "<svg" in still(story, lines=6)
+
+
+def test_a_request_follows_a_route_that_rewrites_its_path():
+    def route(name, backend, accepted):
+        conditions = [{"type": "Accepted", "status": accepted}]
+        return {
+            "metadata": {"namespace": "default", "name": name},
+            "spec": {"rules": [{"backendRefs": [{"name": backend}]}]},
+            "status": {"parents": [{"parentRef": {"name": "edge"}, "conditions": conditions}]},
+        }
+
+    metadata = {
+        "namespace": "default",
+        "name": "edge-nginx",
+        "labels": {GATEWAY_NAME_LABEL: "edge"},
+    }
+    sent = hop("one/api-z", "out", API, "10.96.1.1"), hop("one/nginx-y", "in", API, NGINX)
+    proxied = hop("one/nginx-y", "out", NGINX, WEB), hop("one/web-x", "in", NGINX, WEB)
+    flows = [flow(1, *sent, opening="GET /shop HTTP/1.1"), flow(2, *proxied)]
+    slices = slice_of("edge-nginx", NGINX, ports=[{"port": 80}]) | slice_of("web", WEB)
+    routes = [route("shop", "web", "True"), route("old", "web", "False"), route("x", "api", "True")]
+    responses = {
+        "services": [{"metadata": metadata, "spec": {"clusterIPs": ["10.96.1.1"]}}],
+        "pods": [],
+        SLICES: list(slices.values()),
+        HTTP_ROUTES: routes,
+        "captures": [{"id": "1", "kind": "pods"}],
+        "flows": {"flows": flows, "names": NAMES},
+    }
+    story = read(SimpleNamespace(json=lambda _, path: responses[path.rpartition("/")[2]]), [])
+    assert story["frames"][2].say == (
+        "The proxy of Gateway default/edge follows HTTPRoute shop to Service web, "
+        "and rewrites the path to /."
+    )
+    assert "through Gateway default/edge" in describe(story)
 
 
 def test_every_endpoint_is_drawn_and_the_chosen_one_is_marked():
