@@ -262,7 +262,8 @@ class _Lab:
         sc.die_with_parent()
         sc.mount("none", "/", flags=sc.MS_REC | sc.MS_PRIVATE)
         sc.mount("proc", "/proc", "proc", sc.MS_NOSUID | sc.MS_NODEV | sc.MS_NOEXEC)
-        sc.mount("labkit", LAB_HOME, "tmpfs", sc.MS_NOSUID | sc.MS_NODEV, "size=1m,mode=700")
+        # An assigned drill keeps its ownership record here, and refuses a disk that is nearly full.
+        sc.mount("labkit", LAB_HOME, "tmpfs", sc.MS_NOSUID | sc.MS_NODEV, "size=8m,mode=700")
         sc.mount(LAB_RUN, LAB_RUN, flags=sc.MS_BIND)
         mount_flags = locked_flags(LAB_RUN)
         sc.mount("none", LAB_RUN, flags=sc.MS_REMOUNT | sc.MS_BIND | sc.MS_RDONLY | mount_flags)

@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 
+from labkit.notebook.drills.assignment import exercise_files
 from labkit.notebook.grading.authoring.release import release_exercise
 from labkit.notebook.grading.runner import Grader
 from labkit.notebook.grading.sandbox.lab import LabFactory
@@ -84,3 +85,20 @@ def test_a_release_is_rehearsed_with_the_work_in_its_own_notebook(
     command = [sys.executable, "-m", "labkit.cli", "rehearse"]
     output = subprocess.run(command, cwd=handout, capture_output=True, text=True, check=True).stdout
     assert f"rehearsal of {tiny.NAME}: 4 of 4" in output
+
+
+@pytest.mark.root
+def test_an_assigned_drill_is_rehearsed_in_its_release(
+    short_tmp: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("LABKIT_HOME", str(short_tmp / "home"))
+    monkeypatch.setenv("LABKIT_RUN", str(short_tmp / "run"))
+    source = short_tmp / "30-drill"
+    source.mkdir()
+    for name, text in exercise_files(source.name, "containers", 1).items():
+        (source / name).write_text(text)
+    handout = release_exercise(Exercise.load(source), short_tmp / "release")
+    shutil.copy(source / "solution.ipynb", handout / "30-drill.ipynb")
+    command = [sys.executable, "-m", "labkit.cli", "rehearse"]
+    output = subprocess.run(command, cwd=handout, capture_output=True, text=True, check=True).stdout
+    assert "rehearsal of 30-drill: 10 of 10" in output
