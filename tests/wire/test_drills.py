@@ -58,8 +58,9 @@ def inventory(runner: Runner) -> list[str]:
     listing += "docker network ls --format {{.Name}}\ndocker info -f {{.Swarm.LocalNodeState}}"
     if runner.drill.scenario.name == "kubernetes":
         listing = "kubectl get namespaces,crds -o name"
-    # The first swarm's gateway bridge stays, as with Docker, and so does the ingress controller.
-    return sorted(set(runner.run(listing).split()) - {"docker_gwbridge", "namespace/ingress-nginx"})
+    # The first swarm's gateway bridge stays, as with Docker, and so do the cluster's add-ons.
+    names = set(runner.run(listing).split()) - {"docker_gwbridge", "namespace/ingress-nginx"}
+    return sorted(name for name in names if not name.endswith(".gateway.networking.k8s.io"))
 
 
 @contextlib.contextmanager

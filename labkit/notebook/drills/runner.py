@@ -22,7 +22,9 @@ from labkit.client import Client, LabClient
 from labkit.client.ownership import record
 from labkit.client.ownership.actor import OWNER_VARIABLE, acting_for
 from labkit.commands import docker_cli, kubectl
+from labkit.commands.lab import gateway
 from labkit.commands.surface import BufferSurface
+from labkit.kubeapi.gateway_api import GATEWAY_GROUP
 from labkit.notebook.drills.catalog.shop import PAGE
 from labkit.notebook.drills.cleanup import owner_of, remove_drill
 from labkit.notebook.drills.drill import Drill
@@ -166,6 +168,8 @@ class Runner:
         """Deploy the application, and wait until a fault shows and the rest of it runs."""
         drill = self.drill
         self.write(drill.files(broken=broken))
+        if any(GATEWAY_GROUP in fault.extra for fault in drill.faults):
+            gateway.enable(str(self._paths.kubeconfig))
         self.run(drill.prepare)
         self.run(drill.scenario.deploy, check=not broken)  # a fault may be a failing command
         if not broken:

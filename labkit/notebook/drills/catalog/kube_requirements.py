@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from functools import partial
 from typing import Any
 
+from labkit.kubeapi.gateway_api import GATEWAYS
 from labkit.notebook.drills.catalog.shop import unless
 from labkit.notebook.drills.model import App, Requirement, Shell
 from labkit.notebook.grading.state.world import Container, World
@@ -32,6 +33,7 @@ __all__ = [
     "READINESS",
     "RESOURCES",
     "ROLLED_OUT",
+    "ROUTE",
     "SIDECAR",
     "shells",
 ]
@@ -223,6 +225,13 @@ def _judge_strategy(app: App) -> str:
     return unless(rolling.get("maxUnavailable") in (0, "0%"), "an update may remove ready pods")
 
 
+def _judge_route(app: App) -> str:
+    addresses = _get(app, GATEWAYS, "edge")["status"].get("addresses")
+    if not addresses:
+        return "the Gateway edge has no address"
+    return _visit(app, f"--header 'Host: <app>.test' http://{addresses[0]['value']}")
+
+
 def _judge_canary(app: App) -> str:
     if _get(app, "deployments.apps", f"{app['app']}-canary")["spec"]["replicas"] != 1:
         return "it does not have exactly one replica"
@@ -314,6 +323,12 @@ INGRESS = Requirement(
     "The shop works inside the cluster, but not as http://<app>.test. From <client>, this should "
     "show it: sh -c 'wget -qO- --header \"Host: <app>.test\" $NODE_IP'",
     lambda app: _visit(app, "--header 'Host: <app>.test' http://$NODE_IP"),
+)
+ROUTE = Requirement(
+    "The Gateway edge serves the shop for the host <app>.test",
+    "The shop works inside the cluster, but not through the Gateway edge. From <client>, this "
+    "should show it: wget -qO- --header 'Host: <app>.test' edge-nginx",
+    _judge_route,
 )
 NODE_PORT = Requirement(
     "A node port leads to the shop",

@@ -169,6 +169,23 @@ spec:
       http:
         paths: [{path: /, pathType: Prefix, backend: {service: {name: <web>, port: {number: 80}}}}]
 """
+_GATEWAY = """---
+apiVersion: gateway.networking.k8s.io/v1
+kind: Gateway
+metadata: {name: edge}
+spec:
+  gatewayClassName: nginx
+  listeners: [{name: http, protocol: HTTP, port: 80, hostname: "*.test"}]
+"""
+_ROUTE = """---
+apiVersion: gateway.networking.k8s.io/v1
+kind: HTTPRoute
+metadata: {name: storefront}
+spec:
+  parentRefs: [{name: edge, sectionName: http}]
+  hostnames: [<app>.test]
+  rules: [{backendRefs: [{name: <web>, port: 80}]}]
+"""
 _ROLE = """---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -499,13 +516,13 @@ spec:
     _networking("kube-service-selector", "17", PAGE,
                 "The selector of the API's Service matches no pod, so it has no endpoints.",
                 "Follow the request from Service to Service, and list the endpoints of each.",
-                f"{_K} get endpoints", "<api> +<none>",
+                f"{_K} get endpointslices", r"<api>-\w+ +IPv4 +<unset>",
                 edit=("selector: {app: <api>}", "selector: {app: <api_service>}"),
                 repair=_patch("service <api>", "spec: {selector: {app: <api>}}")),
     _networking("kube-target-port", "17", PAGE,
                 "Without a targetPort, a Service forwards to its own port number.",
                 "Compare the endpoint's port with the one on which the server listens.",
-                f"{_K} get endpoints <api>", r":80\b",
+                f"{_K} get endpointslices -l kubernetes.io/service-name=<api>", "IPv4 +80 ",
                 edit=(", targetPort: <api_port>}", "}"),
                 repair=_patch("service <api>", "spec: {ports: [{port: 80, targetPort: <api_port>}]}")),
     _networking("kube-port-name", "17", PAGE,
@@ -538,6 +555,23 @@ spec:
                 edit=("podSelector: {matchLabels: {app: <api>}}\n  ingress",
                       "podSelector: {matchLabels: {app: <api_service>}}\n  ingress"),
                 repair=_apply(_POLICY)),
+    _networking("kube-route-port", "17", must.ROUTE,
+                "The HTTPRoute names the container's port; a backendRef needs the Service's port.",
+                "The Gateway answers 500. A route's conditions say what the controller found.",
+                f"{_K} describe httproute storefront", "BackendNotFound", extra=_GATEWAY + _ROUTE,
+                edit=("{name: <web>, port: 80}]}]", "{name: <web>, port: <port>}]}]"),
+                repair=_apply(_ROUTE)),
+    _networking("kube-route-listener", "17", must.ROUTE,
+                "The HTTPRoute's sectionName is not the name of any listener of its Gateway.",
+                "The Gateway answers 404. Has it accepted the route?",
+                f"{_K} describe httproute storefront", "NoMatchingParent", extra=_GATEWAY + _ROUTE,
+                edit=("sectionName: http", "sectionName: web"), repair=_apply(_ROUTE)),
+    _networking("kube-gateway-class", "17", must.ROUTE,
+                "The Gateway names a class that does not exist, so no controller serves it.",
+                "The Gateway has no address. Which controller is meant to give it one?",
+                f"{_K} get gateways,gatewayclasses", "istio", extra=_GATEWAY + _ROUTE,
+                edit=("gatewayClassName: nginx", "gatewayClassName: istio"),
+                repair=_apply(_GATEWAY)),
     _networking("kube-ingress-port", "17", must.INGRESS,
                 "The Ingress names the container's port; a backend needs the Service's port.",
                 "Compare the Ingress's backend with the Service.",
@@ -547,11 +581,16 @@ spec:
                 "The Ingress names a class that no controller of this cluster serves.",
                 "Which controller is meant to read this Ingress, and which ones exist?",
                 f"{_K} get ingress,ingressclass", "traefik", extra=_INGRESS,
-                edit=("ClassName: nginx", "ClassName: traefik"), repair=_apply(_INGRESS)),
+                edit=("ingressClassName: nginx", "ingressClassName: traefik"), repair=_apply(_INGRESS)),
     task("kube-add-policy", "17",
          replace(must.ISOLATED, symptom="Allow only the pods of <web> to connect to <api>."),
          "A NetworkPolicy selects the pods that it protects, and lists who may connect.",
          domain="networking", repair=_apply(_POLICY)),
+    task("kube-add-route", "17",
+         replace(must.ROUTE,
+                 symptom="Make the Gateway edge send requests for the host <app>.test to the shop."),
+         "See kubectl explain httproute.spec.", domain="networking", extra=_GATEWAY,
+         repair=_apply(_ROUTE)),
     task("kube-add-ingress", "17",
          replace(must.INGRESS, symptom="Route requests for the host <app>.test to the shop."),
          "See kubectl create ingress --help.", domain="networking", repair=_apply(_INGRESS)),
