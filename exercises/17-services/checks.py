@@ -31,8 +31,8 @@ def behind(world, service):
     cell="level-1",
     hint=[
         (
-            "If kubectl get endpoints party is empty, compare the selector (get service -o wide) "
-            "with the labels (get pods --show-labels)."
+            "If describe service party has no endpoints, compare the selector (get service -o "
+            "wide) with the labels (get pods --show-labels)."
         ),
         (
             "targetPort must be the port on which the container listens. kubectl describe pod "
@@ -50,7 +50,7 @@ def party(world):
         backends == ["kitchen"],
         expected="kitchen is the endpoint of the Service party",
         found=", ".join(backends) or "no endpoints",
-        look="%kubectl get endpoints party",
+        look="%kubectl describe service party",
     )
     page = fetch(world, "guest", "http://party")
     yield expect(

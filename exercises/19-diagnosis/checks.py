@@ -115,7 +115,7 @@ def school(world):
     cell="library",
     hint=[
         (
-            "If kubectl get endpoints library is empty, compare the selector (get service -o "
+            "If describe service library has no endpoints, compare the selector (get service -o "
             "wide) with the labels (get pods --show-labels)."
         ),
         'Example: %kubectl patch service web -p "spec: {selector: {tier: front}}"',
@@ -140,5 +140,5 @@ def library(world):
         not problem,
         expected="the Service library answers from the Pods of library",
         found=problem or "it answers",
-        look="%kubectl get endpoints library",
+        look="%kubectl describe service library",
     )
