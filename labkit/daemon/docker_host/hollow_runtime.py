@@ -24,7 +24,7 @@ def _raise_unsupported() -> NoReturn:
     raise Unsupported(
         "cannot start a process: this lab runs in hollow mode, because this machine does not "
         "allow it to create namespaces",
-        hint="`labkit doctor` shows what is missing; run the lab as root or in a virtual machine",
+        hint="`labkit doctor` shows what is missing, and `labkit setup` may add it",
     )
 
 
