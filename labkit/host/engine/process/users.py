@@ -82,10 +82,9 @@ def _parse_id(text: str) -> int | None:
 
 
 def _find_group(text: str, groups: Sequence[_Group], *, message: str) -> int:
-    for group in groups:
-        if group.name == text:
-            return group.gid
     number = _parse_id(text)
+    if number is None:
+        number = next((group.gid for group in groups if group.name == text), None)
     if number is None:
         raise InvalidParameter(message, hint="the name must be in the image's /etc/group")
     return number
@@ -125,8 +124,9 @@ def _resolve(
 ) -> Identity:
     user_part, _, group_part = user.partition(":")
     uid = _parse_id(user_part) if user_part else 0
-    entry = next((item for item in users if item.name == user_part), None)
-    if entry is None and uid is not None:
+    if uid is None:
+        entry = next((item for item in users if item.name == user_part), None)
+    else:  # a number is never a name, or an image could call root "1000"
         entry = next((item for item in users if item.uid == uid), None)
     if entry is not None:
         uid = entry.uid

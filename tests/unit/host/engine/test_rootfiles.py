@@ -108,3 +108,10 @@ def test_a_fresh_volume_gets_the_merged_folder_with_modes_and_links(
     assert os.readlink(target / "link") == "/etc/passwd"
     assert (target / "sub").is_dir()
     assert target.stat().st_mode & 0o777 == 0o750
+
+
+def test_an_image_cannot_give_root_a_numeric_name(root: RootSpec) -> None:
+    (root.lowers[1] / "etc/passwd").write_text("1000:x:0:0::/:\n")
+    (root.lowers[1] / "etc/group").write_text("3000:x:0:\n")
+    user = resolve_user(RootFiles(root), "1000:3000")
+    assert (user.uid, user.gid) == (1000, 3000)
