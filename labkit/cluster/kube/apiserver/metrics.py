@@ -6,13 +6,14 @@ node, and is never written to the store.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
+from labkit.base.types import Json, JsonDict
 from labkit.cluster.control import Object, View
 from labkit.kubeapi.timestamps import stamp
 
-__all__ = ["GROUP", "Usage", "metrics_objects"]
+__all__ = ["GROUP", "Usage", "metrics_objects", "node_summary", "stats_summary"]
 
 
 GROUP = "metrics.k8s.io"
@@ -67,3 +68,45 @@ def metrics_objects(view: View, resource: str, prefix: str) -> Iterator[Object]:
 
 def _amounts(used: tuple[int, int]) -> dict[str, str]:
     return {"cpu": f"{used[0]}n", "memory": f"{used[1] // 1024}Ki"}
+
+
+def stats_summary(
+    node: str,
+    node_usage: Sequence[int],
+    pods: Iterable[Json],
+    pod_usage: Mapping[str, Mapping[str, Sequence[int]]],
+    now: float,
+) -> JsonDict:
+    """Return a kubelet's Summary. A usage is nanocores and bytes; `pod_usage` is by pod uid."""
+
+    def stats(usage: Sequence[int]) -> JsonDict:
+        return {
+            "cpu": {"time": stamp(now), "usageNanoCores": usage[0]},
+            "memory": {"time": stamp(now), "workingSetBytes": usage[1]},
+        }
+
+    return {
+        "node": {"nodeName": node, **stats(node_usage)},
+        "pods": [
+            {
+                "podRef": {field: pod["metadata"][field] for field in ("name", "namespace", "uid")},
+                "containers": [{"name": name, **stats(used)} for name, used in containers.items()],
+            }
+            for pod in pods
+            if (containers := pod_usage.get(pod["metadata"]["uid"]))
+        ],
+    }
+
+
+def node_summary(view: View, node: str) -> JsonDict:
+    """Return the Summary of the usage that a node has last reported."""
+    usage = view.load.get(f"nodes/{node}")
+    if usage is None:
+        return {"node": {"nodeName": node}, "pods": []}
+    pods = [pod for pod in view.every("pods") if pod.value["spec"].get("nodeName") == node]
+    by_uid = {
+        pod.value["metadata"]["uid"]: view.load[pod.key].containers
+        for pod in pods
+        if pod.key in view.load
+    }
+    return stats_summary(node, usage.containers[""], (pod.value for pod in pods), by_uid, usage.at)

@@ -53,7 +53,8 @@ class CronJobController:
         writes = _prune_history(spec, [job for job in jobs if _is_finished(job.value)], now)
         events: list[Event] = []
         try:
-            schedule, timezone = parse(spec["schedule"]), zone(spec.get("timeZone"))
+            schedule = parse(spec["schedule"], is_stored=True)
+            timezone = zone(spec.get("timeZone"))
         except ValueError as error:
             message = f"unparseable schedule: {spec['schedule']!r} : {error}"
             return Outcome(writes, None, [Event(key, "UnparseableSchedule", message, True)])

@@ -13,6 +13,7 @@ from aiohttp import web
 from labkit.base.types import JsonDict
 from labkit.cluster.control import merged
 from labkit.cluster.control.executor import Request, Stream
+from labkit.cluster.kube.apiserver.metrics import node_summary
 from labkit.cluster.kube.apiserver.printers import cells
 from labkit.cluster.kube.apiserver.registry.verbs import Requests
 from labkit.cluster.kube.apiserver.resources import Resource
@@ -67,6 +68,7 @@ class SubresourceHandler:
             ("pods", "binding"): self._binding,
             ("pods", "eviction"): self._eviction,
             ("bindings", ""): self._binding,
+            ("nodes", "proxy"): self._node_proxy,
         }
         if tokens is not None:
             self._tokens = tokens
@@ -148,6 +150,16 @@ class SubresourceHandler:
     async def _proxy(self, request: web.Request, asked: RequestInfo) -> web.StreamResponse:
         view, kind = self._cluster.view, asked.resource.plural
         return await proxy_request(request, view, self._reach, kind, asked.namespace, asked.name)
+
+    async def _node_proxy(self, request: web.Request, asked: RequestInfo) -> web.Response:
+        self._current_object(asked)
+        if request.method != "GET" or request.path.rstrip("/").split("/")[6:] != [
+            "stats",
+            "summary",
+        ]:
+            message = "the kubelets of this lab serve only GET /stats/summary through the proxy"
+            raise errors.StatusError("NotFound", message)
+        return api_response(node_summary(self._cluster.view, asked.name))
 
     def _running_pod(self, asked: RequestInfo) -> JsonDict:
         pod = self._current_object(asked)

@@ -26,6 +26,7 @@ from labkit.base.tasks import supervise
 from labkit.base.types import Json
 from labkit.cluster.control import Update
 from labkit.cluster.control.controller import Event
+from labkit.cluster.kube.apiserver.metrics import stats_summary
 from labkit.cluster.kube.kubelet.eviction import ANNOTATION
 from labkit.cluster.kube.kubelet.volume_files import referenced_objects
 from labkit.daemon.http.certificates import Subject, tls_context
@@ -38,7 +39,6 @@ from labkit.daemon.kube.upstream.events import EventSink
 from labkit.daemon.kube.upstream.informers import Informers, sync_when_set
 from labkit.daemon.kube.upstream.installation import kubernetes_dir
 from labkit.daemon.kube.upstream.kubelet_server import KUBELET_PORT, KubeletServer
-from labkit.daemon.kube.upstream.metrics_server import stats_summary
 from labkit.daemon.kube.upstream.node_registration import NodeRegistration
 from labkit.daemon.kube.upstream.pod_status import StatusManager
 from labkit.daemon.kube.upstream.rest import RestClient, path_of

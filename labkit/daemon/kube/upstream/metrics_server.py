@@ -8,12 +8,12 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable
 
 from aiohttp import web
 
 from labkit.base.errors import LabkitError
-from labkit.base.types import Json, JsonDict
+from labkit.base.types import Json
 from labkit.cluster.control import View
 from labkit.cluster.kube.apiserver.list_selectors import selector_filter
 from labkit.cluster.kube.apiserver.metrics import GROUP, Usage, metrics_objects
@@ -22,43 +22,15 @@ from labkit.daemon.http.routing import build_app, get
 from labkit.daemon.kube.apiserver.get import StatusFormat, api_response
 from labkit.daemon.kube.upstream.rest import CATALOG, RestClient, path_of
 from labkit.kubeapi.errors import not_found
-from labkit.kubeapi.timestamps import seconds_of, stamp
+from labkit.kubeapi.timestamps import seconds_of
 
-__all__ = ["API_VERSION", "metrics_app", "scrape_forever", "stats_summary", "usage_of"]
+__all__ = ["API_VERSION", "metrics_app", "scrape_forever", "usage_of"]
 
 API_VERSION = f"{GROUP}/v1beta1"
 _RESOURCES = {plural: CATALOG.of_key(f"{plural}.{GROUP}") for plural in ("nodes", "pods")}
 _SCRAPE_INTERVAL_S = 3.0
 _WINDOW_S = 10.0
 """The interval at which a kubelet reads the counters."""
-
-
-def stats_summary(
-    node: str,
-    node_usage: Sequence[int],
-    pods: Iterable[Json],
-    pod_usage: Mapping[str, Mapping[str, Sequence[int]]],
-    now: float,
-) -> JsonDict:
-    """Return a kubelet's Summary. A usage is nanocores and bytes; `pod_usage` is by pod uid."""
-
-    def stats(usage: Sequence[int]) -> JsonDict:
-        return {
-            "cpu": {"time": stamp(now), "usageNanoCores": usage[0]},
-            "memory": {"time": stamp(now), "workingSetBytes": usage[1]},
-        }
-
-    return {
-        "node": {"nodeName": node, **stats(node_usage)},
-        "pods": [
-            {
-                "podRef": {field: pod["metadata"][field] for field in ("name", "namespace", "uid")},
-                "containers": [{"name": name, **stats(used)} for name, used in containers.items()],
-            }
-            for pod in pods
-            if (containers := pod_usage.get(pod["metadata"]["uid"]))
-        ],
-    }
 
 
 def usage_of(summary: Json) -> dict[str, Usage]:

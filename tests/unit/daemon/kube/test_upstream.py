@@ -9,6 +9,7 @@ import yaml
 from labkit.base.errors import Conflict, InvalidParameter, NotFound, Unsupported
 from labkit.base.kube_programs import PROGRAMS
 from labkit.cluster.control import Update, View, Write
+from labkit.cluster.kube.apiserver.metrics import stats_summary
 from labkit.cluster.kube.controllers.persistent_volume import ExternalProvisioner
 from labkit.cluster.kube.volumes import CLASSES, PROVISIONER, VOLUME_ROOT
 from labkit.daemon.kube.apiserver.credentials import Credentials
@@ -17,7 +18,7 @@ from labkit.daemon.kube.upstream.binaries import BinariesRequest, select_binarie
 from labkit.daemon.kube.upstream.informers import Informers
 from labkit.daemon.kube.upstream.installation import Installation
 from labkit.daemon.kube.upstream.manifests import COMPONENTS, NODE_DIR
-from labkit.daemon.kube.upstream.metrics_server import stats_summary, usage_of
+from labkit.daemon.kube.upstream.metrics_server import usage_of
 from labkit.daemon.kube.upstream.rest import path_of
 from labkit.daemon.kube.upstream.static_pods import (
     ManifestDirectory,

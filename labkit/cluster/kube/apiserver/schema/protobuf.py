@@ -23,6 +23,8 @@ __all__ = ["MEDIA_TYPE", "decode_protobuf"]
 
 MEDIA_TYPE = "application/vnd.kubernetes.protobuf"
 _MAGIC = b"k8s\0"
+_ZERO_TIME_S, _YEAR_10000_S = -62_135_596_800, 253_402_300_800
+"""Go's zero time, in the year 1, means that a time is not set."""
 _SUBRESOURCE_TYPES = {
     "DeleteOptions": "meta.v1.DeleteOptions",
     "Eviction": "policy.v1.Eviction",
@@ -195,10 +197,16 @@ def _value(type_: SchemaType, value: int | bytes) -> Any:
             seconds = fields.get(1)
             if not isinstance(seconds, int):
                 return None
-            moment = datetime.fromtimestamp(seconds, UTC)
+            seconds -= (seconds >> 63) << 64
+            if seconds == _ZERO_TIME_S:
+                return None
+            if not _ZERO_TIME_S < seconds < _YEAR_10000_S:
+                raise ValueError("a time is outside the years 1 to 9999")
+            moment = datetime.fromtimestamp(seconds, UTC).replace(tzinfo=None)
             if type_.go != "v1.MicroTime":
-                return moment.strftime("%Y-%m-%dT%H:%M:%SZ")
+                return f"{moment.isoformat()}Z"
             # Go's clients cannot parse a MicroTime that lacks its six digits.
             microseconds = int(fields.get(2, 0)) // 1000
-            return moment.replace(microsecond=microseconds).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
+            moment = moment.replace(microsecond=microseconds)
+            return f"{moment.isoformat(timespec='microseconds')}Z"
     return None

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+import asyncio
+import base64
 import contextlib
 import time
-from collections.abc import Mapping
+from collections.abc import AsyncIterator, Mapping
 from datetime import datetime
 from typing import Any
 
 from aiohttp import web
 
-from labkit.cluster.control.executor import Logs
+from labkit.cluster.control.executor import Logs, Stream
 from labkit.daemon.kube.apiserver.request_info import seconds_of
 from labkit.daemon.kube.apiserver.streams.connector import PodConnector
 from labkit.kubeapi.errors import bad_request
@@ -18,6 +20,7 @@ from labkit.kubeapi.errors import bad_request
 __all__ = ["container_of", "send_logs"]
 
 _FIELDS = ("initContainers", "containers", "ephemeralContainers")
+_BINARY, _BASE64 = "binary.k8s.io", "base64.binary.k8s.io"
 
 
 def container_of(pod: Mapping[str, Any], wanted: str) -> str:
@@ -58,6 +61,8 @@ def _check_has_logs(pod: Mapping[str, Any], container: str, *, previous: bool) -
                 f'previous terminated container "{container}" in pod "{name}" not found'
             )
         return
+    if not status and (pod.get("status") or {}).get("phase") == "Failed":  # its node rejected it
+        raise bad_request(f'container "{container}" in pod "{name}" is not available')
     waiting = (status.get("state") or {}).get("waiting")
     if (not status or waiting) and not last:
         reason = (waiting or {}).get("reason") or "ContainerCreating"
@@ -95,19 +100,50 @@ async def send_logs(
         tail=int(seconds_of(query["tailLines"])) if query.get("tailLines") else -1,
         previous=previous,
     )
-    limit_bytes, sent = int(seconds_of(query.get("limitBytes", ""))), 0
+    limit_bytes = int(seconds_of(query.get("limitBytes", "")))
     stream = await reach.open(pod, logs_request)
-    response = web.StreamResponse(headers={"Content-Type": "text/plain"})
     try:
+        if request.headers.get("Upgrade", "").lower() == "websocket":
+            return await _send_messages(request, _chunks(stream, limit_bytes))
+        response = web.StreamResponse(headers={"Content-Type": "text/plain"})
         await response.prepare(request)
         with contextlib.suppress(ConnectionError):
-            while (chunk := await stream.read()) is not None:
-                text = chunk[1][: limit_bytes - sent] if limit_bytes else chunk[1]
-                sent += len(text)
-                await response.write(text)
-                if sent >= limit_bytes > 0:
-                    break
+            async for chunk in _chunks(stream, limit_bytes):
+                await response.write(chunk)
             await response.write_eof()
+        return response
     finally:
         await stream.close()
-    return response
+
+
+async def _chunks(stream: Stream, limit_bytes: int) -> AsyncIterator[bytes]:
+    sent = 0
+    while not sent >= limit_bytes > 0 and (chunk := await stream.read()) is not None:
+        text = chunk[1][: limit_bytes - sent] if limit_bytes else chunk[1]
+        sent += len(text)
+        yield text
+
+
+async def _send_messages(request: web.Request, chunks: AsyncIterator[bytes]) -> web.StreamResponse:
+    """Send the log over a WebSocket until it ends or the client leaves."""
+    socket = web.WebSocketResponse(protocols=(_BINARY, _BASE64))
+    await socket.prepare(request)
+
+    async def send() -> None:
+        try:
+            async for chunk in chunks:
+                if socket.ws_protocol == _BASE64:
+                    await socket.send_str(base64.b64encode(chunk).decode())
+                else:
+                    await socket.send_bytes(chunk)
+        finally:
+            await socket.close()
+
+    sender = asyncio.ensure_future(send())
+    try:
+        async for _ in socket:  # reading answers pings and notices that the client has left
+            pass
+    finally:
+        sender.cancel()
+        await asyncio.gather(sender, return_exceptions=True)
+    return socket

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from typing import Any, NamedTuple
+from urllib.parse import urlsplit
 
 from aiohttp import web
 
@@ -100,6 +101,9 @@ async def proxy_request(
     if target.scheme not in ("http", "https"):
         raise _unavailable(f"{target.name}: the proxy supports only http and https")
     pod, port = _pod_and_port(view, kind, home, target)
+    prefix, path = _split_path(request)
+    if not path and request.method in ("GET", "HEAD"):  # relative links need the slash
+        return web.Response(status=301, headers={"Location": f"{prefix}/{_query(request)}"})
     body = await request.read()
     try:
         stream: Stream = await reach.open(pod, Request("port", port=port))
@@ -109,22 +113,47 @@ async def proxy_request(
         if target.scheme == "https":
             stream = await wrap_tls(stream)
         await stream.write(_head(request, body, port) + body)
-        return await _send_back(request, stream)
+        return await _send_back(request, stream, port)
     finally:
         await stream.close()
 
 
+def _split_path(request: web.Request) -> tuple[str, str]:
+    """Split /api/v1/namespaces/NAMESPACE/KIND/NAME/proxy from the path for the pod.
+
+    The split is by position, because the namespace or the name may itself be `proxy`.
+    """
+    path = request.rel_url.raw_path
+    prefix = "/".join(path.split("/")[:8])
+    return prefix, path.removeprefix(prefix)
+
+
+def _query(request: web.Request) -> str:
+    return f"?{request.rel_url.raw_query_string}" if request.rel_url.raw_query_string else ""
+
+
+def _proxied_location(request: web.Request, location: str, port: int) -> str:
+    """Rewrite a redirect to the pod itself so that it leads through the proxy."""
+    try:
+        url = urlsplit(location)
+    except ValueError:
+        return location
+    if url.netloc not in ("", f"localhost:{port}", request.host) or not url.path.startswith("/"):
+        return location
+    prefix = _split_path(request)[0]
+    return url._replace(scheme="", netloc="", path=prefix + url.path.removeprefix(prefix)).geturl()
+
+
 def _head(request: web.Request, body: bytes, port: int) -> bytes:
     """Encode the request head as HTTP/1.0, so that the response ends with the connection."""
-    path = "/" + request.rel_url.raw_path.partition("/proxy")[2].lstrip("/")
-    query = f"?{request.rel_url.raw_query_string}" if request.rel_url.raw_query_string else ""
+    path, query = "/" + _split_path(request)[1].lstrip("/"), _query(request)
     lines = [f"{request.method} {path}{query} HTTP/1.0", f"Host: localhost:{port}"]
     lines += [f"{k}: {v}" for k, v in request.headers.items() if k.lower() not in _STRIPPED_HEADERS]
     lines += [f"Content-Length: {len(body)}"] if body else []
     return "\r\n".join([*lines, "", ""]).encode()
 
 
-async def _send_back(request: web.Request, stream: Stream) -> web.StreamResponse:
+async def _send_back(request: web.Request, stream: Stream, port: int) -> web.StreamResponse:
     buffer = b""
     while b"\r\n\r\n" not in buffer and len(buffer) < _HEAD_MAX:
         chunk = await stream.read()
@@ -140,6 +169,8 @@ async def _send_back(request: web.Request, stream: Stream) -> web.StreamResponse
     response = web.StreamResponse(status=status)
     for line in lines:
         name, _, value = line.partition(":")
+        if name.strip().lower() == "location":
+            value = _proxied_location(request, value.strip(), port)
         if name.strip().lower() not in _STRIPPED_HEADERS:
             response.headers.add(name.strip(), value.strip())
     await response.prepare(request)

@@ -6,6 +6,7 @@ Clients use either numbered WebSocket channels or SPDY streams; `RemoteCommandCl
 from __future__ import annotations
 
 import asyncio
+import base64
 import contextlib
 from collections.abc import AsyncIterator, Mapping
 from typing import Any, Protocol
@@ -19,7 +20,13 @@ from labkit.daemon.kube.apiserver.streams.spdy_transport import over_socket
 
 __all__ = ["serve_remote_command"]
 
-_WEBSOCKETS = ("v5.channel.k8s.io", "v4.channel.k8s.io")
+_WEBSOCKETS = (
+    "v5.channel.k8s.io",
+    "v4.channel.k8s.io",
+    "v4.base64.channel.k8s.io",
+    "channel.k8s.io",
+    "base64.channel.k8s.io",
+)
 _CHANNELS = {"stdout": 1, "stderr": 2, "error": 3}
 _INPUT_CHANNELS = {0: "stdin", 4: "resize"}
 _CLOSED = 255
@@ -102,13 +109,27 @@ def _exit_status(code: int | None) -> dict[str, Any]:
 
 
 class _WebSocketClient:
-    """A client that uses WebSocket messages whose first byte is the channel."""
+    """A client that uses WebSocket messages whose first byte is the channel.
+
+    The base64 protocols use text, with the channel as a digit. Before v4 the error channel has no
+    Status, only the message of a failure.
+    """
 
     def __init__(self, socket: web.WebSocketResponse) -> None:
         self._socket = socket
+        protocol = socket.ws_protocol or ""
+        self._is_base64 = "base64" in protocol
+        self._has_status = protocol.startswith("v")
 
     async def say(self, channel: str, data: bytes) -> None:
-        await self._socket.send_bytes(bytes((_CHANNELS[channel],)) + data)
+        if channel == "error" and not self._has_status:
+            data = orjson.loads(data).get("message", "").encode()
+            if not data:
+                return
+        if self._is_base64:
+            await self._socket.send_str(f"{_CHANNELS[channel]}{base64.b64encode(data).decode()}")
+        else:
+            await self._socket.send_bytes(bytes((_CHANNELS[channel],)) + data)
 
     async def heard(self) -> AsyncIterator[tuple[str, bytes]]:
         async for message in self._socket:
@@ -117,6 +138,8 @@ class _WebSocketClient:
             text = message.data  # the Python client sends text messages
             payload = text.encode() if isinstance(text, str) else text
             channel, data = payload[0], payload[1:]
+            if self._is_base64:
+                channel, data = channel - ord("0"), base64.b64decode(data)
             if channel == _CLOSED and data[:1] == b"\x00":
                 yield "stdin", b""
             elif channel in _INPUT_CHANNELS and data:

@@ -1,8 +1,11 @@
 """What clients from 1.32 on send instead of JSON."""
 
+import pytest
+
 from labkit.cluster.kube.apiserver.resources import Catalog
 from labkit.cluster.kube.apiserver.schema.objects import type_of_resource
 from labkit.cluster.kube.apiserver.schema.protobuf import _field_numbers, decode_protobuf
+from labkit.kubeapi.errors import StatusError
 
 
 def part(number, content):
@@ -62,3 +65,17 @@ def test_lease_times_keep_their_microseconds():
         "acquireTime": "2023-11-14T22:13:20.000000Z",
         "renewTime": "2023-11-14T22:13:20.500000Z",
     }
+
+
+def test_times_before_1970_and_out_of_range():
+    def decode(seconds):
+        groups = [seconds % 2**64 >> shift & 0x7F for shift in range(0, 70, 7)]
+        time = bytes([8, *(group | 0x80 for group in groups[:-1]), groups[-1]])
+        kind = part(1, "coordination.k8s.io/v1") + part(2, "Lease")
+        body = b"k8s\0" + part(1, kind) + part(2, part(2, part(3, time)))
+        return decode_protobuf(Catalog(), body)["spec"].get("acquireTime")
+
+    assert decode(-62_135_596_800) is None
+    assert decode(-62_135_596_799) == "0001-01-01T00:00:01.000000Z"
+    with pytest.raises(StatusError):
+        decode(2**62)

@@ -18,12 +18,18 @@ def at(text, timezone=UTC):
         ("*/15 8-17 * * mon-fri", "2026-12-25T17:45:00", "2026-12-28T08:00:00"),
         ("0 0 29 2 *", "2026-01-01T00:00:00", "2028-02-29T00:00:00"),
         ("0 0 13 * 5", "2026-12-12T00:00:00", "2026-12-13T00:00:00"),
-        ("0 12 * * 7", "2026-12-24T00:00:00", "2026-12-27T12:00:00"),
+        ("0 12 * * 0", "2026-12-24T00:00:00", "2026-12-27T12:00:00"),
         ("@hourly", "2026-12-24T07:59:59", "2026-12-24T08:00:00"),
     ],
 )
 def test_the_next_time(schedule, after, due):
     assert parse(schedule).after(at(after)) == at(due)
+
+
+def test_weekday_7_is_refused_but_a_stored_schedule_keeps_running():
+    with pytest.raises(ValueError, match=r"end of range \(7\) above maximum \(6\): 7"):
+        parse("0 12 * * 7")
+    assert parse("0 12 * * 7", is_stored=True) == parse("0 12 * * 0")
 
 
 def test_a_time_zone_counts():
