@@ -75,13 +75,11 @@ UNIMPLEMENTED_FIELDS: Mapping[str, tuple[str, ...]] = {
         *_SECURITY,
         "fsGroupChangePolicy",
         "seLinuxChangePolicy",
-        "supplementalGroupsPolicy",
     ),
     "core.v1.PodSpec": (
         "os",
         "resourceClaims",
         "runtimeClassName",
-        "setHostnameAsFQDN",
     ),
     "core.v1.ResourceRequirements": ("claims",),
     "core.v1.SeccompProfile": ("localhostProfile",),
@@ -135,7 +133,6 @@ _NEUTRAL_VALUES: Mapping[str, tuple[Any, ...]] = {
     "os": ({"name": "linux"},),
     "procMount": ("Default",),
     "recursiveReadOnly": ("Disabled",),
-    "supplementalGroupsPolicy": ("Merge",),
     "sessionAffinityConfig": ({"clientIP": {"timeoutSeconds": 10800}},),
 }
 """The values that ask for what the lab does anyway, where that is not the zero value."""

@@ -19,6 +19,7 @@ __all__ = [
     "environment",
     "field_of",
     "resource_of",
+    "sub_path_of",
     "text_of",
 ]
 
@@ -53,13 +54,17 @@ def text_of(kind: str, found: Json, key: str) -> bytes | None:
 
 
 def environment(
-    pod: Json, container: Json, lookup: Lookup, around: PodPlacement
+    pod: Json,
+    container: Json,
+    lookup: Lookup,
+    around: PodPlacement,
+    service_variables: Mapping[str, str] | None = None,
 ) -> tuple[dict[str, str], list[str]]:
     """Return a container's variables, and the `envFrom` keys that are not valid variable names.
 
     Raises NotFound, with the kubelet's message, for a missing ConfigMap, Secret or key.
     """
-    variables: dict[str, str] = {}
+    variables = dict(service_variables or {})
     skipped: list[str] = []
     for source in container.get("envFrom") or ():
         for field, kind in (("configMapRef", "configmaps"), ("secretRef", "secrets")):
@@ -156,9 +161,10 @@ def resource_of(pod: Json, container: Json, reference: Json, around: PodPlacemen
     """
     name = reference.get("containerName")
     if name:
-        container = next(
-            candidate for candidate in pod["spec"]["containers"] if candidate["name"] == name
-        )
+        containers = (*pod["spec"]["containers"], *(pod["spec"].get("initContainers") or ()))
+        container = next((candidate for candidate in containers if candidate["name"] == name), {})
+        if not container:
+            raise NotFound(f"container {name} not found")
     field, _, resource = str(reference.get("resource", "")).partition(".")
     resources = container.get("resources") or {}
     text = (resources.get(field) or {}).get(resource)
@@ -180,6 +186,15 @@ def expand(text: str, known: Mapping[str, str]) -> str:
         return known.get(match[1], match[0])
 
     return _REFERENCE.sub(value, text)
+
+
+def sub_path_of(mount: Json, known: Mapping[str, str]) -> str:
+    """Return a mount's subPath or its expanded subPathExpr. Raises NotFound."""
+    expression = mount.get("subPathExpr") or ""
+    names = {match[1] for match in _REFERENCE.finditer(expression) if match[1] is not None}
+    if missing := sorted(name for name in names if not known.get(name)):
+        raise NotFound(f"missing value for {', '.join(missing)}")
+    return mount.get("subPath") or expand(expression, known)
 
 
 def command_line(

@@ -16,7 +16,10 @@ from labkit.cluster.kube.kubelet.container_state import (
 )
 from labkit.cluster.kube.pods import is_terminating
 
-__all__ = ["PodState", "PodSync"]
+__all__ = ["REJECTED", "PodState", "PodSync"]
+
+REJECTED = "Pod was rejected: "
+"""The start of a rejected pod's status message."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,6 +50,8 @@ class PodState:
     resize_failure: ActionFailure | None = None
     resize_at: float = 0.0
     """The time at which a resize that has failed is retried."""
+    is_rejected: bool = False
+    """True if the node did not admit the pod."""
     is_restarting: bool = False
     """True while a RestartAllContainers rule stops the containers."""
 

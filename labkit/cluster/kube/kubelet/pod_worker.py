@@ -57,7 +57,7 @@ from labkit.cluster.kube.kubelet.container_state import (
     initial_containers,
     started,
 )
-from labkit.cluster.kube.kubelet.pod_state import PodState, PodSync
+from labkit.cluster.kube.kubelet.pod_state import REJECTED, PodState, PodSync
 from labkit.cluster.kube.kubelet.resize import handle_resize_result, start_resize
 from labkit.cluster.kube.kubelet.status import status_of
 from labkit.cluster.kube.pods import grace_s, has_ended, is_terminating
@@ -67,6 +67,8 @@ __all__ = ["PodLifecycle"]
 
 
 _RETRY_DELAY_S = 2.0
+_REJECTION_DELAY_S = 2.0
+"""How long a rejected pod stays Pending. A controller replaces it at once, in an endless loop."""
 _POD_LEVEL_ACTIONS = (MountVolumes, RunSandbox, ResizePod, StopSandbox, RemovePod, ConfirmDeletion)
 
 
@@ -96,6 +98,8 @@ class PodLifecycle:
 
     def report(self, state: PodState) -> Json | None:
         """Return the pod's status, or None for a pod that was never assigned to this node."""
+        if state.is_rejected and not (state.is_resting or state.is_left):
+            return None
         return status_of(state) if state.pod.get("spec") else None
 
 
@@ -128,6 +132,10 @@ def _initial_state(run: PodState | None, event: Any, now: float) -> PodState | N
         network=recovered.network,
         sandboxes=int(bool(recovered.containers)),
     )
+    if status.get("phase") == "Failed":
+        run = replace(run, reason=status.get("reason") or "", message=status.get("message") or "")
+        if run.message.startswith(REJECTED):
+            return replace(run, is_rejected=True, again_at=now + _REJECTION_DELAY_S)
     if has_ended(pod):
         return replace(
             run,

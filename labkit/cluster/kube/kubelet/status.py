@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from typing import Any
 
 from labkit.base.types import Json
@@ -58,6 +57,9 @@ def phase_of(run: PodState) -> str:
 def status_of(run: PodState) -> dict[str, Any]:
     """Return a pod's status. `with_times` adds the conditions' timestamps when it is written."""
     phase = phase_of(run)
+    if run.is_rejected:
+        rejection = {"phase": phase, "reason": run.reason, "message": run.message}
+        return {**rejection, "startTime": stamp(run.began_at), "qosClass": qos_class(run.pod)}
     observed = run.pod["metadata"].get("generation")
     generation = {"observedGeneration": observed} if observed else {}
     status: dict[str, Any] = {
@@ -210,8 +212,5 @@ def _state(run: PodState, container: ContainerState) -> Json:
     if container.reason:
         waiting = {"reason": container.reason}
         return {"waiting": waiting | ({"message": container.message} if container.message else {})}
-    init_containers: Sequence[ContainerState] = run.of(ContainerKind.INIT, ContainerKind.SIDECAR)
-    is_initializing = container.kind is ContainerKind.MAIN and not all(
-        _has_initialized(other) for other in init_containers
-    )
+    is_initializing = bool(run.of(ContainerKind.INIT, ContainerKind.SIDECAR))
     return {"waiting": {"reason": "PodInitializing" if is_initializing else "ContainerCreating"}}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import posixpath
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
@@ -16,7 +17,16 @@ from labkit.cluster.kube.kubelet.environment import (
 )
 from labkit.cluster.kube.volumes import claim_name_of
 
-__all__ = ["File", "files_of", "mounts_token", "referenced_objects", "token_audiences"]
+__all__ = [
+    "File",
+    "files_of",
+    "mount_path",
+    "mounts_token",
+    "nested_mount_points",
+    "referenced_objects",
+    "shows_changed_metadata",
+    "token_audiences",
+]
 
 
 _KINDS = {"configMap": "configmaps", "secret": "secrets"}
@@ -104,6 +114,40 @@ def _entries(kind: str, source: Json, mode: int, lookup: Lookup) -> Iterator[Fil
             yield File(item["path"], text, int(item.get("mode", mode)))
         elif not source.get("optional"):
             raise NotFound(f"references non-existent {kind[:-1]} key: {item['key']}")
+
+
+def shows_changed_metadata(before: Json, pod: Json) -> bool:
+    """Return whether a downward API volume shows labels or annotations that have changed."""
+    return any(
+        field_of(before, path, PodPlacement()) != field_of(pod, path, PodPlacement())
+        for volume in pod["spec"].get("volumes") or ()
+        for source in (volume, *((volume.get("projected") or {}).get("sources") or ()))
+        for item in (source.get("downwardAPI") or {}).get("items") or ()
+        if (path := (item.get("fieldRef") or {}).get("fieldPath"))
+    )
+
+
+def mount_path(mount: Json) -> str:
+    """Return a volume mount's absolute path. A relative `mountPath` starts at the root."""
+    return posixpath.normpath("/" + str(mount["mountPath"]).lstrip("/"))
+
+
+def nested_mount_points(pod: Json, volume: str) -> set[str]:
+    """Return the paths in a volume at which a container mounts another volume."""
+    points = set()
+    for field in ("containers", "initContainers", "ephemeralContainers"):
+        for container in pod["spec"].get(field) or ():
+            mounts = container.get("volumeMounts") or ()
+            by_path = {mount_path(mount): mount for mount in mounts}
+            for path in by_path:
+                parents = [other for other in by_path if path.startswith(f"{other}/")]
+                parent = max(parents, key=len, default="")
+                outer = by_path.get(parent, {})
+                if outer.get("name") == volume and not (
+                    outer.get("subPath") or outer.get("subPathExpr")
+                ):
+                    points.add(path.removeprefix(f"{parent}/"))
+    return points
 
 
 def mounts_token(pod: Json) -> bool:

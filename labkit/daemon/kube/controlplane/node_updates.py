@@ -149,6 +149,8 @@ class NodeSet:
             "pods": self._changed_pods,
             "objects": self._objects,
         }
+        if self._changed_pods:  # the kubelet admits pods against the Node as it is now
+            message["node"] = self._view.value(f"nodes/{self._node}")
         if self._routes is None:
             self._routes = message["routes"] = routes(self._view, self._node)
         if self._is_full_sync or self._objects or self._sent_lb_addresses != self._lb_addresses():

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import ipaddress
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 from labkit.base.types import Json
+from labkit.cluster.kube.kubelet.pod_names import dns_settings, kernel_hostname
+from labkit.cluster.kube.scheduler.node_admission import sysctl_name
 from labkit.host.isolation.cgroups.driver import PARENT_PREFIX
 from labkit.host.network.pod_network import POD_ADDRESS
 from labkit.kubeapi.quantity import amount, millis
@@ -16,6 +18,7 @@ __all__ = [
     "CLUSTER_LABEL",
     "PAUSE",
     "TERMINATION_MESSAGE_POLICY",
+    "RunAs",
     "cgroup_parent",
     "container_body",
     "container_name",
@@ -37,6 +40,13 @@ TERMINATION_MESSAGE_POLICY = "annotation.io.kubernetes.container.terminationMess
 _CPU_SHARES_MIN = 2
 _FIRST_USERNS_SLOT, _USERNS_SLOTS = 0x3000, 0x4000
 """The blocks of 65,536 IDs for pods: above those of /etc/subuid, and below 2**31."""
+
+
+class RunAs(NamedTuple):
+    """A container's `User` and `GroupAdd`."""
+
+    name: str
+    groups: list[str]
 
 
 def container_name(pod: Json, container: str, attempt: int) -> str:
@@ -85,30 +95,21 @@ def sandbox_body(
     """Return the create request for a pod's sandbox, which only holds its namespaces."""
     spec = pod["spec"]
     on_host = bool(spec.get("hostNetwork"))
-    name = str(spec.get("hostnameOverride") or spec.get("hostname") or pod["metadata"]["name"])[
-        :63
-    ].rstrip("-.")
-    hosts = [
-        f"{hostname}:{alias['ip']}"
-        for alias in spec.get("hostAliases") or ()
-        for hostname in alias.get("hostnames") or ()
-    ]
     labels = labels_of(pod, "POD", attempt, cluster)
     return {
         "Image": PAUSE,
-        "Hostname": "" if on_host else name,
+        "Hostname": "" if on_host else kernel_hostname(pod),
         "Labels": {**labels, POD_ADDRESS: address},
         "HostConfig": {
             "NetworkMode": "host" if on_host else "none",
             "IpcMode": "host" if spec.get("hostIPC") else "shareable",
             "PidMode": "host" if spec.get("hostPID") else "",
             "RestartPolicy": {"Name": "no"},
-            "ExtraHosts": ([f"{name}:{address}"] if address else []) + hosts,
             "OomScoreAdj": -998,
             "CgroupParent": cgroup_parent(pod),
             **_dns_config(pod, names),
             "Sysctls": {
-                item["name"]: str(item["value"])
+                sysctl_name(item["name"]): str(item["value"])
                 for item in (spec.get("securityContext") or {}).get("sysctls") or ()
             },
         },
@@ -117,27 +118,7 @@ def sandbox_body(
 
 def _dns_config(pod: Json, servers: Sequence[str]) -> dict[str, Any]:
     """Return the engine's DNS settings for a pod's `dnsPolicy` and `dnsConfig`."""
-    spec = pod["spec"]
-    policy, dns_config = spec.get("dnsPolicy") or "ClusterFirst", spec.get("dnsConfig") or {}
-    config: dict[str, list[str]] = {"Dns": [], "DnsSearch": [], "DnsOptions": []}
-    in_cluster = policy == "ClusterFirstWithHostNet" or (
-        policy == "ClusterFirst" and not spec.get("hostNetwork")
-    )
-    if in_cluster and servers:
-        namespace = pod["metadata"]["namespace"]
-        config["Dns"] = list(servers)
-        config["DnsSearch"] = [
-            f"{namespace}.svc.cluster.local",
-            "svc.cluster.local",
-            "cluster.local",
-        ]
-        config["DnsOptions"] = ["ndots:5"]
-    config["Dns"] += dns_config.get("nameservers") or ()
-    config["DnsSearch"] += dns_config.get("searches") or ()
-    config["DnsOptions"] += [
-        f"{item['name']}:{item['value']}" if item.get("value") else item["name"]
-        for item in dns_config.get("options") or ()
-    ]
+    config = dict(zip(("Dns", "DnsSearch", "DnsOptions"), dns_settings(pod, servers), strict=True))
     return {name: values for name, values in config.items() if values}
 
 
@@ -151,6 +132,7 @@ def container_body(
     command: Sequence[str] | None,
     args: Sequence[str] | None,
     binds: Sequence[str],
+    user: RunAs,
     node: str = "",
     names: Sequence[str] = (),
 ) -> dict[str, Any]:
@@ -166,9 +148,9 @@ def container_body(
         "Tty": bool(container.get("tty")),
         "OpenStdin": bool(container.get("stdin")),
         "StdinOnce": bool(container.get("stdinOnce")),
-        "User": _user(pod, container),
+        "User": user.name,
         "Healthcheck": {"Test": ["NONE"]},  # the kubelet runs the probes
-        "HostConfig": _host_config(pod, container, sandbox, binds),
+        "HostConfig": _host_config(pod, container, sandbox, binds) | {"GroupAdd": user.groups},
     }
     if pod["spec"].get("hostNetwork"):
         body["Hostname"] = node
@@ -187,35 +169,18 @@ def security_setting(pod: Json, container: Json, name: str) -> Any:
     return value if value is not None else (pod["spec"].get("securityContext") or {}).get(name)
 
 
-def _user(pod: Json, container: Json) -> str:
-    user, group = (
-        security_setting(pod, container, "runAsUser"),
-        security_setting(pod, container, "runAsGroup"),
-    )
-    if user is None:
-        return "" if group is None else f"0:{group}"
-    return f"{user}:{group}" if group is not None else str(user)
-
-
 def _host_config(pod: Json, container: Json, sandbox: str, binds: Sequence[str]) -> dict[str, Any]:
     spec = pod["spec"]
-    pod_security = spec.get("securityContext") or {}
     security = container.get("securityContext") or {}
-    capabilities = security.get("capabilities") or {}
-    groups = [str(group) for group in pod_security.get("supplementalGroups") or ()]
-    if pod_security.get("fsGroup") is not None:
-        groups.append(str(pod_security["fsGroup"]))
     return {
         "NetworkMode": "host" if spec.get("hostNetwork") else f"container:{sandbox}",
         "IpcMode": "host" if spec.get("hostIPC") else f"container:{sandbox}",
         "PidMode": _pid_mode(spec, sandbox),
         "RestartPolicy": {"Name": "no"},
         "Binds": list(binds),
-        "GroupAdd": groups,
         "Privileged": bool(security.get("privileged")),
         "ReadonlyRootfs": bool(security.get("readOnlyRootFilesystem")),
-        "CapAdd": _capabilities(capabilities.get("add")),
-        "CapDrop": _capabilities(capabilities.get("drop")),
+        **_capabilities(security.get("capabilities") or {}),
         "SecurityOpt": _security(pod, container),
         "CgroupParent": cgroup_parent(pod),
         **container_resources(pod, container),
@@ -263,14 +228,21 @@ def _pid_mode(spec: Json, sandbox: str) -> str:
     return f"container:{sandbox}" if spec.get("shareProcessNamespace") else ""
 
 
-def _capabilities(names: Sequence[str] | None) -> list[str]:
-    return [str(name).removeprefix("CAP_") for name in names or ()]
+def _capabilities(capabilities: Json) -> dict[str, list[str]]:
+    """Return CapAdd and CapDrop. In containerd a drop wins over an add; in Docker it may not."""
+    add, drop = (
+        [str(name).upper().removeprefix("CAP_") for name in capabilities.get(field) or ()]
+        for field in ("add", "drop")
+    )
+    return {"CapAdd": [name for name in add if name not in drop], "CapDrop": drop}
 
 
 def _security(pod: Json, container: Json) -> list[str]:
     options = []
     if (container.get("securityContext") or {}).get("allowPrivilegeEscalation") is False:
         options.append("no-new-privileges")
+    # Kubernetes' default is Unconfined. Here the kernel is the user's own, so a pod without a
+    # profile is filtered, as with the kubelet's `seccompDefault`.
     if (security_setting(pod, container, "seccompProfile") or {}).get("type") == "Unconfined":
         options.append("seccomp=unconfined")
     return options

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import time
 from collections.abc import Callable
 from functools import partial
@@ -12,11 +13,14 @@ from labkit.base.errors import LabkitError, NotFound
 from labkit.base.image_reference import parse
 from labkit.base.types import Json
 from labkit.cluster.kube.kubelet.actions import ActionFailure, PulledImage
-from labkit.daemon.kube.kubelet import container_config
+from labkit.daemon.kube.kubelet.container_config import RunAs
 from labkit.daemon.kube.kubelet.node_context import NodeContext
+from labkit.daemon.kube.kubelet.run_as import run_as
 from labkit.daemon.workloads.images import Images
+from labkit.host.engine.storage.root_files import RootFiles
 from labkit.host.image.registry import availability
 from labkit.host.image.store.unpack import unpack_tree
+from labkit.host.isolation.spec import RootSpec
 
 if TYPE_CHECKING:
     from labkit.host.engine.engine import Engine
@@ -79,26 +83,16 @@ class PodImages:
         labels = (await self._engine.images.inspect(image))["Config"].get("Labels") or {}
         return "org.labkit.stand-in" in labels
 
-    async def check_user(self, pod: Json, container: Json) -> None:
-        """Enforce `runAsNonRoot` against runAsUser or the image's user. Raises NotFound."""
-        if not container_config.security_setting(pod, container, "runAsNonRoot"):
-            return
-        location = container_config.format_container(pod, container)
-        user = container_config.security_setting(pod, container, "runAsUser")
-        if user == 0:
-            raise NotFound(f"container's runAsUser breaks non-root policy ({location})")
-        if user is None:
-            inspected = await self._engine.images.inspect(container["image"])
-            image_user = str(inspected["Config"].get("User") or "").partition(":")[0]
-            if image_user in ("", "0", "root"):
-                raise NotFound(
-                    f"container has runAsNonRoot and image will run as root ({location})"
-                )
-            if not image_user.isdecimal():
-                raise NotFound(
-                    f"container has runAsNonRoot and image has non-numeric user ({image_user}), "
-                    f"cannot verify user is non-root ({location})"
-                )
+    async def run_as(self, pod: Json, container: Json) -> RunAs:
+        """Return a container's user and groups, enforcing `runAsNonRoot`. Raises LabkitError."""
+        image, store = container["image"], self._engine.ports.images
+        image_user = str((await self._engine.images.inspect(image))["Config"].get("User") or "")
+
+        def resolve() -> RunAs:
+            files = RootFiles(RootSpec(lowers=tuple(store.layer_paths(store.get(image))[::-1])))
+            return run_as(pod, container, image_user, files)
+
+        return await asyncio.to_thread(resolve)
 
 
 def _is_on_reachable_hub(image: str) -> bool:

@@ -23,8 +23,13 @@ from labkit.base.wall_clock import sleep_until
 from labkit.cluster.control.executor import SetVersion
 from labkit.cluster.kube.kubelet.actions import Evicted, RecordEvent
 from labkit.cluster.kube.kubelet.allocation import with_allocation
+from labkit.cluster.kube.kubelet.pod_state import REJECTED
 from labkit.cluster.kube.kubelet.pod_worker import PodLifecycle
+from labkit.cluster.kube.kubelet.status import phase_of
+from labkit.cluster.kube.kubelet.volume_files import referenced_objects, shows_changed_metadata
 from labkit.cluster.kube.network_policy import PodPolicyGroup, from_json
+from labkit.cluster.kube.pods import has_ended, is_terminating
+from labkit.cluster.kube.scheduler.node_admission import rejections
 from labkit.cluster.kube.system_pods import COREFILE_KEY
 from labkit.daemon.kube.kubelet.eviction import NodePressure
 from labkit.daemon.kube.kubelet.node_context import NodeContext
@@ -283,6 +288,13 @@ class Kubelet:
             self._known_pods.update(self._desired_pods)
             self._workloads.assign_partially(self._desired_pods)
             return
+        relabelled = {
+            uid
+            for uid, pod in message["pods"].items()
+            if pod
+            and uid in self._known_pods
+            and shows_changed_metadata(self._known_pods[uid], pod)
+        }
         if message["whole"]:
             self._desired_pods, self._objects = {}, {}
             self._workloads.report_again()
@@ -311,13 +323,38 @@ class Kubelet:
                 self._record_warning(_key(pod), "InvalidHostPort", problem)
         if _merge(self._desired_pods, message["pods"]) or message["whole"]:
             self._known_pods.update(self._desired_pods)
+            self._admit_new_pods(message.get("node"))
             version = SetVersion(self._node_context.cluster, 0, message["revision"])
             self._workloads.assign(version, self._desired_pods)
             for uid in [uid for uid in self._known_pods if uid not in self._workloads]:
                 del self._known_pods[uid]
             await self._open_ports()
-        if changed:
-            await self._refresh_volumes(changed)
+        if changed or relabelled:
+            await self._refresh_volumes(changed, relabelled)
+
+    def _admit_new_pods(self, node: Json | None) -> None:
+        """Mark the new pods that this node rejects as failed, so that they never start.
+
+        A pod with a start time was admitted by an earlier kubelet. Static pods are not checked.
+        """
+        assert self._workloads is not None
+        new_pods, admitted = [], []
+        for uid, pod in self._desired_pods.items():
+            state, status = self._workloads.state(uid), pod.get("status") or {}
+            if state is not None:
+                if phase_of(state) not in ("Succeeded", "Failed"):
+                    admitted.append(self._allocated_pod(uid))
+            elif status.get("startTime") or has_ended(pod) or _is_static(pod):
+                admitted.append(pod)
+            elif not is_terminating(pod):
+                new_pods.append(pod)
+        if not new_pods:
+            return
+        for uid, (reason, message) in rejections(new_pods, admitted, node).items():
+            pod = self._desired_pods[uid]
+            status = {"phase": "Failed", "reason": reason, "message": REJECTED + message}
+            self._desired_pods[uid] = {**pod, "status": status}
+            self._record_warning(_key(pod), reason, message)
 
     def _sanitize(self, keys: Iterable[str]) -> None:
         """Strip invalid entries from these Services and slices, with an event for each."""
@@ -358,10 +395,8 @@ class Kubelet:
         pods = [(pod, self._runner.address_of(uid)) for uid, pod in self._known_pods.items()]
         await self._proxy.open_ports(pods)
 
-    async def _refresh_volumes(self, changed: set[str]) -> None:
-        """Update the volumes that are built from the changed objects."""
-        from labkit.cluster.kube.kubelet.volume_files import referenced_objects
-
+    async def _refresh_volumes(self, changed: set[str], relabelled: set[str]) -> None:
+        """Update the volumes that are built from the changed objects, and those of these pods."""
         assert self._runner is not None
         assert self._workloads is not None
         for uid, pod in list(self._desired_pods.items()):
@@ -369,7 +404,11 @@ class Kubelet:
             referenced = {f"{kind}/{namespace}/{name}" for kind, name in referenced_objects(pod)}
             state = self._workloads.state(uid)
             is_mounted = state is not None and (state.is_mounted or self._runner.has_volumes(uid))
-            if referenced & changed and is_mounted:
+            if (
+                (referenced & changed or uid in relabelled)
+                and is_mounted
+                and not (state and state.is_left)
+            ):
                 await self._remount(pod)
 
     async def _remount(self, pod: Json) -> bool:
@@ -520,6 +559,14 @@ class Kubelet:
 def _key(pod: Json) -> str:
     metadata = pod["metadata"]
     return f"pods/{metadata['namespace']}/{metadata['name']}"
+
+
+def _is_static(pod: Json) -> bool:
+    """Return whether a pod comes from a manifest file. An API client cannot choose a pod's uid."""
+    metadata = pod["metadata"]
+    return bool(
+        (metadata.get("annotations") or {}).get("kubernetes.io/config.hash") == metadata["uid"]
+    )
 
 
 def _merge(into: dict[str, Json], changes: Mapping[str, Json | None]) -> set[str]:

@@ -7,8 +7,9 @@ from collections.abc import Awaitable, Callable, Mapping
 
 from labkit.base.errors import LabkitError, NotFound
 from labkit.base.types import Json
-from labkit.cluster.kube.kubelet.environment import PodPlacement, expand
-from labkit.cluster.kube.kubelet.volume_files import files_of, token_audiences
+from labkit.cluster.kube.kubelet.environment import PodPlacement, sub_path_of
+from labkit.cluster.kube.kubelet.pod_names import hosts_file
+from labkit.cluster.kube.kubelet.volume_files import files_of, mount_path, token_audiences
 from labkit.daemon.kube.kubelet.images import PodImages
 from labkit.daemon.kube.kubelet.node_context import NodeContext
 from labkit.daemon.kube.kubelet.volumes import Volumes
@@ -16,6 +17,7 @@ from labkit.daemon.kube.kubelet.volumes import Volumes
 __all__ = ["PodMounts"]
 
 
+_HOSTS = "/etc/hosts"
 _TERMINATION_LOG = "/dev/termination-log"
 
 
@@ -96,15 +98,18 @@ class PodMounts:
             is_read_only = (volume.get("persistentVolumeClaim") or {}).get("readOnly")
             volume = self._node.resolve_volume(pod, volume)
             source = self._volumes.source(pod, volume)
-            sub_path = item.get("subPath") or expand(item.get("subPathExpr") or "", known)
+            sub_path = sub_path_of(item, known)
             if sub_path:
                 source = self._volumes.sub_path(source, sub_path)
             # Volumes built from API objects are read-only: the next update would discard any
             # writes.
             is_writable = not {"emptyDir", "hostPath"}.isdisjoint(volume)
             is_read_only = is_read_only or item.get("readOnly") or not is_writable
-            bind_specs.append(f"{source}:{item['mountPath']}:{'ro' if is_read_only else 'rw'}")
+            bind_specs.append(f"{source}:{mount_path(item)}:{'ro' if is_read_only else 'rw'}")
         uid, name = pod["metadata"]["uid"], f"{container['name']}.{attempt}"
+        if _HOSTS not in map(mount_path, container.get("volumeMounts") or ()):
+            text = hosts_file(pod, self._runtime_info(pod).pod_ip, self._volumes.node_hosts())
+            bind_specs.append(f"{self._volumes.write_hosts(uid, text)}:{_HOSTS}:rw")
         termination_log = self._volumes.own_file(uid, name)
         if attempt >= 2:  # as with containers, a crash loop keeps only the previous attempt
             self._volumes.remove_own_file(uid, f"{container['name']}.{attempt - 2}")

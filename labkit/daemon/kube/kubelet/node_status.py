@@ -97,6 +97,7 @@ def node_status(
             {"type": "Hostname", "address": name},
         ],
         "daemonEndpoints": {"kubeletEndpoint": {"Port": 10250}},
+        "features": {"supplementalGroupsPolicy": True},
         "images": image_list[:_IMAGES_MAX],
         "nodeInfo": {
             "architecture": architecture(),

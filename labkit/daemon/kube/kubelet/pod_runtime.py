@@ -280,9 +280,13 @@ class PodRuntime:
         container = container_config.container_of(pod, name)
         try:
             env, skipped = environment(
-                pod, container, self._node.lookup(pod), self._sandboxes.runtime_info(pod)
+                pod,
+                container,
+                self._node.lookup(pod),
+                self._sandboxes.runtime_info(pod),
+                self._node.variables(pod),
             )
-            await self._images.check_user(pod, container)
+            user = await self._images.run_as(pod, container)
             binds = await asyncio.to_thread(self._mounts.binds, pod, container, attempt, env)
             notes = self._mounts.unshared_notes(pod, container)
         except LabkitError as error:
@@ -306,10 +310,11 @@ class PodRuntime:
                 or "File"
             },
             sandbox=self._sandboxes.by_uid[uid].id,
-            environment={**self._node.variables(pod), **env},
+            environment=env,
             command=command,
             args=args,
             binds=binds,
+            user=user,
             node=self._node.node,
             names=self._node.names,
         )
@@ -370,6 +375,7 @@ class PodRuntime:
             await self._running_container_id(uid, name),
             self._sandboxes.by_uid[uid].address,
             float(probe.get("timeoutSeconds") or 1),
+            is_probe=True,
         )
 
     async def _stop(self, uid: str, action: actions.StopContainer) -> ContainerExit:

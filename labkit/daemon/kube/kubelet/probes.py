@@ -10,9 +10,11 @@ import ssl
 import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any, NamedTuple, Protocol, TypeAlias
+from urllib.parse import urljoin, urlsplit
 
 from labkit.base.errors import LabkitError
 from labkit.base.types import Json
+from labkit.cluster.kube.kubelet.environment import expand
 from labkit.daemon.kube.kubelet.grpc_health import check_health
 from labkit.daemon.kube.kubelet.node_context import NodeContext
 from labkit.kubeapi.version import PROBE_USER_AGENT
@@ -36,13 +38,16 @@ Connect: TypeAlias = Callable[[], Awaitable[socket.socket]]
 """A function that creates a TCP socket in the node's network namespace."""
 
 _BODY_BYTES_MAX = 10 * 1024
+_REDIRECT_STATUSES = (301, 302, 303, 307, 308)
+_REQUESTS_MAX = 10
 
 
 class ProbeResponse(NamedTuple):
-    """The status and body of an HTTP probe's response."""
+    """The status, body and Location header of an HTTP probe's response."""
 
     status: int
     body: str
+    location: str = ""
 
 
 def port_number(container: Json, port: int | str) -> int:
@@ -104,28 +109,48 @@ async def get_http(
 ) -> ProbeResponse | str:
     """Send a GET and return the response or an error message.
 
-    As in the kubelet, certificates are not verified.
+    As in the kubelet, certificates are not verified, and redirects are followed only on the same
+    host: one to another host is the final response.
     """
     scheme = str(asked.get("scheme") or "HTTP").lower()
     path = str(asked.get("path") or "/")
     path = path if path.startswith("/") else f"/{path}"
-    url = f'Get "{scheme}://{address}:{port}{path}"'
+    url, location = f"{scheme}://{address}:{port}{path}", ""
     try:
         async with asyncio.timeout(limit_s):
-            sock = await _dial(make, address, port)
-            reader, writer = await asyncio.open_connection(sock=sock, **_tls(scheme, address))
-            try:
-                writer.write(_request(address, port, path, asked))
-                await writer.drain()
-                return await _read_response(reader)
-            finally:
-                writer.close()
+            for _ in range(_REQUESTS_MAX):
+                request = _request(address, port, path, asked)
+                response = await _exchange(make, scheme, address, port, request)
+                if response.status not in _REDIRECT_STATUSES or not response.location:
+                    return response
+                location = response.location
+                target = urlsplit(urljoin(url, location))
+                if target.hostname != address.lower():
+                    return response
+                scheme, url = target.scheme, target.geturl()
+                port = target.port or (443 if scheme == "https" else 80)
+                path = (target.path or "/") + (f"?{target.query}" if target.query else "")
+            return f'Get "{location}": stopped after {_REQUESTS_MAX} redirects'
     except TimeoutError:
-        return f"{url}: context deadline exceeded (Client.Timeout exceeded while awaiting headers)"
+        reason = "context deadline exceeded (Client.Timeout exceeded while awaiting headers)"
     except asyncio.IncompleteReadError:
-        return f"{url}: EOF"
-    except (OSError, ValueError) as error:
-        return f"{url}: {error}"
+        reason = "EOF"
+    except (OSError, ValueError, asyncio.LimitOverrunError) as error:
+        reason = str(error)
+    return f'Get "{url}": {reason}'
+
+
+async def _exchange(
+    make: Connect, scheme: str, address: str, port: int, request: bytes
+) -> ProbeResponse:
+    sock = await _dial(make, address, port)
+    reader, writer = await asyncio.open_connection(sock=sock, **_tls(scheme, address))
+    try:
+        writer.write(request)
+        await writer.drain()
+        return await _read_response(reader)
+    finally:
+        writer.close()
 
 
 def _tls(scheme: str, address: str) -> dict[str, Any]:
@@ -153,11 +178,13 @@ async def _read_response(reader: asyncio.StreamReader) -> ProbeResponse:
         or not status_line[1].isdigit()
     ):
         raise ValueError("malformed HTTP response")
-    while (await reader.readuntil(b"\n")).strip():
-        pass
-    return ProbeResponse(
-        int(status_line[1]), (await reader.read(_BODY_BYTES_MAX)).decode("utf-8", "replace")
-    )
+    location = ""
+    while line := (await reader.readuntil(b"\n")).strip():
+        name, _, value = line.decode("utf-8", "replace").partition(":")
+        if name.lower() == "location":
+            location = value.strip().replace(" ", "%20")
+    body = (await reader.read(_BODY_BYTES_MAX)).decode("utf-8", "replace")
+    return ProbeResponse(int(status_line[1]), body, location)
 
 
 _OUTPUT_MAX = 10 * 1024
@@ -239,12 +266,29 @@ class HandlerRunner:
         self._node = place
 
     async def run(
-        self, wanted: Json, container: Json, reference: str, address: str, limit_s: float | None
+        self,
+        wanted: Json,
+        container: Json,
+        reference: str,
+        address: str,
+        limit_s: float | None,
+        *,
+        is_probe: bool = False,
     ) -> str:
-        """Run a handler. Return "" on success, or else the kubelet's failure message."""
+        """Run a handler. Return "" on success, or else the kubelet's failure message.
+
+        A probe differs from a hook in two ways: its command expands the variables that have a
+        literal `value`, and an HTTP error status is a failure.
+        """
         limit = _DEFAULT_TIMEOUT_S if limit_s is None else limit_s
         if "exec" in wanted:
-            return await self._command(wanted["exec"].get("command") or (), reference, limit)
+            command = wanted["exec"].get("command") or ()
+            if is_probe:
+                values = {
+                    item["name"]: item.get("value", "") for item in container.get("env") or ()
+                }
+                command = [expand(argument, values) for argument in command]
+            return await self._command(command, reference, limit)
         if "sleep" in wanted:
             await asyncio.sleep(min(float(wanted["sleep"].get("seconds") or 0), limit))
             return ""
@@ -268,11 +312,11 @@ class HandlerRunner:
         response = await get_http(self._node.socket, host, port, handler, limit)
         if isinstance(response, str):
             return response
-        if 200 <= response.status < 400:
+        if 200 <= response.status < 400 or not is_probe:
             return ""
         return f"HTTP probe failed with statuscode: {response.status}"
 
-    async def _command(self, command: tuple[str, ...], reference: str, limit_s: float) -> str:
+    async def _command(self, command: Sequence[str], reference: str, limit_s: float) -> str:
         try:
             outcome = await run_command(self._engine, reference, command, limit_s)
         except LabkitError as error:

@@ -12,8 +12,10 @@ all of a ConfigMap's old values or all of its new ones.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import os
 import shutil
+import stat
 import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
@@ -21,7 +23,7 @@ from pathlib import Path
 from labkit.base.errors import InvalidParameter, Unsupported
 from labkit.base.hostfs import ensure_host_path_writable
 from labkit.base.types import Json
-from labkit.cluster.kube.kubelet.volume_files import File
+from labkit.cluster.kube.kubelet.volume_files import File, nested_mount_points
 from labkit.cluster.kube.volumes import UNSUPPORTED_SOURCES, VOLUME_ROOT
 from labkit.daemon.workloads.node_mounts import (
     bind_directory,
@@ -159,6 +161,10 @@ class Volumes:
         directory = self._local_path(self.source(pod, volume))
         group = (pod["spec"].get("securityContext") or {}).get("fsGroup")
         directory.mkdir(parents=True, exist_ok=True)
+        # The volume is mounted read-only, so the runtime cannot create mount points in it.
+        for point in nested_mount_points(pod, volume["name"]):
+            if not (directory / point.partition("/")[0]).is_symlink():
+                _make_directories(directory, Path(point).parts, 0o755)
         data_link = directory / "..data"
         if data_link.is_symlink() and _has_same_files(data_link, files):
             return
@@ -182,7 +188,7 @@ class Volumes:
             if not os.path.lexists(directory / name):
                 (directory / name).symlink_to(f"..data/{name}")
         for entry in directory.iterdir():
-            if not entry.name.startswith("..") and entry.name not in top_level:
+            if entry.is_symlink() and entry != data_link and entry.name not in top_level:
                 entry.unlink()
         if old_target:
             shutil.rmtree(directory / old_target, ignore_errors=True)
@@ -220,6 +226,25 @@ class Volumes:
         path.chmod(0o666)
         return f"{source}/{name}"
 
+    def node_hosts(self) -> str:
+        """Return the node's own /etc/hosts, or "" if it has none."""
+        try:
+            return self._local_path("/etc/hosts").read_text(errors="replace")
+        except OSError:
+            return ""
+
+    def write_hosts(self, uid: str, text: str) -> str:
+        """Write the /etc/hosts that a pod's containers share, and return its path."""
+        source = self._volume_dir(uid, "etc.hosts", in_memory=False)  # not a valid volume name
+        path, data = self._local_path(source), text.encode()
+        path.parent.mkdir(parents=True, exist_ok=True)
+        # It is overwritten in place and never empty, because running containers read it.
+        with open(os.open(path, os.O_WRONLY | os.O_CREAT, 0o644), "wb") as file:
+            os.fchmod(file.fileno(), 0o644)
+            file.write(data)
+            file.truncate()
+        return source
+
     def remove_own_file(self, uid: str, name: str) -> None:
         """Remove a file that `own_file` created, if it exists."""
         (self._local_path(self._volume_dir(uid, "etc", in_memory=False)) / name).unlink(
@@ -246,7 +271,8 @@ class Volumes:
             raise InvalidParameter(f"{path!r} is outside its volume")
         try:
             if not opened.exists():
-                opened.mkdir(mode=0o777, parents=True)
+                mode = stat.S_IMODE(volume_dir.stat().st_mode)
+                _make_directories(volume_dir, opened.relative_to(volume_dir).parts, mode)
         except OSError as error:
             raise InvalidParameter(f"cannot create subPath {path!r}: {error.strerror}") from error
         return f"{source}/{path.strip('/')}"
@@ -268,6 +294,22 @@ def host_path_problem(path: Path, wanted: str) -> str:
         return ""
     check, description = checks[wanted]
     return "" if check() else f"{display_path} is not {description}"
+
+
+def _make_directories(root: Path, names: Sequence[str], mode: int) -> None:
+    """Create nested directories with exactly this mode. A container's symlink is not followed."""
+    with contextlib.ExitStack() as descriptors:
+        parent = os.open(root, os.O_DIRECTORY)
+        descriptors.callback(os.close, parent)
+        for name in names:
+            is_new = False
+            with contextlib.suppress(FileExistsError):
+                os.mkdir(name, dir_fd=parent)
+                is_new = True
+            parent = os.open(name, os.O_DIRECTORY | os.O_NOFOLLOW, dir_fd=parent)
+            descriptors.callback(os.close, parent)
+            if is_new:
+                os.fchmod(parent, mode)
 
 
 def _size(path: Path) -> int:

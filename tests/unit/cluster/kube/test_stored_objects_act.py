@@ -260,9 +260,9 @@ async def test_a_spread_counts_the_nodes_that_its_pod_may_use(plane, options, sc
 @pytest.mark.parametrize(("source", "mode"), [({}, "rw"), ({"readOnly": True}, "ro")])
 def test_a_read_only_claim_is_mounted_read_only(source, mode):
     node = Mock(resolve_volume=lambda *_: {"name": "v", "hostPath": {"path": "/data"}})
-    mounts = PodMounts(node, Mock(source=lambda *_: "/data"), Mock(), Mock())
+    mounts = PodMounts(node, Mock(source=lambda *_: "/data"), lambda _: Mock(pod_ip=""), Mock())
     volume = {"name": "v", "persistentVolumeClaim": {"claimName": "c", **source}}
-    pod = {"metadata": {"uid": "u"}, "spec": {"volumes": [volume]}}
+    pod = {"metadata": {"uid": "u", "name": "p"}, "spec": {"volumes": [volume]}}
     container = {"name": "c", "volumeMounts": [{"name": "v", "mountPath": "/v"}]}
     assert mounts.binds(pod, container, 0, {})[0] == f"/data:/v:{mode}"
 

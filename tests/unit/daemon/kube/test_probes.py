@@ -3,10 +3,18 @@
 import asyncio
 import contextlib
 import socket
+from types import SimpleNamespace
 
 import pytest
 
-from labkit.daemon.kube.kubelet.probes import get_http, probe_grpc, probe_tcp
+from labkit.daemon.kube.kubelet import probes
+from labkit.daemon.kube.kubelet.probes import (
+    ExecResult,
+    HandlerRunner,
+    get_http,
+    probe_grpc,
+    probe_tcp,
+)
 
 
 async def test_a_refused_probe_has_gos_error_message():
@@ -58,3 +66,49 @@ async def test_a_grpc_probe_needs_the_status_serving(response, failure):
         result = await probe_grpc(make, *server.sockets[0].getsockname(), "db", 30)
         await is_closed.wait()
     assert result.endswith(failure) if failure else not result
+
+
+@pytest.mark.parametrize(
+    ("path", "failure"),
+    [
+        ("/to-page", ""),
+        ("/to-nothing", "HTTP probe failed with statuscode: 404"),
+        ("/to-other-host", ""),
+        ("/loop", 'Get "/loop": stopped after 10 redirects'),
+    ],
+)
+async def test_an_http_probe_follows_redirects_on_its_own_host(path, failure):
+    async def serve(reader, writer):
+        target = (await reader.readuntil(b"\r\n\r\n")).split()[1].decode()
+        location = {
+            "/to-page": "page",
+            "/to-nothing": f"http://127.0.0.1:{port}/nothing",
+            "/to-other-host": f"http://localhost:{port}/nothing",
+            "/loop": "/loop",
+        }.get(target, "")
+        status = 302 if location else 200 if target == "/page" else 404
+        writer.write(f"HTTP/1.1 {status} X\r\nlocation: {location}\r\n\r\n".encode())
+        writer.close()
+
+    async def make():
+        return socket.socket()
+
+    async with await asyncio.start_server(serve, "127.0.0.1", 0) as server:
+        address, port = server.sockets[0].getsockname()
+        runner = HandlerRunner(None, SimpleNamespace(socket=make))
+        handler = {"httpGet": {"path": path, "port": port}}
+        assert await runner.run(handler, {}, "", address, 30, is_probe=True) == failure
+        if "404" in failure:
+            assert await runner.run(handler, {}, "", address, 30) == ""  # as a hook
+
+
+async def test_an_exec_probe_expands_variables_and_a_hook_does_not(monkeypatch):
+    async def echo(_engine, _container, command, _limit_s):
+        return ExecResult(1, " ".join(command))
+
+    monkeypatch.setattr(probes, "run_command", echo)
+    probe = {"exec": {"command": ["$(FILE)", "[$(POD)]", "$(OTHER)"]}}
+    env = [{"name": "FILE", "value": "/f"}, {"name": "POD", "valueFrom": {"fieldRef": {}}}]
+    container, runner = {"env": env}, HandlerRunner(None, None)
+    assert await runner.run(probe, container, "", "", 1, is_probe=True) == "/f [] $(OTHER)"
+    assert await runner.run(probe, container, "", "", 1) == "$(FILE) [$(POD)] $(OTHER)"

@@ -81,6 +81,7 @@ def test_a_container_lives_in_its_sandbox():
         command=None,
         args=["x"],
         binds=[],
+        user=container_config.RunAs("", []),
     )
     host = body["HostConfig"]
     assert host["NetworkMode"] == host["IpcMode"] == "container:abc"
@@ -180,3 +181,17 @@ def test_a_projected_token_is_the_one_for_its_audience():
     assert token_audiences({"spec": {"volumes": [volume]}}) == {"", "vault"}
     files = files_of(pod(), volume, lookup, AROUND, tokens={"": "a", "vault": "b"})
     assert files == [File("api", b"a", 0o644), File("vault", b"b", 0o644)]
+
+
+def test_env_expands_service_variables_and_reads_an_init_containers_resources():
+    init = {"name": "init", "resources": {"limits": {"memory": "5"}}}
+    reference = {"containerName": "init", "resource": "limits.memory"}
+    env = [
+        {"name": "URL", "value": "http://$(DB_HOST)"},
+        {"name": "LIMIT", "valueFrom": {"resourceFieldRef": reference}},
+    ]
+    value = {"metadata": {}, "spec": {"containers": [], "initContainers": [init]}}
+    variables, _ = environment(
+        value, {"env": env}, lambda *_: None, PodPlacement(), {"DB_HOST": "db"}
+    )
+    assert variables == {"DB_HOST": "db", "URL": "http://db", "LIMIT": "5"}

@@ -408,3 +408,9 @@ def test_a_container_that_lacks_memory_waits_and_starts_later():
     node.is_full = False
     assert node.run(10).status["phase"] == "Running"
     assert node.status["containerStatuses"][0]["restartCount"] == 0
+
+
+def test_a_waiting_init_container_is_pod_initializing():
+    status = status_of(Node(pod({"name": "c"}, init=[{"name": "a"}, {"name": "b"}])).state)
+    reasons = [entry["state"]["waiting"]["reason"] for entry in status["initContainerStatuses"]]
+    assert reasons == ["PodInitializing"] * 2
