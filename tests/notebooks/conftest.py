@@ -92,6 +92,7 @@ def need_images(paths: LabPaths, notebook: Path) -> None:
     expected = {"06-registries": ["registry:2"]}.get(name, [])
     if notebook.parent.name == "notebooks":
         expected = {
+            "00-why-containers": ["python:slim"],
             "09-compose": ["redis", "nginx", "node:slim"],
             "17-services": ["nginx"],
             "20-capstone": ["redis", "postgres:17"],

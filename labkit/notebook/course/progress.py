@@ -27,7 +27,7 @@ __all__ = [
 _FILE = "course"
 
 TOPICS = {
-    "containers": ("01", "02", "03", "10"),
+    "containers": ("00", "01", "02", "03", "10"),
     "images": ("04", "05", "06"),
     "volumes": ("07",),
     "networks": ("08", "90"),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import groupby
 from pathlib import Path
 from urllib.parse import quote
@@ -17,12 +17,15 @@ from labkit.notebook.course.review import cards, strengths
 __all__ = ["Entry", "entries", "start_page"]
 
 _TRACKS = {
-    "00": ("Docker", "You need to know a shell. Take the chapters in order."),
+    "00": ("Docker", "You need to know a shell."),
     "11": ("Swarm", "It builds on the Docker track."),
     "15": ("Kubernetes", "It builds on the Docker track; only the capstone also needs Swarm."),
     "90": ("Appendix", "It is optional."),
 }
 """The name and prerequisites of each track, by the lowest chapter number in it."""
+_SHORT_ROUTE = frozenset(
+    f"{number:02}" for number in (0, 2, 5, *range(7, 11), *range(15, 20), 21, 22, 23)
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,14 +41,16 @@ class Entry:
 
 
 def entries(course: Path) -> list[Entry]:
-    """Return all chapters and their parts. The first unfinished entry is marked `next`."""
+    """Return all chapters and their parts.
+
+    The entry after the furthest finished one is marked `next`, because a learner may skip chapters.
+    """
     contents = [entry for chapter in chapters(course) for entry in _chapter_entries(chapter)]
-    for number, entry in enumerate(contents):
-        if not entry.done:
-            contents[number] = Entry(
-                entry.chapter, entry.title, entry.minutes, entry.done, True, entry.part
-            )
-            break
+    furthest = max((index for index, entry in enumerate(contents) if entry.done), default=0)
+    unfinished = [index for index, entry in enumerate(contents) if not entry.done]
+    if unfinished:
+        index = next((later for later in unfinished if later >= furthest), unfinished[0])
+        contents[index] = replace(contents[index], next=True)
     return contents
 
 
@@ -83,6 +88,7 @@ def start_page(course: Path, copy: Path | None = None) -> str:
             "[Glossary](notebooks/glossary.md)"
         ),
     ]
+    lines += _routes_section(contents)
     for first, track_entries in groupby(contents, _track_of):
         track = list(track_entries)
         name, prerequisites = _TRACKS[first]
@@ -93,6 +99,20 @@ def start_page(course: Path, copy: Path | None = None) -> str:
         lines += [_row(list(parts)) for _, parts in groupby(track, lambda entry: entry.chapter)]
     lines += _versions_section(copy) if copy else []
     return "\n".join([*lines, *_practice_section(course)]) + "\n"
+
+
+def _routes_section(contents: list[Entry]) -> list[str]:
+    short = [entry for entry in contents if entry.chapter.number in _SHORT_ROUTE]
+    links = " · ".join(
+        f"[{chapter.number}](notebooks/{chapter.notebook.name})"
+        for chapter in dict.fromkeys(entry.chapter for entry in short)
+    )
+    short_hours, hours = (sum(entry.minutes for entry in route) / 60 for route in (short, contents))
+    return [
+        "",
+        f"- **Short route: using Docker and Kubernetes**, about {short_hours:.0f} hours: {links}",
+        f"- **Full route: also how they work**, about {hours:.0f} hours: all chapters, in order",
+    ]
 
 
 def _practice_section(course: Path) -> list[str]:

@@ -1,6 +1,7 @@
 """Every chapter keeps the rules of docs/chapters.md that can be checked without running it."""
 
 import ast
+import re
 from collections import Counter
 from functools import cache
 
@@ -12,9 +13,11 @@ from labkit.notebook.course.lesson import read_lesson
 from labkit.notebook.course.needs import describe_need
 from labkit.notebook.course.questions import read_question
 from labkit.notebook.course.waits import with_waits
+from tests.notebooks.learner import read_attempts
 
 NUMBERS = sorted(path.name[:2] for path in (course_files() / "notebooks").glob("*.ipynb"))
 each_chapter = pytest.mark.parametrize("number", NUMBERS)
+COMMAND = re.compile(r"get_ipython\(|\bsubprocess\b|\bos\.(system|popen)\b|\.(run|spawn|ps)\(")
 
 
 @cache
@@ -26,6 +29,32 @@ def as_python(code):
     python = TransformerManager().transform_cell(code)
     ast.parse(python)
     return python
+
+
+@each_chapter
+def test_an_outcome_reads_the_output_and_runs_no_command(number):
+    for step in steps_of(number):
+        if step.outcome:
+            assert not COMMAND.search(as_python(step.outcome)), step.outcome_id
+
+
+@each_chapter
+def test_every_task_has_requirements_and_is_tried_with_several_answers(number):
+    attempts = read_attempts(number)
+    gaps = {step.id: step for step in steps_of(number) if step.gap}
+    assert set(attempts) <= set(gaps)
+    for step in gaps.values():
+        right, wrong = (attempts.get(step.id, {}).get(key, []) for key in ("right", "wrong"))
+        titles = [requirement["title"] for requirement in step.gap.requires]
+        assert len(set(titles)) == len(titles), step.id
+        assert {attempt["unmet"] for attempt in wrong if "unmet" in attempt} <= set(titles), step.id
+        if step.task:
+            assert titles, step.id
+            assert len(set(right)) >= 2, step.id
+            assert len({attempt["typed"] for attempt in wrong}) >= 2, step.id
+        else:
+            for pattern in step.gap.mistakes:
+                assert any(re.search(pattern, a["typed"]) for a in wrong), (step.id, pattern)
 
 
 @each_chapter

@@ -15,7 +15,7 @@ def test_the_chapters_of_this_checkout_have_titles_questions_and_exercises() -> 
     assert [item.number for item in listed] == sorted(item.number for item in listed)
     assert listed
     assert all(item.question.endswith("?") for item in listed)
-    assert [item.number for item in listed if item.exercise is None] == ["90"]  # the appendix
+    assert [item.number for item in listed if item.exercise is None] == ["00", "90"]
 
 
 def test_a_broken_notebook_is_left_out(tmp_path: Path) -> None:
