@@ -7,11 +7,20 @@ from collections.abc import Mapping
 from shlex import quote
 from typing import TYPE_CHECKING, Any
 
+import yaml
+
 from labkit.base.errors import CommandError, LabkitError
 from labkit.base.types import JsonDict
 from labkit.commands.compose_file import load_uninterpolated, render, render_model, without_unused
 from labkit.commands.compose_file.model import Project
-from labkit.commands.docker.stack.loader import LABEL, content_of, read, request_of, scoped_name
+from labkit.commands.docker.stack.loader import (
+    LABEL,
+    content_of,
+    read,
+    request_of,
+    scoped_name,
+    without_defaults,
+)
 from labkit.commands.docker.stack.spec import IMAGE_LABEL, service_spec
 from labkit.commands.docker.swarm.converge import converge
 from labkit.commands.docker.swarm.images import pin_image_digest, registry_auth_header
@@ -30,17 +39,16 @@ _DETACH_NOTICE = (
 
 def config(call: Call) -> None:
     """Print the merged Compose files."""
-    request = request_of(call)
     if call.flags["skip-interpolation"]:
         model = {
             name: section
-            for name, section in load_uninterpolated(request).items()
+            for name, section in load_uninterpolated(request_of(call)).items()
             if name != "name"
         }
         call.surface.out(render_model(model, "yaml"))
         return
-    text = render(without_unused(read(call)))
-    call.surface.out(text.partition("\n")[2] if text.startswith("name:") else text)
+    model = yaml.safe_load(render(read(call)))
+    call.surface.out(render_model(without_defaults(model), "yaml"))
 
 
 def deploy(call: Call) -> None:

@@ -10,12 +10,24 @@ from typing import TYPE_CHECKING
 from labkit.base.errors import CommandError
 from labkit.base.types import JsonDict
 from labkit.commands.compose_file import load
+from labkit.commands.compose_file.document import parse
+from labkit.commands.compose_file.locate import read_source
 from labkit.commands.compose_file.model import Project, ProjectOptions
+from labkit.commands.compose_file.nodes import Source
+from labkit.commands.docker.stack.schema import FORBIDDEN, validate
 
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
 
-__all__ = ["LABEL", "content_of", "find_ignored_keys", "read", "request_of", "scoped_name"]
+__all__ = [
+    "LABEL",
+    "content_of",
+    "find_ignored_keys",
+    "read",
+    "request_of",
+    "scoped_name",
+    "without_defaults",
+]
 
 LABEL = "com.docker.stack.namespace"
 _PROJECT = "labkit-stack"
@@ -24,14 +36,6 @@ _DEPRECATED = {
     "container_name": "Setting the container name is not supported.",
     "expose": "Exposing ports is unnecessary - services on the same network can access each "
     "other's containers on any port.",
-}
-_FORBIDDEN = {
-    "cpu_quota": "Set resource limits using deploy.resources",
-    "cpu_shares": "Set resource limits using deploy.resources",
-    "cpuset": "Set resource limits using deploy.resources",
-    "mem_limit": "Set resource limits using deploy.resources",
-    "memswap_limit": "Set resource limits using deploy.resources",
-    "volumes_from": "Volumes must be shared by name: services.NAME.volumes",
 }
 _SUPPORTED = frozenset(
     {
@@ -46,7 +50,9 @@ _SUPPORTED = frozenset(
 
 
 def request_of(call: Call) -> ProjectOptions:
-    """Return the Compose load request for the flags. Raises CommandError if a file is missing."""
+    """Return the Compose load request for the flags. Raises if a file is missing or is not a
+    stack file.
+    """
     files: Sequence[str] = call.flags["compose-file"]
     if not files:
         raise CommandError("Specify a Compose file (with --compose-file)")
@@ -56,6 +62,14 @@ def request_of(call: Call) -> ProjectOptions:
     missing = next((file for file in files if file != "-" and not (call.cwd / file).exists()), None)
     if missing is not None:
         raise CommandError(f"open {missing}: no such file or directory")
+    for file in files:
+        is_stdin = file == "-"
+        source = (
+            Source("(stdin)", stdin or "") if is_stdin else read_source(str(call.cwd / file), file)
+        )
+        for document in parse(source):
+            if isinstance(document.value, dict):  # the loader explains anything else
+                validate(document, interpolates=not call.flags.get("skip-interpolation"))
     return ProjectOptions(
         cwd=call.cwd,
         environ=os.environ,
@@ -90,7 +104,7 @@ def find_ignored_keys(services: Mapping[str, JsonDict]) -> tuple[list[str], dict
     Raises CommandError for forbidden keys.
     """
     used = sorted({key for service in services.values() for key, value in service.items() if value})
-    forbidden = {key: _FORBIDDEN[key] for key in used if key in _FORBIDDEN}
+    forbidden = {key: FORBIDDEN[key] for key in used if key in FORBIDDEN}
     if forbidden:
         lines = "\n\n".join(f"{key}: {reason}" for key, reason in forbidden.items())
         raise CommandError(f"Compose file contains unsupported options:\n\n{lines}")
@@ -119,3 +133,18 @@ def content_of(section: str, key: str, entry: JsonDict) -> bytes:
         return Path(entry["file"]).read_bytes()
     except OSError as error:
         raise CommandError(f"open {entry['file']}: {(error.strerror or '').lower()}") from None
+
+
+def without_defaults(model: JsonDict) -> JsonDict:
+    """Return a rendered project without the names and the network that only a deployment adds."""
+    model = {key: value for key, value in model.items() if key != "name"}
+    for section in ("networks", "volumes", "secrets", "configs"):
+        for entry in model.get(section, {}).values():
+            if str(entry.get("name")).startswith(f"{_PROJECT}_"):
+                del entry["name"]
+    for service in model.get("services", {}).values():
+        if service.get("networks") == {"default": None}:
+            del service["networks"]
+    if model.get("networks", {}).get("default") == {}:
+        del model["networks"]["default"]
+    return {key: value for key, value in model.items() if value != {}}
