@@ -15,11 +15,11 @@ from labkit.commands.compose_file import load_uninterpolated, render, render_mod
 from labkit.commands.compose_file.model import Project
 from labkit.commands.docker.stack.loader import (
     LABEL,
+    as_stack_file,
     content_of,
     read,
     request_of,
     scoped_name,
-    without_defaults,
 )
 from labkit.commands.docker.stack.spec import IMAGE_LABEL, service_spec
 from labkit.commands.docker.swarm.converge import converge
@@ -48,7 +48,7 @@ def config(call: Call) -> None:
         call.surface.out(render_model(model, "yaml"))
         return
     model = yaml.safe_load(render(read(call)))
-    call.surface.out(render_model(without_defaults(model), "yaml"))
+    call.surface.out(render_model(as_stack_file(model), "yaml"))
 
 
 def deploy(call: Call) -> None:

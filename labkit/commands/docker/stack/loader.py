@@ -21,12 +21,12 @@ if TYPE_CHECKING:
 
 __all__ = [
     "LABEL",
+    "as_stack_file",
     "content_of",
     "find_ignored_keys",
     "read",
     "request_of",
     "scoped_name",
-    "without_defaults",
 ]
 
 LABEL = "com.docker.stack.namespace"
@@ -135,16 +135,37 @@ def content_of(section: str, key: str, entry: JsonDict) -> bytes:
         raise CommandError(f"open {entry['file']}: {(error.strerror or '').lower()}") from None
 
 
-def without_defaults(model: JsonDict) -> JsonDict:
-    """Return a rendered project without the names and the network that only a deployment adds."""
-    model = {key: value for key, value in model.items() if key != "name"}
+def as_stack_file(model: JsonDict) -> JsonDict:
+    """Convert a rendered project in place to a stack file, which `stack deploy` can read again."""
+    del model["name"]
     for section in ("networks", "volumes", "secrets", "configs"):
         for entry in model.get(section, {}).values():
             if str(entry.get("name")).startswith(f"{_PROJECT}_"):
                 del entry["name"]
-    for service in model.get("services", {}).values():
-        if service.get("networks") == {"default": None}:
-            del service["networks"]
+    for service in model["services"].values():
+        _convert_service(service)
     if model.get("networks", {}).get("default") == {}:
         del model["networks"]["default"]
     return {key: value for key, value in model.items() if value != {}}
+
+
+def _convert_service(service: JsonDict) -> None:
+    if service.get("networks") == {"default": None}:
+        del service["networks"]
+    if "depends_on" in service:
+        service["depends_on"] = list(service["depends_on"])
+    if "devices" in service:
+        service["devices"] = [":".join(device.values()) for device in service["devices"]]
+    for port in service.get("ports", ()):
+        port.pop("host_ip", None)
+        if str(port.get("published")).isdecimal():
+            port["published"] = int(port["published"])
+    for mount in service.get("volumes", ()):
+        if "size" in mount.get("tmpfs", {}):
+            mount["tmpfs"]["size"] = int(mount["tmpfs"]["size"])
+    for file in (*service.get("secrets", ()), *service.get("configs", ())):
+        if "mode" in file:
+            file["mode"] = int(str(file["mode"]), 8)
+    for amounts in service.get("deploy", {}).get("resources", {}).values():
+        if "cpus" in amounts:
+            amounts["cpus"] = str(amounts["cpus"])

@@ -6,11 +6,15 @@ import json
 from pathlib import Path
 
 import pytest
+import yaml
 
 from labkit.base.errors import CommandError
-from labkit.commands.compose_file import load
+from labkit.commands.compose_file import load, render, render_model
+from labkit.commands.compose_file.document import parse
 from labkit.commands.compose_file.model import Project, ProjectOptions
-from labkit.commands.docker.stack.loader import find_ignored_keys, scoped_name
+from labkit.commands.compose_file.nodes import Source
+from labkit.commands.docker.stack.loader import as_stack_file, find_ignored_keys, scoped_name
+from labkit.commands.docker.stack.schema import validate
 from labkit.commands.docker.stack.spec import service_spec
 from labkit.daemon.swarm.api.request_bodies import read_service
 
@@ -52,3 +56,15 @@ def test_a_service_without_an_image_says_that_swarms_build_nothing(tmp_path: Pat
     with pytest.raises(CommandError) as caught:
         service_spec("s", "a", loaded, lambda *_: "")
     assert "does not build images" in str(caught.value.hint)
+
+
+def test_config_output_is_a_stack_file_for_the_same_service(tmp_path: Path) -> None:
+    loaded = project(tmp_path, (HERE / "stack.yml").read_text())
+    text = render_model(as_stack_file(yaml.safe_load(render(loaded))), "yaml")
+    assert "labkit-stack" not in text
+    validate(parse(Source("config", text))[0])
+    before, after = (
+        service_spec("rich", "api", source, lambda *_: "id")
+        for source in (loaded, project(tmp_path, text))
+    )
+    assert after == before
