@@ -35,7 +35,7 @@ __all__ = ["picture", "read", "request_story"]
 _BOX_H, _TOP, _ENDPOINT_W, _ENDPOINT_H, _CARD_W = 96, 92, 250, 52, 230
 _NODE_W, _GAP = 62, 22
 _ENDPOINTS_MAX = 5
-_COLOURS = {"pod": diagram.WORK, "node": diagram.PLAIN, "rule": diagram.NET}
+_COLOURS = {"pod": diagram.WORK, "node": diagram.PLAIN, "rule": diagram.NET, "route": diagram.NET}
 _RECORD = "%lab capture pods -- kubectl exec deploy/NAME -- curl -s SERVICE"
 
 
@@ -73,11 +73,12 @@ def read(client: LabClient, words: list[str]) -> JsonDict:
         legs = legs_of(response["flows"], addresses, gateways)
         if legs:
             by_address = services_at(services)
-            backends = endpoints_of(legs, response["flows"], endpoints, by_address)
             gateway = gateways.get(receiver_of(legs[-2]), "") if len(legs) > 1 else ""
             listed = client.json("GET", f"/v1/kube/objects/{HTTP_ROUTES}") if gateway else ()
             address = receiver_of(legs[-1]).rpartition(":")[0]
             routes = routes_between(gateway, address, listed, by_service)
+            routed = by_service[routes[0][1]] if routes else endpoints
+            backends = endpoints_of(legs, response["flows"], routed, by_address)
             return request_story(legs, by_address, response["names"], backends, gateway, routes)
     raise NotFound("no such request was recorded", hint=_RECORD)
 
@@ -112,6 +113,9 @@ def request_story(
     if gateway:
         via = f"through Gateway {gateway}"
         steps[chooser] = steps[chooser]._replace(said=_route_caption(legs, gateway, routes))
+    if routes:
+        names_of_routes = " or ".join(dict.fromkeys(route for route, _ in routes))
+        steps[chooser] = steps[chooser]._replace(kind="route", owner=names_of_routes)
     stations, forwarders = steps[: chooser + 1], steps[chooser + 1 : -1]
     shown, hidden = _shown_endpoints(steps[-1], endpoints)
     right = WIDTH - _ENDPOINT_W - 12
@@ -203,7 +207,7 @@ def _station(
 ) -> None:
     x, y = corner
     diagram.box(shapes, x, y, width, _BOX_H, _COLOURS[step.kind])
-    kind = {"pod": "Pod", "node": "Node", "rule": "Service"}[step.kind]
+    kind = {"pod": "Pod", "node": "Node", "rule": "Service", "route": "HTTPRoute"}[step.kind]
     lines = wrap(f"{kind} {step.owner}", max(6, int(width / 8.4)), max_lines=3, placeholder="…")
     top = y + 41 - 8 * len(lines)
     for number, line in enumerate(lines):

@@ -41,9 +41,10 @@ def routes_between(
             continue
         for rule in route["spec"].get("rules") or ():
             for backend in rule.get("backendRefs") or ():
-                endpoints = endpoints_in(slices.get(_full_name(backend, namespace), ()))
+                service = _full_name(backend, namespace)
+                endpoints = endpoints_in(slices.get(service, ()))
                 if any(endpoint.address == address for endpoint in endpoints):
-                    pairs.append((route["metadata"]["name"], backend["name"]))
+                    pairs.append((route["metadata"]["name"], service))
     return list(dict.fromkeys(pairs))
 
 

@@ -36,7 +36,7 @@ class Step(NamedTuple):
     owner: str
     """A pod or a node."""
     kind: str
-    """`pod`, `node` or `rule`, where the destination is rewritten."""
+    """`pod`, `node`, `rule` (where the destination is rewritten) or `route` (a Gateway's proxy)."""
     node: str
     source: str
     target: str
@@ -57,7 +57,7 @@ class Endpoint(NamedTuple):
 def endpoints_of(
     legs: Sequence[JsonDict],
     flows: Sequence[JsonDict],
-    endpoints: Sequence[JsonDict],
+    endpoints: Sequence[Json],
     services: Mapping[str, str],
 ) -> list[Endpoint]:
     """Return the current endpoints of the Service whose pod received the last of `legs`.

@@ -78,6 +78,7 @@ def test_a_request_follows_a_route_that_rewrites_its_path():
     proxied = hop("one/nginx-y", "out", NGINX, WEB), hop("one/web-x", "in", NGINX, WEB)
     flows = [flow(1, *sent, opening="GET /shop HTTP/1.1"), flow(2, *proxied)]
     slices = slice_of("edge-nginx", NGINX, ports=[{"port": 80}]) | slice_of("web", WEB)
+    slices = slice_of("all", WEB, API) | slices
     routes = [route("shop", "web", "True"), route("old", "web", "False"), route("x", "api", "True")]
     responses = {
         "services": [{"metadata": metadata, "spec": {"clusterIPs": ["10.96.1.1"]}}],
@@ -89,10 +90,11 @@ def test_a_request_follows_a_route_that_rewrites_its_path():
     }
     story = read(SimpleNamespace(json=lambda _, path: responses[path.rpartition("/")[2]]), [])
     assert story["frames"][2].say == (
-        "The proxy of Gateway default/edge follows HTTPRoute shop to Service web, "
+        "The proxy of Gateway default/edge follows HTTPRoute shop to Service default/web, "
         "and rewrites the path to /."
     )
     assert "through Gateway default/edge" in describe(story)
+    assert all(text in still(story, lines=0) for text in (">HTTPRoute shop<", "Endpoints now: 1"))
 
 
 def test_every_endpoint_is_drawn_and_the_chosen_one_is_marked():
