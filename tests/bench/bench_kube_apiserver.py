@@ -2,7 +2,7 @@
 
     python -m tests.bench.bench_kube_apiserver KUBECONFIG [--pods 300] [--pid PID]...
 
-KUBECONFIG names a throw-away Kubernetes 1.31 cluster on this machine. The lab's server runs in a
+KUBECONFIG names a throw-away Kubernetes cluster on this machine. The lab's server runs in a
 control process with its store on disk. Both use TLS and take turns at each request. No scheduler
 takes the pods, and their namespace is deleted at the end. It asserts nothing.
 

@@ -126,6 +126,39 @@ def cluster():
         assert not (lab.paths.home / "kube").exists()
 
 
+def test_nodes_have_the_servers_version_and_name_what_they_ignore(cluster):
+    server = json.loads(cluster.kubectl("get", "--raw", "/version"))
+    path = "jsonpath={.items[*].status.nodeInfo.kubeletVersion}"
+    assert cluster.kubectl("get", "nodes", "-o", path).split() == [server["gitVersion"]] * 2
+    cluster.pod("ignored", securityContext={"fsGroupChangePolicy": "OnRootMismatch"})
+    cluster.until("fsGroupChangePolicy has no effect", "describe", "pod", "ignored")
+    cluster.ready("ignored")
+    cluster.kubectl("delete", "pod", "ignored")
+
+
+@pytest.mark.root
+def test_a_pod_has_its_own_limit_and_users_and_is_resized(cluster):
+    if int(json.loads(cluster.kubectl("get", "--raw", "/version"))["minor"]) < 34:
+        pytest.skip("needs Kubernetes 1.34")
+    limit = "cd /sys/fs/cgroup; cat memory.max memory/memory.limit_in_bytes 2>/dev/null; true"
+    cluster.pod("own", hostUsers=False, resources={"limits": {"memory": "64Mi"}})
+    cluster.ready("own")
+    assert cluster.kubectl("exec", "own", "--", "sh", "-c", limit) == f"{64 << 20}\n"
+    assert cluster.kubectl("exec", "own", "--", "cat", "/proc/self/uid_map").split()[2] == "65536"
+
+    def spec(memory):
+        resources = {"requests": {"memory": "16Mi"}, "limits": {"memory": memory}}
+        container = {"name": "c", "image": "busybox", "command": ["sleep", "1d"]}
+        return {"containers": [{**container, "resources": resources}]}
+
+    cluster.create("Pod", "grows", spec=spec("32Mi"))
+    cluster.ready("grows")
+    patch = json.dumps({"spec": spec("48Mi")})
+    cluster.kubectl("patch", "pod", "grows", "--subresource=resize", "-p", patch)
+    cluster.until(str(48 << 20), "exec", "grows", "--", "sh", "-c", limit)
+    cluster.kubectl("delete", "pod", "own", "grows", "--now")
+
+
 def test_options_that_need_the_built_in_control_plane_are_refused(cluster):
     assert "cannot use --hollow" in cluster.labkit("kube", "start", "--hollow", "1", status=1)
     assert "one node" in cluster.labkit("kube", "start", "--control-planes", "3", status=1)

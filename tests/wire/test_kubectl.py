@@ -257,18 +257,20 @@ SINCE_MINOR = {"scale deployment nope": 32, "autoscale ": 33}
 """The minor version of kubectl from which lines with this start are answered as ours does."""
 
 
-def _client_minor(env):
+def _client_version(env):
     args = ["kubectl", "version", "--client", "-o", "json"]
     output = subprocess.run(args, env=env, capture_output=True, text=True, check=True).stdout
-    return int(json.loads(output)["clientVersion"]["minor"].rstrip("+"))
+    return json.loads(output)["clientVersion"]["gitVersion"]
 
 
 @pytest.mark.usefixtures("something")
 @pytest.mark.parametrize("line", SAME)
 def test_our_client_says_what_kubectl_says(cluster, ours, line):
     for start, minor in SINCE_MINOR.items():
-        if line.startswith(start) and _client_minor(cluster) < minor:
+        if line.startswith(start) and int(_client_version(cluster).split(".")[1]) < minor:
             pytest.skip(f"needs kubectl 1.{minor} or later")
+    if "--generator" in line and "dispatcher" in _client_version(cluster):
+        pytest.skip("Google Cloud's build of kubectl capitalizes this error")
     args = shlex.split(line)
     for _ in range(5):  # an age may turn from 9s to 10s between the two
         result = subprocess.run(

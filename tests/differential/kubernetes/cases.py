@@ -25,9 +25,11 @@ _STRICTER = re.compile(
 )
 """The mutations that the lab refuses on purpose, as docs/differences.md says."""
 _NEWER = re.compile(
-    r"^create service \w+ 1 |--name=1\b"  # RelaxedServiceNameValidation (KEP-5311), on in 1.36
+    # A Service's name is an RFC 1123 label: RelaxedServiceNameValidation (KEP-5311), on in 1.36.
+    r"^create service \w+ (1|NEW|'Not_valid!') |--name=1\b"
+    r"|--external-ip="  # warns since 1.36 (kubernetes/kubernetes#137293)
 )
-"""The cases whose verdict has changed since 1.34, the newest server to compare with."""
+"""The cases whose answer has changed since 1.34, the newest server to compare with."""
 _SEEDED_CASES = 3000
 
 

@@ -238,3 +238,15 @@
       additionalPrinterColumns: [{name: Pages, type: integer, jsonPath: .spec.pages}]
       subresources: {scale: {specReplicasPath: .spec.pages, statusReplicasPath: .status.pages}}
       schema: {openAPIV3Schema: {type: object, properties: {spec: {type: object, properties: {pages: {type: integer, minimum: 1}}}}}}
+- apiVersion: v1
+  kind: Pod
+  metadata: {name: sized}
+  spec:
+    hostUsers: false
+    resources: {limits: {cpu: "2", memory: 1Gi}, requests: {cpu: "1"}}
+    containers:
+    - name: c
+      image: busybox
+      env: [{name: "1 a", value: b}]
+      resources: {limits: {memory: 64Mi}, requests: {cpu: 100m}}
+      resizePolicy: [{resourceName: memory, restartPolicy: RestartContainer}]
