@@ -16,7 +16,16 @@ from typing import Any
 from labkit.base.errors import Forbidden, InvalidParameter, SystemFailure
 from labkit.host.network.netlink.sockets import Address
 
-__all__ = ["DEFAULT_POOLS", "Pool", "choose_subnet", "choose_subnet_v6", "mac_for", "parse_pools"]
+__all__ = [
+    "DEFAULT_POOLS",
+    "Pool",
+    "choose_subnet",
+    "choose_subnet_of_size",
+    "choose_subnet_v6",
+    "is_size_only",
+    "mac_for",
+    "parse_pools",
+]
 
 Subnet = ipaddress.IPv4Network | ipaddress.IPv6Network
 
@@ -139,6 +148,30 @@ def choose_subnet(
     )
 
 
+def is_size_only(subnet: Subnet) -> bool:
+    """Return whether a requested subnet, such as 0.0.0.0/24, leaves the address to the engine."""
+    return subnet.network_address.is_unspecified and subnet.prefixlen > 0
+
+
+def choose_subnet_of_size(
+    prefix_length: int, taken: Iterable[Subnet], pools: Iterable[Subnet]
+) -> Subnet:
+    """Return the first free subnet of that size in `pools`. Raises InvalidParameter."""
+    used = list(taken)
+    for pool in pools:
+        size, start = 1 << (pool.max_prefixlen - prefix_length), int(pool.network_address)
+        while start + size - 1 <= int(pool.broadcast_address) and pool.prefixlen <= prefix_length:
+            candidate = type(pool)((start, prefix_length))
+            other = _overlaps(candidate, used)
+            if other is None:
+                return candidate
+            start = max(start + size, int(other.broadcast_address) + 1)
+    raise InvalidParameter(
+        f"invalid pool request: no predefined address pool has a free /{prefix_length}",
+        hint="ask for a smaller subnet, or give its address, such as --subnet 10.10.0.0/16",
+    )
+
+
 def choose_subnet_v6(used: Iterable[Subnet], seed: bytes) -> ipaddress.IPv6Network:
     """Return a free /64 of the host's unique local prefix (RFC 4193); `seed` is 5 random bytes."""
     base = int.from_bytes(b"\xfd" + seed[:5] + bytes(10), "big")
@@ -193,7 +226,13 @@ def parse_pools(config: Iterable[Mapping[str, Any]]) -> list[Pool]:
                 f"invalid network config:\ninvalid subnet {text}: it should be {subnet}"
             )
         other = _overlaps(subnet, (pool.subnet for pool in pools))
-        if other is not None:
+        if is_size_only(subnet):
+            if any(entry.get(key) for key in ("IPRange", "Gateway", "AuxiliaryAddresses")):
+                raise InvalidParameter(
+                    f"invalid network config:\nsubnet {text} gives only a size, so it can have no "
+                    "gateway, ip-range or auxiliary address"
+                )
+        elif other is not None:
             raise InvalidParameter("invalid network config:\nsubnets overlap: " + text)
         ip_range = None
         if entry.get("IPRange"):

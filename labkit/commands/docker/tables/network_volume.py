@@ -52,7 +52,7 @@ RESOURCE_COMMANDS = (
     --label list         | Add a label to the network, such as course=docker
 -o, --opt map            | Option for the driver, as name=value (default map[])
     --scope string       | Scope of the network: local (one host) or swarm
-    --subnet strings     | Subnet of the network, such as 10.0.0.0/24
+    --subnet strings     | Subnet of the network, such as 10.0.0.0/24; 0.0.0.0/24 is any free /24
 """,
     ),
     Command(

@@ -33,6 +33,7 @@ from labkit.host.engine.networks import host_files
 from labkit.host.engine.networks import sandbox as networking
 from labkit.host.engine.process import specs
 from labkit.host.engine.process.limits import limits_of
+from labkit.host.engine.storage import image_mounts
 from labkit.host.engine.storage.root_files import RootFiles
 from labkit.host.image.platforms import require_platform
 from labkit.host.isolation.cgroups.layout import find_layout
@@ -164,7 +165,9 @@ class ContainerCreator:
                 config=config,
                 host=host,
                 networking=networking,
-                mounts=await self._mounts.resolve(config, host),
+                mounts=image_mounts.with_sources(
+                    await self._mounts.resolve(config, host), self._paths.container_dir(identifier)
+                ),
                 is_confidential=is_confidential,
             )
             container = await self._create_container(definition, container_name, image)
@@ -233,6 +236,7 @@ class ContainerCreator:
         directory.mkdir(0o710)
         root = self._snapshots.prepare(definition.id, image)
         host_files.write_host_files(directory, definition.config, definition.host)
+        image_mounts.copy_images(self._store, definition.mounts)
         self._mounts.populate_volumes(definition.mounts, RootFiles(root))
         return root
 

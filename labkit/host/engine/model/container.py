@@ -32,7 +32,7 @@ Condition = Literal["not-running", "next-exit", "removed"]
 class MountRecord:
     """A resolved mount of a container, as `docker inspect` lists it and the runtime mounts it."""
 
-    kind: Literal["bind", "volume", "tmpfs"]
+    kind: Literal["bind", "volume", "tmpfs", "image"]
     source: str
     target: str
     writable: bool = True
@@ -40,10 +40,11 @@ class MountRecord:
     name: str = ""
     propagation: str = ""
     options: str = ""
+    """The options of a tmpfs or volume, or the name of a mounted image."""
     anonymous: bool = False
     recursive: bool = True
     subpath: str = ""
-    """A subdirectory of the volume to mount instead of its root."""
+    """A subdirectory of the volume or image to mount instead of its root."""
     writable_below: bool = False
     """True if submounts of a read-only bind mount stay writable."""
     must_exist: bool = False

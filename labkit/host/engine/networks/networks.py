@@ -38,8 +38,10 @@ from labkit.host.network.ipam import (
     Pool,
     Subnet,
     choose_subnet,
+    choose_subnet_of_size,
     choose_subnet_v6,
     first_gateway,
+    is_size_only,
     mac_for,
 )
 
@@ -247,6 +249,12 @@ class Networks:
         """
         used = self._networks.subnets()
         for pool in network.pools:
+            if is_size_only(pool.subnet) and not network.config_only:
+                candidates: Iterable[Subnet] = self._default_pools()
+                if pool.subnet.version == 6:
+                    candidates = [choose_subnet_v6((), self._seed).supernet(new_prefix=48)]
+                taken = [*used, *_RESERVED_SUBNETS, *(other.subnet for other in network.pools)]
+                pool.subnet = choose_subnet_of_size(pool.subnet.prefixlen, taken, candidates)
             for other in used:
                 if other.version == pool.subnet.version and pool.subnet.overlaps(other):
                     holder = next(

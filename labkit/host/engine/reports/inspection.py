@@ -71,6 +71,8 @@ class ContainerInspector:
         result: JsonDict = {"Type": mount.kind}
         if mount.name:
             result["Name"] = mount.name
+        elif mount.kind == "image":
+            result["Name"] = mount.options
         result["Source"] = self._paths.to_lab_host(mount.source)
         result["Destination"] = mount.target
         if mount.kind == "volume":

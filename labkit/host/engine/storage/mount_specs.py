@@ -113,6 +113,7 @@ def mount_record(given: MountPoint, opened: Callable[[str], str]) -> MountRecord
         "bind": given.bind_options,
         "volume": given.volume_options,
         "tmpfs": given.tmpfs_options,
+        "image": given.image_options,
     }
     for option_type, options in options_by_type.items():
         if options is not None and option_type != kind and kind in options_by_type:
@@ -124,7 +125,9 @@ def mount_record(given: MountPoint, opened: Callable[[str], str]) -> MountRecord
         return _volume_mount(given, target)
     if kind == "tmpfs":
         return _tmpfs_mount(given, target)
-    if kind in ("npipe", "cluster", "image"):
+    if kind == "image":
+        return _image_mount(given, target)
+    if kind in ("npipe", "cluster"):
         raise _invalid(kind, f"mounts of type {kind} are not available in this lab")
     raise InvalidParameter(f'invalid mount config for type "{kind}": mount type unknown')
 
@@ -190,6 +193,18 @@ def _volume_mount(mount_point: MountPoint, target: str) -> MountRecord:
         anonymous=not mount_point.source,
         subpath=posixpath.normpath(subpath) if subpath else "",
     )
+
+
+def _image_mount(mount_point: MountPoint, target: str) -> MountRecord:
+    if not mount_point.source:
+        raise _invalid("image", "field Source must not be empty")
+    subpath = (mount_point.image_options or {}).get("Subpath") or ""
+    if not isinstance(subpath, str):
+        raise _invalid("image", "Subpath must be a string")
+    if subpath.startswith("/") or posixpath.normpath(subpath).startswith(".."):
+        raise _invalid("image", "subpath must be a relative path within the volume")
+    subpath = posixpath.normpath(subpath) if subpath else ""
+    return MountRecord("image", "", target, False, options=mount_point.source, subpath=subpath)
 
 
 def _tmpfs_mount(mount_point: MountPoint, target: str) -> MountRecord:
