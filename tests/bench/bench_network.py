@@ -150,7 +150,7 @@ def dockerd() -> Iterator[Api | None]:
         return
     folder = Path(tempfile.mkdtemp(prefix="lkd", dir="/tmp"))
     args = [
-        *("unshare", "-n", "dockerd", "--storage-driver=overlay2"),
+        *("unshare", "-n", "dockerd", "--feature=containerd-snapshotter"),
         *("--data-root", str(folder / "data"), "--exec-root", str(folder / "exec")),
         *("--pidfile", str(folder / "pid"), "-H", f"unix://{folder}/d.sock"),
     ]

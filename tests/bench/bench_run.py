@@ -170,8 +170,8 @@ def dockerd(folder: Path, *, networks: bool = False) -> Iterator[Run]:
     path = folder / "dockerd.sock"
     args = [
         "dockerd", "--data-root", str(folder / "dockerd"), "--exec-root", str(folder / "exec"),
-        "--pidfile", str(folder / "dockerd.pid"), "-H", f"unix://{path}", "--storage-driver",
-        "overlay2",
+        "--pidfile", str(folder / "dockerd.pid"), "-H", f"unix://{path}",
+        "--feature=containerd-snapshotter",
     ]  # fmt: skip
     if networks:
         args = ["unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh", *args]

@@ -134,7 +134,7 @@ def dockerd(*before: str) -> Iterator[Engine]:
     args = [
         *before,
         *("dockerd", "--bridge=none", "--iptables=false", "--ip6tables=false"),
-        *("--ip-forward=false", "--ip-masq=false", "--storage-driver=overlay2"),
+        *("--ip-forward=false", "--ip-masq=false", "--feature=containerd-snapshotter"),
         *("--data-root", str(folder / "data"), "--exec-root", str(folder / "exec")),
         *("--pidfile", str(folder / "pid"), "-H", f"unix://{folder}/d.sock"),
     ]

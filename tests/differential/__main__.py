@@ -17,12 +17,13 @@ import tempfile
 from dataclasses import dataclass
 from pathlib import Path
 
+from labkit.base.version import DOCKER_API_VERSION
 from tests.differential.compare import plain, shape
 from tests.differential.engines import Engine, engines, missing
 from tests.differential.scenarios import API, SCENARIOS, SENTENCES
 
 REASONS = Path(__file__).with_name("reasons.json")
-_API_VERSION = "v1.41"  # the newest that Debian's Docker Engine 20.10 speaks
+_API_VERSION = f"v{DOCKER_API_VERSION}"
 
 
 @dataclass(frozen=True)

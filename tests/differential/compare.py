@@ -34,8 +34,6 @@ _RULES: tuple[tuple[re.Pattern[str], str], ...] = tuple(
 
 # The client's own log, where an engine stops reading what it has refused: now there, now not.
 _COMPLAINT = 'level=error msg="Can'
-# Docker 28 begins its sentences with small letters, 20.10 did not.
-_CAPITAL = re.compile(r'((?:from daemon|"message"): "?)([A-Z])(?=[a-z])')
 
 
 def plain(text: str) -> str:
@@ -46,7 +44,6 @@ def plain(text: str) -> str:
             continue
         for pattern, word in _RULES:
             line = pattern.sub(word, line)
-        line = _CAPITAL.sub(lambda match: match[1] + match[2].lower(), line)
         lines.append(re.sub(r" {2,}", "  ", line))
     return "\n".join(lines)
 

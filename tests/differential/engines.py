@@ -6,6 +6,7 @@ import contextlib
 import http.client
 import json
 import os
+import re
 import shutil
 import signal
 import socket
@@ -57,6 +58,7 @@ class Engine:
             **{key: value for key, value in os.environ.items() if not key.startswith("DOCKER_")},
             "DOCKER_HOST": f"unix://{self.socket}",
             "DOCKER_CONFIG": str(self.folder / "config"),
+            "DOCKER_BUILDKIT": "0",  # the real client cannot use BuildKit with labkit
         }
         result = subprocess.run(
             ["docker", *args],
@@ -128,15 +130,19 @@ def _labkit(folder: Path) -> Iterator[Engine]:
 def _dockerd(folder: Path) -> Iterator[Engine]:
     """Docker Engine in mount and network namespaces of its own: its bridges, firewall rules and
     mounts go with them. Its empty control groups do not, and are removed here."""
-    groups = set(Path("/sys/fs/cgroup").glob("*/docker"))
+    parent = f"docker-{folder.name}"
+    settings = {"features": {"containerd-snapshotter": True}, "cgroup-parent": f"/{parent}"}
+    (folder / "daemon.json").write_text(json.dumps(settings))
     engine = Engine("dockerd", folder / "dockerd.sock", folder / "dockerd-files")
     engine.folder.mkdir()
     args = [
         # Published ports are bound on the loopback interface, which a new namespace has off.
-        "unshare", "--mount", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh",
-        "dockerd", "--data-root", str(folder / "dockerd"),
+        # An empty /run hides the machine's own containerd.
+        "unshare", "--mount", "--net", "sh", "-c",
+        'ip link set lo up && mount -t tmpfs none /run && mount -t tmpfs none /opt && exec "$@"',
+        "sh", shutil.which("dockerd") or "dockerd", "--data-root", str(folder / "dockerd"),
         "--exec-root", str(folder / "exec"), "--pidfile", str(folder / "dockerd.pid"),
-        "-H", f"unix://{engine.socket}", "--storage-driver", "overlay2",
+        "-H", f"unix://{engine.socket}", "--config-file", str(folder / "daemon.json"),
     ]  # fmt: skip
     with open(folder / "dockerd.log", "wb") as log:
         process = subprocess.Popen(args, stdout=log, stderr=log)
@@ -151,7 +157,8 @@ def _dockerd(folder: Path) -> Iterator[Engine]:
         except subprocess.TimeoutExpired:
             process.kill()
             process.wait()
-        for group in set(Path("/sys/fs/cgroup").glob("*/docker")) - groups:
+        cgroups = Path("/sys/fs/cgroup")
+        for group in [*cgroups.glob(f"*/{parent}"), *cgroups.glob(parent)]:
             for child in [*sorted(group.glob("**/"), reverse=True), group]:
                 with contextlib.suppress(OSError):
                     child.rmdir()
@@ -178,5 +185,10 @@ def missing() -> str:
     """Why the comparison cannot run here; empty when it can."""
     for program in ("docker", "dockerd", "unshare"):
         if shutil.which(program) is None:
-            return f"{program} is not installed (Debian package docker.io, util-linux)"
+            return f"{program} is not on PATH"
+    for program, oldest in (("dockerd", 28), ("docker", 29)):
+        text = subprocess.run([program, "--version"], capture_output=True, text=True, check=False)
+        version = re.search(r"\d+", text.stdout)
+        if version is None or int(version[0]) < oldest:
+            return f"the reference needs {program} {oldest} or later on PATH"
     return "" if os.geteuid() == 0 else "Docker Engine needs root"
