@@ -80,6 +80,11 @@ class Surface:
         return False
 
     @property
+    def stderr_is_terminal(self) -> bool:
+        """Return whether stderr is a terminal."""
+        return False
+
+    @property
     def interactive(self) -> bool:
         """Return whether the user can answer a prompt."""
         return False

@@ -68,6 +68,10 @@ class TerminalSurface(Surface):
         return self._out.isatty()
 
     @property
+    def stderr_is_terminal(self) -> bool:
+        return self._err.isatty()
+
+    @property
     def interactive(self) -> bool:
         return self.is_terminal
 

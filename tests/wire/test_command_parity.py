@@ -32,8 +32,8 @@ SCRIPT = """
 !pull alpine
 pull alpine
 pull nosuchthing/at-all
-images
-images --format json
+images -a --format table
+images -a --format json
 image inspect alpine
 history alpine
 run --rm alpine echo hi

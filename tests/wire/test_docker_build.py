@@ -232,7 +232,7 @@ def test_owner_and_mode_of_copies(folder: Folder) -> None:
     label = folder.lab.ok(
         "run", "--rm", "owners", "stat", "-c", "%n %u:%g %a", "/x/y", "/x/y/f", "/tmp", "/tmp/f"
     )
-    assert label == "/x/y 12:34 755\n/x/y/f 12:34 640\n/tmp 0:0 1777\n/tmp/f 0:0 644\n"
+    assert label == "/x/y 12:34 640\n/x/y/f 12:34 640\n/tmp 0:0 1777\n/tmp/f 0:0 644\n"
     wrong = folder
     wrong.dockerfile("FROM busybox\nCOPY --chown=nobodyknows f /f\n")
     result = wrong.run()
@@ -274,7 +274,7 @@ def test_a_failing_run_is_the_exit_code(folder: Folder) -> None:
             "dockerfile parse error on line 3: unknown instruction: apk",
         ),
         ("FROM busybox\nCOPY nosuch /\n", "COPY failed: file not found in build context"),
-        ("FROM busybox\nCOPY ../x /\n", "COPY failed: forbidden path outside the build context"),
+        ("FROM busybox\nCOPY ../x /\n", "stat ../x: file does not exist"),
         ("FROM nosuchimageanywhere\n", "nosuchimageanywhere"),
         ("FROM busybox\nSTOPSIGNAL SIGFOO\n", "invalid signal: SIGFOO"),
         (
@@ -476,9 +476,9 @@ def test_a_secret_is_lent_to_one_step_and_stays_nowhere(
     )
     args = ["build", "-t", "told", "--secret", f"id=pw,src={tmp_path}/password"]
     code, out, err = _ours(lab, [*args, "--secret", "id=TOKEN", str(tmp_path)], "")
-    assert (code, err) == (0, "")
-    assert "sesame" in out
-    assert "(from the environment)" in out
+    assert (code, out) == (0, "")
+    assert "sesame" in err
+    assert "(from the environment)" in err
     archive = lab.folder / "told.tar"
     lab.ok("save", "-o", str(archive), "told")
     assert b"sesame" not in archive.read_bytes()
@@ -491,7 +491,7 @@ def test_a_secret_is_lent_to_one_step_and_stays_nowhere(
     ("step", "code", "message", "hint"),
     [
         (
-            "RUN echo so; exit 7", 7, "returned a non-zero code: 7",
+            "RUN echo so; exit 7", 1, "did not complete successfully: exit code: 7",
             "line 4 of the Dockerfile: RUN echo so; exit 7",
         ),
         (
@@ -514,6 +514,6 @@ def test_a_failed_step_is_found_in_the_dockerfile(
     with contextlib.closing(client):
         result = main(["build", str(tmp_path)], client=client, surface=surface, cwd=tmp_path)
     assert result == code
-    assert ("so\n" in surface.stdout) == (code == 7)
+    assert (" so\n" in surface.stderr) == step.startswith("RUN")
     assert message in surface.stderr
     assert hints == [hint]

@@ -21,6 +21,7 @@ FILES = {
     "Fail": "FROM busybox\nRUN echo out; exit 7\n",
 }
 # `!` prepares the ground and is compared by nobody; what is removed is made again by the next `!`.
+# The clients 28 and 29 differ in the default columns of `images`, and in hiding untagged images.
 SCRIPT = r"""
 !build -t px ctx
 build -t px ctx
@@ -36,18 +37,17 @@ build - <<< FROM busybox\nLABEL q=1\n
 build - <<< RUN x\n
 build --platform linux/s390x - <<< FROM busybox\n
 image build -t px ctx
-images
-images -a
-images -q
-images --digests
-images --no-trunc
-images px
-images --filter dangling=true
-images --filter reference=p*
+images -a --format table
+images -a -q
+images -a --digests
+images -a --no-trunc
+images px --format table
+images --filter dangling=true --format table
+images --filter reference=p* --format table
 images --filter label=x=y -q
-images --filter nope=1
-images --format '{{.Repository}}:{{.Tag}} {{.Size}}'
-images --format json
+images -q --filter nope=1
+images -a --format '{{.Repository}}:{{.Tag}} {{.Size}}'
+images -a --format json
 history px
 history --no-trunc px
 history -q px
@@ -108,6 +108,7 @@ def _in_the_labs_folder(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
         path.parent.mkdir(exist_ok=True)
         path.write_text(text)
     (lab.folder / "docker-config").mkdir(exist_ok=True)
+    monkeypatch.setenv("DOCKER_BUILDKIT", "0")
     monkeypatch.chdir(lab.folder)
     monkeypatch.setenv("DOCKER_CONFIG", str(lab.folder / "docker-config"))
 

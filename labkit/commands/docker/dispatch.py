@@ -59,6 +59,7 @@ COMMANDS = Tree(
     ),
     groups=(
         Group("builder", "Manage builds and the build cache"),
+        Group("buildx", "Build images; the same commands as builder"),
         Group("container", "Manage containers"),
         Group("context", "Manage contexts (named engine connections)"),
         Group("image", "Manage images"),
@@ -93,7 +94,7 @@ _LOG_LEVELS = frozenset({"trace", "debug", "info", "warn", "warning", "error", "
 # Commands of Docker that this client does not have; the real client can be pointed at the lab.
 _UNSUPPORTED_COMMANDS = frozenset(
     {
-        *("buildx", "checkpoint", "manifest", "plugin", "trust"),
+        *("checkpoint", "manifest", "plugin", "trust"),
     }
 )
 

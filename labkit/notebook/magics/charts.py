@@ -18,7 +18,7 @@ __all__ = ["plot_rows"]
 
 _BLUE, _GREEN, _ORANGE, _RED = (OKABE_ITO[c] for c in ("blue", "green", "orange", "vermillion"))
 _QUANTITY = re.compile(r"(\d+(?:\.\d+)?) ?(%|ms|m|[kKMGT]i?B?|B|)(?:$| / | \()")
-_LABEL_COLUMNS = ("CREATED BY", "NAME", "NAMES", "REPOSITORY")
+_LABEL_COLUMNS = ("CREATED BY", "NAME", "NAMES", "REPOSITORY", "IMAGE")
 _LABEL_MAX = 40
 _SHELL_PREFIX = re.compile(r"^(?:RUN )?/bin/sh -c (#\(nop\) +)?")
 _ROOT_FILESYSTEM = re.compile(r"^ADD (?:file:\w+(?:…| in / ?)|\S*rootfs\S* /)$")

@@ -16,7 +16,8 @@ __all__ = ["LayerBars", "StepBar"]
 _DONE = ("Pull complete", "Already exists", "Pushed", "Layer already exists", "Mounted from")
 # The statuses of a layer that is downloaded but not yet extracted.
 _FETCHED = ("Verifying Checksum", "Download complete", "Extracting")
-_STEP = re.compile(r"Step (\d+)/([1-9]\d*) :")
+_STEP = re.compile(r"(?:Step |#\d+ \[(?:[\w.-]+ )? *)(\d+)/([1-9]\d*)(?: :|\])")
+_LAST_STEP = re.compile(r"Successfully built|#\d+ exporting to image")
 _SHOWN_LAYERS = 60
 
 
@@ -78,7 +79,7 @@ class LayerBars:
 
 
 class StepBar:
-    """A build's progress, parsed from its `Step 2/7 :` lines."""
+    """A build's progress, parsed from its `#5 [2/7]` or `Step 2/7 :` lines."""
 
     def __init__(self) -> None:
         self.step = 0
@@ -91,7 +92,7 @@ class StepBar:
         if match:
             self.step, self.steps = int(match.group(1)), int(match.group(2))
             return True
-        if text.startswith("Successfully built") and self.steps and not self.is_over:
+        if _LAST_STEP.match(text) and self.steps and not self.is_over:
             self.is_over = True
             return True
         return False

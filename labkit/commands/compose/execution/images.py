@@ -193,7 +193,7 @@ def build_service(
     arguments: Sequence[str] = (),
     flags: Sequence[str] = (),
 ) -> None:
-    """Build and tag the image of one service with the classic builder.
+    """Build and tag the image of one service.
 
     `arguments` are `NAME=VALUE` or `NAME`, and `flags` are passed to `docker build` unchanged.
     Raises CommandError if the build fails; its output has already been shown.
@@ -223,6 +223,10 @@ def build_service(
         args += ["--cache-from", str(image)]
     for limit in ulimits(build.get("ulimits") or {}):
         args += ["--ulimit", f"{limit['Name']}={limit['Soft']}:{limit['Hard']}"]
+    for stage in build.get("no_cache_filter") or ():
+        args += ["--no-cache-filter", str(stage)]
+    for key, source in (build.get("additional_contexts") or {}).items():
+        args += ["--build-context", f"{key}={_context_source(call, project, str(source))}"]
     args += _platform(service, definition, build)
     for secret in build.get("secrets") or ():
         args += ["--secret", _secret(project, service, secret)]
@@ -248,6 +252,16 @@ _BUILD_FLAGS = {
 }
 
 
+def _context_source(call: ComposeCall, project: Project, source: str) -> str:
+    """Return a source for `--build-context`; `service:NAME` is that service's image."""
+    service = source.removeprefix("service:")
+    if service == source:
+        return source
+    if service not in project.services:
+        raise CommandError(f"additional context {source}: no such service is being built")
+    return f"docker-image://{call.naming(project.name).image(project.services[service], service)}"
+
+
 def _platform(service: str, definition: JsonDict, build: JsonDict) -> list[str]:
     """Return the `--platform` arguments: the service's platform, or the only one listed."""
     listed = [str(entry) for entry in build.get("platforms") or ()]
@@ -260,7 +274,7 @@ def _platform(service: str, definition: JsonDict, build: JsonDict) -> list[str]:
         )
     if len(listed) > 1 and not service_platform:
         raise CommandError(
-            f'service "{service}": build.platforms lists several platforms, but the classic '
+            f'service "{service}": build.platforms lists several platforms, but the lab\'s '
             "builder can build only one",
             hint="select one with `platform:` next to `build:`",
         )
@@ -287,19 +301,18 @@ def _secret(project: Project, service: str, reference: JsonDict) -> str:
     return line.getvalue()
 
 
-_NEEDS_BUILDKIT = ("additional_contexts", "cache_to", "entitlements", "ssh")
-_WITHOUT_EFFECT = ("no_cache_filter", "privileged", "provenance", "sbom")
+_NEEDS_BUILDKIT = ("cache_to", "entitlements", "ssh")
+_WITHOUT_EFFECT = ("privileged", "provenance", "sbom")
 
 
 def _check_buildkit_options(call: ComposeCall, service: str, build: JsonDict) -> None:
     for key in _WITHOUT_EFFECT:
         if build.get(key):
-            call.warn(f"services.{service}.build.{key} has no effect: it needs BuildKit")
+            call.warn(f"services.{service}.build.{key} has no effect in the lab")
     for key in _NEEDS_BUILDKIT:
         if build.get(key):
             raise CommandError(
-                f'service "{service}": build.{key} needs BuildKit, and this is the classic builder',
-                hint="COPY --from=IMAGE takes files from another image",
+                f'service "{service}": build.{key} is not supported by the lab\'s builder'
             )
 
 

@@ -20,13 +20,13 @@ __all__ = ["build", "publish", "pull", "push"]
 def build(call: ComposeCall) -> int:
     """Build the images of services that have a `build` section."""
     flags = call.flags
-    for name in ("check", "print", "ssh"):
+    for name in ("print", "ssh"):
         if flags[name]:
-            raise CommandError(f"--{name} needs BuildKit, and this is the classic builder")
+            raise CommandError(f"--{name} is not supported by the lab's builder")
     project = call.project(call.args, dependencies=flags["with-dependencies"])
     names = list(project.services)
     dependencies = {name: project.services[name].get("depends_on") or () for name in names}
-    options = [f"--{name}" for name in ("no-cache", "pull", "quiet") if flags[name]]
+    options = [f"--{name}" for name in ("check", "no-cache", "pull", "quiet") if flags[name]]
     options += ["--memory", str(flags["memory"])] if flags["memory"] else []
     built = [
         name for name in topological_order(dependencies) if project.services[name].get("build")

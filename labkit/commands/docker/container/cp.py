@@ -17,6 +17,7 @@ from labkit.base.errors import CommandError
 from labkit.base.quantities import format_size
 from labkit.client.errors import ApiError
 from labkit.commands.docker.image.archive import CHUNK_BYTES, chunks_of, stdin_of
+from labkit.commands.docker.image.extraction import ONLY_CONTENT, extract_archive
 
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
@@ -25,7 +26,6 @@ __all__ = ["copy"]
 
 _DIRECTORY = 1 << 31  # Go's os.ModeDir
 _LINK = 1 << 27  # Go's os.ModeSymlink
-_ONLY_CONTENT = (".", "/")
 
 
 def _split(text: str) -> tuple[str, str]:
@@ -67,32 +67,6 @@ def _stat(call: Call, container: str, path: str) -> dict[str, Any]:
     return path_stat
 
 
-def _clean_member(member: tarfile.TarInfo, root: str, renamed: str) -> tarfile.TarInfo | None:
-    """Move a member to another root name; return None if it would escape its directory."""
-    name = _replace_root(member.name, root, renamed)
-    if name.startswith("/") or ".." in name.split("/"):
-        return None
-    member.name = name
-    if member.islnk():
-        member.linkname = _replace_root(member.linkname, root, renamed)
-    return member
-
-
-def _replace_root(name: str, root: str, renamed: str) -> str:
-    """Return `name` with `renamed` in place of `root`, the archive's name for the copied path.
-
-    `root` is `.` for the content of a directory and `/` for the whole file system.
-    """
-    if root == "/":
-        name = f"./{name.lstrip('/')}"
-    name = posixpath.normpath(name)
-    if root in _ONLY_CONTENT:
-        return name if name.startswith("..") else posixpath.normpath(f"{renamed}/{name}")
-    if name == root or name.startswith(f"{root}/"):
-        return posixpath.normpath(renamed + name[len(root) :])
-    return name
-
-
 def _copy_from(call: Call, container: str, path: str, target: str) -> None:
     link_name = ""
     if call.flags["follow-link"]:
@@ -115,7 +89,7 @@ def _copy_from(call: Call, container: str, path: str, target: str) -> None:
         if path_stat.get("mode", 0) & _DIRECTORY and destination.is_file():
             raise CommandError("cannot copy directory", hint=f"{target} is a file")
         directory, renamed = _destination(destination, target, link_name or root)
-        size = _extract(call, response, directory, root, renamed)
+        size = extract_archive(call, response, directory, root, renamed)
     if not _is_quiet(call):
         absolute = os.path.abspath(destination)
         call.surface.err(f"Successfully copied {format_size(size)} to {absolute}\n")
@@ -140,80 +114,13 @@ def _resolve_destination(destination: Path) -> Path:
 def _destination(destination: Path, target: str, name: str) -> tuple[Path, str]:
     """Return the directory to extract into, and the name that `name` gets there."""
     if destination.is_dir():
-        return destination, "." if name in _ONLY_CONTENT else name
+        return destination, "." if name in ONLY_CONTENT else name
     parent = os.path.dirname(os.path.abspath(destination))
     if not os.path.isdir(parent):
         raise CommandError(f'invalid output path: directory "{parent}" does not exist')
     if target.endswith("/"):
         raise CommandError("no such directory")
     return destination.parent, destination.name
-
-
-def _extract(call: Call, response: Any, directory: Path, root: str, renamed: str) -> int:
-    size = 0
-    with tarfile.open(fileobj=response, mode="r|") as tar:
-        for member in tar:
-            size += 512 + (member.size + 511) // 512 * 512
-            cleaned = _clean_member(member, root, renamed)
-            if cleaned is None:
-                raise CommandError(f"refusing {member.name}: its path is outside {directory}")
-            keep_owner = call.flags["archive"] and os.geteuid() == 0
-            _extract_member(tar, cleaned, directory, keep_owner)
-    return size + 1024
-
-
-def _extract_member(
-    tar: tarfile.TarFile, member: tarfile.TarInfo, directory: Path, keep_owner: bool
-) -> None:
-    """Extract one member, never through a symbolic link below `directory`."""
-    parent = directory
-    for component in posixpath.dirname(member.name).split("/"):
-        parent = parent / component if component else parent
-        if parent != directory and parent.is_symlink():
-            raise CommandError(f"refusing {member.name}: {parent} is a symbolic link")
-    if member.isdev():
-        return
-    if member.islnk() and not (directory / member.linkname).resolve().is_relative_to(
-        directory.resolve()
-    ):
-        raise CommandError(f"refusing {member.name}: it is a link to {member.linkname}")
-    if member.issym():
-        # Like `docker cp`, allow any link target: nothing is extracted through the link.
-        _link(directory / member.name, member, keep_owner)
-        return
-    try:
-        if hasattr(tarfile, "data_filter"):
-            tar.extract(
-                member, directory, numeric_owner=keep_owner, filter="tar" if keep_owner else "data"
-            )
-        else:
-            tar.extract(_sanitize_member(member, keep_owner), directory, numeric_owner=True)
-    except tarfile.TarError as error:
-        raise CommandError(f"cannot copy {member.name}: {error}") from error
-    except OSError as error:
-        reason = (error.strerror or str(error)).lower()
-        raise CommandError(f"open {directory / member.name}: {reason}") from error
-
-
-def _sanitize_member(member: tarfile.TarInfo, owner: bool) -> tarfile.TarInfo:
-    """Emulate tarfile's extraction filters, which Python lacks before 3.11.4 (Debian 12)."""
-    member.mode &= 0o755
-    if not owner:
-        member.uid, member.gid = os.geteuid(), os.getegid()
-        member.mode |= 0o700 if member.isdir() else 0o600
-    return member
-
-
-def _link(path: Path, member: tarfile.TarInfo, keep_owner: bool) -> None:
-    path.parent.mkdir(parents=True, exist_ok=True)
-    if path.is_symlink() or path.is_file():
-        path.unlink()
-    try:
-        path.symlink_to(member.linkname)
-        if keep_owner:
-            os.lchown(path, member.uid, member.gid)
-    except OSError as error:
-        raise CommandError(f"cannot copy {member.name}: {error.strerror}") from error
 
 
 def _copy_to(call: Call, source: str, container: str, path: str) -> None:

@@ -1,4 +1,4 @@
-"""`docker build`, using the classic builder's API, and `docker builder prune`.
+"""The classic `docker build`, the upload that `buildx` shares, and `docker builder prune`.
 
 The context is streamed as a tar archive while it is read. Files that `.dockerignore` excludes are
 never opened.
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
     from labkit.commands.surface import Surface
 
-__all__ = ["build", "prune"]
+__all__ = ["build", "prune", "send", "write_id"]
 
 Count = Callable[[int], None]
 
@@ -42,9 +42,10 @@ _ARCHIVES = (b"\x1f\x8b", b"BZh", b"\xfd7zXZ\0", b"\x28\xb5\x2f\xfd")
 class _TransferProgress:
     """A transfer's byte counter, shown live on a terminal and only at the end elsewhere."""
 
-    def __init__(self, call: Call, words: str = _SENDING) -> None:
+    def __init__(self, call: Call, words: str = _SENDING, on_end: Count | None = None) -> None:
         self._surface = call.surface
-        self._quiet = call.flags["quiet"]
+        self._on_end = on_end
+        self._quiet = call.flags["quiet"] or on_end is not None
         self._is_live = not self._quiet and call.surface.stdout_is_terminal
         self._label = words
         self._last_shown = 0.0
@@ -62,6 +63,8 @@ class _TransferProgress:
         return f"{self._label} {format_size(self.count):>8}"
 
     def end(self) -> None:
+        if self._on_end is not None:
+            self._on_end(self.count)
         text = f"{self._line()}\r\r\n"
         if self._quiet:
             self.held += text
@@ -94,21 +97,9 @@ def _build(call: Call, stack: ExitStack) -> int:
             '"--squash" is only supported on a Docker daemon with experimental features enabled'
         )
     progress = _TransferProgress(call)
-    count: Count = _uncounted if flags["compress"] else progress.add
-    upload = _prepare_upload(call, count, stack)
-    chunks = _compressed(upload.pieces, progress.add) if flags["compress"] else upload.pieces
-    headers = {
-        **credentials.header_fields(),
-        **credentials.auth_headers(),
-        "Content-Type": "application/x-tar",
-        **secret_header(call),
-    }
-    query = {"dockerfile": upload.dockerfile or None, **_query(call)}
+    messages = _send(call, stack, progress, {}, None)
     sink = _QuietSink(call.surface) if flags["quiet"] else None
     try:
-        messages = call.client.stream(
-            "POST", "/build", query=query, body=_batch_chunks(chunks, progress), headers=headers
-        )
         aux = show_progress(messages, sink or call.surface)
     except LabkitError:
         if sink is not None:
@@ -123,19 +114,58 @@ def _build(call: Call, stack: ExitStack) -> int:
             raise CommandError(
                 f"server did not provide an image ID. Cannot write {flags['iidfile']}"
             )
-        _write_id(call.cwd / flags["iidfile"], str(flags["iidfile"]), identifier)
+        write_id(call, identifier)
     return 0
+
+
+def send(
+    call: Call,
+    stack: ExitStack,
+    query: Mapping[str, Any],
+    uploaded: Count,
+    dockerfile_data: bytes | None = None,
+) -> Iterator[Mapping[str, Any]]:
+    """Return the stream of a build that prints nothing; `uploaded` gets the context's size."""
+    return _send(call, stack, _TransferProgress(call, on_end=uploaded), query, dockerfile_data)
+
+
+def _send(
+    call: Call,
+    stack: ExitStack,
+    progress: _TransferProgress,
+    overrides: Mapping[str, Any],
+    dockerfile_data: bytes | None,
+) -> Iterator[Mapping[str, Any]]:
+    """Find the context, and return a stream that uploads it when it is first read."""
+    compress = call.flags["compress"]
+    upload = _prepare_upload(call, _uncounted if compress else progress.add, stack, dockerfile_data)
+    chunks = _compressed(upload.pieces, progress.add) if compress else upload.pieces
+    headers = {
+        **credentials.header_fields(),
+        **credentials.auth_headers(),
+        "Content-Type": "application/x-tar",
+        **secret_header(call),
+    }
+    query = {"dockerfile": upload.dockerfile or None, **_query(call), **overrides}
+
+    def messages() -> Iterator[Mapping[str, Any]]:
+        body = _batch_chunks(chunks, progress)
+        yield from call.client.stream("POST", "/build", query=query, body=body, headers=headers)
+
+    return messages()
 
 
 def _is_experimental(call: Call) -> bool:
     return call.client.ping().get("Docker-Experimental") == "true"
 
 
-def _write_id(path: Path, display_path: str, identifier: str) -> None:
+def write_id(call: Call, identifier: str) -> None:
+    """Write the image's ID to the file of `--iidfile`."""
+    name = call.flags["iidfile"]
     try:
-        path.write_text(identifier)
+        (call.cwd / name).write_text(identifier)
     except OSError as error:
-        raise CommandError(f"open {display_path}: {(error.strerror or '').lower()}") from None
+        raise CommandError(f"open {name}: {(error.strerror or '').lower()}") from None
 
 
 class _QuietSink:
@@ -155,7 +185,9 @@ class _QuietSink:
 # -- build context -------------------------------------------------------------------------
 
 
-def _prepare_upload(call: Call, count: Count, stack: ExitStack) -> _Upload:
+def _prepare_upload(
+    call: Call, count: Count, stack: ExitStack, dockerfile_data: bytes | None
+) -> _Upload:
     source, dockerfile = call.args[0], str(call.flags["file"])
     if dockerfile == "-" and source == "-":
         raise CommandError(
@@ -163,9 +195,8 @@ def _prepare_upload(call: Call, count: Count, stack: ExitStack) -> _Upload:
         )
     if source == "-":
         return _from_reader(_chunks(_stdin(call)), dockerfile, count)
-    dockerfile_data = _stdin(call).read() if dockerfile == "-" else None
-    if dockerfile_data is not None:
-        dockerfile = ""
+    if dockerfile == "-":
+        dockerfile, dockerfile_data = "", _stdin(call).read()
     directory = call.cwd / source
     if directory.exists():
         pass

@@ -130,7 +130,7 @@ def archive(context: LocalContext, count: Callable[[int], object]) -> Iterator[b
         yield from counted(_members(context, {}))
         yield from counted([_END])
         return
-    ignore = context.ignore_text + b"\n" if context.ignore_text else b""
+    ignore = context.ignore_text + b"\n" if context.ignore_text else f"{_IGNORE}\n".encode()
     ignore += context.dockerfile.encode() + b"\n"
     replaced = {_IGNORE: ignore}
     yield from counted(_members(context, replaced))

@@ -86,7 +86,7 @@ IMAGE_COMMANDS = (
         ),
         completes="image",
         flags="""
--a, --all           | Include the images of intermediate build steps (default hides intermediate images)
+-a, --all           | Include untagged images and those of intermediate build steps
     --digests       | Also show each image's registry digest
 -f, --filter filter | Show only matching entries, such as name=web or label=course
     --format string | Output format:

@@ -1,19 +1,23 @@
-"""Endpoints of the classic builder: `docker build` and `docker builder prune`."""
+"""Endpoints of `docker build` and `docker builder prune`.
+
+The parameters that begin with `labkit-`, and `GET /build/files`, serve labkit's own client. They
+take the place of BuildKit's gRPC session.
+"""
 
 from __future__ import annotations
 
 import base64
 import json
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Callable, Mapping
 from typing import TYPE_CHECKING, Any, Protocol
 
 from aiohttp import web
 
 from labkit.base.errors import InvalidParameter, Unsupported
-from labkit.daemon.api.docker.pipes import RequestBody
-from labkit.daemon.api.docker.streams import send_json_lines
+from labkit.daemon.api.docker.pipes import RequestBody, prefetch_first_chunk, stream_from_thread
+from labkit.daemon.api.docker.streams import send_bytes, send_json_lines
 from labkit.daemon.http.call import Call, Filters, json_response, parse_json, run_shielded
-from labkit.daemon.http.routing import Route, post
+from labkit.daemon.http.routing import Route, get, post
 
 if TYPE_CHECKING:
     from labkit.host.image.builder.ports import BuildOptions
@@ -40,6 +44,7 @@ class _Builds(Protocol):
     def build(
         self, options: BuildOptions, archive: ByteSource
     ) -> AsyncIterator[dict[str, Any]]: ...
+    def write_files(self, reference: str, write: Callable[[bytes], object]) -> None: ...
     async def prune(self, filters: Filters, **limits: int) -> dict[str, Any]: ...
 
 
@@ -130,7 +135,7 @@ def _options(call: Call[Host]) -> BuildOptions:
         raise Unsupported(
             "build outputs require BuildKit; this is the classic builder, which only "
             "produces images",
-            hint="build the image, then copy files out of it with docker create and docker cp",
+            hint="use labkit docker build --output",
         )
     arguments = _string_map(call, "buildargs", nulls=True)
     epoch = arguments.get("SOURCE_DATE_EPOCH")
@@ -158,6 +163,10 @@ def _options(call: Call[Host]) -> BuildOptions:
         force_rm=call.flag("forcerm"),
         is_tidy="rm" not in call.request.query or call.flag("rm"),
         epoch_s=None if epoch is None else int(epoch),
+        buildkit=call.flag("labkit-steps"),
+        check_only=call.flag("labkit-steps") and call.flag("labkit-check"),
+        contexts=_string_map(call, "labkit-contexts"),
+        no_cache_stages=call.request.query.getall("labkit-nocache", []),
     )
 
 
@@ -165,6 +174,13 @@ async def build(call: Call[Host]) -> web.StreamResponse:
     """POST /build: build an image from a tar of the build context and stream the progress."""
     lines = call.state.builds.build(_options(call), RequestBody(call.request))
     return await send_json_lines(call.request, lines, in_band_errors=True)
+
+
+async def files(call: Call[Host]) -> web.StreamResponse:
+    """GET /build/files?image=: stream the merged files of a built image as a tar archive."""
+    image = call.text("image") or ""
+    chunks = stream_from_thread(lambda write: call.state.builds.write_files(image, write))
+    return await send_bytes(call.request, await prefetch_first_chunk(chunks), "application/x-tar")
 
 
 async def prune(call: Call[Host]) -> web.Response:
@@ -180,5 +196,6 @@ async def prune(call: Call[Host]) -> web.Response:
 
 ROUTES: tuple[Route[Host], ...] = (
     post("/build", build),
+    get("/build/files", files),
     post("/build/prune", prune),
 )

@@ -33,6 +33,7 @@ class _Images(Protocol):
         all: bool,  # noqa: A002 - the API's parameter name
         filters: Filters,
         shared_size: bool,
+        manifests: bool,
     ) -> Rows: ...
     async def inspect(self, reference: str) -> JsonDict: ...
     async def history(self, reference: str) -> Rows: ...
@@ -59,9 +60,12 @@ class Host(CommitHost, PlatformHost, Protocol):
 
 
 async def list_all(call: Call[Host]) -> web.Response:
-    """GET /images/json?all=&shared-size=: list images."""
+    """GET /images/json?all=&shared-size=&manifests=: list images."""
     rows = await call.state.images.list(
-        all=call.flag("all"), filters=call.filters(), shared_size=call.flag("shared-size")
+        all=call.flag("all"),
+        filters=call.filters(),
+        shared_size=call.flag("shared-size"),
+        manifests=call.flag("manifests"),
     )
     return json_response([adapt_image(row, call.version) for row in rows])
 

@@ -105,7 +105,7 @@ async def no_plugins(_: Call[object]) -> web.Response:
 async def no_session(_: Call[object]) -> web.Response:
     """POST /session: reject the session that BuildKit clients open to transfer files."""
     raise Unsupported(
-        "this engine builds without BuildKit: set DOCKER_BUILDKIT=0, or use labkit docker build"
+        "this engine has no BuildKit API: set DOCKER_BUILDKIT=0, or use labkit docker build"
     )
 
 

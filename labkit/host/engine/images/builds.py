@@ -12,7 +12,7 @@ import contextlib
 import json
 import shutil
 import time
-from collections.abc import AsyncGenerator, Mapping
+from collections.abc import AsyncGenerator, Callable, Mapping
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -98,11 +98,25 @@ class Builds:
             async for line in lines:
                 has_failed = has_failed or "errorDetail" in line
                 yield line
-        if has_failed:
+        if has_failed or options.check_only:
             return
         for tag in options.tags:
             image = ports.store.get(tag)
             await self._events.emit("image", "tag", image.id, {**image.labels, "name": tag})
+
+    def write_files(self, reference: str, write: Callable[[bytes], object]) -> None:
+        """Write the merged files of an image as one tar, for `docker build --output`. Blocks."""
+        from labkit.host.image.layers.export import write_union
+        from labkit.host.image.layers.union import UnionView
+        from labkit.host.image.tar.writer import TarWriter
+
+        store = self.ports.store
+        image = store.get(reference)
+        writer = TarWriter(write)
+        if image.diff_ids:
+            with store.lease(image.id), UnionView(store.layer_paths(image)[::-1]) as tree:
+                write_union(tree, writer)
+        writer.close()
 
     async def prune(self, filters: Filters | None = None, **limits: int) -> dict[str, Any]:
         """Remove cache mounts (`POST /build/prune`). `limits` are passed to CacheMounts.prune.

@@ -61,17 +61,24 @@ class Images:
         all: bool = False,  # noqa: A002  # the Engine API's parameter name
         filters: Filters | None = None,
         shared_size: bool = False,
+        manifests: bool = False,
     ) -> Rows:
         """List images (GET /images/json)."""
-        from labkit.host.image.store.presentation import shared_sizes
+        from labkit.host.image.store.presentation import manifest_summary, shared_sizes
 
         store = self._store
+        containers_of = self._containers_by_image(running=False) if manifests else None
 
         def collect() -> Rows:
             images = store.images(all=all, filters=filters or {})
             shared = shared_sizes(store, images) if shared_size else {}
             # Containers are counted since API 1.51.
-            return [store.summary(image, shared=shared.get(image.id, -1)) for image in images]
+            rows = [store.summary(image, shared=shared.get(image.id, -1)) for image in images]
+            for row, image in zip(rows, images, strict=True):
+                if containers_of is not None:
+                    manifest = manifest_summary(store, image, containers_of(image.id))
+                    row |= {"Manifests": [manifest], "Size": manifest["Size"]["Total"]}
+            return rows
 
         return await asyncio.to_thread(collect)
 

@@ -8,7 +8,10 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import re
 from collections.abc import AsyncGenerator
+from dataclasses import replace
+from pathlib import Path
 from typing import Any
 
 from labkit.base.dockerignore import IgnoreRules
@@ -26,11 +29,13 @@ from labkit.host.image.builder.build_state import (
     in_thread,
     in_thread_if_large,
 )
+from labkit.host.image.builder.buildkit_build import build_events
 from labkit.host.image.builder.cache import BuildCache
 from labkit.host.image.builder.dockerfile.expand import expand
 from labkit.host.image.builder.dockerfile.instructions import Dockerfile, Stage
+from labkit.host.image.builder.dockerfile.lexer import DockerfileError
 from labkit.host.image.builder.dockerfile.parser import parse
-from labkit.host.image.builder.plan import BuildPlan, make_plan
+from labkit.host.image.builder.plan import BuildPlan, find_stage, make_plan
 from labkit.host.image.builder.ports import BuildOptions
 from labkit.host.image.builder.remote_context import remote_tree
 from labkit.host.image.builder.source_trees import SpooledTree
@@ -42,6 +47,7 @@ from labkit.host.image.tar.reader import ByteSource
 
 __all__ = ["build"]
 
+_MAX_EXCERPT_BYTES = 1 << 16
 _IGNORE_FILES = ("{dockerfile}.dockerignore", ".dockerignore")
 _PREDEFINED_ALWAYS = frozenset(
     {"HTTP_PROXY", "HTTPS_PROXY", "FTP_PROXY", "NO_PROXY", "ALL_PROXY", "SOURCE_DATE_EPOCH"}
@@ -65,12 +71,10 @@ async def build(
             tree = await in_thread(remote_tree, options.remote, ports.fetch, scratch)
         else:
             tree = await in_thread(SpooledTree.from_tar, context, scratch)
-        dockerfile = await in_thread_if_large([tree], _read_dockerfile, tree, options)
-        work, plan = _prepare_build(ports, options, dockerfile, tree, scratch)
-        with work.held:
-            async with contextlib.aclosing(_build_output(work, plan, dockerfile, tags)) as lines:
-                async for line in lines:
-                    yield line
+        output = _buildkit_output if options.buildkit else _classic_output
+        async with contextlib.aclosing(output(ports, options, tree, scratch, tags)) as lines:
+            async for line in lines:
+                yield line
     finally:
         if tree is not None:
             tree.close()
@@ -80,6 +84,50 @@ async def build(
             await in_thread(discard_tree, scratch)
 
 
+async def _classic_output(
+    ports: BuildPorts,
+    options: BuildOptions,
+    tree: SpooledTree,
+    scratch: Path,
+    tags: list[Reference],
+) -> AsyncGenerator[JsonDict, None]:
+    dockerfile = await in_thread_if_large([tree], _read_dockerfile, tree, options)
+    work, plan = _prepare_build(ports, options, dockerfile, tree, scratch)
+    with work.held:
+        async with contextlib.aclosing(_build_output(work, plan, dockerfile, tags)) as lines:
+            async for line in lines:
+                yield line
+
+
+async def _buildkit_output(
+    ports: BuildPorts,
+    options: BuildOptions,
+    tree: SpooledTree,
+    scratch: Path,
+    tags: list[Reference],
+) -> AsyncGenerator[JsonDict, None]:
+    """Yield the events of `buildkit_build`; every error becomes the last line."""
+    work: BuildState | None = None
+    try:
+        text = _dockerfile_bytes(tree, options)
+        with contextlib.suppress(InvalidParameter):  # the parser reports it
+            yield {"dockerfile": decode(text[:_MAX_EXCERPT_BYTES], "the Dockerfile")}
+        dockerfile = await in_thread_if_large([tree], _read_dockerfile, tree, options)
+        yield {"spans": dockerfile.spans}
+        work, plan = _prepare_build(ports, options, dockerfile, tree, scratch)
+        defaults = _global_arguments(dockerfile, replace(options, arguments={}))
+        with work.held:
+            events = build_events(work, plan, dockerfile, defaults, tags)
+            async with contextlib.aclosing(events):
+                async for event in events:
+                    yield event
+    except LabkitError as error:
+        line = error.line if isinstance(error, DockerfileError) else work and work.failed_line
+        yield {**_failure(error.message, None, error.hint), "line": line or 0}
+    except OSError as error:
+        yield _failure(f"build failed: {error.strerror or error}", None)
+
+
 def _parse_tag(text: str) -> Reference:
     reference = parse_reference(text)
     if reference.digest:
@@ -87,8 +135,7 @@ def _parse_tag(text: str) -> Reference:
     return reference.with_default_tag()
 
 
-def _read_dockerfile(tree: SpooledTree, options: BuildOptions) -> Dockerfile:
-    """Parse the Dockerfile, and remove the files that .dockerignore excludes from the context."""
+def _dockerfile_bytes(tree: SpooledTree, options: BuildOptions) -> bytes:
     name = options.dockerfile.strip("/") or "Dockerfile"
     node = tree.find(name)
     if node is None and name == "Dockerfile":
@@ -101,7 +148,13 @@ def _read_dockerfile(tree: SpooledTree, options: BuildOptions) -> Dockerfile:
     text = b"".join(data for _, data in tree.content(node))
     if not text.strip():
         raise InvalidParameter(f"the Dockerfile ({options.dockerfile}) cannot be empty")
-    dockerfile = parse(text)
+    return text
+
+
+def _read_dockerfile(tree: SpooledTree, options: BuildOptions) -> Dockerfile:
+    """Parse the Dockerfile, and remove the files that .dockerignore excludes from the context."""
+    dockerfile = parse(_dockerfile_bytes(tree, options))
+    name = options.dockerfile.strip("/") or "Dockerfile"
     for pattern in _IGNORE_FILES:
         ignore_file = tree.find(pattern.format(dockerfile=name))
         if ignore_file is not None and not ignore_file.is_dir:
@@ -121,18 +174,31 @@ def _prepare_build(
     scratch: Any,
 ) -> tuple[BuildState, BuildPlan]:
     arguments = _global_arguments(dockerfile, options)
+    stages = tuple(
+        Stage(stage.number, replace(stage.base, image=stage.base.name), ())
+        if stage.base.name in options.contexts
+        else stage
+        for stage in dockerfile.stages
+    )
+    dockerfile = replace(dockerfile, stages=stages)
 
     def base_name(stage: Any) -> str:
         return expand(stage.base.image, arguments, dockerfile.escape)
 
-    plan = make_plan(dockerfile, options.target, options.labels, base_name)
+    for stage in stages:
+        _check_base_name(dockerfile, stage, base_name(stage), options)
+    plan = make_plan(
+        dockerfile, options.target, {} if options.buildkit else options.labels, base_name
+    )
     sources: list[Image] = []
     for name in options.cache_from:
         with contextlib.suppress(LabkitError):  # Docker ignores a missing cache image too
             sources.append(ports.store.get(name))
-    # --cache-from disables the local cache, even if none of its images exists.
+    # In the classic builder, --cache-from disables the local cache even if no image of it exists.
     may_use = not options.no_cache and bool(sources or not options.cache_from)
     cache = BuildCache(ports.store, enabled=may_use, sources=sources)
+    if options.buildkit:
+        cache = BuildCache(ports.store)
     consumed = {name for step in dockerfile.arguments for name, _ in step.pairs}
     work = BuildState(
         ports,
@@ -144,8 +210,31 @@ def _prepare_build(
         arguments,
         cache,
         consumed,
+        cache_images=sources,
     )
     return work, plan
+
+
+def _check_base_name(
+    dockerfile: Dockerfile, stage: Stage, name: str, options: BuildOptions
+) -> None:
+    """Refuse an invalid FROM, even in a stage that is not built."""
+    if not name:
+        raise InvalidParameter(
+            f"base name ({stage.base.image}) should not be blank",
+            hint="if it uses an ARG before FROM, give that a default or pass --build-arg "
+            f"(line {stage.base.line} of the Dockerfile)",
+        )
+    if name in options.contexts or find_stage(dockerfile.stages, name, before=stage.number):
+        return
+    try:
+        parse_reference(name)
+    except InvalidParameter as error:
+        if not re.fullmatch(r"(sha256:)?[0-9a-f]{64}", name):
+            raise InvalidParameter(
+                f'failed to parse stage name "{name}": {error.message}',
+                hint=f"line {stage.base.line} of the Dockerfile: {stage.base.source[:120]}",
+            ) from None
 
 
 def _global_arguments(dockerfile: Dockerfile, options: BuildOptions) -> dict[str, str]:
@@ -156,6 +245,7 @@ def _global_arguments(dockerfile: Dockerfile, options: BuildOptions) -> dict[str
     arguments |= {"TARGETPLATFORM": "/".join(target), "TARGETOS": target[0]}
     arguments |= {"TARGETARCH": target[1] if len(target) > 1 else arch}
     arguments |= {"TARGETVARIANT": target[2] if len(target) > 2 else "", "BUILDVARIANT": ""}
+    arguments["TARGETSTAGE"] = options.target or dockerfile.stages[-1].base.name or "default"
     for step in dockerfile.arguments:
         for name, default in step.pairs:
             override = options.arguments.get(name)

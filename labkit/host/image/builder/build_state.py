@@ -14,6 +14,7 @@ from labkit.base.errors import InvalidParameter, LabkitError, NotFound
 from labkit.base.image_reference import DEFAULT_DOMAIN, parse
 from labkit.host.image.builder.cache import BuildCache
 from labkit.host.image.builder.cache_mounts import CacheMounts
+from labkit.host.image.builder.dockerfile.expand import expand
 from labkit.host.image.builder.ports import BuildOptions, Fetcher, Puller, Runner
 from labkit.host.image.builder.source_trees import SpooledTree, UnionTree
 from labkit.host.image.model import Image
@@ -109,10 +110,41 @@ class BuildState:
     held: ExitStack = field(default_factory=ExitStack)
     """The leases on the build's images, which protect them from pruning until it ends."""
     _numbers: int = 0
+    finished: dict[int, Any] = field(default_factory=dict)
+    """The final StageState of each finished stage."""
+    resolved: dict[tuple[str, str], Image] = field(default_factory=dict)
+    """The images found or pulled so far, by name and platform."""
+    cache_images: list[Image] = field(default_factory=list)
+    """The images of --cache-from."""
+    failed_line: int = 0
+    """The Dockerfile line of the first instruction that failed."""
 
     @property
     def store(self) -> ImageStore:
         return self.ports.store
+
+    def base_name(self, stage: Stage) -> str:
+        """Return the image or stage that a stage's FROM names."""
+        return expand(stage.base.image, self.global_arguments, self.escape)
+
+    def platform_of(self, stage: Stage) -> str:
+        """Return the platform that a stage asks for; "" means the host's."""
+        platform = expand(stage.base.platform, self.global_arguments, self.escape)
+        return platform or self.options.platform
+
+    def display_name(self, name: str) -> str:
+        """Return an image's full name, or the name of the context that replaces it."""
+        if self.context_image(name):
+            return name
+        try:
+            return str(parse(name).with_default_tag())
+        except InvalidParameter:
+            return name
+
+    def context_image(self, name: str) -> str | None:
+        """Return the image that `--build-context` puts in the place of `name`, if any."""
+        short = name.removeprefix("docker.io/").removeprefix("library/").removesuffix(":latest")
+        return self.options.contexts.get(name) or self.options.contexts.get(short)
 
     def lease_image(self, image_id: str) -> bool:
         """Protect an image from pruning until the build ends; return False if it is
@@ -155,7 +187,17 @@ class BuildState:
         return UnionTree(paths)
 
     async def image(self, reference: str, platform: str, emit: Emit) -> Image:
-        """Return an image by name, pulling it if it is missing or --pull is set."""
+        """Return a leased image by name, pulling it if it is missing or --pull is set."""
+        if (reference, platform) not in self.resolved:
+            name = self.context_image(reference) or reference
+            image = await self._find_or_pull(name, platform, emit)
+            if not self.lease_image(image.id):  # pruned in the meantime
+                image = await self._find_or_pull(name, platform, emit)
+                self.lease_image(image.id)
+            self.resolved[reference, platform] = image
+        return self.resolved[reference, platform]
+
+    async def _find_or_pull(self, reference: str, platform: str, emit: Emit) -> Image:
         from labkit.host.image.registry.pull_options import PullOptions
 
         async with self.pulling.setdefault(reference, asyncio.Lock()):
@@ -182,31 +224,38 @@ class BuildState:
         return next((dict(auth) for key in keys if (auth := self.options.registries.get(key))), {})
 
 
-def owner_ids(tree: UnionTree, text: str) -> tuple[int, int]:
-    """Resolve `--chown=user[:group]` in the image; the default group is the user's primary one."""
+def owner_ids(tree: UnionTree, text: str, unknown: list[str] | None = None) -> tuple[int, int]:
+    """Resolve `user[:group]` in the image; the default group is the user's primary one.
+
+    As in BuildKit, an unknown user is root and an unknown group is left out. Such names are
+    appended to `unknown`.
+    """
     user, _, group = text.partition(":")
-    uid = _lookup_id(tree, "etc/passwd", user, "user")
-    if group:
-        return uid, _lookup_id(tree, "etc/group", group, "group")
-    return uid, uid if user.isdecimal() else _lookup_id(tree, "etc/passwd", user, "user", field=3)
+    uid = _lookup_id(tree, "etc/passwd", user)
+    gid = _lookup_id(tree, "etc/group", group) if group else None
+    if unknown is not None:
+        unknown += [name for name, found in ((user, uid), (group, gid)) if name and found is None]
+    if gid is None:
+        gid = _lookup_id(tree, "etc/passwd", user, field=3)
+    return uid or 0, gid or 0
 
 
-def _lookup_id(tree: UnionTree, path: str, name: str, kind: str, *, field: int = 2) -> int:
+def _lookup_id(tree: UnionTree, path: str, name: str, *, field: int = 2) -> int | None:
+    if name.isdecimal() and len(name) < 11 and int(name) < 1 << 32:
+        return int(name)
+    if name == "root":
+        return 0
     try:
         text = tree.union.read(path, 4 << 20).decode("utf-8", "replace")
     except OSError:
-        text = ""
+        raise InvalidParameter(
+            f"cannot look up {name}: the image has no /{path}", hint="use a number instead"
+        ) from None
     for line in text.splitlines():
         fields = line.split(":")
         if len(fields) > field and fields[0] == name and fields[field].isdecimal():
             return int(fields[field])
-    if name.isdecimal() and int(name) < 1 << 32:
-        return int(name)
-    raise InvalidParameter(
-        f"unable to convert uid/gid chown string to host mapping: can't find {kind[0]}id for "
-        f"{kind} {name}: no such {kind}: {name}",
-        hint=f"the name must be in the image's /{path}, or be a number",
-    )
+    return None
 
 
 def download(url: str, folder: Path) -> Any:

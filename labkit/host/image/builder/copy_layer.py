@@ -1,9 +1,9 @@
 """The destination rules of COPY and ADD, and the layer that they produce.
 
-From the Dockerfile reference, COPY: a source directory means its contents; several sources need a
-destination that ends in a slash; a file copied to an existing directory keeps its name; missing
-directories are created with mode 0755 and the owner from --chown, or root. Files from a stage or an
-image keep their owner. Hard links within a copied directory are preserved.
+From the Dockerfile reference, COPY: a source directory means its contents; a file copied to an
+existing directory keeps its name; missing directories get the owner from --chown, or root, and the
+mode of an octal --chmod, or 0755. Files from a stage or an image keep their owner.
+Hard links within a copied directory are preserved.
 """
 
 from __future__ import annotations
@@ -44,6 +44,13 @@ class CopyOptions:
     mode: str = ""
     unpack: bool = False
     keep_owner: bool = False
+    has_owner: bool = False
+    """True if --chown was given, which also applies to the contents of an archive."""
+
+    @property
+    def for_directories(self) -> tuple[int, int, int]:
+        """The uid, gid and mode of the destination's missing directories."""
+        return self.uid, self.gid, int(self.mode, 8) if self.mode.isdecimal() else 0o755
 
 
 def fingerprint(picked: Iterable[CopySource]) -> str:
@@ -184,31 +191,24 @@ class LayerPlan:
         if picked.folders:
             destination = self._create_parents(picked, destination, options)
         if picked.node.is_dir:
-            is_new = not self.is_directory(destination)
-            target = self.ensure_directory(destination, options.uid, options.gid)
-            if options.mode and is_new:
-                # A directory created for the copy represents the source, so --chmod applies.
-                member = self._members[target]
-                mode = changed_mode(options.mode, picked.node.entry.mode, is_folder=True)
-                self._members[target] = replace(member, entry=replace(member.entry, mode=mode))
+            target = self.ensure_directory(destination, *options.for_directories)
             self._copy_below(picked.tree, picked.node, target, options, target)
             return
         if options.unpack and picked.is_local:
             archive = open_archive_tree(picked.tree, picked.node, self.scratch)
             if archive is not None:
                 self._opened.append(archive)
-                target = self.ensure_directory(destination)
+                target = self.ensure_directory(destination, options.uid, options.gid)
                 archive_root = archive.find("")
                 assert archive_root is not None
-                self._copy_below(
-                    archive, archive_root, target, CopyOptions(keep_owner=True), target
-                )
+                unpacked = replace(options, mode="", keep_owner=not options.has_owner)
+                self._copy_below(archive, archive_root, target, unpacked, target)
                 return
         if destination.endswith("/") or self.is_directory(destination):
-            target = f"{self.ensure_directory(destination, options.uid, options.gid)}/{picked.name}"
+            target = f"{self.ensure_directory(destination, *options.for_directories)}/{picked.name}"
         else:
             parent, _, name = destination.rpartition("/")
-            target = f"{self.ensure_directory(parent, options.uid, options.gid)}/{name}"
+            target = f"{self.ensure_directory(parent, *options.for_directories)}/{name}"
             # A destination that is a link is followed.
             target = self._resolved(target)
         self._put(
@@ -218,7 +218,7 @@ class LayerPlan:
     def _create_parents(self, picked: CopySource, destination: str, options: CopyOptions) -> str:
         """Create the directories that --parents preserves, with the source's metadata."""
         top = destination.rstrip("/")
-        self.ensure_directory(top, options.uid, options.gid)
+        self.ensure_directory(top, *options.for_directories)
         for relative_path, path in picked.folders:
             real = self._resolved(f"{top}/{relative_path}")
             node = picked.tree.find(path)

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import posixpath
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
+from itertools import takewhile
 
 from labkit.base.dockerignore import IgnoreRules, pattern_to_regex
-from labkit.base.errors import InvalidParameter, NotFound
+from labkit.base.errors import NotFound
 from labkit.host.image.builder.source_trees import FilteredTree, SourceTree, TreeNode
 
 __all__ = ["CopySource", "apply_excludes", "select_sources", "select_with_parents"]
@@ -33,30 +35,25 @@ class CopySource:
 def select_sources(tree: SourceTree, source: str, *, word: str, where: str) -> list[CopySource]:
     """Return the nodes that one source argument names; a pattern may match none.
 
-    Raises NotFound or InvalidParameter with Docker's messages.
+    Raises NotFound.
     """
-    path = source.lstrip("/")
-    parts = [part for part in path.split("/") if part not in ("", ".")]
-    depth = 0
-    for part in parts:
-        depth += -1 if part == ".." else 1
-        if depth < 0:
-            raise InvalidParameter(
-                f"{word} failed: forbidden path outside the build context: {source} ()",
-                hint="only files inside the build context can be copied; use a parent directory "
-                "as the context",
-            )
-    if _WILDCARD.search(path):
+    path = posixpath.normpath(f"/{source}").lstrip("/")  # `..` stops at the root
+    parts = [part for part in path.split("/") if part]
+    directory = "/".join(takewhile(lambda part: not _WILDCARD.search(part), parts))
+    if directory != path and tree.find(directory) is not None:
         matches = _matching(tree, "/".join(parts))
         return [CopySource(tree, node, node.path.rpartition("/")[2]) for node in matches]
-    node = tree.find("/".join(parts))
+    node = tree.find(path)
     if node is None:
+        hint = "paths are relative to the build context; .dockerignore may exclude it"
+        if posixpath.normpath(source).startswith("../"):
+            hint = "only files inside the build context can be copied; use a parent directory as "
+            hint += "the context"
         raise NotFound(
             f"{word} failed: file not found in {where}: stat {source}: file does not exist",
-            hint="paths are relative to the build context; .dockerignore may exclude it",
+            hint=hint,
         )
-    name = parts[-1] if parts else ""
-    return [CopySource(tree, node, name if name != ".." else node.path.rpartition("/")[2])]
+    return [CopySource(tree, node, parts[-1] if parts else "")]
 
 
 def _matching(tree: SourceTree, pattern: str) -> Iterator[TreeNode]:
@@ -112,7 +109,8 @@ def select_with_parents(
 def apply_excludes(picked: list[CopySource], patterns: tuple[str, ...]) -> list[CopySource]:
     """Remove the files that --exclude matches.
 
-    Patterns are relative to each source or, with --parents, to the destination.
+    Patterns are relative to each source directory or, with --parents, to the destination. As in
+    BuildKit, a source that is itself a file is therefore copied in any case.
     """
     rules = IgnoreRules("\n".join(patterns))
     if not rules:
@@ -121,7 +119,7 @@ def apply_excludes(picked: list[CopySource], patterns: tuple[str, ...]) -> list[
     for source in picked:
         parent_path = source.folders[-1][0] if source.folders else ""
         if not source.node.is_dir:
-            if not rules.excludes(f"{parent_path}/{source.name}" if parent_path else source.name):
+            if not (parent_path and rules.excludes(f"{parent_path}/{source.name}")):
                 remaining.append(source)
             continue
         root = (

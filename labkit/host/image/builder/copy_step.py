@@ -6,12 +6,14 @@ import asyncio
 import posixpath
 import re
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import IO, TYPE_CHECKING
 from urllib.parse import unquote, urlsplit
 
-from labkit.base.errors import InvalidParameter, NotFound
+from labkit.base.dockerignore import IgnoreRules
+from labkit.base.errors import InvalidParameter
 from labkit.base.git_context import checkout, is_git_url
 from labkit.base.ids import new_id, short_id
 from labkit.host.image.builder import image_config
@@ -56,6 +58,13 @@ async def origin_tree(build: StageState, origin: str) -> tuple[SourceTree, str]:
     if stage is not None:
         result = work.result_of(stage, build.emit)
         return work.tree(await asyncio.shield(result)), f"stage {origin}"
+    if find_stage(work.stages, origin, before=len(work.stages)) is not None:
+        raise InvalidParameter(
+            f'cannot copy from stage "{origin}", it needs to be defined before current stage '
+            f'"{build.stage.name}"'
+        )
+    if origin == "scratch":
+        return work.tree(None), "scratch"
     if origin.isdecimal():
         raise InvalidParameter(f"invalid from flag value {origin}: no such build stage")
     image = await work.image(origin, work.options.platform, build.emit)
@@ -83,13 +92,17 @@ async def _copy(build: StageState, step: Copy, opened: list[SpooledTree | UnionT
     if step.flags.exclude:
         patterns = tuple(build.expand(pattern) for pattern in step.flags.exclude)
         sources = apply_excludes(sources, patterns)
-        if not sources:
-            raise InvalidParameter(f"{step.word} failed: every source is excluded")
+        rules = IgnoreRules("\n".join(patterns))
+        copied = [s.name for s in sources if not s.node.is_dir and rules.excludes(s.name)]
+        if copied:
+            await build.warn(f"{copied[0]} is copied: --exclude applies inside a source directory")
     target = _absolute(build.config.get("WorkingDir") or "/", destination)
-    if len(sources) > 1 and not target.endswith("/"):
-        raise InvalidParameter(
-            f"When using {step.word} with more than one source file, the destination must be a "
-            "directory and end with a /"
+    if not sources:
+        await build.warn(f"no file matches the sources of this {step.word}")
+    elif sum(not source.node.is_dir for source in sources) > 1 and not target.endswith("/"):
+        await build.warn(
+            f"unless {destination} is a directory, each source file overwrites the previous one: "
+            "end the destination with a /"
         )
     source_hash = await in_thread_if_large(
         (source.tree for source in sources), fingerprint, sources
@@ -98,38 +111,60 @@ async def _copy(build: StageState, step: Copy, opened: list[SpooledTree | UnionT
     flags += f"--chmod={chmod} " if chmod else ""
     flags += "--parents " if step.flags.parents else ""
     flags += "--link " if step.flags.link else ""
+    flags += "" if step.flags.unpack is None else f"--unpack={step.flags.unpack} "
     comment = f"{step.word} {flags}{source_hash} in {destination} "
     created_by = image_config.nop(build.config, comment, tight=True)
+    build.summary = _summary(build, step, chown, chmod)
     if await build.use_cache(created_by, build.config):
         return
-    unpack = isinstance(step, Add)
+    unpack = isinstance(step, Add) and step.flags.unpack is not False
+    is_linked = step.flags.link and not chmod  # BuildKit ignores --link together with --chmod
     keep_owner = bool(step.flags.origin) and not chown
 
+    uid, gid = await _owner(build, chown, is_linked=is_linked)
+    options = CopyOptions(uid, gid, chmod, unpack, keep_owner, has_owner=bool(chown))
+
     def fill(plan: LayerPlan) -> None:
-        options = CopyOptions(*_owner(build, chown), chmod, unpack, keep_owner)
         for source in sources:
             plan.copy(source, target, options)
 
-    layer = await in_thread(_write_layer, build, fill, step.flags.link)
+    layer = await in_thread(_write_layer, build, fill, is_linked)
     with build.work.store.lease(layer.digest, layer.diff_id):
         await build.commit(layer, created_by, build.config)
 
 
-def _owner(build: StageState, chown: str) -> tuple[int, int]:
+def _summary(build: StageState, step: Copy, chown: str, chmod: str) -> str:
+    words = [step.word, "--parents" if step.flags.parents else ""]
+    words += [chown and f"--chown={chown}", chmod and f"--chmod={chmod}"]
+    words += [build.expand(text) for text in (*step.sources, step.destination)]
+    return f"{' '.join(filter(None, words))} # buildkit"
+
+
+async def _owner(build: StageState, chown: str, *, is_linked: bool = False) -> tuple[int, int]:
     if not chown:
         return 0, 0
+    if is_linked and not all(name.isdecimal() or name == "root" for name in chown.split(":")):
+        raise InvalidParameter(
+            "invalid user index: -1",
+            hint=f"--link does not read the image's /etc/passwd: write --chown={chown} with "
+            "numbers, or remove --link",
+        )
+    unknown: list[str] = []
     tree = build.work.tree(build.image)
     try:
-        return owner_ids(tree, chown)
+        ids = await in_thread(owner_ids, tree, chown, unknown)
     finally:
         tree.close()
+    for name in unknown:
+        await build.warn(f"the image has no user or group {name}: the owner is {ids[0]}:{ids[1]}")
+    return ids
 
 
 async def _resolve_sources(
     build: StageState, step: Copy, destination: str, opened: list[SpooledTree | UnionTree]
 ) -> list[CopySource]:
     """Return the files that the step's sources select, including downloads and heredocs."""
-    tree, origin_name = await origin_tree(build, build.expand(step.flags.origin))
+    tree, origin_name = await origin_tree(build, step.flags.origin)
     if isinstance(tree, UnionTree):
         opened.append(tree)
     sources: list[CopySource] = []
@@ -154,14 +189,12 @@ async def _resolve_sources(
                     f"digest mismatch {digest}: {checksum}",
                     hint=f"{source} is not what the Dockerfile expects",
                 )
-            sources.append(download)
+            sources.append(replace(download, is_local=bool(step.flags.unpack)))
         elif checksum:
             raise InvalidParameter("checksum can't be specified for non-HTTP(S) sources")
         else:
             select = partial(choose, tree, source, word=step.word, where=origin_name)
             sources += await in_thread_if_large([tree], select)
-    if not sources:  # one pattern among several sources may match nothing
-        raise NotFound(f"{step.word} failed: no source files were specified")
     return sources
 
 
@@ -265,14 +298,16 @@ async def workdir_step(build: StageState, step: Workdir) -> None:
     path = image_config.workdir(build.config, build.expand(step.path))
     config = {**build.config, "WorkingDir": path}
     created_by = image_config.nop(config, f"WORKDIR {path}", tight=True)
+    build.summary = f"WORKDIR {path}"
     if await build.use_cache(created_by, config):
         return
     container = short_id(new_id())
     await build.emit_stream(f" ---> Running in {container}\n")
+    owner = await _owner(build, config.get("User") or "")
 
     def fill(plan: LayerPlan) -> None:
         if not plan.is_directory(path):
-            plan.ensure_directory(path)
+            plan.ensure_directory(path, *owner)
 
     layer = await in_thread(_write_layer, build, fill)
     with build.work.store.lease(layer.digest, layer.diff_id):

@@ -7,12 +7,11 @@ from dataclasses import dataclass
 
 from labkit.base.errors import InvalidParameter
 from labkit.host.image.builder.dockerfile.instructions import (
-    Copy,
     Dockerfile,
     Label,
     OnBuild,
-    Run,
     Stage,
+    origins_of,
 )
 from labkit.host.image.builder.dockerfile.lexer import DockerfileError
 from labkit.host.image.builder.dockerfile.parser import parse_trigger
@@ -117,8 +116,5 @@ def _origins(stage: Stage) -> list[str]:
                 step = parse_trigger(step.trigger, step.line)
             except DockerfileError:
                 continue
-        if isinstance(step, Copy) and step.flags.origin:
-            origins.append(step.flags.origin)
-        elif isinstance(step, Run):
-            origins += [mount.origin for mount in step.mounts if mount.origin]
+        origins += origins_of(step)
     return origins

@@ -102,3 +102,9 @@ class BuildOptions:
     """True if the container of a successful RUN is removed (`--rm`)."""
     epoch_s: int | None = None
     """SOURCE_DATE_EPOCH: the upper limit for all timestamps in the image."""
+    buildkit: bool = False
+    """True for BuildKit's steps, checks, cache rules and history, instead of the classic ones."""
+    check_only: bool = False
+    contexts: Mapping[str, str] = field(default_factory=dict)
+    """The images that replace stages and images of these names (`--build-context`)."""
+    no_cache_stages: Sequence[str] = ()

@@ -11,7 +11,8 @@ from pathlib import Path
 from shlex import quote
 from typing import TYPE_CHECKING
 
-from labkit.base.errors import NotFound
+from labkit.base.errors import InvalidParameter, NotFound
+from labkit.base.go_strconv import go_quote
 from labkit.base.ids import new_id, short_id
 from labkit.host.image.builder import image_config
 from labkit.host.image.builder.build_state import StepFailed, in_thread
@@ -42,8 +43,6 @@ if TYPE_CHECKING:
 __all__ = ["run_step"]
 
 _EMPTY = Image("", {}, (), (), 0, 0, ())
-# Docker colours a step's stderr, on terminals and in pipes alike.
-_RED, _PLAIN = "\x1b[91m", "\x1b[0m"
 
 
 class _ClampedWriter(TarWriter):
@@ -61,6 +60,7 @@ class _ClampedWriter(TarWriter):
 
 async def run_step(build: StageState, step: Run) -> None:
     """Run the command and commit its changes, unless the step is cached."""
+    _check_entitlements(step)
     declared_args, proxy_args = build.run_arguments()
     step = replace(step, mounts=tuple(_expand_mount(build, mount) for mount in step.mounts))
     script, command = _script(step)
@@ -69,6 +69,9 @@ async def run_step(build: StageState, step: Run) -> None:
         build, step
     )
     created_by = prefix + (" ".join(argv) if script is None else script)
+    if script is not None:
+        command = CommandLine((f"/dev/pipes/{step.heredocs[0].name}",), True)
+    build.summary = _summary(build, image_config.command_argv(build.config, command))
     if await build.use_cache(created_by, build.config):
         return
     identifier = new_id()
@@ -84,10 +87,8 @@ async def run_step(build: StageState, step: Run) -> None:
                 path = await in_thread(_script_file, step_dir, script)
                 mounts.append(BuildMount("bind", f"/dev/pipes/{step.heredocs[0].name}", path, True))
                 argv = [f"/dev/pipes/{step.heredocs[0].name}"]
-            environment = [*(build.config.get("Env") or [])]
-            environment += [
-                f"{name}={value}" for name, value in {**proxy_args, **declared_args}.items()
-            ]
+            variables = {**image_config.environment_of(build.config), **proxy_args, **declared_args}
+            environment = [f"{name}={value}" for name, value in variables.items()]
             environment += _secret_variables(build, step)
             request = RunRequest(
                 id=identifier,
@@ -107,6 +108,9 @@ async def run_step(build: StageState, step: Run) -> None:
                 await build.work.ports.runner.keep(request, code, build.work.options.labels)
                 is_kept = True
             command_text = " ".join(argv) if script is None else f"{argv[0]}"
+            if build.work.options.buildkit:
+                process = f"process {go_quote(command_text)} did not complete successfully"
+                raise StepFailed(f"{process}: exit code: {code}", 1)
             raise StepFailed(f"The command '{command_text}' returned a non-zero code: {code}", code)
         layer = await in_thread(_layer_of, build, identifier)
         with build.work.store.lease(layer.digest, layer.diff_id):
@@ -122,6 +126,29 @@ async def run_step(build: StageState, step: Run) -> None:
         await build.emit_stream(f" ---> Removed intermediate container {short_id(identifier)}\n")
 
 
+def _check_entitlements(step: Run) -> None:
+    """Refuse a step that needs what this builder never grants."""
+    if step.is_insecure:
+        raise InvalidParameter(
+            "security.insecure is not allowed",
+            hint="this builder runs no step with the host's privileges; use docker run "
+            "--privileged for a privileged container",
+        )
+    for mount in step.mounts:
+        if mount.kind == "ssh" and mount.required:
+            raise InvalidParameter(
+                f"unset ssh forward key {mount.id or 'default'}",
+                hint="this builder forwards no SSH agent; pass a key with --secret",
+            )
+
+
+def _summary(build: StageState, argv: list[str]) -> str:
+    variables = build.variables()
+    arguments = [f"{name}={variables.get(name, '')}" for name in build.argument_names]
+    prefix = [f"|{len(arguments)}", *arguments] if arguments else []
+    return f"RUN {' '.join([*prefix, *argv])} # buildkit"
+
+
 def _expand_mount(build: StageState, mount: RunMount) -> RunMount:
     """Return a mount with its variables expanded."""
     return parse_mount(mount.text, build.expand) if "$" in mount.text else mount
@@ -134,7 +161,7 @@ async def _run(build: StageState, request: RunRequest) -> int:
     async def output(data: bytes, is_error: bool) -> None:
         text = decoders[is_error].decode(data)
         if text:
-            await build.emit_stream(f"{_RED}{text}{_PLAIN}" if is_error else text)
+            await build.emit_output(text, is_error=is_error)
 
     return await build.work.ports.runner.run(request, output)
 
@@ -150,7 +177,7 @@ def _script(step: Run) -> tuple[str | None, CommandLine]:
     text = step.command.words[0]
     first = step.heredocs[0]
     bare = text.strip()
-    is_alone = len(step.heredocs) == 1 and bare.startswith("<<") and " " not in bare
+    is_alone = len(step.heredocs) == 1 and bare.startswith("<<") and " " not in bare[2:].lstrip()
     if is_alone and first.content.startswith("#!"):
         return first.content, step.command
     if is_alone:
@@ -212,6 +239,8 @@ async def _mounts(
 ) -> list[BuildMount]:
     mounts = []
     for number, mount in enumerate(step.mounts):
+        if mount.kind == "ssh":
+            continue  # as in BuildKit without --ssh, an optional mount is left out
         if mount.env and not mount.target:
             continue  # it goes into the environment only
         if not mount.target.startswith("/"):

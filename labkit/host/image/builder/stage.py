@@ -12,7 +12,7 @@ from labkit.base.ids import new_id, short_id
 from labkit.base.signals import parse_signal
 from labkit.host.image.builder import image_config
 from labkit.host.image.builder.copy_step import copy_step, workdir_step
-from labkit.host.image.builder.dockerfile.expand import expand, expand_words
+from labkit.host.image.builder.dockerfile.expand import expand_words
 from labkit.host.image.builder.dockerfile.instructions import (
     Add,
     Arg,
@@ -51,8 +51,6 @@ class StageBuild(StageState):
 
     _metadata_steps = 0
 
-    # -- variables -------------------------------------------------------------------------------
-
     # -- the stage -------------------------------------------------------------------------------
 
     async def run(self, first_step: int, steps: int) -> Image | None:
@@ -69,6 +67,7 @@ class StageBuild(StageState):
         await self.flush_pending_steps()
         if self.image is not None:
             await self.emit({"aux": {"ID": self.image.id}})
+        self.work.finished[self.stage.number] = self
         self.work.declared[self.stage.number] = self.arguments
         return self.image
 
@@ -79,6 +78,7 @@ class StageBuild(StageState):
         try:
             await action()
         except LabkitError as error:
+            self.work.failed_line = self.work.failed_line or step.line
             location = f"line {step.line} of the Dockerfile"
             if error.hint is None:
                 error.hint = f"{location}: {step.source[:120]}"
@@ -101,29 +101,21 @@ class StageBuild(StageState):
             await self._with_line_hint(step, lambda: self._apply_metadata(step))
 
     async def _from(self) -> None:
-        base = self.stage.base
-        name = expand(base.image, self.work.global_arguments, self.work.escape)
-        if not name:
-            raise InvalidParameter(
-                f"base name ({base.image}) should not be blank",
-                hint="if it uses an ARG before FROM, give that a default or pass --build-arg",
-            )
+        name = self.work.base_name(self.stage)
         base_stage = find_stage(self.work.stages, name, before=self.stage.number)
         if base_stage is not None:
             # Shielded, so that cancelling this stage does not cancel the base stage.
             self.image = await asyncio.shield(self.work.result_of(base_stage, self.emit))
-            self.arguments = dict(self.work.declared[base_stage.number])
+            parent: StageState = self.work.finished[base_stage.number]
+            self.arguments, self.config = dict(parent.arguments), dict(parent.config)
+            self.argument_names = dict(parent.argument_names)
+            self.author, self.platform = parent.author, parent.platform
         else:
-            platform = expand(base.platform, self.work.global_arguments, self.work.escape)
-            self.platform = platform or self.work.options.platform
+            self.platform = self.work.platform_of(self.stage)
             if name.lower() != "scratch":
                 self.image = await self.work.image(name, self.platform, self.emit)
-                if not self.work.lease_image(self.image.id):
-                    self.image = await self.work.image(name, self.platform, self.emit)
-        if self.image is not None:
-            self.work.lease_image(self.image.id)
-            self.config = json.loads(json.dumps(dict(self.image.defaults)))
-            self.author = str(self.image.config.get("author") or "")
+                self.config = json.loads(json.dumps(dict(self.image.defaults)))
+                self.author = str(self.image.config.get("author") or "")
         if not image_config.environment_of(self.config).get("PATH"):
             self.config = image_config.set_environment(
                 self.config, {"PATH": image_config.DEFAULT_PATH}
@@ -142,12 +134,9 @@ class StageBuild(StageState):
 
     async def _apply_metadata(self, step: Instruction) -> None:
         """Execute an instruction that changes only the configuration."""
-        if isinstance(step, Arg):
-            comment, config = self._argument(step), self.config
-        else:
-            if isinstance(step, Healthcheck):
-                await self._note_healthcheck_override()
-            comment, config = _CHANGES[type(step)](self, step)
+        if isinstance(step, Healthcheck):
+            await self._note_healthcheck_override()
+        comment, config = self.change_of(step)
         created_by = image_config.nop(config, comment)
         self._metadata_steps += 1
         if self._metadata_steps > _MAX_METADATA_IMAGES:
@@ -163,6 +152,12 @@ class StageBuild(StageState):
         await self.commit(None, created_by, config)
         await self.emit_stream(f" ---> Removed intermediate container {container}\n")
 
+    def change_of(self, step: Instruction) -> _Change:
+        """Return the history text of a metadata instruction, and the configuration after it."""
+        if isinstance(step, Arg):
+            return self._argument(step), self.config
+        return _CHANGES[type(step)](self, step)
+
     async def _note_healthcheck_override(self) -> None:
         test = (self.config.get("Healthcheck") or {}).get("Test") or ["NONE"]
         if test[0] != "NONE":
@@ -176,6 +171,7 @@ class StageBuild(StageState):
             value = None if default is None else self.expand(default)
             declarations.append(name if value is None else f"{name}={value}")
             self.work.consumed.add(name)
+            self.argument_names[name] = None
             override = self.work.options.arguments.get(name)
             if override is not None:
                 value = override
@@ -183,6 +179,8 @@ class StageBuild(StageState):
                 value = self.work.global_arguments.get(name)
             if value is not None:
                 self.arguments[name] = value
+                if name in image_config.environment_of(self.config):
+                    self.shadowing[name] = value
         return f"ARG {' '.join(declarations)}"
 
 
@@ -192,6 +190,8 @@ _Change = tuple[str, dict[str, Any]]
 def _env(build: StageBuild, step: Env) -> _Change:
     values = {build.expand(name): build.expand(value) for name, value in step.pairs}
     assignments = " ".join(f"{name}={value}" for name, value in values.items())
+    for name in values:
+        build.shadowing.pop(name, None)
     return f"ENV {assignments}", image_config.set_environment(build.config, values)
 
 

@@ -34,6 +34,12 @@ class StageState:
         self.config: dict[str, Any] = {}
         self.author = ""
         self.arguments: dict[str, str] = {}
+        self.argument_names: dict[str, None] = {}
+        """The declared arguments in order, including those without a value."""
+        self.shadowing: dict[str, str] = {}
+        """The arguments declared after an ENV of the same name, which they hide in this stage."""
+        self.summary = ""
+        """The current step as BuildKit's history shows it."""
         self.has_cmd = False
         self.waiting: list[str] = []
         """Steps that only changed the configuration and have no image of their own yet."""
@@ -42,9 +48,17 @@ class StageState:
     async def emit_stream(self, text: str) -> None:
         await self.emit({"stream": text})
 
+    async def emit_output(self, text: str, *, is_error: bool) -> None:
+        """Report the output of a RUN. Docker colours stderr, on terminals and in pipes alike."""
+        await self.emit_stream(f"\x1b[91m{text}\x1b[0m" if is_error else text)
+
+    async def warn(self, text: str) -> None:
+        """Report something that BuildKit accepts silently but that is probably a mistake."""
+        await self.emit_stream(f" ---> [Warning] {text}\n")
+
     def variables(self) -> dict[str, str]:
-        """Return the variables for expansion; ENV overrides ARG."""
-        return {**self.arguments, **image_config.environment_of(self.config)}
+        """Return the variables for expansion; of an ARG and an ENV, the later one counts."""
+        return {**self.arguments, **image_config.environment_of(self.config), **self.shadowing}
 
     def expand(self, text: str) -> str:
         return expand(text, self.variables(), self.work.escape)
@@ -56,7 +70,7 @@ class StageState:
         environment = image_config.environment_of(self.config)
         declared = {
             name: value for name, value in self.arguments.items() if name not in environment
-        }
+        } | self.shadowing
         proxies = {
             name: value
             for name, value in self.work.options.arguments.items()
@@ -71,7 +85,7 @@ class StageState:
         """Advance to the step's cached image, and return whether there was one."""
         epoch = self.work.options.epoch_s
         query = (self.image, created_by, config, epoch, self.platform, tuple(self.waiting))
-        if self.image is None or self.work.options.cache_from:
+        if self.image is None or self.work.cache_images:
             hit = await in_thread(self.work.cache.find, *query)
         else:  # one short query is faster than a thread switch
             hit = self.work.cache.find(*query)

@@ -8,6 +8,7 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -25,6 +26,7 @@ __all__ = [
     "graph_driver",
     "history",
     "inspect",
+    "manifest_summary",
     "parse_until",
     "shared_sizes",
     "summary",
@@ -120,6 +122,32 @@ def shared_sizes(store: ImageStoreCore, images: Sequence[Image]) -> dict[str, in
     return sizes
 
 
+def manifest_summary(store: ImageStoreCore, image: Image, containers: list[str]) -> dict[str, Any]:
+    """Return the entry of `Manifests` from which Docker's client 29 takes an image's sizes.
+
+    The content is what a registry stores: the compressed layers, the config and the manifest.
+    """
+    paths = {store.blobs.find(digest) for digest, _, _ in store.index.image_blobs(image.id)}
+    content = 0
+    for path in filter(None, paths):
+        with suppress(FileNotFoundError):  # the image is being removed
+            content += path.stat().st_size
+    descriptor = _descriptor(store, image) or {"mediaType": "", "digest": image.id, "size": 0}
+    platform = {key: image.config.get(key) or "" for key in ("architecture", "os", "variant")}
+    return {
+        "ID": descriptor["digest"],
+        "Descriptor": descriptor,
+        "Available": True,
+        "Kind": "image",
+        "Size": {"Content": content, "Total": content + image.size},
+        "ImageData": {
+            "Platform": {key: value for key, value in platform.items() if value},
+            "Size": {"Unpacked": image.size},
+            "Containers": containers,
+        },
+    }
+
+
 def summary(image: Image, *, containers: int = -1, shared: int = -1) -> dict[str, Any]:
     """Return one entry of `GET /images/json`."""
     return {
@@ -160,7 +188,9 @@ def history(store: ImageStoreCore, image: Image) -> list[dict[str, Any]]:
     entries.reverse()
     current: Image | None = image
     for entry in entries:
-        if current is None:
+        steps = current.config.get("history") or [] if current is not None else []
+        # The images that cache BuildKit's steps have a history of their own.
+        if current is None or not steps or steps[-1].get("created_by", "") != entry["CreatedBy"]:
             break
         entry["Id"] = current.id
         entry["Tags"] = list(current.repo_tags) or None

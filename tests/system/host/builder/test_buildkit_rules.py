@@ -17,7 +17,7 @@ PEOPLE = "FROM busybox AS people\nRUN echo ana:x:1234:77::/:/bin/sh >> /etc/pass
         (f"{PEOPLE}COPY --chown=ana f /f\n", "stat -c %u:%g /f", "1234:77"),
         ("FROM busybox\nCOPY --chmod=700 d /d\n", "stat -c %a /d /d/h", "700\n700"),
         ("FROM busybox\nCOPY --chmod=700 d /tmp\n", "stat -c %a /tmp /tmp/h", "1777\n700"),
-        ("FROM busybox\nCOPY --chmod=u=rwX,go= d /d\n", "stat -c %a /d /d/h", "700\n600"),
+        ("FROM busybox\nCOPY --chmod=u=rwX,go= d /d\n", "stat -c %a /d /d/h", "755\n600"),
         (
             "FROM busybox AS t\nRUN echo made > /m\nFROM parent\n",
             "cat /m", "made",
@@ -38,9 +38,14 @@ async def test_a_build_does_what_buildkit_does(
     assert (await site.lab.run("sh", "-c", command, Image="built"))[1].strip() == message
 
 
-async def test_a_pattern_alone_must_match_something(site: Site) -> None:
-    lines = await site.stream("FROM busybox\nCOPY missing* /x/\n")
-    assert "no source files were specified" in lines[-1]["error"]
+async def test_a_pattern_without_a_match_is_a_warning(site: Site) -> None:
+    await site.build("FROM busybox\nCOPY missing* /x/\n")
+    assert "[Warning] no file matches" in site.text
+
+
+async def test_a_privileged_step_is_refused(site: Site) -> None:
+    lines = await site.stream("FROM busybox\nRUN --security=insecure true\n")
+    assert lines[-1]["error"] == "security.insecure is not allowed"
 
 
 @pytest.mark.parametrize(
@@ -48,7 +53,6 @@ async def test_a_pattern_alone_must_match_something(site: Site) -> None:
     [
         ("ENV\u00a0A=1 B=2", "no-break space"),
         ("\u200bRUN true", "zero width space"),
-        ("RUN --security=insecure true", "security.insecure is not allowed"),
         ("RUN --privileged true", "unknown flag: --privileged"),
         ("ENV --global A=1", "unknown flag: --global"),
         ("CMD --port 80", r"unknown flag: --port"),

@@ -148,11 +148,11 @@ async def test_secrets_are_lent_and_leave_no_trace(site: Site) -> None:
 
 async def test_users_folders_and_environment_reach_run(site: Site) -> None:
     await site.build(
-        "FROM busybox\nENV A=env\nARG B=arg\nARG A=hidden\nWORKDIR /deep/er\nUSER 12:34\n"
+        "FROM busybox\nENV A=env\nARG B=arg\nARG A=later\nWORKDIR /deep/er\nUSER 12:34\n"
         'RUN echo "$A $B $(pwd) $(id -u):$(id -g)"\n',
         arguments={"HTTP_PROXY": "http://p"},
     )
-    assert "env arg /deep/er 12:34\n" in site.text
+    assert "later arg /deep/er 12:34\n" in site.text
 
 
 async def test_a_file_does_not_replace_a_folder(site: Site) -> None:

@@ -90,7 +90,6 @@ CASES: list[tuple[str, dict[str, Any]]] = [
     ("build -t UP .", {}),
     ("build --add-host bad .", {}),
     ("build --memory-swap -1 .", {}),
-    ("build --progress plain .", {}),
     ("build --squash .", {}),
     ("build . # with auths", {"conf": AUTHS}),
     (

@@ -1,6 +1,6 @@
 """Write down what the real docker client does with `command_lines.txt` against the fake engine.
 
-Run it by hand where Docker's client 28 is installed, and read the diff before committing it:
+Run it by hand where Docker's client 28 is installed (29 for `images`), and read the diff:
 `python -m tests.unit.commands.docker.record_transcripts`.
 """
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import json
+import re
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -60,7 +61,8 @@ def test_the_line_does_what_the_real_client_did(
         client = Client(address)
         code = main(args, client=client, surface=surface, cwd=short_tmp)
         client.close()
-    output = (surface.stdout, surface.stderr)
+    # The client 29 has dropped this field, which released programs may read.
+    output = (re.sub(r',"VirtualSize":"[^"]*"', "", surface.stdout), surface.stderr)
     recorded = (expected["out"], expected["err"])
     if any("Usage:  docker" in text and "Options:" in text for text in recorded) or (
         "Run 'docker COMMAND --help'" in recorded[1] or "Commands:\n" in "".join(recorded)

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from labkit.base.errors import CommandError
-from labkit.commands.docker.container.cp import _extract_member
+from labkit.commands.docker.image.extraction import _extract_member
 
 
 @pytest.fixture(params=["tarfile's filters", "none, as before Python 3.11.4"], autouse=True)

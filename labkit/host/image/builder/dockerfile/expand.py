@@ -8,6 +8,7 @@ single and double quotes. Reference: Dockerfile reference, "Environment replacem
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Mapping
 
 from labkit.base.errors import InvalidParameter
@@ -17,7 +18,7 @@ from labkit.host.image.builder.dockerfile.patterns import (
     without_suffix,
 )
 
-__all__ = ["expand", "expand_words"]
+__all__ = ["expand", "expand_words", "variable_names"]
 
 _SPECIAL = frozenset("@*#?-$!0123456789")
 _MAX_DEPTH = 50
@@ -253,3 +254,20 @@ def expand_words(text: str, variables: Mapping[str, str], escape: str = "\\") ->
     expander = _Expander(text, variables, escape, 0)
     _run(expander, text)
     return expander.words
+
+
+def variable_names(text: str, escape: str = "\\") -> set[str]:
+    """Return the names of the variables that a word refers to."""
+    names = set()
+    is_quoted = False
+    tokens = re.compile(rf"""{re.escape(escape)}.|["']|\$\{{?([A-Za-z_]\w*)""")
+    position = 0
+    while match := tokens.search(text, position):
+        position = match.end()
+        if match[1]:
+            names.add(match[1])
+        elif match[0] == '"':
+            is_quoted = not is_quoted
+        elif match[0] == "'" and not is_quoted:
+            position = text.find("'", position) + 1 or len(text)
+    return names

@@ -35,6 +35,7 @@ __all__ = [
     "User",
     "Volume",
     "Workdir",
+    "origins_of",
 ]
 
 
@@ -89,6 +90,7 @@ class Run(Instruction):
     mounts: tuple[RunMount, ...] = ()
     network: str = ""
     heredocs: tuple[Heredoc, ...] = ()
+    is_insecure: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,6 +107,8 @@ class CopyFlags:
     parents: bool = False
     link: bool = False
     keep_git: bool = False
+    unpack: bool | None = None
+    """ADD's `--unpack`; by default local archives are unpacked and downloads are not."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -229,3 +233,16 @@ class Dockerfile:
     arguments: tuple[Arg, ...] = ()
     escape: str = "\\"
     warnings: tuple[str, ...] = field(default=())
+    check: str = ""
+    """The value of the `# check=` directive."""
+    empty_continuations: tuple[int, ...] = ()
+    """The last line of each instruction that continues across an empty line."""
+    spans: tuple[tuple[int, int], ...] = ()
+    """The first and last line of each instruction."""
+
+
+def origins_of(step: Instruction) -> list[str]:
+    """Return the stages and images that an instruction copies or mounts files from."""
+    if isinstance(step, Copy) and step.flags.origin:
+        return [step.flags.origin]
+    return [mount.origin for mount in step.mounts if mount.origin] if isinstance(step, Run) else []

@@ -18,7 +18,7 @@ __all__ = ["DockerfileError", "Heredoc", "Lexed", "LogicalLine", "lex"]
 
 _DIRECTIVE = re.compile(r"#\s*([A-Za-z][A-Za-z0-9]*)\s*=\s*(.+?)\s*\Z")
 _DIRECTIVES = frozenset({"syntax", "escape", "check"})
-_HEREDOC = re.compile(r"(?<![<\d])(\d*)<<(-?)([^<]*)\Z")
+_HEREDOC = re.compile(r"(?<![<\d])(\d*)<<(-?)\s*([^<]*)\Z")
 _HEREDOC_INSTRUCTIONS = frozenset({"ADD", "COPY", "RUN"})
 _MAX_BYTES = 1 << 20
 
@@ -61,6 +61,7 @@ class Lexed:
     lines: tuple[LogicalLine, ...]
     escape: str = "\\"
     syntax: str = ""
+    check: str = ""
 
 
 class _Lines:
@@ -93,7 +94,8 @@ def lex(source: bytes | str) -> Lexed:
     lines = _Lines(text)
     directives = _directives(lines)
     escape = directives.get("escape", "\\")
-    return Lexed(tuple(_logical(lines, escape)), escape, directives.get("syntax", ""))
+    logical = tuple(_logical(lines, escape))
+    return Lexed(logical, escape, directives.get("syntax", ""), directives.get("check", ""))
 
 
 def _decoded(source: bytes) -> str:
@@ -189,7 +191,9 @@ def _heredoc_body(lines: _Lines, name: str, start: int, *, strip_tabs: bool) -> 
             return "".join(f"{row}\n" for row in body)
         body.append(content)
     raise DockerfileError(
-        start, f"unterminated heredoc: {name}", hint=f"end it with a line that is just {name}"
+        start,
+        f"unterminated heredoc: {name}",
+        hint=f"end it with a line that is just {name}; write a shift without spaces: 1<<2",
     )
 
 
@@ -203,6 +207,8 @@ def _shell_words(text: str) -> list[str]:
         elif character in "'\"":
             quote = character
             word += character
+        elif character.isspace() and word.rstrip().lstrip("0123456789") == "<<":
+            word += character  # `<< EOF` is one word
         elif character.isspace() or character in ";|&()":
             words.append(word)
             word = ""

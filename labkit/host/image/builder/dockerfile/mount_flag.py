@@ -79,9 +79,7 @@ def parse_mount(text: str, expand: Callable[[str], str] | None = None) -> RunMou
 def _build_mount(values: dict[str, str], text: str) -> RunMount:
     kind = values.get("kind", "bind").lower()
     if kind not in _KINDS:
-        raise _fail(f'unsupported mount type "{kind}"', f"types are {', '.join(_KINDS[:4])}")
-    if kind == "ssh":
-        raise _fail("mounts of type ssh need an agent, which this builder does not forward")
+        raise _fail(f'unsupported mount type "{kind}"', f"types are {', '.join(_KINDS)}")
     if kind in ("bind", "cache", "tmpfs") and not values.get("target"):
         raise _fail(f'invalid mount config for type "{kind}": target is required')
     sharing = values.get("sharing", "shared").lower()

@@ -2,9 +2,6 @@
 
 Error messages match Docker's (`dockerfile parse error on line 3: unknown instruction: RNU`). The
 hint suggests the nearest instruction, or a missing line continuation.
-
-Error messages match Docker's (`dockerfile parse error on line 3: unknown instruction: RNU`). The
-hint suggests the nearest instruction, or a missing line continuation.
 """
 
 from __future__ import annotations
@@ -57,13 +54,14 @@ __all__ = ["parse", "parse_copy", "parse_trigger"]
 
 _COMMON = ("chown", "chmod")
 _REPEATABLE = ("exclude",)
+_FROM_HINT = "put the ARG before the first FROM, add `FROM $NAME AS source`, and use that stage"
 _CHECKSUM = re.compile(r"sha256:[0-9a-f]{64}|.*\$.*")
 
 
 def _flags(line: InstructionLine) -> CopyFlags:
     if line.word == "ADD":
         flags = line.parse_flags(
-            *_COMMON, "checksum", several=_REPEATABLE, switches=("link", "keep-git-dir")
+            *_COMMON, "checksum", several=_REPEATABLE, switches=("link", "keep-git-dir", "unpack")
         )
     else:
         flags = line.parse_flags(
@@ -79,6 +77,8 @@ def _flags(line: InstructionLine) -> CopyFlags:
         raise line.fail(
             f"invalid checksum: {checksum}", hint="write --checksum=sha256: and 64 digits"
         )
+    if "$" in flags.get("from", ""):
+        raise line.fail("variable expansion is not supported for --from", hint=_FROM_HINT)
     return CopyFlags(
         origin=flags.get("from", ""),
         chown=flags.get("chown", ""),
@@ -88,6 +88,7 @@ def _flags(line: InstructionLine) -> CopyFlags:
         parents=line.bool_flag("parents", flags),
         link=line.bool_flag("link", flags),
         keep_git=line.bool_flag("keep-git-dir", flags),
+        unpack=line.bool_flag("unpack", flags) if "unpack" in flags else None,
     )
 
 
@@ -153,13 +154,7 @@ def _from(line: InstructionLine) -> Instruction:
 def _run(line: InstructionLine) -> Instruction:
     flags = line.parse_flags("network", "security", several=("mount",))
     security = flags.get("security", "sandbox")
-    if security == "insecure":
-        raise line.fail(
-            "security.insecure is not allowed",
-            hint="this builder runs no step with the host's privileges; use docker run "
-            "--privileged for a privileged container",
-        )
-    if security != "sandbox":
+    if security not in ("sandbox", "insecure"):
         raise line.fail(f"security {json.dumps(security)} is not valid")
     network = flags.get("network", "")
     if network not in ("", "default", "none", "host"):
@@ -171,11 +166,14 @@ def _run(line: InstructionLine) -> Instruction:
                 mounts.append(parse_mount(value))
             except InvalidParameter as error:
                 raise line.fail(error.message, hint=error.hint) from None
+    if any("$" in mount.origin for mount in mounts):
+        raise line.fail("'from' doesn't support variable expansion", hint=_FROM_HINT)
     command = _command(line, empty=False)
     if not command.words or not any(command.words):
         raise line.fail("RUN requires at least one argument")
     heredocs = line.heredocs if command.is_shell else ()
-    return Run(line.number, line.source, command, tuple(mounts), network, heredocs)
+    is_insecure = security == "insecure"
+    return Run(line.number, line.source, command, tuple(mounts), network, heredocs, is_insecure)
 
 
 def _pairs(line: InstructionLine) -> tuple[tuple[str, str], ...]:
@@ -409,6 +407,9 @@ def parse(source: bytes | str) -> Dockerfile:
         tuple(arguments),
         lexed.escape,
         tuple(warnings),
+        lexed.check,
+        tuple(line.end for line in lexed.lines if line.has_blank),
+        tuple((line.number, line.end) for line in lexed.lines),
     )
 
 

@@ -109,10 +109,10 @@ def test_wildcards_stop_at_slashes(site: Site) -> None:
 
 def test_nothing_outside_the_context_can_be_named(site: Site) -> None:
     tree = site.context(("up", "->../../etc/passwd"), ("abs", "->/etc/passwd"), ("f", "x"))
-    for source in ("../f", "a/../../f", "/.."):
-        with pytest.raises(InvalidParameter, match="forbidden path outside"):
-            site.copy(tree, source, "/t")
-    for source in ("up", "abs"):
+    for source in ("../f", "a/../../f"):  # as in BuildKit, `..` stops at the context's root
+        (selected,) = select_sources(tree, source, word="COPY", where="context")
+        assert selected.node.path == "f"
+    for source in ("up", "abs", "../../etc/passwd"):
         with pytest.raises(NotFound, match="file not found in context"):
             site.copy(tree, source, "/t")
 
@@ -152,7 +152,7 @@ def test_folders_of_the_image_keep_their_mode(site: Site) -> None:
     with tarfile.open(fileobj=out) as archive:
         entries = {member.name: (member.mode, member.uid) for member in archive}
     owner = os.stat(site.base / "tmp").st_uid
-    assert entries == {"tmp": (0o1777, owner), "tmp/new": (0o755, 7), "tmp/new/f": (0o600, 7)}
+    assert entries == {"tmp": (0o1777, owner), "tmp/new": (0o600, 7), "tmp/new/f": (0o600, 7)}
 
 
 def test_add_unpacks_archives_with_their_links_and_nothing_else(site: Site) -> None:
@@ -246,10 +246,8 @@ def test_excluded_names_are_neither_hashed_nor_copied(tmp_path: Path) -> None:
         assert fingerprint(selected) == fingerprint(repeated)
         children = [child.path for child in selected[0].tree.children(selected[0].node)]
         assert children == ["d/a.txt", "d/e"]
-        assert (
-            apply_excludes(select_sources(tree, "f.md", word="COPY", where="context"), ("*.md",))
-            == []
-        )
+        named = select_sources(tree, "f.md", word="COPY", where="context")
+        assert apply_excludes(named, ("*.md",)) == named
         deep = apply_excludes(select_sources(tree, "d", word="COPY", where="context"), ("**/*.md",))
         inner = deep[0].tree.find("d/e")
         assert inner is not None
