@@ -3,7 +3,7 @@
 The same command lines go to both engines through the real client, the same requests to both APIs.
 Compared are exit codes, output without what differs between any two runs (ids, times, sizes),
 sentences on stderr, and of JSON answers the keys and the types. A difference is a failure unless
-reasons.json says why it is meant; the tally at the end counts both kinds.
+reasons.json explains it; a reason that begins with `open:` marks one that is still to be corrected.
 """
 
 from __future__ import annotations
@@ -137,7 +137,7 @@ def run(only: str, *, verbose: bool) -> int:
         unexplained += len(differences) - explained
         print(
             f"{name:24} {compared:5} compared  {compared - len(differences):5} the same  "
-            f"{explained:4} meant to differ  {len(differences) - explained:4} unexplained"
+            f"{explained:4} with a reason  {len(differences) - explained:4} unexplained"
         )
         for item in differences:
             reason = reasons.get(_entry(item.key, reasons), "")
@@ -153,7 +153,7 @@ def run(only: str, *, verbose: bool) -> int:
     differing = sum(len(differences) for _, _, differences in tally)
     print(
         f"{'all':24} {total:5} compared  {total - differing:5} the same  "
-        f"{differing - unexplained:4} meant to differ  {unexplained:4} unexplained"
+        f"{differing - unexplained:4} with a reason  {unexplained:4} unexplained"
     )
     return unexplained
 
