@@ -155,6 +155,9 @@ def test_docker_buildkit_0_keeps_the_classic_output(
     project.write("FROM busybox\nCOPY note /\n")
     assert "Step 2/2 : COPY note /" in project.ok("build", ".")
     assert "[2/2] COPY note /" in project.ok("buildx", "build", ".")
+    project.write("# check=error=true\nFROM busybox\nENV TOKEN=x\n")
+    status, output = project.docker("build", ".")
+    assert (status, "[Warning] SecretsUsedInArgOrEnv" in output) == (1, True), output
 
 
 def test_images_shows_content_size_and_use(project: Project) -> None:

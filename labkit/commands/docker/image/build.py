@@ -97,7 +97,9 @@ def _build(call: Call, stack: ExitStack) -> int:
             '"--squash" is only supported on a Docker daemon with experimental features enabled'
         )
     progress = _TransferProgress(call)
-    messages = _send(call, stack, progress, {}, None)
+    messages = _send(
+        call, stack, progress, {"labkit-warnings": "1"} if call.client.lab_node else {}, None
+    )
     sink = _QuietSink(call.surface) if flags["quiet"] else None
     try:
         aux = show_progress(messages, sink or call.surface)

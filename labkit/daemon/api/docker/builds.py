@@ -165,6 +165,7 @@ def _options(call: Call[Host]) -> BuildOptions:
         epoch_s=None if epoch is None else int(epoch),
         buildkit=call.flag("labkit-steps"),
         check_only=call.flag("labkit-steps") and call.flag("labkit-check"),
+        shows_checks=call.flag("labkit-warnings"),
         contexts=_string_map(call, "labkit-contexts"),
         no_cache_stages=call.request.query.getall("labkit-nocache", []),
     )

@@ -29,7 +29,7 @@ from labkit.host.image.builder.build_state import (
     in_thread,
     in_thread_if_large,
 )
-from labkit.host.image.builder.buildkit_build import build_events
+from labkit.host.image.builder.buildkit_build import build_events, raise_for_findings, run_checks
 from labkit.host.image.builder.cache import BuildCache
 from labkit.host.image.builder.dockerfile.expand import expand
 from labkit.host.image.builder.dockerfile.instructions import Dockerfile, Stage
@@ -272,6 +272,12 @@ async def _build_output(
         image = await work.results[plan.target.number]
         if image is None:
             raise InvalidParameter("No image was generated. Is your Dockerfile empty?")
+        defaults = _global_arguments(dockerfile, replace(work.options, arguments={}))
+        findings, is_error = run_checks(work, plan, dockerfile, defaults)
+        if work.options.shows_checks and not work.options.quiet:
+            for check in findings:
+                yield {"stream": f"[Warning] {check.rule}: {check.message} (line {check.line})\n"}
+        raise_for_findings(findings if is_error else [])
         for line in await in_thread(_finish, work, image, tags):
             yield line
     except StepFailed as error:

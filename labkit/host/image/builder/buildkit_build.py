@@ -34,7 +34,7 @@ from labkit.host.image.builder.dockerfile.instructions import Dockerfile, Stage,
 from labkit.host.image.builder.plan import BuildPlan, find_stage
 from labkit.host.image.model import Image
 
-__all__ = ["build_events"]
+__all__ = ["build_events", "raise_for_findings", "run_checks"]
 
 
 async def build_events(
@@ -50,8 +50,11 @@ async def build_events(
     async def run() -> None:
         try:
             await _load_images(work, plan, events.put)
-            await _check(work, plan, dockerfile, defaults, events.put)
+            findings, is_error = run_checks(work, plan, dockerfile, defaults)
+            for finding in findings:
+                await events.put({"check": asdict(finding)})
             if not work.options.check_only:
+                raise_for_findings(findings if is_error else [])
                 await _build(work, plan, tags, events.put)
         finally:
             events.put_nowait(None)
@@ -118,19 +121,19 @@ def _stage_findings(work: BuildState, plan: BuildPlan) -> Iterator[Finding]:
         yield from check_stage(stage, scope, work.escape)
 
 
-async def _check(
-    work: BuildState,
-    plan: BuildPlan,
-    dockerfile: Dockerfile,
-    defaults: Mapping[str, str],
-    emit: Emit,
-) -> None:
+def run_checks(
+    work: BuildState, plan: BuildPlan, dockerfile: Dockerfile, defaults: Mapping[str, str]
+) -> tuple[list[Finding], bool]:
+    """Return the warnings, and whether they are errors. The base images must be resolved."""
     override = work.options.arguments.get("BUILDKIT_DOCKERFILE_CHECK")
     options = CheckOptions.parse(dockerfile.check if override is None else override)
     findings = options.select([*check_text(dockerfile, defaults), *_stage_findings(work, plan)])
-    for finding in findings:
-        await emit({"check": asdict(finding)})
-    if findings and options.is_error and not work.options.check_only:
+    return findings, options.is_error
+
+
+def raise_for_findings(findings: list[Finding]) -> None:
+    """Fail the build if there is any finding, for `check=error=true`."""
+    if findings:
         rules = ", ".join(dict.fromkeys(finding.rule for finding in findings))
         raise InvalidParameter(
             f"lint violation found for rules: {rules}",

@@ -105,6 +105,8 @@ class BuildOptions:
     buildkit: bool = False
     """True for BuildKit's steps, checks, cache rules and history, instead of the classic ones."""
     check_only: bool = False
+    shows_checks: bool = False
+    """True if the classic stream includes the warnings of the build checks."""
     contexts: Mapping[str, str] = field(default_factory=dict)
     """The images that replace stages and images of these names (`--build-context`)."""
     no_cache_stages: Sequence[str] = ()
