@@ -106,7 +106,7 @@ test-all: packages-long packages-browser check ## every test, the slow ones and 
 	$(MAKE) --no-print-directory test-platforms
 
 test-rootless: packages-long ## chapters, solutions, rehearsals and drills as an ordinary user; ITEMS="chapter:03 rehearsal:07" selects
-	$(if $(filter 0,$(shell id -u)),$(PYTHON) tests/rootless/as_user.py python,$(MAKE) $(VENV)/.dev && $(BIN)/python) -m tests.rootless.course $(ITEMS)
+	$(if $(filter 0,$(shell id -u)),$(PYTHON) tests/rootless/as_user.py --downloads python,$(MAKE) $(VENV)/.dev && $(BIN)/python) -m tests.rootless.course $(ITEMS)
 	$(if $(filter 0,$(shell id -u)),$(PYTHON) tests/rootless/as_user.py --mock-network python -m tests.rootless.outbound)
 
 test-unit: $(VENV)/.dev ## the tests that need no privilege and no daemon

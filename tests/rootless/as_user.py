@@ -1,9 +1,11 @@
 """Run a command in a copy of this tree, as an ordinary user with subordinate IDs.
 
-    as_user.py [--one-id] [--mock-network] [--directory DIR] COMMAND...
+    as_user.py [--one-id] [--downloads | --mock-network] [--directory DIR] COMMAND...
 
 Root starts it. The machine's accounts do not change: the user is `nobody`, and /etc/subuid and
 /etc/subgid are replaced in a private mount namespace. The network namespace has only loopback.
+With --downloads it is the machine's, because the daemon builds some stand-in images from Debian's
+packages; pasta and slirp4netns are then left off PATH, so that containers stay without a way out.
 That user may be unable to read this clone or root's Python, so the copy is installed with the
 system's Python in DIR, where it is kept for the next run.
 """
@@ -19,12 +21,12 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 USER = 65534
+SYSTEM_PATH = "/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin"
 PASSED_ON = ("LABKIT_OFFLINE", "LABKIT_KUBE_BINARIES")
 MOCK_ADDRESS, MOCK_RESOLVER = "192.0.2.1", "127.0.0.53"
 ENTER = """
 mount --bind "$0/ranges" /etc/subuid
 mount --bind "$0/ranges" /etc/subgid
-ip link set lo up
 """
 # A default route that leads nowhere, and a tap device that everybody may open, as on a laptop.
 MOCK_NETWORK = f"""
@@ -71,10 +73,23 @@ def install(tree):
         stamp.write_text(digest.hexdigest())
 
 
+def link_programs(directory):
+    """Link the system's programs into `directory`, except those that connect containers."""
+    directory.mkdir()
+    for source in SYSTEM_PATH.split(":"):
+        for program in Path(source).glob("*"):
+            link = directory / program.name
+            if program.name not in ("pasta", "slirp4netns") and not link.is_symlink():
+                link.symlink_to(program)
+    return directory
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--one-id", action="store_true", help="grant no subordinate IDs")
-    parser.add_argument("--mock-network", action="store_true", help="for outbound.py")
+    network = parser.add_mutually_exclusive_group()
+    network.add_argument("--downloads", action="store_true", help="let the daemon fetch packages")
+    network.add_argument("--mock-network", action="store_true", help="for outbound.py")
     parser.add_argument("--directory", type=Path, default=Path("/var/cache/labkit-rootless"))
     parser.add_argument("command", nargs=argparse.REMAINDER)
     args = parser.parse_args()
@@ -93,15 +108,20 @@ def main():
         home.mkdir()
         os.chown(home, USER, USER)
         ranges.write_text("" if args.one_id else f"{USER}:500000:65536\n")
+        path = link_programs(Path(directory, "bin")) if args.downloads else SYSTEM_PATH
         environment = {name: os.environ[name] for name in PASSED_ON if name in os.environ} | {
             "HOME": str(home),
+            "HYPOTHESIS_STORAGE_DIRECTORY": str(home / "hypothesis"),
             "LABKIT_RUN": str(home / "run"),
             "LANG": "C.UTF-8",
-            "PATH": f"{tree}/.venv/bin:/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin",
+            "PATH": f"{tree}/.venv/bin:{path}",
             "PYTHONPYCACHEPREFIX": str(bytecode),
         }
-        script = ENTER + (MOCK_NETWORK if args.mock_network else "") + 'exec "$@"'
-        unshare = ["unshare", "--mount", "--net", "sh", "-ec", script, directory]
+        script, namespaces = ENTER, ["--mount"]
+        if not args.downloads:
+            script += "ip link set lo up\n" + (MOCK_NETWORK if args.mock_network else "")
+            namespaces.append("--net")
+        unshare = ["unshare", *namespaces, "sh", "-ec", script + 'exec "$@"', directory]
         setpriv = ["setpriv", f"--reuid={USER}", f"--regid={USER}", "--clear-groups"]
         argv = [*unshare, *setpriv, *args.command]
         return subprocess.run(argv, cwd=tree, env=environment, check=False).returncode

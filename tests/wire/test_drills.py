@@ -15,6 +15,7 @@ from pathlib import Path
 import pytest
 
 from labkit.base.polling import wait_until
+from labkit.host.isolation.idmap import has_subordinate_ids
 from labkit.notebook.course.progress import TOPICS
 from labkit.notebook.drills.catalog import FAULTS, SCENARIOS
 from labkit.notebook.drills.catalog.kube_requirements import ROLLED_OUT
@@ -237,8 +238,8 @@ def test_an_exam_counts_what_was_recorded_in_time(lab: Lab, tmp_path: Path) -> N
 def test_an_assignment_validates(lab: Lab, topic: str, tmp_path: Path) -> None:
     """In the grader, the solution gets all points with two seeds, and the blank notebook none."""
     pytest.importorskip("papermill")
-    if os.geteuid():
-        pytest.skip("only root's sandbox has a range of user IDs")
+    if os.geteuid() and not has_subordinate_ids():
+        pytest.skip("this user has no range of user IDs")
     assert labkit(lab, tmp_path, f"drill assign {topic} week").returncode == 0
     validated = labkit(lab, tmp_path, "exercise validate week")
     assert validated.returncode == 0, validated.stdout + validated.stderr
