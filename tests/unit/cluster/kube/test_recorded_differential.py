@@ -2,6 +2,7 @@
 
 tests/differential/kubernetes shows what differs, and records the answers again. A row that begins
 with `=` was equal when it was recorded, and must stay so; of the others only the verdict counts.
+Among those are the errors that list output formats: kubectl 1.34 hides `kyaml` (KEP-5295).
 """
 
 from pathlib import Path

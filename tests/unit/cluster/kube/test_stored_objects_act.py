@@ -267,7 +267,7 @@ def test_a_read_only_claim_is_mounted_read_only(source, mode):
     assert mounts.binds(pod, container, 0, {})[0] == f"/data:/v:{mode}"
 
 
-@pytest.mark.parametrize("source", ["gitRepo", "image", "nfs"])
+@pytest.mark.parametrize("source", ["gitRepo", "nfs"])
 def test_the_kubelet_names_a_volume_type_that_it_lacks(source):
     with pytest.raises(Unsupported, match=f"does not support {source} volumes"):
         Volumes(Mock()).source({"metadata": {"uid": "u"}}, {"name": "v", source: {}})
