@@ -147,7 +147,12 @@ _POD_SECURITY_AUDIT = "pod-security.kubernetes.io/audit"
 
 def unimplemented_warnings(resource: Resource, obj: Json) -> Iterator[str]:
     """Yield a warning for each part of an object that has no effect in the lab."""
-    for subject in _unimplemented_parts(resource, obj):
+    subjects = list(_unimplemented_parts(resource, obj))
+    rules = [subject for subject in subjects if subject.endswith(_CEL)]
+    if len(rules) > 1:  # a real definition has dozens
+        subjects = [subject for subject in subjects if not subject.endswith(_CEL)]
+        subjects.append(f"x-kubernetes-validations in {len(rules)} places{_CEL}")
+    for subject in subjects:
         is_upstream = subject.endswith(_UPSTREAM_SUBJECTS)
         advice = "to try it, use `labkit kube start --upstream`" if is_upstream else ""
         yield (

@@ -150,6 +150,12 @@ async def test_a_stored_version_cannot_be_removed(api):
             ],
         ),
         (
+            "crd",
+            "spec.versions.0.schema.openAPIV3Schema.properties",
+            {name: {"type": "string", "x-kubernetes-validations": [{}]} for name in "ab"},
+            ["x-kubernetes-validations in 2 places (CEL)"],
+        ),
+        (
             "pod",
             "spec.containers.0.resources.limits",
             {"ephemeral-storage": "1Gi"},
