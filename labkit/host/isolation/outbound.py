@@ -143,7 +143,8 @@ def _start_tool(
     process.kill()
     process.wait()
     log_lines = log.read_text(errors="replace").splitlines()
-    error_lines = [line for line in log_lines if "denied" in line or "ailed" in line]
+    # pasta and slirp4netns log their settings too, and mark an error only by its wording.
+    error_lines = [line for line in log_lines if "denied" in line or "failed" in line.lower()]
     return (error_lines or log_lines or ["no default route was configured"])[-1].strip()
 
 
