@@ -45,7 +45,7 @@ def test_missing_programs_are_named_with_the_command_that_installs_them(tmp_path
     (tmp_path / "bin/etcdctl").unlink()
     with pytest.raises(NotFound, match="plane: etcdctl not found on PATH") as raised:
         select_binaries(BinariesRequest(search_path=f"/nowhere:{tmp_path}/bin"), None)
-    assert "conda-forge kubernetes-server etcd" in raised.value.hint
+    assert "labkit tools install" in raised.value.hint
 
 
 @pytest.mark.parametrize("has_etcdutl", [False, True])
