@@ -10,6 +10,7 @@ SEEDS ?= 1000
 INSTALLED := $(shell find native labkit/notebook/jupyter/labextension -type f 2>/dev/null)
 # Many images set this variable. With it, every process that a test starts compiles labkit again.
 unexport PYTHONDONTWRITEBYTECODE
+BIOME := npm exec --yes --prefer-offline -- @biomejs/biome@2.6.11
 PYTEST := $(BIN)/python -m pytest
 PARALLEL := $(PYTEST) -n $(WORKERS) --dist loadfile -q -rfE --durations=25
 # Only the long tier retries: some of its tests run five nodes on cores that other tests use too.
@@ -146,19 +147,21 @@ sim: $(VENV)/.dev ## live through SEEDS simulated clusters (default 1000) on eve
 diff-docker: $(VENV)/.dev ## the same commands against Docker Engine (as root); prints what differs and why
 	$(BIN)/python -m tests.differential --verbose
 
-check: $(VENV)/.dev ## ruff, mypy strict, the layout of the C code (where clang-format is installed)
+check: $(VENV)/.dev ## ruff, mypy strict; Biome and clang-format where npm and clang-format are installed
 	$(BIN)/ruff format --check labkit tests exercises docs/site
 	$(BIN)/ruff check labkit tests exercises docs/site
 	$(BIN)/mypy
+	@if command -v npm >/dev/null; then $(BIOME) ci --error-on-warnings; else echo "npm is not installed: the JavaScript is not checked"; fi
 	@export PATH="$(abspath $(BIN)):$$PATH"; \
 	cmake -S native -B build/werror --log-level=WARNING -DLABKIT_WERROR=ON -DCMAKE_C_FLAGS="-U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=3" \
 		-DPython_EXECUTABLE="$(abspath $(BIN))/python" >/dev/null && cmake --build build/werror --parallel $(WORKERS) >/dev/null
 	@command -v clang-format >/dev/null || { echo "clang-format is not installed: the C code is not looked at"; exit 0; }; \
 	clang-format --dry-run -Werror native/*.[ch]
 
-format: $(VENV)/.dev ## let ruff and clang-format lay out the code
+format: $(VENV)/.dev ## let ruff, Biome and clang-format lay out the code
 	$(BIN)/ruff format labkit tests exercises docs/site
 	$(BIN)/ruff check --fix labkit tests exercises docs/site
+	if command -v npm >/dev/null; then $(BIOME) format --write; fi
 	if command -v clang-format >/dev/null; then clang-format -i native/*.[ch]; fi
 
 bench: $(VENV)/.dev ## ratios against the peers that are installed; asserts nothing

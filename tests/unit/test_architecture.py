@@ -304,6 +304,7 @@ def test_the_top_level_has_only_the_documented_entries() -> None:
     documented = {
         "pyproject.toml",
         "constraints.txt",
+        "biome.jsonc",
         "README.md",
         "labkit",
         "native",

@@ -11,7 +11,8 @@ const THEME = `--fg:var(--jp-ui-font-color1,var(--vscode-foreground,#1f2328));--
 --mono:var(--jp-code-font-family,ui-monospace,Menlo,monospace);color:var(--fg);font:13px/1.45 var(--jp-ui-font-family,system-ui,sans-serif)`;
 const STRONG_LINE = "--line:var(--jp-border-color1,var(--vscode-panel-border,#c4cad1))"; // after THEME
 const WARNING = "border:1px solid #D55E00;border-radius:7px;padding:5px 10px;margin-bottom:8px";
-const UNSEEN = "position:absolute;margin-top:-1px;width:1px;height:1px;overflow:hidden;clip-path:inset(50%);white-space:nowrap"; // hidden, but read by screen readers
+const UNSEEN =
+  "position:absolute;margin-top:-1px;width:1px;height:1px;overflow:hidden;clip-path:inset(50%);white-space:nowrap"; // hidden, but read by screen readers
 const DRAWN_WITH = ["fg", "soft", "line", "back", "panel"];
 
 function populateElement(node, attributes, children) {
@@ -19,7 +20,8 @@ function populateElement(node, attributes, children) {
   for (const [key, value] of Object.entries(attributes)) {
     if (!isGiven(value)) continue;
     if (key.startsWith("on")) node.addEventListener(key.slice(2), value);
-    else if (key === "style" && typeof value === "object") for (const [name, text] of Object.entries(value)) node.style.setProperty(name, text);
+    else if (key === "style" && typeof value === "object")
+      for (const [name, text] of Object.entries(value)) node.style.setProperty(name, text);
     else node.setAttribute(key, value === true ? "" : value);
   }
   node.append(...children.flat(Infinity).filter(isGiven));
@@ -29,15 +31,18 @@ function populateElement(node, attributes, children) {
 // These functions create an HTML or SVG element. `on…` is a listener and `style` a string or an object; null and false
 // values are skipped.
 const h = (tag, attributes = {}, ...children) => populateElement(document.createElement(tag), attributes, children);
-const s = (tag, attributes = {}, ...children) => populateElement(document.createElementNS(SVG, tag), attributes, children);
+const s = (tag, attributes = {}, ...children) =>
+  populateElement(document.createElementNS(SVG, tag), attributes, children);
 
 // Parses a drawing made in Python and applies the colours of `root`. Returns null if it is not a drawing.
 function themed(text, root) {
   const drawn = new DOMParser().parseFromString(text, "image/svg+xml").documentElement;
   if (drawn.nodeName !== "svg") return null;
   // Use the page's theme, not the system preference that the static fallback follows.
-  for (const name of DRAWN_WITH) drawn.style.setProperty(`--${name}`, getComputedStyle(root).getPropertyValue(`--${name}`));
-  for (const sheet of drawn.querySelectorAll("style")) sheet.textContent = sheet.textContent.replace(/svg\{[^}]*\}|@media[^{]*\{(?:[^{}]|\{[^}]*\})*\}/g, "");
+  for (const name of DRAWN_WITH)
+    drawn.style.setProperty(`--${name}`, getComputedStyle(root).getPropertyValue(`--${name}`));
+  for (const sheet of drawn.querySelectorAll("style"))
+    sheet.textContent = sheet.textContent.replace(/svg\{[^}]*\}|@media[^{]*\{(?:[^{}]|\{[^}]*\})*\}/g, "");
   return document.importNode(drawn, true);
 }
 
@@ -52,14 +57,22 @@ function placeParts(svg, parts, placements) {
     if (group.shown !== parts[part]) group.innerHTML = group.shown = parts[part]; // escaped by Python
     if (svg.children[index] !== group) svg.insertBefore(group, svg.children[index] ?? null); // reinserting cancels a transition
     group.style.transform = `translate(${x}px,${y}px)`;
-    if (!groups.has(key)) requestAnimationFrame(() => requestAnimationFrame(() => { group.style.opacity = 1; }));
+    if (!groups.has(key))
+      requestAnimationFrame(() =>
+        requestAnimationFrame(() => {
+          group.style.opacity = 1;
+        }),
+      );
   });
 }
 
 // Calls `act` after each change of the page's theme. Returns a function that unsubscribes.
 function onTheme(act) {
   const themes = new MutationObserver(() => setTimeout(act, 60));
-  themes.observe(document.body, { attributes: true, attributeFilter: ["data-jp-theme-light", "data-jp-theme-name", "class"] });
+  themes.observe(document.body, {
+    attributes: true,
+    attributeFilter: ["data-jp-theme-light", "data-jp-theme-name", "class"],
+  });
   return () => themes.disconnect();
 }
 
@@ -72,7 +85,13 @@ function restoreMessageHandler(model) {
   const repair = async (real) => {
     if (!real?.comm) return;
     const nothing = { content: { data: { method: "nothing" } } };
-    if (await real._handle_comm_msg(nothing).then(() => true, () => false)) return;
+    if (
+      await real._handle_comm_msg(nothing).then(
+        () => true,
+        () => false,
+      )
+    )
+      return;
     const handleMessage = Object.getPrototypeOf(Object.getPrototypeOf(real))._handle_comm_msg;
     real.comm.on_msg((message) => handleMessage.call(real, message));
     real.comm.send({ method: "request_state" }, {}, {}, []);
@@ -88,12 +107,18 @@ function heartbeat(model, view = newId()) {
   const sendPresence = (type) => {
     try {
       model.send({ type, view });
-    } catch { // the kernel that drew this view has exited, and the new one does not know it
+    } catch {
+      // the kernel that drew this view has exited, and the new one does not know it
       clearInterval(timer);
-      model.set("state", { ...model.get("state"), error: "the notebook's kernel has ended since. Run this cell again" });
+      model.set("state", {
+        ...model.get("state"),
+        error: "the notebook's kernel has ended since. Run this cell again",
+      });
     }
   };
-  const beat = () => { if (!document.hidden) sendPresence("beat"); };
+  const beat = () => {
+    if (!document.hidden) sendPresence("beat");
+  };
   const timer = setInterval(beat, BEAT_MS);
   document.addEventListener("visibilitychange", beat);
   beat();

@@ -57,7 +57,8 @@ function render({ model, el }) {
 
   function choose(id) {
     selected = id;
-    for (const group of root.querySelectorAll("[data-id][role=button]")) group.setAttribute("aria-expanded", String(group.dataset.id === id));
+    for (const group of root.querySelectorAll("[data-id][role=button]"))
+      group.setAttribute("aria-expanded", String(group.dataset.id === id));
     unfold();
   }
 
@@ -70,8 +71,18 @@ function render({ model, el }) {
     const close = h("button", { type: "button", "aria-label": "close", onclick: () => leave() }, "×");
     const panel = h("div", { class: "lkd-more" }, h("h2", {}, h("span", {}, detail.title), close));
     for (const part of detail.parts) {
-      const row = (cells, tag) => h("tr", {}, cells.map((cell) => h(tag, {}, cell)));
-      const table = h("table", {}, part.head ? row(part.head, "th") : null, part.rows.map((cells) => row(cells, "td")));
+      const row = (cells, tag) =>
+        h(
+          "tr",
+          {},
+          cells.map((cell) => h(tag, {}, cell)),
+        );
+      const table = h(
+        "table",
+        {},
+        part.head ? row(part.head, "th") : null,
+        part.rows.map((cells) => row(cells, "td")),
+      );
       panel.append(...(part.name ? [h("h5", {}, part.name)] : []), h("div", {}, table));
     }
     more.replaceChildren(panel);
@@ -86,7 +97,8 @@ function render({ model, el }) {
   function flow() {
     const live = model.get("live") || {};
     for (const place of root.querySelectorAll("[data-live]")) place.textContent = live[place.dataset.live] || "";
-    for (const line of root.querySelectorAll("[data-flow]")) line.classList.toggle("flows", Boolean(live[line.dataset.flow]));
+    for (const line of root.querySelectorAll("[data-flow]"))
+      line.classList.toggle("flows", Boolean(live[line.dataset.flow]));
   }
 
   function draw() {
@@ -126,8 +138,13 @@ function render({ model, el }) {
     if (focused) [...root.querySelectorAll("[data-id]")].find((group) => group.dataset.id === focused)?.focus();
   }
 
-  const unthemed = onTheme(() => { last = ""; draw(); });
-  const leaveOnEscape = (event) => { if (event.key === "Escape" && selected) leave(); };
+  const unthemed = onTheme(() => {
+    last = "";
+    draw();
+  });
+  const leaveOnEscape = (event) => {
+    if (event.key === "Escape" && selected) leave();
+  };
   root.addEventListener("keydown", leaveOnEscape);
   const sizes = new ResizeObserver(() => draw());
   sizes.observe(el);

@@ -34,8 +34,12 @@ function render({ model, el }) {
   const warning = h("div", { class: "lkfr-warn", role: "status" });
   const full = h("button", { class: "lkfr-full", type: "button" }); // for a projector
   full.hidden = !document.fullscreenEnabled;
-  full.addEventListener("click", () => (document.fullscreenElement ? document.exitFullscreen() : root.requestFullscreen()));
-  const rename = () => { full.textContent = document.fullscreenElement ? "Leave full screen" : "Full screen"; };
+  full.addEventListener("click", () =>
+    document.fullscreenElement ? document.exitFullscreen() : root.requestFullscreen(),
+  );
+  const rename = () => {
+    full.textContent = document.fullscreenElement ? "Leave full screen" : "Full screen";
+  };
   document.addEventListener("fullscreenchange", rename);
   rename();
   head.append(title, facts, full);
@@ -62,22 +66,34 @@ function render({ model, el }) {
 
   function run(on) {
     clearInterval(clock);
-    if (on) clock = setInterval(() => { go(at + 1); if (at >= frames().length - 1) frame.play(false); }, model.get("state").step_ms);
+    if (on)
+      clock = setInterval(() => {
+        go(at + 1);
+        if (at >= frames().length - 1) frame.play(false);
+      }, model.get("state").step_ms);
   }
 
   const frame = stepFrame({
-    label: "moments", at: () => at, last: () => frames().length - 1, go, run,
+    label: "moments",
+    at: () => at,
+    last: () => frames().length - 1,
+    go,
+    run,
     place: () => frames()[at][1] && `${frames()[at][1]} · `,
     arrange: ({ back, play, next }, say) => [back, play, next, slider, say],
   });
-  slider.addEventListener("input", () => { frame.play(false); go(Number(slider.value)); });
+  slider.addEventListener("input", () => {
+    frame.play(false);
+    go(Number(slider.value));
+  });
   svg.addEventListener("keydown", frame.keys);
 
   let previousNames = null;
   function draw() {
     const state = model.get("state");
     const isStory = state.frames.length > 1; // a single frame needs no controls
-    for (const control of [...frame.bar.querySelectorAll("button"), slider]) control.style.display = isStory ? "" : "none";
+    for (const control of [...frame.bar.querySelectorAll("button"), slider])
+      control.style.display = isStory ? "" : "none";
     title.textContent = state.title;
     facts.textContent = state.facts.join(" · ");
     warning.textContent = state.error ? `Not live: ${state.error}` : "";
@@ -86,7 +102,7 @@ function render({ model, el }) {
     const names = state.frames.map((entry) => entry[0]);
     const follows = previousNames && at === previousNames.length - 1; // a view on the last frame follows new frames
     const same = previousNames ? names.indexOf(previousNames[at]) : -1;
-    const first = !previousNames || previousNames[0] !== names[0] && same < 0;
+    const first = !previousNames || (previousNames[0] !== names[0] && same < 0);
     previousNames = names;
     go(first ? state.start : follows && state.follows ? names.length - 1 : Math.max(0, same));
   }

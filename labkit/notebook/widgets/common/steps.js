@@ -23,8 +23,19 @@ svg.lk-stage .m{font-family:var(--mono)}svg.lk-stage .s{fill:color-mix(in srgb,v
 //   looks           attributes of the buttons "back", "play" and "next", `text` among them
 //   arrange(buttons)  what the bar holds; say, the caption element; name, the bar's class
 export function stepFrame({
-  label, at, last, go, next = (from, by) => from + by, run = null, isOver = () => at() >= last(), end = null, stepMs = 900,
-  place = () => `${at() + 1} of ${last() + 1} · `, looks = {}, name = "lks-bar", say = Object.assign(document.createElement("div"), { className: "lks-say" }),
+  label,
+  at,
+  last,
+  go,
+  next = (from, by) => from + by,
+  run = null,
+  isOver = () => at() >= last(),
+  end = null,
+  stepMs = 900,
+  place = () => `${at() + 1} of ${last() + 1} · `,
+  looks = {},
+  name = "lks-bar",
+  say = Object.assign(document.createElement("div"), { className: "lks-say" }),
   arrange = ({ back, play, next: on }) => [back, play, on, say],
 }) {
   const calm = matchMedia("(prefers-reduced-motion: reduce)");
@@ -60,7 +71,13 @@ export function stepFrame({
   function keys(event) {
     if (event.altKey || event.ctrlKey || event.metaKey || event.target.matches("input,select,textarea")) return;
     if (event.target.matches("button") && [" ", "Enter"].includes(event.key)) return; // the key activates the button
-    const act = { " ": () => play(!playing), ArrowRight: () => step(1), ArrowLeft: () => step(-1), Home: () => jump(0), End: () => (end ? end() : jump(last())) }[event.key];
+    const act = {
+      " ": () => play(!playing),
+      ArrowRight: () => step(1),
+      ArrowLeft: () => step(-1),
+      Home: () => jump(0),
+      End: () => (end ? end() : jump(last())),
+    }[event.key];
     if (!act) return;
     act();
     event.preventDefault();
@@ -105,5 +122,16 @@ export function stepFrame({
     update();
   }
 
-  return { bar, keys, play, step, jump, tell, update, get isPlaying() { return playing; } };
+  return {
+    bar,
+    keys,
+    play,
+    step,
+    jump,
+    tell,
+    update,
+    get isPlaying() {
+      return playing;
+    },
+  };
 }

@@ -31,7 +31,8 @@ const [WIDTH, LEFT, RIGHT, LANE, TOP] = [960, 190, 30, 40, 22];
 const short = (text, room) => (text.length <= room ? text : `${text.slice(0, room - 1)}…`);
 const clock = (seconds) => new Date(seconds * 1000).toTimeString().slice(0, 8);
 const keyOf = (row) => `${row.at} ${row.lane} ${row.action}`;
-const describeEvent = (row) => `${row.time}  ${row.kind} ${row.name}: ${row.action}${row.details ? ` (${row.details})` : ""}`;
+const describeEvent = (row) =>
+  `${row.time}  ${row.kind} ${row.name}: ${row.action}${row.details ? ` (${row.details})` : ""}`;
 
 function render({ model, el }) {
   const root = h("section", { class: "lke", "aria-label": "Events view" });
@@ -63,7 +64,11 @@ function render({ model, el }) {
       },
       s("title", {}, describeEvent(row)),
       s("circle", { cx: x, cy: y, r: 8, fill: row.colour }),
-      s("text", { x, y: y + 3.5, "text-anchor": "middle", "font-size": 10.5, "font-weight": 650, style: `fill:${ink}` }, row.action.slice(0, 1)),
+      s(
+        "text",
+        { x, y: y + 3.5, "text-anchor": "middle", "font-size": 10.5, "font-weight": 650, style: `fill:${ink}` },
+        row.action.slice(0, 1),
+      ),
     );
   }
 
@@ -89,15 +94,43 @@ function render({ model, el }) {
       ];
     });
     const marks = [0, 0.5, 1].map((share) =>
-      s("text", { x: LEFT + share * width, y: height - 2, "font-size": 11, class: "soft", "text-anchor": ["start", "middle", "end"][share * 2] }, clock(state.since + share * span)),
+      s(
+        "text",
+        {
+          x: LEFT + share * width,
+          y: height - 2,
+          "font-size": 11,
+          class: "soft",
+          "text-anchor": ["start", "middle", "end"][share * 2],
+        },
+        clock(state.since + share * span),
+      ),
     );
-    return s("svg", { viewBox: `0 0 ${WIDTH} ${height}`, role: "group", "aria-label": "Events by object and time" }, ...parts, ...marks);
+    return s(
+      "svg",
+      { viewBox: `0 0 ${WIDTH} ${height}`, role: "group", "aria-label": "Events by object and time" },
+      ...parts,
+      ...marks,
+    );
   }
 
   function list(state) {
-    const rows = [...state.rows].reverse().map((row) => h("tr", {}, ...[row.time, row.kind, row.name, row.action, row.details].map((cell) => h("td", {}, cell))));
-    const head = h("tr", {}, ...["TIME", "TYPE", "OBJECT", "ACTION", "DETAILS"].map((title) => h("th", { scope: "col" }, title)));
-    const details = h("details", { open: isOpen ? "" : null }, h("summary", {}, `All ${state.rows.length} events as a list`), h("div", { class: "lke-rows" }, h("table", {}, h("thead", {}, head), h("tbody", {}, ...rows))));
+    const rows = [...state.rows]
+      .reverse()
+      .map((row) =>
+        h("tr", {}, ...[row.time, row.kind, row.name, row.action, row.details].map((cell) => h("td", {}, cell))),
+      );
+    const head = h(
+      "tr",
+      {},
+      ...["TIME", "TYPE", "OBJECT", "ACTION", "DETAILS"].map((title) => h("th", { scope: "col" }, title)),
+    );
+    const details = h(
+      "details",
+      { open: isOpen ? "" : null },
+      h("summary", {}, `All ${state.rows.length} events as a list`),
+      h("div", { class: "lke-rows" }, h("table", {}, h("thead", {}, head), h("tbody", {}, ...rows))),
+    );
     details.addEventListener("toggle", () => (isOpen = details.open));
     return details;
   }
@@ -111,7 +144,9 @@ function render({ model, el }) {
         { class: "lke-head" },
         h("span", { class: `lke-live ${state.error ? "off" : ""}`, "aria-hidden": "true" }),
         h("b", {}, "Events"),
-        ...state.legend.map((entry) => h("span", { class: "lke-key" }, h("i", { style: `background:${entry.colour}` }), entry.name)),
+        ...state.legend.map((entry) =>
+          h("span", { class: "lke-key" }, h("i", { style: `background:${entry.colour}` }), entry.name),
+        ),
       ),
       state.error ? h("div", { class: "lke-warn", role: "alert" }, `Not live: ${state.error}`) : "",
       state.rows.length ? lanes(state) : h("p", {}, "Nothing has happened yet: run a container and watch."),

@@ -78,11 +78,22 @@ function render({ model, el }) {
   let current = ""; // the name of the frame that is shown
   const litUntil = new Map(); // path → when its highlight expires
   const frames = () => model.get("state").frames; // each [name, topic, caption, height, placements]
-  const position = () => Math.max(0, frames().findIndex(([name]) => name === current));
+  const position = () =>
+    Math.max(
+      0,
+      frames().findIndex(([name]) => name === current),
+    );
   const topics = h("div", { class: "lky-topics", role: "group", "aria-label": "topics" });
   const steps = stepFrame({
-    label: "steps", at: position, last: () => frames().length - 1, place: () => "", stepMs: 2600,
-    go: (to) => { current = frames()[to][0]; drawScene(); },
+    label: "steps",
+    at: position,
+    last: () => frames().length - 1,
+    place: () => "",
+    stepMs: 2600,
+    go: (to) => {
+      current = frames()[to][0];
+      drawScene();
+    },
     arrange: ({ back, play, next }, say) => [back, play, next, topics, say],
   });
   const head = h("div", { class: "lky-head" });
@@ -90,8 +101,18 @@ function render({ model, el }) {
   const svg = s("svg", { "aria-hidden": "true" });
   const scene = h("div", { class: "lky-scene", role: "img", tabindex: "0", onkeydown: steps.keys }, svg);
   const more = h("div");
-  const details = h("details", { ontoggle: () => draw() }, h("summary", {}, "Details: all files, digests and changes"), more);
-  const root = h("section", { class: "lky", "aria-label": "Layers view" }, h("div", { class: "lky-main" }, head, warning, scene, steps.bar), details);
+  const details = h(
+    "details",
+    { ontoggle: () => draw() },
+    h("summary", {}, "Details: all files, digests and changes"),
+    more,
+  );
+  const root = h(
+    "section",
+    { class: "lky", "aria-label": "Layers view" },
+    h("div", { class: "lky-main" }, head, warning, scene, steps.bar),
+    details,
+  );
   const spoken = h("div", { class: "lky-sr", "aria-live": "polite" });
   el.replaceChildren(h("style", {}, CSS + STEPS_CSS), root, spoken);
 
@@ -102,45 +123,133 @@ function render({ model, el }) {
     placeParts(svg, model.get("state").parts, placements);
     const names = [...new Set(frames().map((frame) => frame[1]))];
     if (topics.textContent !== names.join("")) {
-      topics.replaceChildren(...names.map((name) => h("button", { type: "button", onclick: () => steps.jump(frames().findIndex((frame) => frame[1] === name)) }, name)));
+      topics.replaceChildren(
+        ...names.map((name) =>
+          h(
+            "button",
+            { type: "button", onclick: () => steps.jump(frames().findIndex((frame) => frame[1] === name)) },
+            name,
+          ),
+        ),
+      );
     }
     for (const button of topics.children) button.setAttribute("aria-pressed", String(button.textContent === topic));
     steps.tell(caption);
   }
 
-  const badge = (item) => h("span", { class: `lky-no${item.colour ? "" : " none"}`, style: colourStyle(item), "aria-hidden": "true" }, String(item.number ?? item.layer));
+  const badge = (item) =>
+    h(
+      "span",
+      { class: `lky-no${item.colour ? "" : " none"}`, style: colourStyle(item), "aria-hidden": "true" },
+      String(item.number ?? item.layer),
+    );
 
   function unfolded(layer) {
-    return h("div", { class: "lky-more", id: `${id}-${layer.number}` },
-      layer.hashes.length ? h("dl", { class: "lky-hash" }, layer.hashes.flatMap((hash) => [
-        h("dt", {}, hash.name), h("dd", {}, hash.value || "none until the image is pushed or saved", hash.note ? ` · ${hash.note}` : "")])) : null,
-      h("ul", { class: "lky-deeds" }, layer.deeds.map((change) => h("li", {}, h("b", { "aria-label": change.how }, change.mark), h("code", {}, change.path), h("span", {}, change.words))),
-        layer.more ? h("li", {}, h("span"), h("span", { style: { "text-align": "left" } }, `and ${layer.more} more`)) : null));
+    return h(
+      "div",
+      { class: "lky-more", id: `${id}-${layer.number}` },
+      layer.hashes.length
+        ? h(
+            "dl",
+            { class: "lky-hash" },
+            layer.hashes.flatMap((hash) => [
+              h("dt", {}, hash.name),
+              h("dd", {}, hash.value || "none until the image is pushed or saved", hash.note ? ` · ${hash.note}` : ""),
+            ]),
+          )
+        : null,
+      h(
+        "ul",
+        { class: "lky-deeds" },
+        layer.deeds.map((change) =>
+          h(
+            "li",
+            {},
+            h("b", { "aria-label": change.how }, change.mark),
+            h("code", {}, change.path),
+            h("span", {}, change.words),
+          ),
+        ),
+        layer.more
+          ? h("li", {}, h("span"), h("span", { style: { "text-align": "left" } }, `and ${layer.more} more`))
+          : null,
+      ),
+    );
   }
 
   function layerOf(layer, lit) {
     const open = selected === layer.number;
-    return [h("button", {
-      class: `lky-layer${layer.kind === "writable" ? " own" : layer.kind === "init" ? " init" : ""}${lit && layer.kind === "writable" ? " lit" : ""}`, type: "button", style: colourStyle(layer), "data-key": `layer${layer.number}`,
-      "aria-expanded": String(open), "aria-controls": `${id}-${layer.number}`,
-      "aria-label": `layer ${layer.number}, ${layer.size}: ${layer.instruction}. ${layer.summary}`,
-      onclick: () => { selected = open ? 0 : layer.number; draw(); },
-    }, badge(layer), h("span", { class: `lky-code${layer.kind === "image" ? "" : " say"}`, title: layer.instruction }, layer.instruction), h("span", { class: "lky-size" }, layer.size),
-    h("span", { class: "lky-sum" }, h("span", { class: "lky-bar" }, h("i", { style: { width: `${layer.share ? Math.max(2, layer.share * 100) : 0}%` } })), h("span", {}, layer.summary))),
-    open ? unfolded(layer) : null];
+    return [
+      h(
+        "button",
+        {
+          class: `lky-layer${layer.kind === "writable" ? " own" : layer.kind === "init" ? " init" : ""}${lit && layer.kind === "writable" ? " lit" : ""}`,
+          type: "button",
+          style: colourStyle(layer),
+          "data-key": `layer${layer.number}`,
+          "aria-expanded": String(open),
+          "aria-controls": `${id}-${layer.number}`,
+          "aria-label": `layer ${layer.number}, ${layer.size}: ${layer.instruction}. ${layer.summary}`,
+          onclick: () => {
+            selected = open ? 0 : layer.number;
+            draw();
+          },
+        },
+        badge(layer),
+        h(
+          "span",
+          { class: `lky-code${layer.kind === "image" ? "" : " say"}`, title: layer.instruction },
+          layer.instruction,
+        ),
+        h("span", { class: "lky-size" }, layer.size),
+        h(
+          "span",
+          { class: "lky-sum" },
+          h(
+            "span",
+            { class: "lky-bar" },
+            h("i", { style: { width: `${layer.share ? Math.max(2, layer.share * 100) : 0}%` } }),
+          ),
+          h("span", {}, layer.summary),
+        ),
+      ),
+      open ? unfolded(layer) : null,
+    ];
   }
 
   function rowOf(row) {
     const folder = row.kind === "folder";
     const name = row.gone ? h("s", {}, row.name) : row.name;
-    return h("div", {
-      class: `lky-row${folder ? " folder" : ""}${row.gone ? " gone" : ""}${at === row.path ? " at" : ""}${selected && (row.layer === selected || row.layers.includes(selected)) ? " same" : ""}${litUntil.has(row.path) ? " lit" : ""}`,
-      role: "treeitem", id: `${id}${row.path}`, "aria-level": String(row.depth + 1), "aria-expanded": folder ? String(row.open) : null, "aria-selected": String(at === row.path), "data-path": row.path, style: colourStyle(row),
-      "aria-label": `${row.name}, ${row.gone ? "deleted, " : ""}layer ${row.layer}${row.size ? `, ${row.size}` : ""}${row.words ? `, ${row.words}` : ""}`,
-      onclick: () => { at = row.path; root.querySelector(".lky-tree").focus({ preventScroll: true }); if (folder) toggle(row); else follow(row); draw(); },
-    }, row.kind === "note" ? h("span") : badge(row),
-    h("span", { class: "n", style: { "padding-left": `${row.depth * 15}px` }, title: row.path }, h("span", { class: "t" }, folder ? (row.open ? "▾" : "▸") : ""), name),
-    h("span", { class: "z" }, row.size), h("span", { class: "w", title: row.words }, row.words));
+    return h(
+      "div",
+      {
+        class: `lky-row${folder ? " folder" : ""}${row.gone ? " gone" : ""}${at === row.path ? " at" : ""}${selected && (row.layer === selected || row.layers.includes(selected)) ? " same" : ""}${litUntil.has(row.path) ? " lit" : ""}`,
+        role: "treeitem",
+        id: `${id}${row.path}`,
+        "aria-level": String(row.depth + 1),
+        "aria-expanded": folder ? String(row.open) : null,
+        "aria-selected": String(at === row.path),
+        "data-path": row.path,
+        style: colourStyle(row),
+        "aria-label": `${row.name}, ${row.gone ? "deleted, " : ""}layer ${row.layer}${row.size ? `, ${row.size}` : ""}${row.words ? `, ${row.words}` : ""}`,
+        onclick: () => {
+          at = row.path;
+          root.querySelector(".lky-tree").focus({ preventScroll: true });
+          if (folder) toggle(row);
+          else follow(row);
+          draw();
+        },
+      },
+      row.kind === "note" ? h("span") : badge(row),
+      h(
+        "span",
+        { class: "n", style: { "padding-left": `${row.depth * 15}px` }, title: row.path },
+        h("span", { class: "t" }, folder ? (row.open ? "▾" : "▸") : ""),
+        name,
+      ),
+      h("span", { class: "z" }, row.size),
+      h("span", { class: "w", title: row.words }, row.words),
+    );
   }
 
   function follow(row) {
@@ -160,10 +269,21 @@ function render({ model, el }) {
     else if (event.key === "ArrowUp") next = rows[Math.max(0, now - 1)];
     else if (event.key === "Home") next = rows[0];
     else if (event.key === "End") next = rows[rows.length - 1];
-    else if (event.key === "ArrowRight" && row?.kind === "folder") { if (row.open) next = rows[now + 1]; else toggle(row); }
-    else if (event.key === "ArrowLeft" && row) { if (row.open) toggle(row); else next = rows.slice(0, now).reverse().find((candidate) => candidate.depth < row.depth) ?? row; }
-    else if ((event.key === "Enter" || event.key === " ") && row) { if (row.kind === "folder") toggle(row); else follow(row); }
-    else return;
+    else if (event.key === "ArrowRight" && row?.kind === "folder") {
+      if (row.open) next = rows[now + 1];
+      else toggle(row);
+    } else if (event.key === "ArrowLeft" && row) {
+      if (row.open) toggle(row);
+      else
+        next =
+          rows
+            .slice(0, now)
+            .reverse()
+            .find((candidate) => candidate.depth < row.depth) ?? row;
+    } else if ((event.key === "Enter" || event.key === " ") && row) {
+      if (row.kind === "folder") toggle(row);
+      else follow(row);
+    } else return;
     event.preventDefault();
     event.stopPropagation(); // suppress the notebook's shortcuts
     if (next) at = next.path;
@@ -173,29 +293,63 @@ function render({ model, el }) {
 
   function sentence(state) {
     const row = state.rows.find((candidate) => candidate.path === at);
-    if (!row) return "Click a layer to see its digests and changes. In the tree, use the arrow keys; the number is the layer that a file comes from. Click a file, or press Enter, to trace its read in the picture above.";
+    if (!row)
+      return "Click a layer to see its digests and changes. In the tree, use the arrow keys; the number is the layer that a file comes from. Click a file, or press Enter, to trace its read in the picture above.";
     const where = row.layer ? `layer ${row.layer}` : "";
     return `${row.path} · ${row.gone ? "deleted" : where}${row.size ? ` · ${row.size}` : ""}${row.words ? ` · ${row.words}` : ""}`;
   }
 
   function comparison(other) {
-    return h("div", { class: "lky-cmp" }, h("h2", {}, other.title),
+    return h(
+      "div",
+      { class: "lky-cmp" },
+      h("h2", {}, other.title),
       h("p", { class: "lky-meta" }, `Files: ${other.counts}.`),
-      h("ul", { class: "lky-deeds" }, other.files.map((file) => h("li", {}, h("b", { "aria-label": file.how }, file.mark), h("code", {}, file.path), h("span", {}, file.words))),
-        other.more ? h("li", {}, h("span"), h("span", { style: { "text-align": "left" } }, `and ${other.more} more`)) : null));
+      h(
+        "ul",
+        { class: "lky-deeds" },
+        other.files.map((file) =>
+          h(
+            "li",
+            {},
+            h("b", { "aria-label": file.how }, file.mark),
+            h("code", {}, file.path),
+            h("span", {}, file.words),
+          ),
+        ),
+        other.more
+          ? h("li", {}, h("span"), h("span", { style: { "text-align": "left" } }, `and ${other.more} more`))
+          : null,
+      ),
+    );
   }
 
   function light(state) {
     const now = Date.now();
-    for (const path of state.lit) if (!litUntil.has(path)) { litUntil.set(path, now + 3500); setTimeout(() => litUntil.delete(path), 3600); }
+    for (const path of state.lit)
+      if (!litUntil.has(path)) {
+        litUntil.set(path, now + 3500);
+        setTimeout(() => litUntil.delete(path), 3600);
+      }
     if (state.lit.length) spoken.textContent = `The container wrote ${state.lit.join(", ")}`;
   }
 
   function draw() {
     const state = model.get("state");
     if (!state.layers) return;
-    head.replaceChildren(h("div", { class: "lky-title" }, h("span", { class: `lky-live${state.error ? " off" : ""}`, title: state.error ? "not live" : "live" }), state.title),
-      h("div", { class: "lky-facts" }, state.facts.map((fact) => h("span", {}, fact))));
+    head.replaceChildren(
+      h(
+        "div",
+        { class: "lky-title" },
+        h("span", { class: `lky-live${state.error ? " off" : ""}`, title: state.error ? "not live" : "live" }),
+        state.title,
+      ),
+      h(
+        "div",
+        { class: "lky-facts" },
+        state.facts.map((fact) => h("span", {}, fact)),
+      ),
+    );
     warning.textContent = state.error ? `Not live: ${state.error}` : "";
     warning.hidden = !state.error;
     drawScene();
@@ -205,18 +359,50 @@ function render({ model, el }) {
     const before = root.querySelector(".lky-tree");
     const scroll = before?.scrollTop ?? 0;
     root.classList.toggle("pick", Boolean(selected));
-    const tree = h("div", { class: "lky-tree", role: "tree", tabindex: "0", "data-key": "tree", "aria-label": "files and the layer each comes from", "aria-activedescendant": at ? `${id}${at}` : null, onkeydown: move }, state.rows.map(rowOf));
+    const tree = h(
+      "div",
+      {
+        class: "lky-tree",
+        role: "tree",
+        tabindex: "0",
+        "data-key": "tree",
+        "aria-label": "files and the layer each comes from",
+        "aria-activedescendant": at ? `${id}${at}` : null,
+        onkeydown: move,
+      },
+      state.rows.map(rowOf),
+    );
     more.replaceChildren(
-      h("div", { class: "lky-cols" },
-        h("div", { class: "lky-col" }, h("h2", {}, "Layers, from the top down"), state.layers.flatMap((layer) => layerOf(layer, litUntil.size > 0)).filter(Boolean),
-          state.metadata.length ? h("p", { class: "lky-meta" }, `Steps without a layer: ${state.metadata.join(" · ")}`) : null),
-        h("div", { class: "lky-col" }, h("h2", {}, "Files, and the layer each comes from"), tree, h("div", { class: "lky-say" }, sentence(state)))),
-      ...(state.other ? [comparison(state.other)] : []));
+      h(
+        "div",
+        { class: "lky-cols" },
+        h(
+          "div",
+          { class: "lky-col" },
+          h("h2", {}, "Layers, from the top down"),
+          state.layers.flatMap((layer) => layerOf(layer, litUntil.size > 0)).filter(Boolean),
+          state.metadata.length
+            ? h("p", { class: "lky-meta" }, `Steps without a layer: ${state.metadata.join(" · ")}`)
+            : null,
+        ),
+        h(
+          "div",
+          { class: "lky-col" },
+          h("h2", {}, "Files, and the layer each comes from"),
+          tree,
+          h("div", { class: "lky-say" }, sentence(state)),
+        ),
+      ),
+      ...(state.other ? [comparison(state.other)] : []),
+    );
     tree.scrollTop = scroll;
     if (focused) root.querySelector(`[data-key="${focused}"]`)?.focus({ preventScroll: true });
   }
 
-  const changed = () => { light(model.get("state")); draw(); };
+  const changed = () => {
+    light(model.get("state"));
+    draw();
+  };
   model.on("change:state", changed);
   draw();
   const gone = heartbeat(model, view);

@@ -56,37 +56,101 @@ function render({ model, el }) {
     const taken = new Set(way.map((step, i) => `${i ? way[i - 1].state : ""}>${step.state}`));
     const arrows = state.arrows.map((a) => {
       const key = `${a.from}>${a.to}`;
-      return s("g", { class: `arrow${taken.has(key) ? " way" : ""}${moved.has(key) ? " go" : ""}` },
+      return s(
+        "g",
+        { class: `arrow${taken.has(key) ? " way" : ""}${moved.has(key) ? " go" : ""}` },
         s("path", { d: a.path, "marker-end": `url(#${marker})` }),
-        s("text", { x: a.x, y: a.y, "text-anchor": a.anchor }, a.label));
+        s("text", { x: a.x, y: a.y, "text-anchor": a.anchor }, a.label),
+      );
     });
     const nodes = state.nodes.map((n) => {
       const full = n.containers.length > 0;
       const middle = n.x + n.w / 2;
       const more = n.containers.length > 1 ? ` +${n.containers.length - 1}` : "";
-      return s("g", { class: `node${full ? " full" : ""}${visited.has(n.id) ? " way" : ""}` },
+      return s(
+        "g",
+        { class: `node${full ? " full" : ""}${visited.has(n.id) ? " way" : ""}` },
         s("title", {}, `${n.id}: ${n.meaning}${full ? ` — ${n.containers.join(", ")}` : ""}`),
         s("rect", { x: n.x, y: n.y, width: n.w, height: n.h, rx: 10, style: full ? `fill:${n.colour}` : null }),
         s("text", { class: "n", x: middle, y: n.y + (full ? 23 : 33), style: full ? `fill:${n.ink}` : null }, n.id),
-        full ? s("text", { class: "c", x: middle, y: n.y + 42, style: `fill:${n.ink}` }, short(n.containers[0], 18 - more.length) + more) : null);
+        full
+          ? s(
+              "text",
+              { class: "c", x: middle, y: n.y + 42, style: `fill:${n.ink}` },
+              short(n.containers[0], 18 - more.length) + more,
+            )
+          : null,
+      );
     });
-    return s("svg", { viewBox: `0 0 ${state.width} ${state.height}`, role: "img", "aria-label": "States of containers and the changes that are allowed" },
-      s("defs", {}, s("marker", { id: marker, viewBox: "0 0 8 8", refX: 7, refY: 4, markerWidth: 8, markerHeight: 8, markerUnits: "userSpaceOnUse", orient: "auto-start-reverse" },
-        s("path", { d: "M0,0.6 L7.4,4 L0,7.4 z", fill: "context-stroke" }))),
-      arrows, s("circle", { cx: state.start.x, cy: state.start.y, r: 6, style: "fill:var(--fg)" }), nodes);
+    return s(
+      "svg",
+      {
+        viewBox: `0 0 ${state.width} ${state.height}`,
+        role: "img",
+        "aria-label": "States of containers and the changes that are allowed",
+      },
+      s(
+        "defs",
+        {},
+        s(
+          "marker",
+          {
+            id: marker,
+            viewBox: "0 0 8 8",
+            refX: 7,
+            refY: 4,
+            markerWidth: 8,
+            markerHeight: 8,
+            markerUnits: "userSpaceOnUse",
+            orient: "auto-start-reverse",
+          },
+          s("path", { d: "M0,0.6 L7.4,4 L0,7.4 z", fill: "context-stroke" }),
+        ),
+      ),
+      arrows,
+      s("circle", { cx: state.start.x, cy: state.start.y, r: 6, style: "fill:var(--fg)" }),
+      nodes,
+    );
   }
 
   function list(state) {
     const colours = Object.fromEntries(state.nodes.map((n) => [n.id, n.colour]));
     if (!state.containers.length) return h("p", { style: "color:var(--soft);margin:4px 0" }, "No container yet.");
-    return h("div", { class: "lkl-list" }, state.containers.map((container) =>
-      h("button", { class: "lkl-row", "data-id": container.id, "aria-pressed": String(container.id === selected),
-        onclick: () => { selected = selected === container.id ? null : container.id; draw(); } },
-        h("b", {}, container.name), h("span", { class: "s" }, container.status || container.state),
-        h("span", { class: "lkl-way" }, container.steps.slice(-8).map((step) =>
-          h("span", { class: "lkl-step", title: `${step.time} ${step.action}` },
-            h("i", { style: `background:${colours[step.state] ?? "#8a8a8a"}` }), `${step.state}`,
-            h("span", {}, step.stayed || `since ${step.time}`)))))));
+    return h(
+      "div",
+      { class: "lkl-list" },
+      state.containers.map((container) =>
+        h(
+          "button",
+          {
+            class: "lkl-row",
+            "data-id": container.id,
+            "aria-pressed": String(container.id === selected),
+            onclick: () => {
+              selected = selected === container.id ? null : container.id;
+              draw();
+            },
+          },
+          h("b", {}, container.name),
+          h("span", { class: "s" }, container.status || container.state),
+          h(
+            "span",
+            { class: "lkl-way" },
+            container.steps
+              .slice(-8)
+              .map((step) =>
+                h(
+                  "span",
+                  { class: "lkl-step", title: `${step.time} ${step.action}` },
+                  h("i", { style: `background:${colours[step.state] ?? "#8a8a8a"}` }),
+                  `${step.state}`,
+                  h("span", {}, step.stayed || `since ${step.time}`),
+                ),
+              ),
+          ),
+        ),
+      ),
+    );
   }
 
   function draw() {
@@ -110,9 +174,17 @@ function render({ model, el }) {
     const focused = active && root.contains(active) ? active.dataset.id : null;
     root.classList.toggle("pick", selected !== null);
     root.replaceChildren(
-      h("div", { class: "lkl-head" }, h("span", { class: `lkl-live${state.error ? " off" : ""}`, title: state.error ? "not live" : "live" }), "Life of a container"),
+      h(
+        "div",
+        { class: "lkl-head" },
+        h("span", { class: `lkl-live${state.error ? " off" : ""}`, title: state.error ? "not live" : "live" }),
+        "Life of a container",
+      ),
       ...(state.error ? [h("div", { class: "lkl-warn", role: "status" }, `Not live: ${state.error}`)] : []),
-      map(state, moved), list(state), spoken);
+      map(state, moved),
+      list(state),
+      spoken,
+    );
     if (focused) root.querySelector(`[data-id="${focused}"]`)?.focus();
   }
 

@@ -44,7 +44,11 @@ function render({ model, el }) {
     output.setAttribute("aria-label", "Output");
     dot.className = `lkp-dot ${alive ? "running" : state.code && state.state !== "stopped" ? "bad" : "ended"}`;
     title.textContent = title.title = state.title;
-    status.textContent = lost ? "ended with the notebook's kernel" : alive ? state.state : `${state.state}, exit code ${state.code}`;
+    status.textContent = lost
+      ? "ended with the notebook's kernel"
+      : alive
+        ? state.state
+        : `${state.state}, exit code ${state.code}`;
     stop.disabled = !alive || state.state !== "running";
     output.replaceChildren();
     if (state.cut) output.append(h("span", { class: "cut" }, "… earlier output is not shown\n"));

@@ -108,7 +108,8 @@ function membersOf(state, kind, inode) {
 function sentence(state, kind, inode) {
   const members = membersOf(state, kind, inode);
   return [
-    h("b", {}, `${kind} ${inode}`), ` · ${state.kinds[kind]}. `,
+    h("b", {}, `${kind} ${inode}`),
+    ` · ${state.kinds[kind]}. `,
     h("span", {}, `Members: ${members.join(", ") || "none"}.`),
   ];
 }
@@ -126,11 +127,34 @@ function render({ model, el }) {
   const map = s("svg", { role: "group", "aria-label": "Namespaces and their processes" });
   const sees = s("svg", { role: "img" });
   const cards = h("div");
-  const details = h("details", { ontoggle: () => drawDetails() }, h("summary", {}, "Details: inode numbers, limits, capabilities and seccomp"), cards, say);
-  root.append(h("div", { class: "lkn-main" },
-    h("div", { class: "lkn-head" }, h("div", { class: "lkn-title" }, live, "Namespaces"),
-      h("div", { class: "lkn-hint" }, "Namespaces decide what a process can see. Choose a process to see the system as it does.")),
-    warning, h("div", { class: "lkn-map" }, map), h("div", { class: "lkn-sees" }, sees)), details, spoken);
+  const details = h(
+    "details",
+    { ontoggle: () => drawDetails() },
+    h("summary", {}, "Details: inode numbers, limits, capabilities and seccomp"),
+    cards,
+    say,
+  );
+  root.append(
+    h(
+      "div",
+      { class: "lkn-main" },
+      h(
+        "div",
+        { class: "lkn-head" },
+        h("div", { class: "lkn-title" }, live, "Namespaces"),
+        h(
+          "div",
+          { class: "lkn-hint" },
+          "Namespaces decide what a process can see. Choose a process to see the system as it does.",
+        ),
+      ),
+      warning,
+      h("div", { class: "lkn-map" }, map),
+      h("div", { class: "lkn-sees" }, sees),
+    ),
+    details,
+    spoken,
+  );
   el.replaceChildren(h("style", {}, CSS), root);
 
   function choose(event) {
@@ -151,7 +175,12 @@ function render({ model, el }) {
     map.setAttribute("viewBox", `0 0 940 ${height}`);
     placeParts(map, parts, placements);
     for (const group of map.children) {
-      if (group.dataset.key in comparisons) populateElement(group, { role: "button", tabindex: 0, "aria-pressed": String(group.dataset.key === current) }, []);
+      if (group.dataset.key in comparisons)
+        populateElement(
+          group,
+          { role: "button", tabindex: 0, "aria-pressed": String(group.dataset.key === current) },
+          [],
+        );
     }
     const comparison = comparisons[current];
     sees.parentNode.hidden = !comparison;
@@ -168,7 +197,9 @@ function render({ model, el }) {
       const [kind, inode] = key.split(":");
       say.replaceChildren(...sentence(state, kind, Number(inode)));
     } else {
-      say.replaceChildren("Point at a tile, or move to it with the Tab key, to highlight the same namespace everywhere and list its members.");
+      say.replaceChildren(
+        "Point at a tile, or move to it with the Tab key, to highlight the same namespace everywhere and list its members.",
+      );
     }
   }
 
@@ -176,44 +207,115 @@ function render({ model, el }) {
     const isPrivate = t.state !== "host";
     const ns = `${t.kind}:${t.inode}`;
     const changed = before.has(key) && before.get(key) !== t.inode;
-    const node = h("button", {
-      class: `lkn-tile${isPrivate ? " own" : ""}${changed ? " turn" : ""}`,
-      "data-ns": ns, "data-key": key, "aria-pressed": String(pinned === ns),
-      "aria-label": `${t.kind}, ${state.kinds[t.kind]}: ${t.word || "the host’s"}, inode ${t.inode}`,
-      style: isPrivate ? { "--own": t.colour, "--ink": t.ink } : {},
-      onmouseenter: () => pick(ns), onmouseleave: () => pick(pinned),
-      onfocus: () => pick(ns), onblur: () => pick(pinned),
-      onclick: () => { pinned = pinned === ns ? null : ns; pick(pinned); },
-    }, h("b", {}, t.kind), t.word ? h("em", {}, t.word) : null, h("span", { class: "ino" }, String(t.inode)));
+    const node = h(
+      "button",
+      {
+        class: `lkn-tile${isPrivate ? " own" : ""}${changed ? " turn" : ""}`,
+        "data-ns": ns,
+        "data-key": key,
+        "aria-pressed": String(pinned === ns),
+        "aria-label": `${t.kind}, ${state.kinds[t.kind]}: ${t.word || "the host’s"}, inode ${t.inode}`,
+        style: isPrivate ? { "--own": t.colour, "--ink": t.ink } : {},
+        onmouseenter: () => pick(ns),
+        onmouseleave: () => pick(pinned),
+        onfocus: () => pick(ns),
+        onblur: () => pick(pinned),
+        onclick: () => {
+          pinned = pinned === ns ? null : ns;
+          pick(pinned);
+        },
+      },
+      h("b", {}, t.kind),
+      t.word ? h("em", {}, t.word) : null,
+      h("span", { class: "ino" }, String(t.inode)),
+    );
     if (changed) {
-      node.addEventListener("animationend", () => { node.classList.remove("turn"); node.classList.add("ring"); }, { once: true });
+      node.addEventListener(
+        "animationend",
+        () => {
+          node.classList.remove("turn");
+          node.classList.add("ring");
+        },
+        { once: true },
+      );
       if (matchMedia("(prefers-reduced-motion:reduce)").matches) node.classList.add("ring");
     }
     return node;
   }
 
   function table(processes, { inside }) {
-    const row = (p) => h("tr", {},
-      h("td", {}, String(p.pid)),
-      inside ? h("td", { class: "in" }, p.inside === null ? h("span", { class: "d" }, "–") : h("b", {}, String(p.inside))) : null,
-      h("td", {}, p.user),
-      h("td", { title: p.command },
-        p.depth ? h("span", { class: "d t", style: { "padding-left": `${(p.depth - 1) * 14}px` } }, "└\u00a0") : null, p.command,
-        p.differs.length ? h("span", { class: "lkn-chip", title: inside ? "this process is in other namespaces of these kinds than the tiles above show" : "this process is outside the lab’s host, on the machine itself" },
-          inside ? `≠ ${p.differs.join(", ")}` : `machine’s ${p.differs.join(", ")}`) : null));
-    return h("div", { class: "lkn-scroll" }, h("table", {},
-      h("colgroup", {}, h("col", { class: "p" }), inside ? h("col", { class: "i" }) : null, h("col", { class: "u" }), h("col")),
-      h("thead", {}, h("tr", {}, h("th", { scope: "col" }, inside ? "PID outside" : "PID"),
-        inside ? h("th", { scope: "col" }, "inside") : null, h("th", { scope: "col" }, "user"),
-        h("th", { scope: "col" }, "command"))),
-      h("tbody", {}, processes.map(row))));
+    const row = (p) =>
+      h(
+        "tr",
+        {},
+        h("td", {}, String(p.pid)),
+        inside
+          ? h("td", { class: "in" }, p.inside === null ? h("span", { class: "d" }, "–") : h("b", {}, String(p.inside)))
+          : null,
+        h("td", {}, p.user),
+        h(
+          "td",
+          { title: p.command },
+          p.depth ? h("span", { class: "d t", style: { "padding-left": `${(p.depth - 1) * 14}px` } }, "└\u00a0") : null,
+          p.command,
+          p.differs.length
+            ? h(
+                "span",
+                {
+                  class: "lkn-chip",
+                  title: inside
+                    ? "this process is in other namespaces of these kinds than the tiles above show"
+                    : "this process is outside the lab’s host, on the machine itself",
+                },
+                inside ? `≠ ${p.differs.join(", ")}` : `machine’s ${p.differs.join(", ")}`,
+              )
+            : null,
+        ),
+      );
+    return h(
+      "div",
+      { class: "lkn-scroll" },
+      h(
+        "table",
+        {},
+        h(
+          "colgroup",
+          {},
+          h("col", { class: "p" }),
+          inside ? h("col", { class: "i" }) : null,
+          h("col", { class: "u" }),
+          h("col"),
+        ),
+        h(
+          "thead",
+          {},
+          h(
+            "tr",
+            {},
+            h("th", { scope: "col" }, inside ? "PID outside" : "PID"),
+            inside ? h("th", { scope: "col" }, "inside") : null,
+            h("th", { scope: "col" }, "user"),
+            h("th", { scope: "col" }, "command"),
+          ),
+        ),
+        h("tbody", {}, processes.map(row)),
+      ),
+    );
   }
 
   function gauge(g) {
-    return h("div", { class: "lkn-gauge" }, h("span", {}, g.name), g.text,
-      h("div", { class: `lkn-bar${g.share === null ? " none" : ""}`, role: "presentation" },
-        g.share === null ? null : h("i", { style: { width: `${Math.max(1, g.share * 100)}%` } })),
-      g.note ? h("span", {}, g.note) : null);
+    return h(
+      "div",
+      { class: "lkn-gauge" },
+      h("span", {}, g.name),
+      g.text,
+      h(
+        "div",
+        { class: `lkn-bar${g.share === null ? " none" : ""}`, role: "presentation" },
+        g.share === null ? null : h("i", { style: { width: `${Math.max(1, g.share * 100)}%` } }),
+      ),
+      g.note ? h("span", {}, g.note) : null,
+    );
   }
 
   function confinement(group) {
@@ -225,47 +327,131 @@ function render({ model, el }) {
     };
     const answer = model.get("verdict") || {};
     const isForGroup = answer.group === group.id;
-    const question = group.kind !== "container" ? null : [
-      h("div", { class: "lkn-ask" },
-        h("label", {}, "system call ", h("input", { type: "text", spellcheck: "false", placeholder: "mount", value: typed.get(group.id) || "",
-          "data-key": `${group.id}/ask`, oninput: (e) => typed.set(group.id, e.target.value),
-          onkeydown: (e) => { e.stopPropagation(); if (e.key === "Enter") ask(); } })),
-        h("button", { type: "button", "data-key": `${group.id}/go`, onclick: ask }, "What happens?")),
-      h("div", { class: "lkn-verdict", role: "status" }, !isForGroup ? null : [
-        answer.allowed === null ? null : h("b", { class: answer.allowed ? "yes" : "no" }, answer.allowed ? "✔ " : "✘ "), answer.text])];
-    return h("div", { class: "lkn-hold", style: { "--ink": group.ink } },
-      h("b", {}, `${c.held} of ${c.capabilities.length} capabilities · ${c.filtered ? "seccomp filter" : "no seccomp filter"}`),
-      c.gauges.length ? h("div", { class: "lkn-gauges" }, c.gauges.map(gauge)) : h("p", {}, "No cgroup: no accounting and no limits."),
-      h("ul", { class: "lkn-caps", "aria-label": "capabilities" }, c.capabilities.map((capability) =>
-        h("li", { class: capability.state === "held" ? "held" : capability.state === "dropped" ? "gone" : "", title: `CAP_${capability.name}: ${capability.state}` }, capability.name))),
-      h("div", {}, `${c.seccomp}; ${c.privileges}.`), h("div", {}, `${c.identity}; ${c.closed}.`), question);
+    const question =
+      group.kind !== "container"
+        ? null
+        : [
+            h(
+              "div",
+              { class: "lkn-ask" },
+              h(
+                "label",
+                {},
+                "system call ",
+                h("input", {
+                  type: "text",
+                  spellcheck: "false",
+                  placeholder: "mount",
+                  value: typed.get(group.id) || "",
+                  "data-key": `${group.id}/ask`,
+                  oninput: (e) => typed.set(group.id, e.target.value),
+                  onkeydown: (e) => {
+                    e.stopPropagation();
+                    if (e.key === "Enter") ask();
+                  },
+                }),
+              ),
+              h("button", { type: "button", "data-key": `${group.id}/go`, onclick: ask }, "What happens?"),
+            ),
+            h(
+              "div",
+              { class: "lkn-verdict", role: "status" },
+              !isForGroup
+                ? null
+                : [
+                    answer.allowed === null
+                      ? null
+                      : h("b", { class: answer.allowed ? "yes" : "no" }, answer.allowed ? "✔ " : "✘ "),
+                    answer.text,
+                  ],
+            ),
+          ];
+    return h(
+      "div",
+      { class: "lkn-hold", style: { "--ink": group.ink } },
+      h(
+        "b",
+        {},
+        `${c.held} of ${c.capabilities.length} capabilities · ${c.filtered ? "seccomp filter" : "no seccomp filter"}`,
+      ),
+      c.gauges.length
+        ? h("div", { class: "lkn-gauges" }, c.gauges.map(gauge))
+        : h("p", {}, "No cgroup: no accounting and no limits."),
+      h(
+        "ul",
+        { class: "lkn-caps", "aria-label": "capabilities" },
+        c.capabilities.map((capability) =>
+          h(
+            "li",
+            {
+              class: capability.state === "held" ? "held" : capability.state === "dropped" ? "gone" : "",
+              title: `CAP_${capability.name}: ${capability.state}`,
+            },
+            capability.name,
+          ),
+        ),
+      ),
+      h("div", {}, `${c.seccomp}; ${c.privileges}.`),
+      h("div", {}, `${c.identity}; ${c.closed}.`),
+      question,
+    );
   }
 
   function byOwner(state) {
     const tiles = Object.entries(state.host.namespaces).map(([kind, inode]) =>
-      tile(state, `host/${kind}`, { kind, inode, state: "host", word: "" }));
-    const host = h("div", { class: "lkn-card host", role: "group", "aria-label": `host ${state.host.name}` },
-      h("div", { class: "lkn-name" }, h("b", {}, `host ${state.host.name}`),
-        h("span", { class: "r" }, state.others ? `and ${state.others} other processes of this machine` : "")),
-      h("div", { class: "lkn-tiles" }, tiles), table(state.host.processes, { inside: false }));
+      tile(state, `host/${kind}`, { kind, inode, state: "host", word: "" }),
+    );
+    const host = h(
+      "div",
+      { class: "lkn-card host", role: "group", "aria-label": `host ${state.host.name}` },
+      h(
+        "div",
+        { class: "lkn-name" },
+        h("b", {}, `host ${state.host.name}`),
+        h("span", { class: "r" }, state.others ? `and ${state.others} other processes of this machine` : ""),
+      ),
+      h("div", { class: "lkn-tiles" }, tiles),
+      table(state.host.processes, { inside: false }),
+    );
     const groups = state.groups.map((group) =>
-      h("div", { class: "lkn-card mine", role: "group", "aria-label": `${group.kind} ${group.name}`, style: { "--own": group.colour } },
-        h("div", { class: "lkn-name" }, h("b", {}, group.name), h("span", {}, group.kind),
-          h("span", { class: "r", title: group.image }, group.image)),
-        h("div", { class: "lkn-tiles" }, group.tiles.map((t) => tile(state, `${group.id}/${t.kind}`, t)),
-          h("div", { class: "lkn-sum" }, h("b", {}, `${group.own} of ${group.tiles.length}`), h("span", {}, "its own"))),
-        table(group.processes, { inside: true }), confinement(group)));
+      h(
+        "div",
+        {
+          class: "lkn-card mine",
+          role: "group",
+          "aria-label": `${group.kind} ${group.name}`,
+          style: { "--own": group.colour },
+        },
+        h(
+          "div",
+          { class: "lkn-name" },
+          h("b", {}, group.name),
+          h("span", {}, group.kind),
+          h("span", { class: "r", title: group.image }, group.image),
+        ),
+        h(
+          "div",
+          { class: "lkn-tiles" },
+          group.tiles.map((t) => tile(state, `${group.id}/${t.kind}`, t)),
+          h("div", { class: "lkn-sum" }, h("b", {}, `${group.own} of ${group.tiles.length}`), h("span", {}, "its own")),
+        ),
+        table(group.processes, { inside: true }),
+        confinement(group),
+      ),
+    );
     return [host, h("div", { class: "lkn-grid" }, groups)];
   }
 
   function announce(state) {
     const now = new Map();
     const changes = [];
-    for (const group of state.groups) for (const t of group.tiles) {
-      const key = `${group.id}/${t.kind}`;
-      now.set(key, t.inode);
-      if (before.has(key) && before.get(key) !== t.inode) changes.push(`${group.kind} ${group.name}: ${t.kind} is now ${t.word}`);
-    }
+    for (const group of state.groups)
+      for (const t of group.tiles) {
+        const key = `${group.id}/${t.kind}`;
+        now.set(key, t.inode);
+        if (before.has(key) && before.get(key) !== t.inode)
+          changes.push(`${group.kind} ${group.name}: ${t.kind} is now ${t.word}`);
+      }
     for (const [kind, inode] of Object.entries(state.host.namespaces)) now.set(`host/${kind}`, inode);
     if (changes.length) spoken.textContent = changes.join(". ");
     before = now;
@@ -274,7 +460,11 @@ function render({ model, el }) {
   function draw() {
     const state = model.get("state");
     if (!state.host) return;
-    populateElement(live, { class: `lkn-live${state.error ? " off" : ""}`, title: state.error ? "not live" : "live" }, []);
+    populateElement(
+      live,
+      { class: `lkn-live${state.error ? " off" : ""}`, title: state.error ? "not live" : "live" },
+      [],
+    );
     warning.textContent = state.error ? `Not live: ${state.error}` : "";
     warning.hidden = !state.error;
     drawScene();
@@ -290,7 +480,8 @@ function render({ model, el }) {
     if (focused) {
       const focusTarget = root.querySelector(`[data-key="${CSS_escape(focused)}"]`);
       focusTarget?.focus();
-      if (focusTarget?.setSelectionRange) focusTarget.setSelectionRange(focusTarget.value.length, focusTarget.value.length);
+      if (focusTarget?.setSelectionRange)
+        focusTarget.setSelectionRange(focusTarget.value.length, focusTarget.value.length);
     }
     pick(focused ? root.querySelector(`[data-key="${CSS_escape(focused)}"]`)?.dataset.ns : pinned);
   }

@@ -54,13 +54,21 @@ const CSS = `
 .lkpk-warn{${WARNING}}
 .lkpk-none{color:var(--soft);padding:10px 2px}
 `;
-const FIELDS = [["mac", "Ethernet"], ["source", "from"], ["target", "to"], ["ttl", "TTL"]];
+const FIELDS = [
+  ["mac", "Ethernet"],
+  ["source", "from"],
+  ["target", "to"],
+  ["ttl", "TTL"],
+];
 const MARKS = { lost: "✗ lost", rewritten: "⇄ rewritten" };
 
 function render({ model, el }) {
   const view = newId();
   const isOverlay = model.get("state").is_overlay;
-  const root = h("section", { class: isOverlay ? "lkpk lkpk-overlay" : "lkpk", "aria-label": isOverlay ? "Overlay view" : "Packets view" });
+  const root = h("section", {
+    class: isOverlay ? "lkpk lkpk-overlay" : "lkpk",
+    "aria-label": isOverlay ? "Overlay view" : "Packets view",
+  });
   el.replaceChildren(h("style", {}, CSS + STEPS_CSS), root);
   let step = 0;
   let renderedKey = ""; // the recording and packet whose steps are shown
@@ -71,14 +79,28 @@ function render({ model, el }) {
     label: "step along the way",
     at: () => step,
     last: () => (journey()?.steps.length ?? 1) - 1,
-    go: (to) => { step = to; show(); },
+    go: (to) => {
+      step = to;
+      show();
+    },
     say: h("div", { class: "lks-say lkpk-say" }),
     ...(isOverlay && { stepMs: 3000, looks: { back: { text: "◀ Back" }, next: { text: "Next ▶" } } }),
   });
   // The overlay view opens on its scene; the packet list and the headers of all steps are details.
-  const stage = s("svg", { class: "lk-stage", role: "img", tabindex: "0", "data-key": "stage", "aria-label": "the packet and its position; arrow keys move it", onkeydown: steps.keys });
+  const stage = s("svg", {
+    class: "lk-stage",
+    role: "img",
+    tabindex: "0",
+    "data-key": "stage",
+    "aria-label": "the packet and its position; arrow keys move it",
+    onkeydown: steps.keys,
+  });
   const details = h("details");
-  const summary = h("summary", { "data-key": "details" }, "All packets, the headers at every step, and the forwarding tables");
+  const summary = h(
+    "summary",
+    { "data-key": "details" },
+    "All packets, the headers at every step, and the forwarding tables",
+  );
 
   // Updates only the elements that change between steps.
   function show() {
@@ -104,14 +126,24 @@ function render({ model, el }) {
 
   // In the table, a step is a row.
   function keys(event) {
-    const act = { ArrowDown: () => steps.step(1), ArrowUp: () => steps.step(-1), Enter: () => steps.play(!steps.isPlaying) }[event.key];
-    if (!act) { steps.keys(event); return; }
+    const act = {
+      ArrowDown: () => steps.step(1),
+      ArrowUp: () => steps.step(-1),
+      Enter: () => steps.play(!steps.isPlaying),
+    }[event.key];
+    if (!act) {
+      steps.keys(event);
+      return;
+    }
     act();
     event.preventDefault();
     event.stopPropagation();
   }
 
-  const choose = (id) => { steps.play(false); model.send({ type: "choose", id }); };
+  const choose = (id) => {
+    steps.play(false);
+    model.send({ type: "choose", id });
+  };
 
   function list(state) {
     const move = (event) => {
@@ -123,10 +155,42 @@ function render({ model, el }) {
       const entry = state.packets[Math.max(0, Math.min(state.packets.length - 1, to))];
       if (entry && entry.id !== state.chosen) choose(entry.id);
     };
-    return h("div", { class: "lkpk-list", role: "listbox", tabindex: "0", "data-key": "list", "aria-label": "packets", "aria-activedescendant": `${view}-${state.chosen}`, onkeydown: move },
-      state.more ? h("div", { class: "lkpk-one" }, h("span"), h("span", { class: "t" }, `${state.more} earlier ones are not listed`)) : null,
-      state.packets.map((entry) => h("div", { class: `lkpk-one ${entry.mark}`, role: "option", id: `${view}-${entry.id}`, "data-id": String(entry.id), "aria-selected": String(entry.id === state.chosen), onclick: () => choose(entry.id) },
-        h("span", { class: "t" }, entry.time), h("span", { title: entry.summary }, entry.summary), h("span", { class: "m" }, MARKS[entry.mark] ?? ""))));
+    return h(
+      "div",
+      {
+        class: "lkpk-list",
+        role: "listbox",
+        tabindex: "0",
+        "data-key": "list",
+        "aria-label": "packets",
+        "aria-activedescendant": `${view}-${state.chosen}`,
+        onkeydown: move,
+      },
+      state.more
+        ? h(
+            "div",
+            { class: "lkpk-one" },
+            h("span"),
+            h("span", { class: "t" }, `${state.more} earlier ones are not listed`),
+          )
+        : null,
+      state.packets.map((entry) =>
+        h(
+          "div",
+          {
+            class: `lkpk-one ${entry.mark}`,
+            role: "option",
+            id: `${view}-${entry.id}`,
+            "data-id": String(entry.id),
+            "aria-selected": String(entry.id === state.chosen),
+            onclick: () => choose(entry.id),
+          },
+          h("span", { class: "t" }, entry.time),
+          h("span", { title: entry.summary }, entry.summary),
+          h("span", { class: "m" }, MARKS[entry.mark] ?? ""),
+        ),
+      ),
+    );
   }
 
   // Returns a drawing made in Python, in the page's colours.
@@ -139,7 +203,9 @@ function render({ model, el }) {
 
   function way(route) {
     const drawn = picture(route.svg);
-    drawn.append(s("g", { class: "lkpk-pk" }, s("path", { fill: "#0072B2", stroke: "var(--fg)", transform: "translate(0,62)" })));
+    drawn.append(
+      s("g", { class: "lkpk-pk" }, s("path", { fill: "#0072B2", stroke: "var(--fg)", transform: "translate(0,62)" })),
+    );
     return h("div", { class: "lkpk-way", "aria-hidden": "true" }, drawn);
   }
 
@@ -149,33 +215,112 @@ function render({ model, el }) {
       const row = event.target.closest("[data-step]");
       if (row) steps.jump(Number(row.dataset.step));
     };
-    return h("div", { class: "lkpk-scroll lkpk-ladder", tabindex: "0", "data-key": "steps", role: "group", "aria-label": "headers at each step; arrow keys move the packet", onkeydown: keys, onclick: jump }, picture(route.ladder));
+    return h(
+      "div",
+      {
+        class: "lkpk-scroll lkpk-ladder",
+        tabindex: "0",
+        "data-key": "steps",
+        role: "group",
+        "aria-label": "headers at each step; arrow keys move the packet",
+        onkeydown: keys,
+        onclick: jump,
+      },
+      picture(route.ladder),
+    );
   }
 
   function cell(hop, key) {
     const value = hop.headers[key];
     const name = hop.headers[`${key}_name`];
     if (!(key in hop.changed) || !value) return h("td", { class: "h", title: name || null }, value);
-    return h("td", { class: "h", title: name || null }, h("mark", {}, value), h("span", { class: "lkpk-old", "aria-label": `was ${hop.changed[key]}` }, hop.changed[key]));
+    return h(
+      "td",
+      { class: "h", title: name || null },
+      h("mark", {}, value),
+      h("span", { class: "lkpk-old", "aria-label": `was ${hop.changed[key]}` }, hop.changed[key]),
+    );
   }
 
   function table(route) {
     const rows = [];
     route.steps.forEach((hop, number) => {
-      if (number && hop.way !== route.steps[number - 1].way) rows.push(h("tr", { class: "turn" }, h("td", { colspan: "7" }, `The answer: ${route.answer}`)));
+      if (number && hop.way !== route.steps[number - 1].way)
+        rows.push(h("tr", { class: "turn" }, h("td", { colspan: "7" }, `The answer: ${route.answer}`)));
       const station = route.stations[hop.at];
-      rows.push(h("tr", { "data-step": String(number), class: hop.lost ? "lost" : null, onclick: () => steps.jump(number) },
-        h("td", {}, hop.lost ? "✗" : String(number + 1)), h("td", {}, h("b", {}, station.owner), ` ${station.name}`), FIELDS.map(([key]) => cell(hop, key))));
-      if (hop.rules.length) rows.push(h("tr", { class: `rules${hop.lost ? " lost" : ""}` }, h("td"), h("td", { colspan: "5" }, h("ul", { class: "lkpk-rules", "aria-label": "rules it met" },
-        hop.rules.map((rule) => h("li", { class: rule.verdict === "drop" ? "drop" : null }, h("b", {}, rule.chain), h("span", {}, rule.meaning, rule.meaning ? h("br") : null, h("code", {}, rule.text))))))));
+      rows.push(
+        h(
+          "tr",
+          { "data-step": String(number), class: hop.lost ? "lost" : null, onclick: () => steps.jump(number) },
+          h("td", {}, hop.lost ? "✗" : String(number + 1)),
+          h("td", {}, h("b", {}, station.owner), ` ${station.name}`),
+          FIELDS.map(([key]) => cell(hop, key)),
+        ),
+      );
+      if (hop.rules.length)
+        rows.push(
+          h(
+            "tr",
+            { class: `rules${hop.lost ? " lost" : ""}` },
+            h("td"),
+            h(
+              "td",
+              { colspan: "5" },
+              h(
+                "ul",
+                { class: "lkpk-rules", "aria-label": "rules it met" },
+                hop.rules.map((rule) =>
+                  h(
+                    "li",
+                    { class: rule.verdict === "drop" ? "drop" : null },
+                    h("b", {}, rule.chain),
+                    h("span", {}, rule.meaning, rule.meaning ? h("br") : null, h("code", {}, rule.text)),
+                  ),
+                ),
+              ),
+            ),
+          ),
+        );
     });
-    return h("div", { class: "lkpk-table" }, h("table", { class: "lkpk-steps", tabindex: "0", "data-key": "steps", "aria-label": "headers at each step; arrow keys move the packet", onkeydown: keys },
-      h("thead", {}, h("tr", {}, h("th", {}, ""), h("th", {}, "where"), FIELDS.map(([, title]) => h("th", { scope: "col" }, title)))), h("tbody", {}, rows)));
+    return h(
+      "div",
+      { class: "lkpk-table" },
+      h(
+        "table",
+        {
+          class: "lkpk-steps",
+          tabindex: "0",
+          "data-key": "steps",
+          "aria-label": "headers at each step; arrow keys move the packet",
+          onkeydown: keys,
+        },
+        h(
+          "thead",
+          {},
+          h(
+            "tr",
+            {},
+            h("th", {}, ""),
+            h("th", {}, "where"),
+            FIELDS.map(([, title]) => h("th", { scope: "col" }, title)),
+          ),
+        ),
+        h("tbody", {}, rows),
+      ),
+    );
   }
 
   function body(state, route) {
     const outcome = h("div", { class: `lkpk-end${route.lost ? " lost" : ""}` }, route.outcome);
-    if (!isOverlay) return [list(state), h("div", { class: "lkpk-what" }, route.summary), outcome, way(route), steps.bar, table(route)];
+    if (!isOverlay)
+      return [
+        list(state),
+        h("div", { class: "lkpk-what" }, route.summary),
+        outcome,
+        way(route),
+        steps.bar,
+        table(route),
+      ];
     stage.setAttribute("viewBox", route.scene.box);
     details.replaceChildren(summary, list(state), ...(route.lost ? [] : [outcome]), ladder(route));
     return [...(route.lost ? [outcome] : []), stage, steps.bar, details];
@@ -186,18 +331,46 @@ function render({ model, el }) {
     if (!state.packets) return;
     const route = state.journey;
     const key = `${state.id} ${state.chosen}`;
-    if (key !== renderedKey) { step = 0; steps.play(false); }
+    if (key !== renderedKey) {
+      step = 0;
+      steps.play(false);
+    }
     renderedKey = key;
     if (route) step = Math.min(step, route.steps.length - 1);
     const active = root.getRootNode().activeElement;
     const focused = active && root.contains(active) ? active.dataset.key : null;
     const scroll = root.querySelector(".lkpk-list")?.scrollTop ?? 0;
     root.replaceChildren(
-      h("div", { class: "lkpk-head" }, h("div", { class: "lkpk-title" }, h("span", { class: `lkpk-live${state.running ? " on" : ""}` }), state.title),
-        h("button", { type: "button", "data-key": "record", onclick: () => model.send({ type: state.running ? "stop" : "record" }) }, state.running ? "■ Stop" : "● Record again"),
-        h("div", { class: "lkpk-facts", role: "status" }, state.facts.map((fact) => h("span", {}, fact)))),
+      h(
+        "div",
+        { class: "lkpk-head" },
+        h("div", { class: "lkpk-title" }, h("span", { class: `lkpk-live${state.running ? " on" : ""}` }), state.title),
+        h(
+          "button",
+          {
+            type: "button",
+            "data-key": "record",
+            onclick: () => model.send({ type: state.running ? "stop" : "record" }),
+          },
+          state.running ? "■ Stop" : "● Record again",
+        ),
+        h(
+          "div",
+          { class: "lkpk-facts", role: "status" },
+          state.facts.map((fact) => h("span", {}, fact)),
+        ),
+      ),
       ...(state.error ? [h("div", { class: "lkpk-warn", role: "status" }, `Not live: ${state.error}`)] : []),
-      ...(route ? body(state, route) : [h("div", { class: "lkpk-none" }, state.running ? "Nothing has passed yet: let a container send something." : "No packets were captured.")]));
+      ...(route
+        ? body(state, route)
+        : [
+            h(
+              "div",
+              { class: "lkpk-none" },
+              state.running ? "Nothing has passed yet: let a container send something." : "No packets were captured.",
+            ),
+          ]),
+    );
     show(); // before layout is forced, or the packet would slide in from the left
     const listed = root.querySelector(".lkpk-list");
     if (listed) {

@@ -3,17 +3,28 @@
 
 function render({ model, el }) {
   const view = newId();
-  let trace = null, at = 0, t = 0, playing = false, follow = false, speed = 0.25, ticks = false;
-  let frame = 0, clock = 0, drawnAt = -1, lamportDrawn = 0;
+  let trace = null,
+    at = 0,
+    t = 0,
+    playing = false,
+    follow = false,
+    speed = 0.25,
+    ticks = false;
+  let frame = 0,
+    clock = 0,
+    drawnAt = -1,
+    lamportDrawn = 0;
   let picked = new Set();
   const nodeGroups = new Map();
 
   const root = h("section", { class: "lkr", "aria-label": "Raft view" });
   el.replaceChildren(h("style", {}, CSS + STEPS_CSS + TOUR_CSS), root);
   const state = () => model.get("state");
-  const colour = (term) => term > 0 ? state().colours[(term - 1) % state().colours.length] : "var(--soft)";
-  const ink = (term) => term > 0 ? (LIGHT_TEXT.has(colour(term)) ? "#fff" : "#111") : "var(--back)";
-  const messageColour = (message) => state().message_colours[message[0] === "Vote" ? "RequestVote" : messageName(message)] ?? state().message_colours.other;
+  const colour = (term) => (term > 0 ? state().colours[(term - 1) % state().colours.length] : "var(--soft)");
+  const ink = (term) => (term > 0 ? (LIGHT_TEXT.has(colour(term)) ? "#fff" : "#111") : "var(--back)");
+  const messageColour = (message) =>
+    state().message_colours[message[0] === "Vote" ? "RequestVote" : messageName(message)] ??
+    state().message_colours.other;
   const isLive = () => state().mode === "live";
 
   // -- fixed parts ------------------------------------------------------------------------------
@@ -22,7 +33,15 @@ function render({ model, el }) {
   const warn = h("div", { class: "lkr-warn", role: "status", hidden: true });
   const chooser = h("select", { "aria-label": "Scenario", onchange: () => load() });
   const sizes = h("select", { "aria-label": "Servers", onchange: () => load() });
-  const rerunButton = h("button", { type: "button", title: "the same scenario with another random seed", onclick: () => load((trace?.meta.seed ?? 1) + 1) }, "Other run");
+  const rerunButton = h(
+    "button",
+    {
+      type: "button",
+      title: "the same scenario with another random seed",
+      onclick: () => load((trace?.meta.seed ?? 1) + 1),
+    },
+    "Other run",
+  );
   const note = h("div", { class: "lkr-note" });
   const say = h("div", { class: "lkr-say" });
   const spoken = h("div", { class: "lkr-sr", "aria-live": "polite" });
@@ -33,50 +52,151 @@ function render({ model, el }) {
   const lamport = svg("0 0 900 200", "Lamport diagram: click to go there");
   lamport.setAttribute("class", "lkr-lam");
   const edge = h("button", { type: "button", title: "L: follow the live state", onclick: () => toEdge() }, "● Now");
-  const range = h("input", { type: "range", min: "0", max: "0", value: "0", "aria-label": "Position in the run",
-    oninput: () => { const position = Number(range.value); steps.play(false); seek(position); } });
+  const range = h("input", {
+    type: "range",
+    min: "0",
+    max: "0",
+    value: "0",
+    "aria-label": "Position in the run",
+    oninput: () => {
+      const position = Number(range.value);
+      steps.play(false);
+      seek(position);
+    },
+  });
   const when = h("span", { class: "lkr-when" });
-  const pace = h("select", { "aria-label": "Speed", onchange: () => { speed = Number(pace.value); } },
-    SPEEDS.map(([value, text]) => h("option", { value: String(value) }, `${text} ×`)));
-  const tickBox = h("input", { type: "checkbox", onchange: () => { ticks = tickBox.checked; } });
+  const pace = h(
+    "select",
+    {
+      "aria-label": "Speed",
+      onchange: () => {
+        speed = Number(pace.value);
+      },
+    },
+    SPEEDS.map(([value, text]) => h("option", { value: String(value) }, `${text} ×`)),
+  );
+  const tickBox = h("input", {
+    type: "checkbox",
+    onchange: () => {
+      ticks = tickBox.checked;
+    },
+  });
   const button = (text, hint, run) => h("button", { type: "button", title: hint, onclick: run }, text);
   const steps = stepFrame({
-    label: "Playback", name: "lkr-bar", say: spoken, place: () => "",
-    at: () => at, last: () => trace?.last ?? 0, next: nextCaptionedStep, run: move, end: () => toEdge(),
+    label: "Playback",
+    name: "lkr-bar",
+    say: spoken,
+    place: () => "",
+    at: () => at,
+    last: () => trace?.last ?? 0,
+    next: nextCaptionedStep,
+    run: move,
+    end: () => toEdge(),
     isOver: () => !isLive() && Boolean(trace) && at >= trace.last,
-    go: (to) => { seek(to); updateCaption(); },
-    looks: { back: { text: "◀ Step", title: "← one step back" }, play: { class: "main", title: "Space" }, next: { text: "Step ▶", title: "→ one step on" } },
+    go: (to) => {
+      seek(to);
+      updateCaption();
+    },
+    looks: {
+      back: { text: "◀ Step", title: "← one step back" },
+      play: { class: "main", title: "Space" },
+      next: { text: "Step ▶", title: "→ one step on" },
+    },
     arrange: ({ back, play, next }) => [
-      button("|◀", "Home: to the beginning", () => steps.jump(0)), back, play, next,
-      button("Next election", "E (shift: the one before)", (e) => election(e.shiftKey ? -1 : 1)), edge,
-      h("label", {}, "speed ", pace), h("label", { title: "whether a step also stops at clock ticks and disk writes" }, tickBox, " ticks"), range, when],
+      button("|◀", "Home: to the beginning", () => steps.jump(0)),
+      back,
+      play,
+      next,
+      button("Next election", "E (shift: the one before)", (e) => election(e.shiftKey ? -1 : 1)),
+      edge,
+      h("label", {}, "speed ", pace),
+      h("label", { title: "whether a step also stops at clock ticks and disk writes" }, tickBox, " ticks"),
+      range,
+      when,
+    ],
   });
 
   const who = h("b", {});
-  const valueInput = h("input", { type: "text", value: "hello", "aria-label": "What the request writes", size: "12", onkeydown: (e) => { e.stopPropagation(); if (e.key === "Enter") propose(); } });
-  const acts = [["kill", "Stop"], ["restart", "Restart"], ["pause", "Pause"], ["resume", "Resume"], ["partition", "Isolate"]].map(([action, text]) =>
-    h("button", { type: "button", "data-act": action, onclick: () => act(action) }, text));
+  const valueInput = h("input", {
+    type: "text",
+    value: "hello",
+    "aria-label": "What the request writes",
+    size: "12",
+    onkeydown: (e) => {
+      e.stopPropagation();
+      if (e.key === "Enter") propose();
+    },
+  });
+  const acts = [
+    ["kill", "Stop"],
+    ["restart", "Restart"],
+    ["pause", "Pause"],
+    ["resume", "Resume"],
+    ["partition", "Isolate"],
+  ].map(([action, text]) => h("button", { type: "button", "data-act": action, onclick: () => act(action) }, text));
   const heal = h("button", { type: "button", "data-act": "heal", onclick: () => send("heal", []) }, "Heal the network");
   const submit = h("button", { type: "button", "data-act": "propose", onclick: () => propose() }, "Submit a request");
   const why = h("span", { class: "why" });
   const done = h("span", { class: "lkr-done", role: "status" });
-  const actions = h("div", { class: "lkr-act", role: "group", "aria-label": "Faults and requests" }, who, acts, heal, valueInput, submit, why, done);
+  const actions = h(
+    "div",
+    { class: "lkr-act", role: "group", "aria-label": "Faults and requests" },
+    who,
+    acts,
+    heal,
+    valueInput,
+    submit,
+    why,
+    done,
+  );
   const legend = h("div", { class: "lkr-legend", "aria-hidden": "true" });
   const tour = makeTour({
     intervene: (interventions) => model.send({ type: "intervene", view, interventions }),
-    explore: (position) => { showTour(false); seek(position); toTour.focus(); },
+    explore: (position) => {
+      showTour(false);
+      seek(position);
+      toTour.focus();
+    },
   });
-  const toTour = h("button", { type: "button", onclick: () => { showTour(true); tour.element.querySelector(".lkrt-next").focus(); } }, "Back to the tour");
+  const toTour = h(
+    "button",
+    {
+      type: "button",
+      onclick: () => {
+        showTour(true);
+        tour.element.querySelector(".lkrt-next").focus();
+      },
+    },
+    "Back to the tour",
+  );
   const history = h("details", { ontoggle: () => draw(true) }, h("summary", {}, "Messages over time"), lamport);
-  const explorer = h("div", { onkeydown: keys },
-    h("div", { class: "lkr-head" }, h("div", { class: "lkr-title" }, dot, title), toTour, h("label", {}, "scenario ", chooser), h("label", {}, "servers ", sizes), rerunButton),
-    warn, note, h("div", { class: "lkr-main" }, ring, h("div", {}, logs, legend)), say, steps.bar, actions,
-    history, spoken);
+  const explorer = h(
+    "div",
+    { onkeydown: keys },
+    h(
+      "div",
+      { class: "lkr-head" },
+      h("div", { class: "lkr-title" }, dot, title),
+      toTour,
+      h("label", {}, "scenario ", chooser),
+      h("label", {}, "servers ", sizes),
+      rerunButton,
+    ),
+    warn,
+    note,
+    h("div", { class: "lkr-main" }, ring, h("div", {}, logs, legend)),
+    say,
+    steps.bar,
+    actions,
+    history,
+    spoken,
+  );
   root.append(explorer);
 
   function showTour(on) {
     steps.play(false);
-    if (on) root.prepend(tour.element); else tour.element.remove();
+    if (on) root.prepend(tour.element);
+    else tour.element.remove();
     explorer.hidden = on;
   }
 
@@ -104,14 +224,22 @@ function render({ model, el }) {
     if (!trace) return;
     steps.play(false);
     for (let i = at + direction; i >= 0 && i <= trace.last; i += direction) {
-      if (["candidate", "pre_candidate"].includes(trace.events[i].state.role)) { seek(i); updateCaption(); return; }
+      if (["candidate", "pre_candidate"].includes(trace.events[i].state.role)) {
+        seek(i);
+        updateCaption();
+        return;
+      }
     }
-    say.textContent = spoken.textContent = direction > 0 ? "No election after this moment." : "No election before this moment.";
+    say.textContent = spoken.textContent =
+      direction > 0 ? "No election after this moment." : "No election before this moment.";
   }
 
   function toEdge() {
     follow = isLive();
-    if (follow) { speed = 1; pace.value = "1"; }
+    if (follow) {
+      speed = 1;
+      pace.value = "1";
+    }
     seek(trace ? trace.last : 0);
     steps.play(follow);
     follow = isLive();
@@ -122,7 +250,10 @@ function render({ model, el }) {
     playing = on;
     if (!on) follow = false;
     cancelAnimationFrame(frame);
-    if (on) { clock = performance.now(); frame = requestAnimationFrame(run); } else draw(true);
+    if (on) {
+      clock = performance.now();
+      frame = requestAnimationFrame(run);
+    } else draw(true);
   }
 
   function run(now) {
@@ -133,7 +264,10 @@ function render({ model, el }) {
       t += passed * 1e6 * speed;
       if (follow && (t < end - 2.5e9 || t > end)) t = t > end ? Math.min(t, end + 1e9) : end - 1e9;
       at = Math.max(at, trace.atTime(t));
-      if (!isLive() && t >= end + 4e8 * speed) { steps.play(false); return; }
+      if (!isLive() && t >= end + 4e8 * speed) {
+        steps.play(false);
+        return;
+      }
       if (root.offsetParent) draw(false); // not in the hidden copy of a docked view
     }
     frame = requestAnimationFrame(run);
@@ -147,10 +281,15 @@ function render({ model, el }) {
     if (event.target.matches("input,select,summary")) return;
     const run = { e: () => election(1), E: () => election(-1), l: () => toEdge() }[event.key];
     const onNode = event.target.closest?.(".lkr-node");
-    if (onNode && ["Enter", " "].includes(event.key)) pick(Number(onNode.dataset.node), event.shiftKey || event.key === " ");
-    else if (onNode && isLive() && ["s", "r"].includes(event.key)) send(event.key === "s" ? "kill" : "restart", [trace.name(Number(onNode.dataset.node))]);
+    if (onNode && ["Enter", " "].includes(event.key))
+      pick(Number(onNode.dataset.node), event.shiftKey || event.key === " ");
+    else if (onNode && isLive() && ["s", "r"].includes(event.key))
+      send(event.key === "s" ? "kill" : "restart", [trace.name(Number(onNode.dataset.node))]);
     else if (run) run();
-    else { steps.keys(event); return; }
+    else {
+      steps.keys(event);
+      return;
+    }
     event.preventDefault();
     event.stopPropagation();
   }
@@ -158,13 +297,33 @@ function render({ model, el }) {
   // -- requests ---------------------------------------------------------------------------------
   function load(seed) {
     done.textContent = "";
-    model.send({ type: "load", view, name: chooser.value, servers: chooser.value === "tour" ? 0 : Number(sizes.value) || 0, seed: seed ?? 0 });
+    model.send({
+      type: "load",
+      view,
+      name: chooser.value,
+      servers: chooser.value === "tour" ? 0 : Number(sizes.value) || 0,
+      seed: seed ?? 0,
+    });
   }
-  function send(action, nodes) { done.textContent = "…"; model.send({ type: "act", view, action, nodes }); }
-  function act(action) { send(action, [...picked].sort((a, b) => a - b).map((node) => trace.name(node))); }
-  function propose() { done.textContent = "Sending the request…"; model.send({ type: "propose", view, value: valueInput.value }); }
+  function send(action, nodes) {
+    done.textContent = "…";
+    model.send({ type: "act", view, action, nodes });
+  }
+  function act(action) {
+    send(
+      action,
+      [...picked].sort((a, b) => a - b).map((node) => trace.name(node)),
+    );
+  }
+  function propose() {
+    done.textContent = "Sending the request…";
+    model.send({ type: "propose", view, value: valueInput.value });
+  }
   function pick(node, also) {
-    if (also) { if (picked.has(node)) picked.delete(node); else picked.add(node); } else picked = new Set(picked.has(node) && picked.size === 1 ? [] : [node]);
+    if (also) {
+      if (picked.has(node)) picked.delete(node);
+      else picked.add(node);
+    } else picked = new Set(picked.has(node) && picked.size === 1 ? [] : [node]);
     chosen();
     draw(true);
   }
@@ -174,39 +333,62 @@ function render({ model, el }) {
     who.textContent = names.length ? `${names.join(", ")}:` : live ? "Choose a server:" : "";
     for (const control of acts) control.disabled = !names.length;
     for (const control of [...acts, heal, valueInput, submit]) control.hidden = !live;
-    why.textContent = live ? (names.length ? "" : "Click a server of the ring (shift: several; keys: Tab and Enter), or its power button.") : state().tour ? "" : state().why;
+    why.textContent = live
+      ? names.length
+        ? ""
+        : "Click a server of the ring (shift: several; keys: Tab and Enter), or its power button."
+      : state().tour
+        ? ""
+        : state().why;
   }
 
   // -- drawing ----------------------------------------------------------------------------------
   function places() {
-    const nodes = trace.nodes, radius = RING / 2 - 62, positions = new Map();
+    const nodes = trace.nodes,
+      radius = RING / 2 - 62,
+      positions = new Map();
     nodes.forEach((node, number) => {
-      const angle = 2 * Math.PI * number / nodes.length - Math.PI / 2;
+      const angle = (2 * Math.PI * number) / nodes.length - Math.PI / 2;
       positions.set(node, [RING / 2 + radius * Math.cos(angle), RING / 2 - 6 + radius * Math.sin(angle)]);
     });
     return positions;
   }
 
-  const role = (s) => !s.up ? "down" : s.paused ? "paused" : s.role.replace("_", "-");
+  const role = (s) => (!s.up ? "down" : s.paused ? "paused" : s.role.replace("_", "-"));
   const needed = (s) => Math.floor(s.config[0].length / 2) + 1;
 
   function server(node, s, [x, y], radius) {
-    const leads = s.up && s.role === "leader", short = trace.name(node).length < 4;
+    const leads = s.up && s.role === "leader",
+      short = trace.name(node).length < 4;
     const sign = !s.up ? "✕" : s.paused ? "❚❚" : leads ? "★" : s.role.endsWith("candidate") ? "?" : "";
-    const text = (dy, size, content, soft, cls) => `<text x="${n1(x)}" y="${n1(y + dy)}" font-size="${size}" text-anchor="middle" class="${cls ?? ""}"${leads ? ` style="fill:${ink(s.term)}"` : soft ? ' style="fill:var(--soft)"' : ""}>${esc(content)}</text>`;
-    const below = s.up && s.role.endsWith("candidate") ? `${s.votes.length} of ${needed(s)} votes` : s.vote ? `→ ${trace.name(s.vote).replace("manager-", "m")}` : "no vote";
-    let markup = `<circle class="ring" cx="${n1(x)}" cy="${n1(y)}" r="${radius + 12}"/>`
-      + `<circle cx="${n1(x)}" cy="${n1(y)}" r="${radius}" fill="${leads ? colour(s.term) : "var(--panel)"}" stroke="${s.up ? colour(s.term) : "var(--soft)"}" stroke-width="${s.up && s.role !== "follower" ? 4 : 2}"${s.up ? "" : ' stroke-dasharray="4 4"'}/>`;
+    const text = (dy, size, content, soft, cls) =>
+      `<text x="${n1(x)}" y="${n1(y + dy)}" font-size="${size}" text-anchor="middle" class="${cls ?? ""}"${leads ? ` style="fill:${ink(s.term)}"` : soft ? ' style="fill:var(--soft)"' : ""}>${esc(content)}</text>`;
+    const below =
+      s.up && s.role.endsWith("candidate")
+        ? `${s.votes.length} of ${needed(s)} votes`
+        : s.vote
+          ? `→ ${trace.name(s.vote).replace("manager-", "m")}`
+          : "no vote";
+    let markup =
+      `<circle class="ring" cx="${n1(x)}" cy="${n1(y)}" r="${radius + 12}"/>` +
+      `<circle cx="${n1(x)}" cy="${n1(y)}" r="${radius}" fill="${leads ? colour(s.term) : "var(--panel)"}" stroke="${s.up ? colour(s.term) : "var(--soft)"}" stroke-width="${s.up && s.role !== "follower" ? 4 : 2}"${s.up ? "" : ' stroke-dasharray="4 4"'}/>`;
     if (s.up && !leads && s.timeout) {
-      const share = Math.min(0.997, 1 - s.elapsed / s.timeout), angle = 2 * Math.PI * share - Math.PI / 2, r = radius + 6;
+      const share = Math.min(0.997, 1 - s.elapsed / s.timeout),
+        angle = 2 * Math.PI * share - Math.PI / 2,
+        r = radius + 6;
       markup += `<circle cx="${n1(x)}" cy="${n1(y)}" r="${r}" fill="none" stroke="var(--line)" stroke-width="3"/>`;
-      if (share > 0) markup += `<path d="M${n1(x)} ${n1(y - r)}A${r} ${r} 0 ${share > 0.5 ? 1 : 0} 1 ${n1(x + r * Math.cos(angle))} ${n1(y + r * Math.sin(angle))}" fill="none" stroke="var(--fg)" stroke-width="3"/>`;
+      if (share > 0)
+        markup += `<path d="M${n1(x)} ${n1(y - r)}A${r} ${r} 0 ${share > 0.5 ? 1 : 0} 1 ${n1(x + r * Math.cos(angle))} ${n1(y + r * Math.sin(angle))}" fill="none" stroke="var(--fg)" stroke-width="3"/>`;
     }
-    markup += text(-9, 13, `${sign} ${short ? trace.name(node) : node}`.trim(), false, "b") + text(7, 11, `term ${s.term}`) + text(20, 9.5, below, true);
+    markup +=
+      text(-9, 13, `${sign} ${short ? trace.name(node) : node}`.trim(), false, "b") +
+      text(7, 11, `term ${s.term}`) +
+      text(20, 9.5, below, true);
     markup += `<text x="${n1(x)}" y="${n1(y + radius + 21)}" font-size="11.5" text-anchor="middle" class="h ${leads ? "b" : ""}">${esc(short ? role(s) : `${trace.name(node)} · ${role(s)}`)}</text>`;
     if (isLive()) {
-      markup += `<g class="lkr-off" data-off="${s.up ? "kill" : "restart"}"><title>${s.up ? "stop" : "restart"} ${esc(trace.name(node))}</title><circle cx="${n1(x + radius * 0.82)}" cy="${n1(y - radius * 0.82)}" r="10" fill="var(--back)" stroke="var(--fg)"/>`
-        + `<path d="M${n1(x + radius * 0.82)} ${n1(y - radius * 0.82 - 6)}v5m3 -3.6a4.6 4.6 0 1 1 -6 0" fill="none" stroke="var(--fg)" stroke-width="1.6" stroke-linecap="round"/></g>`;
+      markup +=
+        `<g class="lkr-off" data-off="${s.up ? "kill" : "restart"}"><title>${s.up ? "stop" : "restart"} ${esc(trace.name(node))}</title><circle cx="${n1(x + radius * 0.82)}" cy="${n1(y - radius * 0.82)}" r="10" fill="var(--back)" stroke="var(--fg)"/>` +
+        `<path d="M${n1(x + radius * 0.82)} ${n1(y - radius * 0.82 - 6)}v5m3 -3.6a4.6 4.6 0 1 1 -6 0" fill="none" stroke="var(--fg)" stroke-width="1.6" stroke-linecap="round"/></g>`;
     }
     return markup;
   }
@@ -223,30 +405,41 @@ function render({ model, el }) {
         group.dataset.node = node;
         group.addEventListener("click", (event) => {
           const off = event.target.closest(".lkr-off");
-          if (off) send(off.dataset.off, [trace.name(node)]); else pick(node, event.shiftKey || event.ctrlKey || event.metaKey);
+          if (off) send(off.dataset.off, [trace.name(node)]);
+          else pick(node, event.shiftKey || event.ctrlKey || event.metaKey);
         });
         nodeGroups.set(node, group);
         layer.append(group);
       }
       const s = trace.state(node, at);
       group.setAttribute("aria-pressed", String(picked.has(node)));
-      if (!s) { group.innerHTML = ""; continue; }
+      if (!s) {
+        group.innerHTML = "";
+        continue;
+      }
       const description = `${trace.name(node)}: ${role(s)}, term ${s.term}, ${s.vote ? `voted for ${trace.name(s.vote)}` : "no vote"}, committed ${s.commit}, log of ${s.first + s.log.length - 1}`;
       group.setAttribute("aria-label", description);
       const markup = server(node, s, place, radius);
-      if (group.dataset.markup !== markup) { group.innerHTML = markup; group.dataset.markup = markup; }
+      if (group.dataset.markup !== markup) {
+        group.innerHTML = markup;
+        group.dataset.markup = markup;
+      }
     }
   }
 
   // During playback every message is drawn long enough to be seen, however fast it was. A message that was never
   // delivered (its receiver is down) is drawn for two ticks.
   function drawFlights(where) {
-    const parts = [], labels = [], minVisibleNs = playing ? (isLive() ? Math.max(0.12, Math.min(0.3, trace.tick / 1e9)) : 0.3) * 1e9 * speed : 0;
+    const parts = [],
+      labels = [],
+      minVisibleNs = playing ? (isLive() ? Math.max(0.12, Math.min(0.3, trace.tick / 1e9)) : 0.3) * 1e9 * speed : 0;
     const from = upTo(trace.flights, at, (f) => f.start);
     for (let i = from; i >= 0 && i > from - 400; i--) {
-      const f = trace.flights[i], a = where.get(f.from), b = where.get(f.to);
+      const f = trace.flights[i],
+        a = where.get(f.from),
+        b = where.get(f.to);
       if (!a || !b) continue;
-      const length = Math.max((trace.unanswered(f, t) ? 2 * trace.tick : f.ended - f.sent), minVisibleNs);
+      const length = Math.max(trace.unanswered(f, t) ? 2 * trace.tick : f.ended - f.sent, minVisibleNs);
       const flies = playing || length === 2 * trace.tick ? t < f.sent + length : f.end > at;
       const struck = f.lost && f.end === f.start;
       if (!flies && !(struck && f.start === at)) continue;
@@ -255,14 +448,20 @@ function render({ model, el }) {
       if (struck) share = Math.min(share, 0.5) || 0.3;
       const room = (where.size <= 5 ? 50 : 44) / Math.hypot(b[0] - a[0], b[1] - a[1]);
       share = room + (1 - 2 * room) * Math.min(1, share);
-      const x = a[0] + share * (b[0] - a[0]), y = a[1] + share * (b[1] - a[1]);
+      const x = a[0] + share * (b[0] - a[0]),
+        y = a[1] + share * (b[1] - a[1]);
       const isLost = f.lost && (struck || share > 0.8);
       const isRoutine = ["heartbeat", "success"].includes(messageName(f.message));
-      const isLabelled = !(isRoutine && playing) && labels.every(([lx, ly]) => Math.abs(lx - x) > 80 || Math.abs(ly - y) > 24);
+      const isLabelled =
+        !(isRoutine && playing) && labels.every(([lx, ly]) => Math.abs(lx - x) > 80 || Math.abs(ly - y) > 24);
       if (isLabelled) labels.push([x, y]);
-      parts.push(`<path d="M${n1(a[0])} ${n1(a[1])}L${n1(x)} ${n1(y)}" stroke="var(--line)"${f.lost ? ' stroke-dasharray="4 3"' : ""}/>`,
+      parts.push(
+        `<path d="M${n1(a[0])} ${n1(a[1])}L${n1(x)} ${n1(y)}" stroke="var(--line)"${f.lost ? ' stroke-dasharray="4 3"' : ""}/>`,
         `<circle cx="${n1(x)}" cy="${n1(y)}" r="7" fill="${isLost ? "var(--soft)" : messageColour(f.message)}"/>`,
-        !isLabelled ? "" : `<text x="${n1(x)}" y="${n1(y - 11)}" font-size="10.5" text-anchor="middle" class="h b">${isLost ? "lost" : esc(messageName(f.message))}</text>`);
+        !isLabelled
+          ? ""
+          : `<text x="${n1(x)}" y="${n1(y - 11)}" font-size="10.5" text-anchor="middle" class="h b">${isLost ? "lost" : esc(messageName(f.message))}</text>`,
+      );
     }
     const layer = ring.querySelector(".fly");
     layer.innerHTML = parts.join("");
@@ -271,8 +470,13 @@ function render({ model, el }) {
   function drawCuts(where) {
     const parts = [];
     for (const pair of trace.cutAt(at)) {
-      const [first, other] = pair.split(":").map(Number), a = where.get(first), b = where.get(other);
-      if (a && b && (first < other || !trace.cutAt(at).has(`${other}:${first}`))) parts.push(`<path d="M${n1(a[0])} ${n1(a[1])}L${n1(b[0])} ${n1(b[1])}" stroke="#D55E00" stroke-width="1.5" stroke-dasharray="2 6" opacity=".7"/>`);
+      const [first, other] = pair.split(":").map(Number),
+        a = where.get(first),
+        b = where.get(other);
+      if (a && b && (first < other || !trace.cutAt(at).has(`${other}:${first}`)))
+        parts.push(
+          `<path d="M${n1(a[0])} ${n1(a[1])}L${n1(b[0])} ${n1(b[1])}" stroke="#D55E00" stroke-width="1.5" stroke-dasharray="2 6" opacity=".7"/>`,
+        );
     }
     ring.querySelector(".cuts").innerHTML = parts.join("");
   }
@@ -285,7 +489,14 @@ function render({ model, el }) {
 
   let span = [0, 1];
   function drawLamport() {
-    const diagram = lamportAt(trace, { at, t, colour, messageColour, marked: !playing, horizon: isLive() && follow ? t : trace.time(trace.last) });
+    const diagram = lamportAt(trace, {
+      at,
+      t,
+      colour,
+      messageColour,
+      marked: !playing,
+      horizon: isLive() && follow ? t : trace.time(trace.last),
+    });
     span = diagram.span;
     lamport.setAttribute("viewBox", diagram.box);
     lamport.innerHTML = diagram.markup;
@@ -293,8 +504,9 @@ function render({ model, el }) {
 
   lamport.addEventListener("click", (event) => {
     if (!trace) return;
-    const box = lamport.getBoundingClientRect(), x = (event.clientX - box.left) / box.width * 900;
-    const time = span[0] + (x - LEFT) / (RIGHT - LEFT) * (span[1] - span[0]);
+    const box = lamport.getBoundingClientRect(),
+      x = ((event.clientX - box.left) / box.width) * 900;
+    const time = span[0] + ((x - LEFT) / (RIGHT - LEFT)) * (span[1] - span[0]);
     steps.play(false);
     seek(trace.atTime(time), Math.max(trace.time(0), Math.min(time, trace.time(trace.last))));
     updateCaption();
@@ -302,7 +514,9 @@ function render({ model, el }) {
 
   function draw(fullRedraw) {
     if (!trace?.events.length) return;
-    const where = places(), radius = where.size <= 5 ? 36 : where.size <= 7 ? 31 : 27, now = performance.now();
+    const where = places(),
+      radius = where.size <= 5 ? 36 : where.size <= 7 ? 31 : 27,
+      now = performance.now();
     drawCuts(where);
     drawFlights(where);
     if (fullRedraw || at !== drawnAt) {
@@ -319,12 +533,17 @@ function render({ model, el }) {
       drawnAt = at;
       steps.update();
     }
-    if (history.open && (fullRedraw || now - lamportDrawn > 80)) { drawLamport(); lamportDrawn = now; }
+    if (history.open && (fullRedraw || now - lamportDrawn > 80)) {
+      drawLamport();
+      lamportDrawn = now;
+    }
     when.textContent = `step ${at} of ${trace.last} · ${(t / 1e9).toFixed(3)} s`;
   }
 
   function options(select, list, value) {
-    select.replaceChildren(...list.map(([key, text]) => h("option", { value: String(key), selected: String(key) === String(value) }, text)));
+    select.replaceChildren(
+      ...list.map(([key, text]) => h("option", { value: String(key), selected: String(key) === String(value) }, text)),
+    );
   }
 
   function loadTrace(piece) {
@@ -339,18 +558,35 @@ function render({ model, el }) {
   }
 
   function updateControls() {
-    const s = state(), live = isLive();
+    const s = state(),
+      live = isLive();
     dot.classList.toggle("off", !live || Boolean(s.error));
     title.textContent = live ? "Raft: the swarm’s managers, live" : `Raft: ${s.meta.title}`;
     warn.hidden = !s.error;
     warn.textContent = s.error ? `Not live: ${s.error}` : "";
-    options(chooser, [["", "The running swarm"], ["tour", "A guided tour"], ...s.scenarios.map((scenario) => [scenario.name, scenario.title])], s.name);
+    options(
+      chooser,
+      [
+        ["", "The running swarm"],
+        ["tour", "A guided tour"],
+        ...s.scenarios.map((scenario) => [scenario.name, scenario.title]),
+      ],
+      s.name,
+    );
     const sized = s.scenarios.find((scenario) => scenario.name === s.name)?.sizes ?? [s.servers];
-    options(sizes, sized.map((n) => [n, n]), s.servers);
+    options(
+      sizes,
+      sized.map((n) => [n, n]),
+      s.servers,
+    );
     sizes.disabled = rerunButton.disabled = live;
     edge.hidden = !live;
     toTour.hidden = !s.tour;
-    legend.replaceChildren(...Object.entries(s.message_colours).map(([name, background]) => h("span", {}, h("i", { style: { background } }), name)));
+    legend.replaceChildren(
+      ...Object.entries(s.message_colours).map(([name, background]) =>
+        h("span", {}, h("i", { style: { background } }), name),
+      ),
+    );
     chosen();
   }
 
@@ -358,8 +594,13 @@ function render({ model, el }) {
     steps.play(false);
     updateControls();
     if (Boolean(state().tour) !== explorer.hidden) showTour(Boolean(state().tour));
-    if (state().tour) tour.load(state().tour, state().tour_step); else tour.stop();
-    if (isLive()) { trace = null; model.send({ type: "pull", view }); return; }
+    if (state().tour) tour.load(state().tour, state().tour_step);
+    else tour.stop();
+    if (isLive()) {
+      trace = null;
+      model.send({ type: "pull", view });
+      return;
+    }
     loadTrace(model.get("piece"));
     speed = state().tour ? 0.02 : 0.25;
     pace.value = String(speed);
@@ -368,18 +609,32 @@ function render({ model, el }) {
 
   let loaded = 0;
   function changed() {
-    if (state().load === loaded) { updateControls(); return; }
+    if (state().load === loaded) {
+      updateControls();
+      return;
+    }
     loaded = state().load;
     resetView();
   }
 
   function onMessage(content) {
-    if (content.type === "said") { done.textContent = content.text; tour.report(content.text); return; }
+    if (content.type === "said") {
+      done.textContent = content.text;
+      tour.report(content.text);
+      return;
+    }
     if (content.type !== "piece" || (content.view && content.view !== view) || !isLive()) return;
-    if (content.fresh) { loadTrace(content); toEdge(); return; }
+    if (content.fresh) {
+      loadTrace(content);
+      toEdge();
+      return;
+    }
     if (!trace) return;
     const before = trace.nodes.length;
-    if (!trace.add(content)) { model.send({ type: "pull", view }); return; }
+    if (!trace.add(content)) {
+      model.send({ type: "pull", view });
+      return;
+    }
     if (trace.nodes.length !== before) draw(true);
     range.max = String(trace.last);
     if (follow && trace.events.length > EVENTS_MAX) model.send({ type: "pull", view }); // drop the oldest events

@@ -40,34 +40,64 @@ const CSS = `
 .lkr-sr{${UNSEEN}}
 `;
 
-const CELLS = 14, RING = 400, EVENTS_MAX = 30_000;
-const SPEEDS = [[0.02, "1/50"], [0.05, "1/20"], [0.1, "1/10"], [0.25, "1/4"], [0.5, "1/2"], [1, "1"], [2, "2"]];
+const CELLS = 14,
+  RING = 400,
+  EVENTS_MAX = 30_000;
+const SPEEDS = [
+  [0.02, "1/50"],
+  [0.05, "1/20"],
+  [0.1, "1/10"],
+  [0.25, "1/4"],
+  [0.5, "1/2"],
+  [1, "1"],
+  [2, "2"],
+];
 const LIGHT_TEXT = new Set(["#0072B2"]);
 const esc = (text) => String(text).replace(/[&<>"']/g, (c) => `&#${c.charCodeAt(0)};`);
 const n1 = (x) => x.toFixed(1);
-const LEFT = 84, RIGHT = 888;
+const LEFT = 84,
+  RIGHT = 888;
 
 // Draws the logs of all servers, one per row.
 function logsAt(trace, at, colour, ink) {
   const rows = trace.nodes.map((node) => [node, trace.state(node, at)]).filter(([, s]) => s);
-  const leader = rows.map(([, s]) => s).filter((s) => s.up && s.role === "leader" && !s.paused).sort((a, b) => b.term - a.term)[0];
-  const last = Math.max(0, ...rows.map(([, s]) => s.first + s.log.length - 1)), start = Math.max(1, last - CELLS + 1);
-  const left = rows.some(([node]) => trace.name(node).length > 3) ? 84 : 32, cell = 26, row = rows.length <= 6 ? 42 : 37;
-  const parts = ['<text x="0" y="12" font-size="11" class="s">log: the number in a cell is the term of its entry; filled: committed</text>'];
-  for (let index = start; index <= Math.max(last, start + 3); index++) parts.push(`<text x="${left + (index - start) * cell + cell / 2}" y="29" font-size="10" text-anchor="middle" class="s">${index}</text>`);
+  const leader = rows
+    .map(([, s]) => s)
+    .filter((s) => s.up && s.role === "leader" && !s.paused)
+    .sort((a, b) => b.term - a.term)[0];
+  const last = Math.max(0, ...rows.map(([, s]) => s.first + s.log.length - 1)),
+    start = Math.max(1, last - CELLS + 1);
+  const left = rows.some(([node]) => trace.name(node).length > 3) ? 84 : 32,
+    cell = 26,
+    row = rows.length <= 6 ? 42 : 37;
+  const parts = [
+    '<text x="0" y="12" font-size="11" class="s">log: the number in a cell is the term of its entry; filled: committed</text>',
+  ];
+  for (let index = start; index <= Math.max(last, start + 3); index++)
+    parts.push(
+      `<text x="${left + (index - start) * cell + cell / 2}" y="29" font-size="10" text-anchor="middle" class="s">${index}</text>`,
+    );
   rows.forEach(([node, s], number) => {
     const top = 35 + number * row;
     parts.push(`<text x="0" y="${top + 16}" font-size="12" class="b">${esc(trace.name(node))}</text>`);
     s.log.forEach((term, offset) => {
-      const index = s.first + offset, x = left + (index - start) * cell + 1;
+      const index = s.first + offset,
+        x = left + (index - start) * cell + 1;
       if (index < start) return;
       const isCommitted = index <= s.commit;
-      parts.push(`<rect x="${x}" y="${top}" width="${cell - 2}" height="22" rx="4" fill="${isCommitted ? colour(term) : "none"}" stroke="${colour(term)}" stroke-width="2"${isCommitted ? "" : ' stroke-dasharray="3 2"'}/>`,
-        `<text x="${x + cell / 2 - 1}" y="${top + 15.5}" font-size="11.5" text-anchor="middle"${isCommitted ? ` style="fill:${ink(term)}"` : ""}>${esc(term)}</text>`);
+      parts.push(
+        `<rect x="${x}" y="${top}" width="${cell - 2}" height="22" rx="4" fill="${isCommitted ? colour(term) : "none"}" stroke="${colour(term)}" stroke-width="2"${isCommitted ? "" : ' stroke-dasharray="3 2"'}/>`,
+        `<text x="${x + cell / 2 - 1}" y="${top + 15.5}" font-size="11.5" text-anchor="middle"${isCommitted ? ` style="fill:${ink(term)}"` : ""}>${esc(term)}</text>`,
+      );
     });
     const peer = leader?.peers[node];
-    parts.push(`<text x="${left}" y="${top + 33}" font-size="10" class="s">${esc(`committed ${s.commit}, applied ${s.applied}${peer ? ` · matchIndex ${peer[1]}, nextIndex ${peer[0]}` : ""}`)}</text>`);
-    if (peer && peer[1] >= start) parts.push(`<path d="M${left + (peer[1] - start + 1) * cell - 11} ${top - 2}l5 6l5 -6z" fill="var(--fg)" stroke="var(--back)"><title>matchIndex: the log matches the leader’s up to here</title></path>`);
+    parts.push(
+      `<text x="${left}" y="${top + 33}" font-size="10" class="s">${esc(`committed ${s.commit}, applied ${s.applied}${peer ? ` · matchIndex ${peer[1]}, nextIndex ${peer[0]}` : ""}`)}</text>`,
+    );
+    if (peer && peer[1] >= start)
+      parts.push(
+        `<path d="M${left + (peer[1] - start + 1) * cell - 11} ${top - 2}l5 6l5 -6z" fill="var(--fg)" stroke="var(--back)"><title>matchIndex: the log matches the leader’s up to here</title></path>`,
+      );
   });
   return { box: `0 0 460 ${35 + rows.length * row}`, markup: parts.join("") };
 }
@@ -75,19 +105,32 @@ function logsAt(trace, at, colour, ink) {
 // Draws the messages exchanged around time `t`. `span` is the time from LEFT to RIGHT; events after `horizon` are not
 // known yet.
 function lamportAt(trace, { at, t, colour, messageColour, marked, horizon: knownUntil }) {
-  const nodes = trace.nodes, lane = nodes.length <= 5 ? 28 : 21, width = 1.25e9, begin = Math.max(trace.time(0), t - 0.72 * width), end = begin + width;
-  const x = (ns) => LEFT + (RIGHT - LEFT) * (ns - begin) / width, y = new Map(nodes.map((node, i) => [node, 30 + i * lane]));
-  const now = Math.min(t, end), parts = [`<text x="0" y="12" font-size="12" class="b">Lamport diagram</text><text x="${RIGHT}" y="12" font-size="11" text-anchor="end" class="s">${(begin / 1e9).toFixed(2)} s to ${(end / 1e9).toFixed(2)} s</text>`];
+  const nodes = trace.nodes,
+    lane = nodes.length <= 5 ? 28 : 21,
+    width = 1.25e9,
+    begin = Math.max(trace.time(0), t - 0.72 * width),
+    end = begin + width;
+  const x = (ns) => LEFT + ((RIGHT - LEFT) * (ns - begin)) / width,
+    y = new Map(nodes.map((node, i) => [node, 30 + i * lane]));
+  const now = Math.min(t, end),
+    parts = [
+      `<text x="0" y="12" font-size="12" class="b">Lamport diagram</text><text x="${RIGHT}" y="12" font-size="11" text-anchor="end" class="s">${(begin / 1e9).toFixed(2)} s to ${(end / 1e9).toFixed(2)} s</text>`,
+    ];
   const horizon = Math.min(end, knownUntil);
   for (const node of nodes) {
     parts.push(`<text x="0" y="${y.get(node) + 4}" font-size="11.5">${esc(trace.name(node))}</text>`);
-    const steps = trace.steps.get(node), states = trace.states.get(node);
+    const steps = trace.steps.get(node),
+      states = trace.states.get(node);
     for (let i = Math.max(0, upTo(steps, trace.atTime(begin))); i < steps.length; i++) {
-      const s = states[i], from = Math.max(begin, trace.time(steps[i])), to = Math.min(horizon, i + 1 < steps.length ? trace.time(steps[i + 1]) : horizon);
+      const s = states[i],
+        from = Math.max(begin, trace.time(steps[i])),
+        to = Math.min(horizon, i + 1 < steps.length ? trace.time(steps[i + 1]) : horizon);
       if (from >= horizon) break;
       if (!s.up || to <= from) continue;
       const w = s.role === "leader" ? 7 : s.role === "follower" ? 1.5 : 4;
-      parts.push(`<path d="M${n1(x(from))} ${y.get(node)}H${n1(x(to))}" stroke="${colour(s.term)}" stroke-width="${w}"${s.paused ? ' stroke-dasharray="3 4"' : ""}/>`);
+      parts.push(
+        `<path d="M${n1(x(from))} ${y.get(node)}H${n1(x(to))}" stroke="${colour(s.term)}" stroke-width="${w}"${s.paused ? ' stroke-dasharray="3 4"' : ""}/>`,
+      );
     }
   }
   for (let i = upTo(trace.flights, trace.atTime(end), (f) => f.start); i >= 0; i--) {
@@ -95,19 +138,44 @@ function lamportAt(trace, { at, t, colour, messageColour, marked, horizon: known
     if (f.sent < begin - 2.5e9) break;
     if (!y.has(f.from) || !y.has(f.to)) continue;
     const unheard = trace.unanswered(f, now);
-    const ended = unheard ? f.sent + Math.min(trace.tick, 2.5e7) : f.ended === Infinity ? Math.max(f.sent + 4e7, Math.min(now, end)) : f.lost && f.ended === f.sent ? f.sent + 2.5e7 : f.ended;
+    const ended = unheard
+      ? f.sent + Math.min(trace.tick, 2.5e7)
+      : f.ended === Infinity
+        ? Math.max(f.sent + 4e7, Math.min(now, end))
+        : f.lost && f.ended === f.sent
+          ? f.sent + 2.5e7
+          : f.ended;
     if (ended < begin || f.sent > horizon) continue;
-    const lost = f.lost || unheard, stop = lost ? 0.5 : 1, quiet = ["heartbeat", "success"].includes(messageName(f.message));
-    let x1 = x(f.sent), y1 = y.get(f.from), x2 = x1 + stop * (x(ended) - x1), y2 = y1 + stop * (y.get(f.to) - y1);
-    if (x1 < LEFT) { y1 += (y2 - y1) * (LEFT - x1) / (x2 - x1 || 1); x1 = LEFT; }
+    const lost = f.lost || unheard,
+      stop = lost ? 0.5 : 1,
+      quiet = ["heartbeat", "success"].includes(messageName(f.message));
+    let x1 = x(f.sent),
+      y1 = y.get(f.from),
+      x2 = x1 + stop * (x(ended) - x1),
+      y2 = y1 + stop * (y.get(f.to) - y1);
+    if (x1 < LEFT) {
+      y1 += ((y2 - y1) * (LEFT - x1)) / (x2 - x1 || 1);
+      x1 = LEFT;
+    }
     if (x2 < LEFT) continue;
-    if (x2 > RIGHT) { y2 = y1 + (y2 - y1) * (RIGHT - x1) / (x2 - x1); x2 = RIGHT; }
-    parts.push(`<g opacity="${f.sent > now ? 0.22 : quiet ? 0.5 : 1}"><path d="M${n1(x1)} ${n1(y1)}L${n1(x2)} ${n1(y2)}" stroke="${messageColour(f.message)}" stroke-width="${quiet ? 1 : 1.8}"${lost ? ' stroke-dasharray="4 3"' : ""}/>`
-      + (lost ? `<path d="M${n1(x2 - 3.5)} ${n1(y2 - 3.5)}l7 7m0 -7l-7 7" stroke="var(--fg)"/>` : `<circle cx="${n1(x2)}" cy="${n1(y2)}" r="2.5" fill="${messageColour(f.message)}"/>`) + "</g>");
+    if (x2 > RIGHT) {
+      y2 = y1 + ((y2 - y1) * (RIGHT - x1)) / (x2 - x1);
+      x2 = RIGHT;
+    }
+    parts.push(
+      `<g opacity="${f.sent > now ? 0.22 : quiet ? 0.5 : 1}"><path d="M${n1(x1)} ${n1(y1)}L${n1(x2)} ${n1(y2)}" stroke="${messageColour(f.message)}" stroke-width="${quiet ? 1 : 1.8}"${lost ? ' stroke-dasharray="4 3"' : ""}/>` +
+        (lost
+          ? `<path d="M${n1(x2 - 3.5)} ${n1(y2 - 3.5)}l7 7m0 -7l-7 7" stroke="var(--fg)"/>`
+          : `<circle cx="${n1(x2)}" cy="${n1(y2)}" r="2.5" fill="${messageColour(f.message)}"/>`) +
+        "</g>",
+    );
   }
   const bottom = 30 + nodes.length * lane - 14;
   parts.push(`<path d="M${n1(x(now))} 18V${bottom}" stroke="var(--fg)" stroke-width="1.5"/>`);
   const e = trace.events[at];
-  if (marked && e?.node) parts.push(`<circle cx="${n1(x(e.t_ns))}" cy="${y.get(e.node)}" r="5.5" fill="none" stroke="var(--fg)" stroke-width="2"/>`);
+  if (marked && e?.node)
+    parts.push(
+      `<circle cx="${n1(x(e.t_ns))}" cy="${y.get(e.node)}" r="5.5" fill="none" stroke="var(--fg)" stroke-width="2"/>`,
+    );
   return { span: [begin, end], box: `0 0 900 ${bottom + 6}`, markup: parts.join("") };
 }

@@ -20,31 +20,79 @@ const TOUR_CSS = `
 .lkrt-try [aria-disabled=true]{opacity:.45;cursor:default}
 `;
 // A message's flight of 12 ms is shown slowly. The longer wait before it is compressed.
-const SLOW_MS = 13, SLOWDOWN = 85, WAIT_SLOWDOWN = 22, WAIT_MAX_MS = 3500, READING_MS = 4500, REPLY_TIMEOUT_MS = 10_000;
+const SLOW_MS = 13,
+  SLOWDOWN = 85,
+  WAIT_SLOWDOWN = 22,
+  WAIT_MAX_MS = 3500,
+  READING_MS = 4500,
+  REPLY_TIMEOUT_MS = 10_000;
 
 function makeTour({ intervene, explore }) {
   const calm = matchMedia("(prefers-reduced-motion: reduce)");
-  let tour = null, step = 0, animation = 0, autoplay = 0, replyTimer = 0;
+  let tour = null,
+    step = 0,
+    animation = 0,
+    autoplay = 0,
+    replyTimer = 0;
 
   const count = h("span", { class: "lkrt-count" });
   const title = h("span", { class: "lkrt-title" });
   const clock = h("span", { class: "lkrt-clock" });
   const text = h("div", { class: "lkrt-text" });
-  const links = s("g"), scene = s("g"), flying = s("g", { class: "lkrt-messages" });
-  const stage = s("svg", { class: "lk-stage", role: "img", tabindex: "0", onclick: (event) => act(event.target.closest("[data-action]")?.dataset.action) }, links, flying, scene);
+  const links = s("g"),
+    scene = s("g"),
+    flying = s("g", { class: "lkrt-messages" });
+  const stage = s(
+    "svg",
+    {
+      class: "lk-stage",
+      role: "img",
+      tabindex: "0",
+      onclick: (event) => act(event.target.closest("[data-action]")?.dataset.action),
+    },
+    links,
+    flying,
+    scene,
+  );
   const dots = h("span", { class: "lkrt-dots" });
   const restart = h("button", { type: "button", onclick: () => request([]) }, "Restart tour");
   const actions = h("span", { style: "display:contents" });
   const status = h("span", { role: "status" });
   const controls = stepFrame({
-    label: "Tour", at: () => step, last: () => (tour?.steps.length ?? 1) - 1, go, run: playOn, say: h("div", { class: "lkr-sr" }),
+    label: "Tour",
+    at: () => step,
+    last: () => (tour?.steps.length ?? 1) - 1,
+    go,
+    run: playOn,
+    say: h("div", { class: "lkr-sr" }),
     stepMs: READING_MS,
     looks: { back: { text: "◀ Back" }, next: { text: "Next ▶", class: "lkrt-next" } },
-    arrange: ({ back, play, next }, say) => [back, next, play, dots, restart, h("button", { type: "button", onclick: () => explore(tour.steps[step].at) }, "Explore every event"), say],
+    arrange: ({ back, play, next }, say) => [
+      back,
+      next,
+      play,
+      dots,
+      restart,
+      h("button", { type: "button", onclick: () => explore(tour.steps[step].at) }, "Explore every event"),
+      say,
+    ],
   });
   stage.addEventListener("keydown", controls.keys);
-  const element = h("div", { class: "lkrt" }, h("div", { class: "lkrt-head" }, count, title, clock), text, stage, controls.bar,
-    h("div", { class: "lkrt-try", role: "group", "aria-label": "Change the run at this step" }, h("b", {}, "What if…"), actions, status));
+  const element = h(
+    "div",
+    { class: "lkrt" },
+    h("div", { class: "lkrt-head" }, count, title, clock),
+    text,
+    stage,
+    controls.bar,
+    h(
+      "div",
+      { class: "lkrt-try", role: "group", "aria-label": "Change the run at this step" },
+      h("b", {}, "What if…"),
+      actions,
+      status,
+    ),
+  );
 
   function paint(now) {
     const { at } = tour.steps[step];
@@ -52,27 +100,41 @@ function makeTour({ intervene, explore }) {
     placeParts(links, tour.parts, [background]);
     placeParts(scene, tour.parts, foreground);
     for (const timer of scene.querySelectorAll("[data-deadline]")) {
-      const ring = timer.querySelector(".remaining"), remaining = Math.max(0, timer.dataset.deadline - now);
-      ring.setAttribute("stroke-dasharray", `${2 * Math.PI * ring.r.baseVal.value * remaining / timer.dataset.timeout} 999`);
+      const ring = timer.querySelector(".remaining"),
+        remaining = Math.max(0, timer.dataset.deadline - now);
+      ring.setAttribute(
+        "stroke-dasharray",
+        `${(2 * Math.PI * ring.r.baseVal.value * remaining) / timer.dataset.timeout} 999`,
+      );
       timer.querySelector("text").textContent = `timeout in ${Math.round(remaining)} ms`;
     }
-    const visible = tour.messages.filter((message) => message.event <= at && message.sent_ms <= now && now <= message.visible_until_ms);
-    placeParts(flying, tour.parts, visible.map(({ part, sent_ms, arrival_ms, start, end }, number) => {
-      const share = (now - sent_ms) / (arrival_ms - sent_ms);
-      return [String(number), part, ...start.map((from, axis) => from + share * (end[axis] - from))];
-    }));
+    const visible = tour.messages.filter(
+      (message) => message.event <= at && message.sent_ms <= now && now <= message.visible_until_ms,
+    );
+    placeParts(
+      flying,
+      tour.parts,
+      visible.map(({ part, sent_ms, arrival_ms, start, end }, number) => {
+        const share = (now - sent_ms) / (arrival_ms - sent_ms);
+        return [String(number), part, ...start.map((from, axis) => from + share * (end[axis] - from))];
+      }),
+    );
     clock.textContent = `simulated time ${Math.round(now)} ms`;
   }
 
   function animate(from, to) {
-    const slow = Math.min(SLOW_MS, to - from), wait = to - from - slow;
-    const waitMs = Math.min(wait * WAIT_SLOWDOWN, WAIT_MAX_MS), started = performance.now();
+    const slow = Math.min(SLOW_MS, to - from),
+      wait = to - from - slow;
+    const waitMs = Math.min(wait * WAIT_SLOWDOWN, WAIT_MAX_MS),
+      started = performance.now();
     const next = () => {
       const passed = performance.now() - started;
-      const now = passed < waitMs ? from + wait * passed / waitMs : Math.min(to, from + wait + (passed - waitMs) / SLOWDOWN);
+      const now =
+        passed < waitMs ? from + (wait * passed) / waitMs : Math.min(to, from + wait + (passed - waitMs) / SLOWDOWN);
       paint(now);
       stage.setAttribute("aria-busy", String(now < to));
-      if (now < to) animation = requestAnimationFrame(next); else readThenContinue();
+      if (now < to) animation = requestAnimationFrame(next);
+      else readThenContinue();
     };
     next();
   }
@@ -80,7 +142,8 @@ function makeTour({ intervene, explore }) {
   function readThenContinue() {
     clearTimeout(autoplay);
     if (!controls.isPlaying || calm.matches) return;
-    if (step === tour.steps.length - 1) controls.play(false); else autoplay = setTimeout(() => go(step + 1), READING_MS);
+    if (step === tour.steps.length - 1) controls.play(false);
+    else autoplay = setTimeout(() => go(step + 1), READING_MS);
   }
 
   function playOn(on) {
@@ -89,7 +152,8 @@ function makeTour({ intervene, explore }) {
   }
 
   function go(to, isNew = false) {
-    const current = tour.steps[to], from = isNew || to === step + 1 ? tour.steps[to - 1]?.ms ?? 0 : current.ms;
+    const current = tour.steps[to],
+      from = isNew || to === step + 1 ? (tour.steps[to - 1]?.ms ?? 0) : current.ms;
     step = to;
     count.textContent = `${step + 1} of ${tour.steps.length}`;
     title.textContent = current.title;
@@ -97,10 +161,14 @@ function makeTour({ intervene, explore }) {
     stage.setAttribute("aria-label", current.title);
     [...dots.children].forEach((dot, number) => {
       dot.classList.toggle("past", number <= step);
-      if (number === step) dot.setAttribute("aria-current", "step"); else dot.removeAttribute("aria-current");
+      if (number === step) dot.setAttribute("aria-current", "step");
+      else dot.removeAttribute("aria-current");
     });
-    current.actions.forEach(([action, label, applies], number) => { // the buttons are reused, to keep the focus
-      const button = actions.children[number] ?? actions.appendChild(h("button", { type: "button", onclick: () => act(button.dataset.action) }));
+    current.actions.forEach(([action, label, applies], number) => {
+      // the buttons are reused, to keep the focus
+      const button =
+        actions.children[number] ??
+        actions.appendChild(h("button", { type: "button", onclick: () => act(button.dataset.action) }));
       button.dataset.action = action;
       button.textContent = label;
       button.setAttribute("aria-disabled", String(!applies));
@@ -119,7 +187,10 @@ function makeTour({ intervene, explore }) {
   function request(interventions) {
     controls.play(false);
     report("Simulating…");
-    replyTimer = setTimeout(() => report("No reply. Changing the run needs a notebook with an idle kernel."), REPLY_TIMEOUT_MS);
+    replyTimer = setTimeout(
+      () => report("No reply. Changing the run needs a notebook with an idle kernel."),
+      REPLY_TIMEOUT_MS,
+    );
     intervene(interventions);
   }
 
@@ -132,10 +203,24 @@ function makeTour({ intervene, explore }) {
     tour = loaded;
     report("");
     stage.setAttribute("viewBox", tour.box);
-    dots.replaceChildren(...tour.steps.map(({ title: name }, number) =>
-      h("button", { type: "button", tabindex: "-1", title: name, "aria-label": `Step ${number + 1}: ${name}`, onclick: () => controls.jump(number) })));
+    dots.replaceChildren(
+      ...tour.steps.map(({ title: name }, number) =>
+        h("button", {
+          type: "button",
+          tabindex: "-1",
+          title: name,
+          "aria-label": `Step ${number + 1}: ${name}`,
+          onclick: () => controls.jump(number),
+        }),
+      ),
+    );
     restart.hidden = !tour.interventions.length;
-    go(tour.interventions.length ? parseInt(tour.interventions.at(-1), 10) + 1 : Math.min(firstStep, tour.steps.length - 1), true);
+    go(
+      tour.interventions.length
+        ? parseInt(tour.interventions.at(-1), 10) + 1
+        : Math.min(firstStep, tour.steps.length - 1),
+      true,
+    );
   }
 
   function stop() {

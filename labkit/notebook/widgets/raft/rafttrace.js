@@ -2,10 +2,12 @@
 
 // Returns the last index in an ascending list whose value is at most `target`, or -1.
 function upTo(list, target, of = (x) => x) {
-  let low = 0, high = list.length;
+  let low = 0,
+    high = list.length;
   while (low < high) {
     const middle = (low + high) >> 1;
-    if (of(list[middle]) <= target) low = middle + 1; else high = middle;
+    if (of(list[middle]) <= target) low = middle + 1;
+    else high = middle;
   }
   return low - 1;
 }
@@ -43,44 +45,91 @@ class Trace {
   take(event, at) {
     const { node, detail } = event;
     if (node && Object.keys(event.state).length) {
-      if (!this.states.has(node)) { this.states.set(node, []); this.steps.set(node, []); }
+      if (!this.states.has(node)) {
+        this.states.set(node, []);
+        this.steps.set(node, []);
+      }
       const states = this.states.get(node);
       states.push({ ...states[states.length - 1], ...event.state });
       this.steps.get(node).push(at);
     }
     if (event.kind === "send") {
-      const flight = { from: node, to: detail.to, message: detail.message, start: at, sent: event.t_ns, end: Infinity, ended: Infinity, lost: false };
+      const flight = {
+        from: node,
+        to: detail.to,
+        message: detail.message,
+        start: at,
+        sent: event.t_ns,
+        end: Infinity,
+        ended: Infinity,
+        lost: false,
+      };
       this.flights.push(flight);
       this.open.set(`${node}:${detail.id}`, flight);
     } else if (event.kind === "deliver" || (event.kind === "lost" && "id" in detail && !detail.message)) {
       const key = event.kind === "deliver" ? `${detail.from}:${detail.id}` : `${node}:${detail.id}`;
       const flight = this.open.get(key);
-      if (flight) { flight.end = at; flight.ended = event.t_ns; flight.lost = event.kind === "lost"; this.open.delete(key); }
+      if (flight) {
+        flight.end = at;
+        flight.ended = event.t_ns;
+        flight.lost = event.kind === "lost";
+        this.open.delete(key);
+      }
     } else if (event.kind === "lost") {
-      this.flights.push({ from: node, to: detail.to, message: detail.message, start: at, sent: event.t_ns, end: at, ended: event.t_ns, lost: true });
+      this.flights.push({
+        from: node,
+        to: detail.to,
+        message: detail.message,
+        start: at,
+        sent: event.t_ns,
+        end: at,
+        ended: event.t_ns,
+        lost: true,
+      });
     } else if (event.kind === "heal") {
       this.cuts.push([at, new Set()]);
     } else if (event.kind === "cut") {
       const cut = new Set(this.cuts[this.cuts.length - 1][1]);
-      for (const a of detail.from) for (const b of detail.to) { cut.add(`${a}:${b}`); if (detail.both) cut.add(`${b}:${a}`); }
+      for (const a of detail.from)
+        for (const b of detail.to) {
+          cut.add(`${a}:${b}`);
+          if (detail.both) cut.add(`${b}:${a}`);
+        }
       this.cuts.push([at, cut]);
     }
   }
 
-  get nodes() { return [...this.states.keys()].sort((a, b) => a - b); }
-  get tick() { return this.meta.tick_ns ?? 1e8; }
-  unanswered(f, now) { return f.ended === Infinity && now - f.sent > 2 * this.tick; }
-  get last() { return this.events.length - 1; }
-  time(at) { return at >= 0 && this.events.length ? this.events[Math.min(at, this.last)].t_ns : 0; }
-  name(node) { return this.meta.names?.[node] ?? `S${node}`; }
+  get nodes() {
+    return [...this.states.keys()].sort((a, b) => a - b);
+  }
+  get tick() {
+    return this.meta.tick_ns ?? 1e8;
+  }
+  unanswered(f, now) {
+    return f.ended === Infinity && now - f.sent > 2 * this.tick;
+  }
+  get last() {
+    return this.events.length - 1;
+  }
+  time(at) {
+    return at >= 0 && this.events.length ? this.events[Math.min(at, this.last)].t_ns : 0;
+  }
+  name(node) {
+    return this.meta.names?.[node] ?? `S${node}`;
+  }
   state(node, at) {
     const position = upTo(this.steps.get(node) ?? [], at);
     return position < 0 ? null : this.states.get(node)[position];
   }
-  cutAt(at) { return this.cuts[upTo(this.cuts, at, (c) => c[0])][1]; }
-  atTime(t) { return upTo(this.events, t, (e) => e.t_ns); }
+  cutAt(at) {
+    return this.cuts[upTo(this.cuts, at, (c) => c[0])][1];
+  }
+  atTime(t) {
+    return upTo(this.events, t, (e) => e.t_ns);
+  }
   caption(at) {
-    for (let i = Math.min(at, this.last); i >= 0; i--) if (["note", "chaos"].includes(this.events[i].kind)) return this.events[i].detail.text;
+    for (let i = Math.min(at, this.last); i >= 0; i--)
+      if (["note", "chaos"].includes(this.events[i].kind)) return this.events[i].detail.text;
     return "";
   }
 }
@@ -90,6 +139,7 @@ function messageName(message) {
   const [kind, , , isAccepted, , field] = message;
   if (kind === "Vote") return field ? "PreVote" : "RequestVote";
   if (kind === "Append") return field.length ? "AppendEntries" : "heartbeat";
-  if (kind === "VoteReply" || kind === "AppendReply") return !isAccepted ? "rejected" : kind === "VoteReply" ? "vote granted" : "success";
+  if (kind === "VoteReply" || kind === "AppendReply")
+    return !isAccepted ? "rejected" : kind === "VoteReply" ? "vote granted" : "success";
   return kind;
 }

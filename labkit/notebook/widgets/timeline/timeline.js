@@ -56,11 +56,24 @@ function render({ model, el }) {
     });
     if (focus) rows[selected].focus();
     why.style.setProperty("--c", colour(step.by));
-    why.replaceChildren(...[
-      h("p", {}, h("b", {}, step.name), h("span", { class: "s" }, ` · ${state.who[step.by] ?? step.by} · ${step.ns.toLocaleString("en")} ns`)),
-      h("p", {}, step.why),
-      h("p", {}, step.call ? h("span", { class: "call" }, step.call) : null, step.detail ? h("span", { class: "s" }, `  ${step.detail}`) : null),
-      step.error ? h("p", {}, h("b", {}, `failed: ${step.error}`)) : null].filter(Boolean));
+    why.replaceChildren(
+      ...[
+        h(
+          "p",
+          {},
+          h("b", {}, step.name),
+          h("span", { class: "s" }, ` · ${state.who[step.by] ?? step.by} · ${step.ns.toLocaleString("en")} ns`),
+        ),
+        h("p", {}, step.why),
+        h(
+          "p",
+          {},
+          step.call ? h("span", { class: "call" }, step.call) : null,
+          step.detail ? h("span", { class: "s" }, `  ${step.detail}`) : null,
+        ),
+        step.error ? h("p", {}, h("b", {}, `failed: ${step.error}`)) : null,
+      ].filter(Boolean),
+    );
   }
 
   let isFullRange = false;
@@ -77,19 +90,46 @@ function render({ model, el }) {
       bar.style.opacity = out ? "0.3" : "1";
       bar.classList.toggle("on", step.start_us < from || step.start_us + step.length_us > to);
     });
-    for (const button of scale.querySelectorAll("button")) button.setAttribute("aria-checked", String((button.dataset.scale === "whole") === isFullRange));
+    for (const button of scale.querySelectorAll("button"))
+      button.setAttribute("aria-checked", String((button.dataset.scale === "whole") === isFullRange));
   }
-  const button = (name, text) => h("button", { role: "radio", "data-scale": name, type: "button", onclick: () => { isFullRange = name === "whole"; place(); } }, text);
-  const scale = h("div", { class: "lkt-seg", role: "radiogroup", "aria-label": "Scale of the bars" },
-    button("focus", `the start, ${state.focus_text}`), button("whole", `whole command, ${state.total_text}`));
+  const button = (name, text) =>
+    h(
+      "button",
+      {
+        role: "radio",
+        "data-scale": name,
+        type: "button",
+        onclick: () => {
+          isFullRange = name === "whole";
+          place();
+        },
+      },
+      text,
+    );
+  const scale = h(
+    "div",
+    { class: "lkt-seg", role: "radiogroup", "aria-label": "Scale of the bars" },
+    button("focus", `the start, ${state.focus_text}`),
+    button("whole", `whole command, ${state.total_text}`),
+  );
 
   const rows = state.steps.map((step, index) => {
-    return h("button", { class: `lkt-row${step.error ? " bad" : ""}`, role: "option", "aria-selected": "false", tabindex: index ? "-1" : "0",
-      "aria-label": `${step.by}: ${step.name}, ${step.took}. ${step.why}`, onclick: () => choose(index, true) },
+    return h(
+      "button",
+      {
+        class: `lkt-row${step.error ? " bad" : ""}`,
+        role: "option",
+        "aria-selected": "false",
+        tabindex: index ? "-1" : "0",
+        "aria-label": `${step.by}: ${step.name}, ${step.took}. ${step.why}`,
+        onclick: () => choose(index, true),
+      },
       h("span", { class: "n" }, h("i", { style: `background:${colour(step.by)}` }), step.name),
       h("span", { class: "call", title: step.call }, step.call || step.detail),
       h("span", { class: "lkt-track" }, h("i", { style: `background:${colour(step.by)}` })),
-      h("span", { class: "t" }, step.took));
+      h("span", { class: "t" }, step.took),
+    );
   });
   const keys = { ArrowDown: 1, ArrowUp: -1, PageDown: 10, PageUp: -10, Home: -1e6, End: 1e6 };
   const onkeydown = (event) => {
@@ -99,21 +139,52 @@ function render({ model, el }) {
   };
   const chain = state.processes.map((proc, i) => [
     i ? h("span", { class: "lkt-to", "aria-hidden": "true" }, "→") : null,
-    h("div", { class: "lkt-proc", style: `--c:${colour(proc.role === "container" ? "child" : proc.role)}` },
-      h("b", {}, proc.role), h("span", { title: proc.text }, proc.text),
-      h("span", { class: "pid" }, proc.pid === null ? "has ended already" : `PID ${proc.pid}${proc.inside === null ? "" : ` = PID ${proc.inside} inside`}`)),
+    h(
+      "div",
+      { class: "lkt-proc", style: `--c:${colour(proc.role === "container" ? "child" : proc.role)}` },
+      h("b", {}, proc.role),
+      h("span", { title: proc.text }, proc.text),
+      h(
+        "span",
+        { class: "pid" },
+        proc.pid === null
+          ? "has ended already"
+          : `PID ${proc.pid}${proc.inside === null ? "" : ` = PID ${proc.inside} inside`}`,
+      ),
+    ),
   ]);
   const actors = Object.keys(state.who).filter((by) => state.steps.some((step) => step.by === by));
   root.append(
-    h("div", { class: "lkt-head" }, h("div", { class: "what" }, state.title), h("span", { class: "sum" }, `${state.total_text} in all`)),
-    ...(chain.length ? [h("div", { class: "lkt-chain", role: "group", "aria-label": "Processes, each started by the one before it" }, chain)] : []),
-    h("div", { class: "lkt-legend" }, actors.map((by) => h("span", {}, h("i", { style: `background:${colour(by)}` }), state.who[by])), scale),
+    h(
+      "div",
+      { class: "lkt-head" },
+      h("div", { class: "what" }, state.title),
+      h("span", { class: "sum" }, `${state.total_text} in all`),
+    ),
+    ...(chain.length
+      ? [
+          h(
+            "div",
+            { class: "lkt-chain", role: "group", "aria-label": "Processes, each started by the one before it" },
+            chain,
+          ),
+        ]
+      : []),
+    h(
+      "div",
+      { class: "lkt-legend" },
+      actors.map((by) => h("span", {}, h("i", { style: `background:${colour(by)}` }), state.who[by])),
+      scale,
+    ),
     h("div", { class: "lkt-rows", role: "listbox", "aria-label": "Steps in order of time", onkeydown }, rows),
-    why);
+    why,
+  );
   if (state.problem) root.append(h("p", {}, `The kernel’s steps are not known here: ${state.problem}`));
   el.replaceChildren(h("style", {}, CSS), root);
-  if (rows.length) { place(); choose(0, false); }
-  else why.textContent = "Nothing was measured.";
+  if (rows.length) {
+    place();
+    choose(0, false);
+  } else why.textContent = "Nothing was measured.";
 }
 
 export default { render };

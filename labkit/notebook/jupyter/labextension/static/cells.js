@@ -35,7 +35,9 @@ export function typeOf(source) {
   const magic = /^(?:# Task .*\n\s*)?%%(\w+)[^\S\n]*(.*)/.exec(source);
   if (!magic) {
     const lines = source.replace(/\\\n/g, " ").split("\n");
-    return lines.some((line) => line.startsWith("%")) && lines.every((line) => LINES.test(line)) ? "text/x-sh" : undefined;
+    return lines.some((line) => line.startsWith("%")) && lines.every((line) => LINES.test(line))
+      ? "text/x-sh"
+      : undefined;
   }
   const [, name, args] = magic;
   if (name === "writefile") return FILES.find(([pattern]) => pattern.test(args.trim()))?.[1];

@@ -32,7 +32,9 @@ export async function makePlugin(loadShared) {
     const inline = cell.outputArea.widgets.at(-1);
     inline?.addClass("lk-docked");
     const close = () => panel.dispose();
-    const closeIfCleared = () => { if (!outputs.length) close(); };
+    const closeIfCleared = () => {
+      if (!outputs.length) close();
+    };
     outputs.changed.connect(closeIfCleared);
     cell.disposed.connect(close);
     panel.disposed.connect(() => {
@@ -42,7 +44,11 @@ export async function makePlugin(loadShared) {
     });
 
     const replaces = previous && !previous.isDisposed;
-    shell.add(panel, "main", { ref: replaces ? previous.id : notebook.id, mode: replaces ? "tab-after" : "split-right", activate: false });
+    shell.add(panel, "main", {
+      ref: replaces ? previous.id : notebook.id,
+      mode: replaces ? "tab-after" : "split-right",
+      activate: false,
+    });
     if (replaces) previous.dispose();
     else shell.collapseLeft(); // a laptop has no room for three columns
     docks.set(notebook, panel);
@@ -63,7 +69,8 @@ export async function makePlugin(loadShared) {
         watched.add(cell);
         cell.model.outputs.changed.connect((_, { type, newValues }) => {
           const output = type === "add" ? newValues[0] : null;
-          if (output?.metadata.labkit?.dock && WIDGET in output.data && shell.mode === "multiple-document") dock(shell, notebook, cell, output);
+          if (output?.metadata.labkit?.dock && WIDGET in output.data && shell.mode === "multiple-document")
+            dock(shell, notebook, cell, output);
         }, cell);
       });
     },

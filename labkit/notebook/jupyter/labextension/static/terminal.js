@@ -237,7 +237,11 @@ export async function makePlugin(loadShared) {
     moveToTab() {
       this.part();
       this.isInTab = true;
-      this.say("running", "in a tab", button("Show it here", "", () => this.open()));
+      this.say(
+        "running",
+        "in a tab",
+        button("Show it here", "", () => this.open()),
+      );
       this.tab.hidden = true;
       this.app.commands.execute("terminal:open", { name: this.name });
     }
