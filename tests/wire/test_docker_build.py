@@ -236,8 +236,8 @@ def test_owner_and_mode_of_copies(folder: Folder) -> None:
     wrong = folder
     wrong.dockerfile("FROM busybox\nCOPY --chown=nobodyknows f /f\n")
     result = wrong.run()
-    assert result.returncode == 1
-    assert "no such user: nobodyknows" in result.stderr
+    assert result.returncode == 0
+    assert "[Warning] the image has no user or group" in result.stdout
 
 
 def test_stderr_of_a_step_is_red(folder: Folder) -> None:
