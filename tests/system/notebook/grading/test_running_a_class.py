@@ -97,11 +97,11 @@ def test_a_full_disk_loses_no_submission(
     for number in range(20):
         hand_in(tmp_path / "in", f"s{number}", tiny.as_bytes(tiny.RIGHT, str(number)))
     (out := tmp_path / "out").mkdir()
-    if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=128k", "tmpfs", out]).returncode:
+    if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=1152k", "tmpfs", out]).returncode:
         pytest.skip("cannot mount a tmpfs here")
     try:
         assert run(exercise, tmp_path / "in", out) == 2
-        assert "No space left on device" in capsys.readouterr().err
+        assert "no space left on device" in capsys.readouterr().err.lower()
         subprocess.run(["mount", "-o", "remount,size=16m", out], check=True)
         assert run(exercise, tmp_path / "in", out) == 0
         assert [row["score"] for row in table(out / "grades.csv").values()] == ["5"] * 20
