@@ -5,7 +5,7 @@ import pytest
 from .conftest import ROOT
 from .student import attempt
 
-SAMPLE = {("08", 1), ("07", 2)}
+SAMPLE = {("08", 1), ("07", 1)}
 ATTEMPTS = [
     pytest.param(number, seed, marks=[] if (number, seed) in SAMPLE else [pytest.mark.slow])
     for number in sorted(path.parent.name[:2] for path in ROOT.glob("exercises/*/checks.py"))
