@@ -242,3 +242,64 @@ def test_a_generated_file_makes_the_same_container_again(compose):
     compose("down", "-v")
     compose.lab.ok("volume", "rm", "kept")
     compose.lab.ok("network", "rm", "side")
+
+
+def test_watch_serves_what_a_build_would(compose):
+    files = {
+        "Dockerfile": "FROM busybox\nCOPY --chown=1000 . /app\nUSER 1000\n",
+        "Dockerfile.dockerignore": "*\n!web/src\n**/*.key\n",
+        "web/src/page": "first",
+        "web/src/old/x": "x",
+    }
+    for name, text in files.items():
+        (compose.folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (compose.folder / name).write_text(text)
+    compose.write("""services:
+  a:
+    build: .
+    command: sleep 1000
+    stop_signal: KILL
+    develop: {watch: [{path: ., action: sync, target: /app}]}
+""")
+    compose("build")
+    source = compose.folder / "web" / "src"
+    (source / "page").write_text("second")
+    process = cli(compose, "watch")
+    try:
+        assert process.stdout is not None
+        while "Watch enabled" not in (line := process.stdout.readline()):
+            assert line
+        assert compose("exec", "-T", "a", "cat", "/app/web/src/page") == "second"
+        (source / "tls.key").write_text("secret")
+        (source / "old").rename(source / "new")
+        listing = ("exec", "-T", "-w", "/app/web/src", "a", "find", ".")
+        until(
+            lambda: sorted(compose.run(*listing)[1].split()) == [".", "./new", "./new/x", "./page"]
+        )
+        assert not compose(*listing, "!", "-user", "1000")
+    finally:
+        process.send_signal(signal.SIGINT)
+        process.communicate(timeout=60)
+
+
+def test_pre_start_runs_once_and_gates_the_service(compose):
+    text = f"""{A}    environment: {{WORD: seeded}}
+    volumes: ['data:/data']
+    networks: [one, two]
+    pre_start: [{{command: [sh, -c, 'echo $$WORD >> /data/log']}}]
+volumes: {{data: }}
+networks: {{one: , two: }}
+"""
+    compose.write(text)
+    compose("up", "-d", "--scale", "a=2")
+    compose("up", "-d", "--scale", "a=3")
+    assert compose("exec", "-T", "a", "cat", "/data/log").split() == ["seeded"]
+    compose.write(text.replace(">> /data/log", "; exit 3"))
+    assert 'service "a" pre_start[0] exited with code 3' in compose.fails("up", "-d")
+    assert not compose("ps", "-q")
+
+
+def test_run_runs_post_start(compose):
+    compose.write(f"{A}    post_start: [{{command: touch /ready}}]\n")
+    script = "for i in $(seq 600); do test -e /ready && exec echo ready; sleep 0.1; done"
+    assert compose("run", "--rm", "-T", "a", "sh", "-c", script).strip() == "ready"

@@ -18,7 +18,7 @@ from labkit.commands.compose_file.interpolate import (
 from labkit.commands.compose_file.kinds import FileContext, child_path
 from labkit.commands.compose_file.locate import ProjectLocation, add_variables, read_source
 from labkit.commands.compose_file.nodes import ComposeFileError, Node, Source, nearest, plain
-from labkit.commands.compose_file.schema import FILE, SERVICE
+from labkit.commands.compose_file.schema import FILE, SECTIONS, SERVICE
 
 __all__ = ["ProjectLoader"]
 
@@ -108,8 +108,8 @@ class ProjectLoader:
             file_reader = replace(reader, file=path if path != "-" else "(stdin)")
             for document in self.documents(path):
                 tree = self.read(document, file_reader, values)
-                self.extend_all(tree, file_reader, values)
                 self.include(tree, file_reader, values, (*including, path))
+                self.extend_all(tree, file_reader, values)
                 merged = tree if merged is None else FILE.merge(merged, tree)
         if merged is None:
             raise ComposeFileError("empty compose file", advice="begin with 'services:'")
@@ -236,7 +236,7 @@ class ProjectLoader:
         values: Mapping[str, str],
         including: tuple[str, ...],
     ) -> None:
-        """Load each `include` as a separate project and import it. Duplicates must be identical."""
+        """Load each `include` as a separate project and import its definitions."""
         includes: Node | None = tree.value.pop("include", None)
         for entry in includes.value if includes else ():
             paths = [reader.locate(path_node.value) for path_node in entry.value["path"].value]
@@ -279,6 +279,7 @@ def _entries(node: Node | None) -> list[Node]:
 
 
 def _import(tree: Node, included: Node, entry: Node) -> None:
+    """Add the included definitions to `tree`. Those that it already has amend them."""
     for section in _SECTIONS:
         imported = included.get(section)
         if imported is None:
@@ -286,10 +287,10 @@ def _import(tree: Node, included: Node, entry: Node) -> None:
         target = tree.value.setdefault(section, entry.with_value({}))
         for name, definition in imported.items():
             existing = target.value.get(name)
-            if existing is not None and plain(existing) != plain(definition):
-                raise ComposeFileError(
-                    f"{section}.{name} conflicts with imported resource",
-                    existing.at(),
-                    f"{definition.at()} defines it too; change it in an override file instead",
+            if existing is None or plain(existing) == plain(definition):
+                target.value[name] = definition
+            elif section in SECTIONS:
+                amended = SECTIONS[section].merge(
+                    entry.with_value({name: definition}), entry.with_value({name: existing})
                 )
-            target.value[name] = definition
+                target.value[name] = amended.value[name]

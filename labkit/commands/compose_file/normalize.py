@@ -77,6 +77,10 @@ def normalize_service(name: str, service: JsonDict, node: Node, place: ProjectLo
     _check_required_keys(name, node)
     service.pop("extends", None)
     service = {"command": None, "entrypoint": None, **service}
+    if service.get("pre_start") and service.get("image"):
+        service["pre_start"] = [
+            {"image": service["image"], **hook} for hook in service["pre_start"]
+        ]
     project_environment = place.environment
     environment: dict[str, Any] = {}
     try:

@@ -153,6 +153,19 @@ HOOKS = ListOf(
         needs=("command",),
     )
 )
+_INIT_CONTAINERS = ListOf(
+    Record(
+        {
+            "command": Command(),
+            "image": TEXT,
+            "user": TEXT,
+            "privileged": FLAG,
+            "working_dir": TEXT,
+            "environment": PAIRS,
+            "per_replica": FLAG,
+        }
+    )
+)
 _RATES = ListOf(Record({"path": TEXT, "rate": SIZE}))
 _WATCH = Record(
     {
@@ -356,6 +369,7 @@ SERVICE = Record(
         "volumes": ListOf(MOUNT, expand=short_syntax.long_volume, key=target_of),
         "volumes_from": TEXTS,
         "working_dir": TEXT,
+        "pre_start": _INIT_CONTAINERS,
         "post_start": HOOKS,
         "pre_stop": HOOKS,
     }

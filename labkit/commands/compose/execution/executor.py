@@ -18,6 +18,7 @@ from labkit.commands.compose.convert.container import CreateOptions, create_body
 from labkit.commands.compose.convert.resources import network_body, volume_body
 from labkit.commands.compose.execution.conditions import wait_for
 from labkit.commands.compose.execution.hooks import run_hooks
+from labkit.commands.compose.execution.pre_start import PreStartHooks
 from labkit.commands.compose.execution.task_runner import ReportProgress, run_tasks
 from labkit.commands.compose.output.progress import DONE, FAILED, WARNING, WORKING
 from labkit.commands.compose.planning.observe import read_container
@@ -84,6 +85,7 @@ class PlanExecutor:
         self.unwanted: threading.Event | None = None
         self.failed: Action | None = None  # the first action that failed
         self._lock = threading.Lock()
+        self._pre_start = PreStartHooks(client, project)
         # A container of each service, for those that share its namespaces or link to it by name.
         self._containers = state.containers if state is not None else ()
         self._owners: dict[str, str] = {}
@@ -335,6 +337,8 @@ class PlanExecutor:
 
     def _start(self, action: Start, report: ReportProgress) -> None:
         label = f"Container {action.name}"
+        if not action.is_paused:
+            self._pre_start.run_once(action.service, action.name, report)
         report(label, "Starting", WORKING)
         verb = "unpause" if action.is_paused else "start"
         try:

@@ -6,10 +6,13 @@ from __future__ import annotations
 
 import os
 import secrets
+import threading
+import time
+from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from labkit.base.errors import CommandError
+from labkit.base.errors import CommandError, LabkitError
 from labkit.base.sanitize import for_terminal
 from labkit.base.types import JsonDict
 from labkit.commands.compose import labels
@@ -20,6 +23,7 @@ from labkit.commands.compose.execution.convergence import (
     ensure_networks_and_volumes,
 )
 from labkit.commands.compose.execution.executor import PlanExecutor
+from labkit.commands.compose.execution.hooks import run_hooks
 from labkit.commands.compose.execution.images import ensure_images
 from labkit.commands.compose.output.progress import ProgressWriter
 from labkit.commands.compose.planning.observe import observe
@@ -33,7 +37,7 @@ if TYPE_CHECKING:
 
 __all__ = ["attach", "commit", "copy", "docker_exec_args", "execute", "export", "run"]
 
-
+_START_TIMEOUT_S = 120
 # Programs that read from the keyboard when they are run without arguments.
 _INTERACTIVE_PROGRAMS = frozenset(
     {"sh", "bash", "ash", "dash", "zsh", "python", "python3", "node", "psql", "mysql", "mariadb"}
@@ -185,18 +189,47 @@ def run(call: ComposeCall) -> int:
     if call.skips(f"One-off container of service {name}"):
         return 0
     container = _create_one_off(call, project, name, service)
+    hooks = service.get("post_start") or ()
     if flags["detach"]:
         call.client.request("POST", f"/containers/{container}/start")
+        run_hooks(call.client, container, hooks)
         call.surface.out(f"{container}\n")
         return 0
     # From here `docker start` does the work: attach, start, forward signals, return the code.
+    ended = threading.Event()
+    if hooks:
+        threading.Thread(
+            target=_run_hooks_once_started, args=(call, container, hooks, ended), daemon=True
+        ).start()
     if needs_session:
         code = _run_in_session(call, ["start", "-ai", container])
         if code is not None:
-            return code
+            return code  # the session may outlive this command, and so may the hooks
     args = ["start", "--attach"]
     args += ["--interactive"] if flags["interactive"] and (terminal or call.surface.stdin) else []
-    return call.docker(*args, container)
+    try:
+        return call.docker(*args, container)
+    finally:
+        ended.set()
+
+
+def _run_hooks_once_started(
+    call: ComposeCall, container: str, hooks: Sequence[JsonDict], ended: threading.Event
+) -> None:
+    """Wait for a one-off container to start, and run its `post_start` hooks beside its command."""
+    deadline = time.monotonic() + _START_TIMEOUT_S
+    try:
+        while (
+            call.client.json("GET", f"/containers/{container}/json")["State"]["Status"] == "created"
+        ):
+            if ended.wait(0.02):
+                return
+            if time.monotonic() > deadline:
+                raise CommandError("the container has not started")
+        run_hooks(call.client, container, hooks)
+    except LabkitError as error:
+        if not ended.is_set():
+            call.warn(f"post_start failed: {error.message}")
 
 
 def _create_one_off(call: ComposeCall, project: Project, name: str, service: JsonDict) -> str:

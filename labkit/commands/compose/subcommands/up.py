@@ -23,6 +23,10 @@ def up(call: ComposeCall) -> int:
     flags = call.flags
     _check_flags(call)
     project = call.project(call.args, dependencies=not flags["no-deps"])
+    if flags["watch"] and not flags["no-build"]:
+        from labkit.commands.compose.subcommands.watch import with_fresh_images
+
+        project = with_fresh_images(project)
     options = _up_options(call, project)
     attached = not (flags["detach"] or flags["wait"] or flags["no-start"] or call.is_dry)
     if not attached:

@@ -6,12 +6,14 @@ file system, including writes by another host to a shared drive.
 
 from __future__ import annotations
 
+import io
 import os
 import re
 import stat
+import tarfile
 import time
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -20,7 +22,6 @@ from labkit.base.errors import CommandError, LabkitError
 from labkit.base.text_files import decode
 from labkit.base.types import JsonDict
 from labkit.commands.compose.execution.convergence import UpOptions, converge
-from labkit.commands.compose.execution.executor import copy_in
 from labkit.commands.compose.execution.hooks import run_hooks
 from labkit.commands.compose.execution.images import build_service, find_image
 from labkit.commands.compose.planning.observe import containers_of
@@ -30,7 +31,7 @@ from labkit.commands.compose_file.model import Project
 if TYPE_CHECKING:
     from labkit.commands.compose.invocation import ComposeCall
 
-__all__ = ["Watcher", "watch"]
+__all__ = ["Watcher", "watch", "with_fresh_images"]
 
 _POLL_INTERVAL_S = 0.3
 _DEBOUNCE_MAX_S = 3.0
@@ -72,6 +73,15 @@ class WatchRule:
             for directory, patterns in self.ignored
         )
 
+    def skips_directory(self, path: Path) -> bool:
+        """Return whether a directory is ignored, with no `!` pattern for something below it."""
+        return any(
+            directory in path.parents
+            and patterns.excludes(relative := _relative_path(path, directory))
+            and not patterns.may_contain_exceptions(relative)
+            for directory, patterns in self.ignored
+        )
+
     def container_path(self, path: Path) -> str:
         """Return the path in the container that a local file is synced to."""
         if path == self.root:
@@ -83,13 +93,44 @@ def _relative_path(path: Path, directory: Path) -> str:
     return path.relative_to(directory).as_posix()
 
 
+def with_fresh_images(project: Project) -> Project:
+    """Return the project with its watched services set to be built.
+
+    Only later changes are synced, so an image from before the last edit would stay out of date.
+    """
+    services = {
+        name: {**service, "pull_policy": "build"}
+        if service.get("build") and service.get("develop")
+        else service
+        for name, service in project.services.items()
+    }
+    return replace(project, services=services)
+
+
+def _build_ignores(build: JsonDict) -> list[tuple[Path, IgnoreRules]]:
+    """Return the patterns that a build uses: the Dockerfile's own, or else the context's."""
+    if not build.get("context"):
+        return []
+    context = Path(build["context"])
+    for name in (f"{build.get('dockerfile') or 'Dockerfile'}.dockerignore", ".dockerignore"):
+        if (file := context / name).is_file():
+            return [(context, IgnoreRules(decode(file.read_bytes(), str(file))))]
+    return []
+
+
+def _is_bind_mounted(rule: WatchRule, service: JsonDict) -> bool:
+    """Return whether a bind mount already shows the rule's files at its target."""
+    return any(
+        mount["type"] == "bind"
+        and rule.root.is_relative_to(mount["source"])
+        and Path(mount["target"], rule.root.relative_to(mount["source"])) == Path(rule.target)
+        for mount in service.get("volumes") or ()
+    )
+
+
 def _rules(project: Project, service: str) -> Iterator[WatchRule]:
     definition = project.services[service]
-    context = Path(str((definition.get("build") or {}).get("context") or "/nowhere"))
-    ignored: list[tuple[Path, IgnoreRules]] = []
-    file = context / ".dockerignore"
-    if file.is_file():
-        ignored.append((context, IgnoreRules(decode(file.read_bytes(), str(file)))))
+    ignored = _build_ignores(definition.get("build") or {})
     for entry in (definition.get("develop") or {}).get("watch") or ():
         root, action = Path(str(entry["path"])), str(entry["action"])
         if action == "rebuild" and not definition.get("build"):
@@ -137,10 +178,12 @@ class Watcher:
             rules = [rule for rule in self.rules if rule.root == root]
             for path in _files(root, rules):
                 try:
-                    file_stat = path.stat()
+                    file_stat = path.stat(follow_symlinks=path == root)
                 except OSError:
-                    continue  # deleted in the meantime, or a dangling symlink
-                if stat.S_ISREG(file_stat.st_mode):
+                    continue  # deleted in the meantime
+                if stat.S_ISDIR(file_stat.st_mode):  # its time changes with every entry
+                    stamps[path] = (0, 0, file_stat.st_mode)
+                elif stat.S_ISREG(file_stat.st_mode) or stat.S_ISLNK(file_stat.st_mode):
                     stamps[path] = (file_stat.st_mtime_ns, file_stat.st_size, file_stat.st_mode)
         return stamps
 
@@ -222,25 +265,58 @@ class Watcher:
         self._print_status(f"service {service} successfully built")
 
     def _sync(self, rule: WatchRule, files: Sequence[Path]) -> None:
-        copied, removed = [], []
-        for path in files:
-            target = rule.container_path(path)
-            try:
-                content, mode = path.read_bytes(), path.stat().st_mode & 0o777
-            except FileNotFoundError:
-                removed.append(target)
-            else:
-                copied.append((target, content, mode, 0, 0))
+        if _is_bind_mounted(rule, self.project.services[rule.service]):
+            return  # writing to the container would rewrite the local files, without end
+        archive, copied = self._archive(rule, [path for path in files if path in self.seen])
+        gone = {path for path in files if path not in self.seen}
+        # What was below a directory that is gone, or is now a file or a link, goes with it.
+        replaced = gone | {
+            path for path in files if path not in gone and not stat.S_ISDIR(self.seen[path][2])
+        }
+        removed = [
+            rule.container_path(path) for path in sorted(gone) if path.parent not in replaced
+        ]
         for container_id in self._running(rule.service):
-            copy_in(self.call.client, container_id, copied)
-            if removed:
-                run_hooks(
-                    self.call.client, container_id, [{"command": ["rm", "-rf", "--", *removed]}]
+            if copied:
+                self.call.client.request(
+                    "PUT",
+                    f"/containers/{container_id}/archive",
+                    query={"path": "/", "copyUIDGID": True},  # owned by the container's user
+                    body=archive,
+                    headers={"Content-Type": "application/x-tar"},
                 )
+            if removed:  # as root, who owns what the image's COPY created
+                removal = {"command": ["rm", "-rf", "--", *removed], "user": "0"}
+                run_hooks(self.call.client, container_id, [removal])
+
+    def _archive(self, rule: WatchRule, paths: Sequence[Path]) -> tuple[bytes, int]:
+        """Return a tar archive of files, directories and symlinks, and its number of entries."""
+        buffer = io.BytesIO()
+        with tarfile.open(fileobj=buffer, mode="w") as archive:
+            for path in sorted(paths):
+                mode, content = self.seen[path][2], b""
+                entry = tarfile.TarInfo(rule.container_path(path).lstrip("/"))
+                entry.mode, entry.mtime = mode & 0o777, time.time()
+                try:
+                    if stat.S_ISDIR(mode):
+                        entry.type = tarfile.DIRTYPE
+                    elif stat.S_ISLNK(mode):
+                        entry.type, entry.linkname = tarfile.SYMTYPE, str(path.readlink())
+                    else:
+                        content = path.read_bytes()
+                except FileNotFoundError:
+                    continue  # the next scan reports its removal
+                except OSError as error:
+                    self.call.warn(f"cannot sync {path}: {error.strerror}")
+                    continue
+                entry.size = len(content)
+                archive.addfile(entry, io.BytesIO(content))
+            count = len(archive.getmembers())
+        return buffer.getvalue(), count
 
 
 def _files(root: Path, rules: Sequence[WatchRule]) -> Iterator[Path]:
-    """Yield the files below `root`, skipping directories that all of its rules ignore."""
+    """Yield the entries below `root`, skipping directories that all of its rules ignore."""
     if not root.is_dir():
         yield root
         return
@@ -249,9 +325,9 @@ def _files(root: Path, rules: Sequence[WatchRule]) -> Iterator[Path]:
         names[:] = [
             name
             for name in names
-            if name != ".git" and not all(rule.ignores(directory / name) for rule in rules)
+            if name != ".git" and not all(rule.skips_directory(directory / name) for rule in rules)
         ]
-        for name in files:
+        for name in (*names, *files):
             yield directory / name
 
 
@@ -260,7 +336,7 @@ def watch(call: ComposeCall) -> int:
     project = call.project(call.args)
     watcher = Watcher(call, project, prune=call.flags["prune"])
     if not call.flags["no-up"]:
-        converge(call, project, UpOptions(services=call.args))
+        converge(call, with_fresh_images(project), UpOptions(services=call.args))
     if call.skips("Watch"):
         return 0
     watcher.start()

@@ -241,13 +241,19 @@ def test_an_included_project_keeps_its_own_folder_and_variables(tmp_path: Path) 
     assert loaded.volumes["data"]["name"].endswith("_data")
 
 
-def test_two_definitions_of_one_resource_must_agree(tmp_path: Path) -> None:
-    write(tmp_path, inner_yaml="services: {web: {image: x}}\nnetworks: {n: }")
-    same = "include: [inner.yaml]\nservices: {web: {image: x}}\nnetworks: {n: }"
-    assert project(tmp_path, same).services["web"]["image"] == "x"
-    error = refusal(tmp_path, "include: [inner.yaml]\nservices: {web: {image: y}}")
-    assert error.reason == "services.web conflicts with imported resource"
-    assert "inner.yaml:1:12 defines it too" in error_text(error)
+def test_file_amends_and_extends_an_included_service(tmp_path: Path) -> None:
+    """The expected values are those of Docker Compose 5.5."""
+    write(tmp_path, inner_yaml="services: {web: {image: x, command: theirs, ports: ['81:80']}}")
+    text = "include: [inner.yaml]\nservices:\n  web: {command: mine, ports: ['82:80']}\n"
+    text += "  copy: {extends: web}"
+    for service in project(tmp_path, text).services.values():
+        assert (service["image"], service["command"]) == ("x", ["mine"])
+        assert [port["published"] for port in service["ports"]] == ["81", "82"]
+
+
+def test_first_of_two_included_definitions_wins(tmp_path: Path) -> None:
+    write(tmp_path, a_yaml="services: {web: {image: x}}", b_yaml="services: {web: {image: y}}")
+    assert project(tmp_path, "include: [a.yaml, b.yaml]").services["web"]["image"] == "x"
 
 
 def test_an_override_file_changes_what_was_included(tmp_path: Path) -> None:
