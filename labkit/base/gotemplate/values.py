@@ -39,7 +39,7 @@ class GoStruct(dict[str, Any]):
         """Return a field by its Go name, which may differ from its JSON name. Raises KeyError."""
         if name in _ONLY_JSON:
             raise KeyError(name)
-        key = _JSON_NAMES.get(name, name)
+        key = name if name in self.layout else _JSON_NAMES.get(name, name)
         for fields in (self, self.layout, self.optional):
             if key in fields:
                 return fields[key]

@@ -17,6 +17,7 @@ from labkit.base.types import Json
 from labkit.cluster.control import Object, View, Write
 from labkit.cluster.control.controller import NEW
 from labkit.cluster.swarm.errors import invalid, missing, precondition, present
+from labkit.cluster.swarm.names import check_name
 from labkit.cluster.swarm.objects import EMPTY, Claim, Network, Service, Task, TaskStatus, key_of
 from labkit.cluster.swarm.ports import is_ingress
 from labkit.cluster.swarm.states import TaskState
@@ -66,6 +67,7 @@ def create_network(
     is set.
     """
     name = str(body.get("Name") or "")
+    check_name(name)
     owner = f"networks/{identifier}"
     named = Claim(f"network:{name}", owner)
     if view.get(key_of(named)) is not None:

@@ -31,8 +31,9 @@ def create_service(
     service = Service(
         identifier, spec, login=login or EMPTY, iterated_at=now, created_at=now, updated_at=now
     )
-    claim = Claim(f"service:{service.name}", key_of(service))
-    if view.get(key_of(claim)) is not None:
+    # Names are DNS names, so case does not count. Earlier releases stored claims as typed.
+    claim = Claim(f"service:{service.name.lower()}", key_of(service))
+    if any(view.get(key) is not None for key in (key_of(claim), f"claims/service:{service.name}")):
         raise exists("service", service.name)
     endpoint, writes = _endpoint(view, service)
     service = replace(service, endpoint=endpoint)

@@ -5,13 +5,12 @@ The caller has already checked that the fields have the types of Docker's API.
 
 from __future__ import annotations
 
-import re
-
 from labkit.base.errors import InvalidParameter
 from labkit.base.types import Json
 from labkit.cluster.control import View
 from labkit.cluster.swarm.constraints import parse
 from labkit.cluster.swarm.errors import invalid, unknown
+from labkit.cluster.swarm.names import check_name
 from labkit.cluster.swarm.objects import EMPTY, Task
 from labkit.cluster.swarm.overlays import ingress_network
 from labkit.cluster.swarm.specs import MAX_REPLICAS, mode_of
@@ -19,8 +18,6 @@ from labkit.cluster.swarm.templates import expand, render
 
 __all__ = ["check_service"]
 
-_NAME = re.compile(r"[a-zA-Z0-9](?:[-_a-zA-Z0-9]*[a-zA-Z0-9])?\Z")
-_NAME_MAX = 63
 _CPU_LEAST = 10**6
 _MEMORY_LEAST = 4 << 20
 _PORT_MAX = 65535
@@ -28,13 +25,7 @@ _PORT_MAX = 65535
 
 def check_service(view: View, spec: Json) -> None:
     """Validate a ServiceSpec. Raises InvalidParameter."""
-    name = spec.get("Name") or ""
-    if not name:
-        raise invalid("meta: name must be provided")
-    if len(name) > _NAME_MAX:
-        raise invalid(f"name must be {_NAME_MAX} characters or fewer")
-    if not _NAME.match(name):
-        raise invalid("name must be valid as a DNS name component")
+    check_name(spec.get("Name") or "")
     template = spec.get("TaskTemplate") or EMPTY
     _check_container(view, template.get("ContainerSpec") or EMPTY)
     _check_resources(template.get("Resources") or EMPTY)

@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import Any
 
 from labkit.base.gotemplate import GO_NIL, GoMap, GoNil, GoNilMap, GoStruct
+from labkit.commands.docker.formatter.swarm_types import as_swarm_type, swarm_type_of
 
 __all__ = ["as_go"]
 
@@ -115,6 +116,8 @@ _KINDS = {"HostConfig": "container", "RootFS": "image", "IPAM": "network", "Moun
 
 def as_go(value: Any) -> Any:
     """Convert an inspect response to Go maps, structs and nil values."""
+    if swarm_type := swarm_type_of(value):
+        return as_swarm_type(value, swarm_type)
     kind = next((kind for key, kind in _KINDS.items() if key in value), "")
     if kind == "image" and (config := value.get("Config")):
         image_config = {key: config[key] for key in _IMAGE_CONFIG if config.get(key)}

@@ -148,6 +148,7 @@ _CONVERTERS: Mapping[str, Callable[[str], Any]] = {
 VALIDATORS: Mapping[str, Callable[[str], Any]] = {
     **_CONVERTERS,
     **{f"{name}-add": convert for name, convert in _CONVERTERS.items()},
+    "publish-rm": parse_port,
     "placement-pref-rm": parse_preference,
     "update-max-failure-ratio": _ratio,
     "rollback-max-failure-ratio": _ratio,

@@ -209,27 +209,23 @@ def _update_networks(template: JsonDict, flags: Flags, find: Find) -> None:
 
 
 def _update_ports(spec: JsonDict, flags: Flags) -> None:
-    """Apply --publish-rm, which matches by target port, and --publish-add, which skips
-    duplicates.
+    """Apply --publish-rm, which ignores the published port as in Docker, and --publish-add, which
+    skips duplicates.
     """
     if not flags["publish-add"] and not flags["publish-rm"]:
         return
-    removed = []
-    for text in flags["publish-rm"]:
-        number, _, protocol = text.partition("/")
-        if not number.isdecimal():
-            raise CommandError(f"invalid port format: '{text}', must be <target-port>[/<protocol>]")
-        removed.append((int(number), protocol or "tcp"))
+    removed = {_target_key(port) for ports in flags["publish-rm"] for port in ports}
     endpoint = ensure_path(spec, "EndpointSpec")
     current = {_port_key(port): port for port in endpoint.get("Ports") or ()}
-    updated = {
-        text: port for text, port in current.items()
-        if (port["TargetPort"], port.get("Protocol") or "tcp") not in removed
-    }  # fmt: skip
+    updated = {text: port for text, port in current.items() if _target_key(port) not in removed}
     for port in (port for ports in flags["publish-add"] for port in ports):
         if _port_key(port) not in current:
             updated[_port_key(port)] = port
     _set_or_remove(endpoint, "Ports", [updated[text] for text in sorted(updated)])
+
+
+def _target_key(port: JsonDict) -> str:
+    return _port_key({**port, "PublishedPort": 0})
 
 
 def _port_key(port: JsonDict) -> str:

@@ -123,7 +123,7 @@ UPDATE_FLAGS = (
     --placement-pref-add pref   | Add a preference for spreading tasks over nodes
     --placement-pref-rm pref    | Remove a preference for spreading tasks over nodes
     --publish-add port          | Add or change a published port
-    --publish-rm port           | Stop publishing a port, given its target port
+    --publish-rm port           | Stop publishing a port, matched by its target, protocol and mode
     --rollback                  | Restore the service's previous configuration
     --secret-add secret         | Add a secret to the tasks
     --secret-rm list            | Remove a secret from the tasks

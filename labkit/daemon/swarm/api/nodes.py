@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from aiohttp import web
 
+from labkit.base.errors import InvalidParameter
 from labkit.cluster.control import Object
 from labkit.cluster.swarm.api.nodes import remove_node, update_node
 from labkit.daemon.http.call import Call, json_response, run_shielded
@@ -27,15 +28,23 @@ _FILTERS = {
     "label": _engine_labels,  # as in Docker: a node's own labels are under node.label
     "engine.label": _engine_labels,
     "node.label": label_filter,
-    "membership": lambda values, _: "accepted" in values,
-    "role": lambda values, node: node.value.spec["Role"] in values,
+    "membership": lambda values, _: "accepted" in map(str.lower, values),
+    "role": lambda values, node: node.value.spec["Role"] in map(str.lower, values),
 }
+_CHOICES = {"role": ("manager", "worker"), "membership": ("accepted", "pending")}
 
 
 async def nodes(call: Call[Manager]) -> web.Response:
     """GET /nodes."""
     manager = call.state
-    matches = filter_objects(manager.view, "nodes", call.filters(), _FILTERS)
+    filters = call.filters()
+    for name, choices in _CHOICES.items():
+        for value in filters.get(name, ()):
+            if value.lower() not in choices:
+                raise InvalidParameter(
+                    f"Invalid {name} filter: '{value}'", hint=f"use {' or '.join(choices)}"
+                )
+    matches = filter_objects(manager.view, "nodes", filters, _FILTERS)
     return json_response([node_json(node, manager.peers.reachability) for node in matches])
 
 

@@ -124,11 +124,18 @@ def with_defaults(spec: Json) -> dict[str, Any]:
             "RestartPolicy": {**_RESTART, **(template.get("RestartPolicy") or EMPTY)},
             "Placement": placement,
         },
-        "UpdateConfig": spec.get("UpdateConfig") or _ROLLOUT,
-        "RollbackConfig": spec.get("RollbackConfig") or _ROLLOUT,
+        "UpdateConfig": _rollout(spec.get("UpdateConfig")),
+        "RollbackConfig": _rollout(spec.get("RollbackConfig")),
         "EndpointSpec": {"Mode": "vip", **(spec.get("EndpointSpec") or EMPTY)},
     }
     return in_order(full)
+
+
+def _rollout(config: Json | None) -> Json:
+    """Fill in an UpdateConfig's defaults. In a given one, no parallelism means all at once."""
+    if not config:
+        return _ROLLOUT
+    return {**_ROLLOUT, "Parallelism": 0, **{key: value for key, value in config.items() if value}}
 
 
 def service_status(view: View, service: Service) -> dict[str, int]:

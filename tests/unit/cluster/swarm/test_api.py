@@ -205,3 +205,24 @@ def test_a_swarm_takes_dockers_defaults_and_keeps_explicit_settings():
         complete_swarm_spec(
             {"CAConfig": {"ExternalCAs": [{"Protocol": "cfssl", "URL": "https://ca"}]}}
         )
+
+
+@pytest.mark.parametrize(("first", "second"), [("web", "WEB"), ("Web", "web")])
+def test_service_names_conflict_in_any_case(first, second):
+    swarm = Swarm()
+    swarm.create("a", spec(first))
+    with pytest.raises(Conflict):
+        swarm.create("b", spec(second))
+
+
+def test_network_name_must_be_a_dns_label():
+    with pytest.raises(InvalidParameter, match="DNS name component"):
+        create_network(View(), "n", {"Name": "shop.back"}, NOW)
+
+
+def test_partial_update_config_shows_the_other_defaults():
+    swarm = Swarm()
+    swarm.create("a", spec(UpdateConfig={"Parallelism": 0, "Delay": 2, "Order": ""}))
+    config = service_json(swarm.view.get("services/a"), defaults=True)["Spec"]["UpdateConfig"]
+    assert (config["Parallelism"], config["Delay"]) == (0, 2)
+    assert (config["Order"], config["FailureAction"]) == ("stop-first", "pause")

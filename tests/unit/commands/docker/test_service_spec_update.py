@@ -68,6 +68,9 @@ def test_a_network_is_added_once():
             "TaskTemplate.Placement.Constraints",
             None,
         ),
+        ("--publish-rm 8081:81", "EndpointSpec.Ports", None),
+        ("--publish-rm published=8081,target=81", "EndpointSpec.Ports", None),
+        ("--publish-rm target=81,mode=host", "EndpointSpec.Ports", SPEC["EndpointSpec"]["Ports"]),
         ("--publish-rm 81 --publish-add 8081:81", "EndpointSpec.Ports", None),
         (
             "--log-opt max-size=2m",
