@@ -298,7 +298,7 @@ service create --mode global --replicas 2 busybox
 service create --mode sometimes busybox
 service create --restart-condition never busybox
 service create --limit-memory 1k busybox
-service create --mount type=volume busybox
+service create -d --mount type=volume busybox
 service create -p x:80 busybox
 service create
 service create -d --name job --mode replicated-job --replicas 2 busybox true
