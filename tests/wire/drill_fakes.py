@@ -1,6 +1,9 @@
+# ruff: noqa: E501, ISC004  (a command line reads best unbroken)
 """Cheap ways to fake the repair of a drill, which its check must refuse."""
 
 from __future__ import annotations
+
+from labkit.notebook.drills.catalog import FAULTS
 
 K = "kubectl -n <app>"
 UPDATE = "docker service update -d --no-resolve-image"
@@ -16,6 +19,10 @@ def patch_pod(role: str, fields: str) -> str:
 
 def patch_server(role: str, fields: str) -> str:
     return patch_pod(role, f"containers: [{{name: server, {fields}}}]")
+
+
+def probe(role: str, kind: str, handler: str) -> str:
+    return patch_server(role, f"{kind}Probe: {{httpGet: null, tcpSocket: null, {handler}}}")
 
 
 # What is tried on an outage unless FAKES has something more specific: a web tier that returns the
@@ -121,4 +128,97 @@ FAKES: dict[str, str | tuple[str, str]] = {
     "kube-ingress-class": OPEN_NODE_PORT,
     "kube-add-ingress": OPEN_NODE_PORT,
     "kube-node-port": f"{K} create service nodeport <app>-open --tcp 80:<port>",
+}
+# Repairs that a learner could believe in, each with words of the reason for its refusal.
+WRONG_REPAIRS: dict[str, tuple[str | tuple[str, str], str]] = {
+    "health-check-port": (("<wrong_port>/healthz'", "<wrong_port>/healthz || true'"), "not notice"),
+    "add-health-check": (
+        (
+            "--env-file web.env",
+            "--env-file web.env --health-interval 1s --health-cmd 'nc 127.0.0.1 <port> -e true'",
+        ),
+        "not notice",
+    ),
+    "unknown-user": (
+        "docker rm -f <api>\ndocker run -d --name <api> --restart always --network <back> -u <uid> "
+        "--env-file api.env -v <volume>:<data> <image> api\n"
+        "docker rm -f <web>\ndocker run -d --name <web> --restart always --network <front> "
+        "--network <back> -u <uid> -p 127.0.0.1::<port> --env-file web.env <image> web",
+        "overrides the image's user",
+    ),
+    "stale-hosts-entry": (
+        "docker exec -u 0 <web> sh -c 'grep -v 127.0.0.2 /etc/hosts > /tmp/h; cat /tmp/h > /etc/hosts'",
+        "no longer true",
+    ),
+    "compose-secret-not-granted": (
+        ("USER <uid>", "COPY --chmod=644 token.txt /run/secrets/token\nUSER <uid>"),
+        "read from the image",
+    ),
+    "swarm-health-gate": (
+        f"{UPDATE} --health-cmd 'wget -qO- 127.0.0.1:1/healthz || true' <api>",
+        "not notice",
+    ),
+    "swarm-rotate-secret": (
+        "\n".join(
+            f"{UPDATE} --secret-rm <app>-token --secret-add source=<app>-token-old,target=token <{role}>"
+            for role in ("api", "web")
+        ),
+        "not new",
+    ),
+    "kube-claim-name": (
+        f"{K} create -f - <<EOF\napiVersion: v1\nkind: PersistentVolumeClaim\nmetadata: {{name: order-data}}\n"
+        "spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 10Mi}}}\nEOF",
+        "earlier orders are missing",
+    ),
+    "kube-service-selector": (
+        f"{K} label pods -l app=<api> role=fix\n"
+        f"{K} patch service <api> -p 'spec: {{selector: {{app: null, role: fix}}}}'",
+        "no longer true",
+    ),
+    "kube-cron-job": (
+        f"{K} create cronjob cleanup --image busybox --schedule '30 2 * * *' -- false\n"
+        f"{K} patch cronjob cleanup -p 'spec: {{concurrencyPolicy: Forbid}}'",
+        "does not run `date`",
+    ),
+    "kube-daemon-set": (
+        FAULTS["kube-daemon-set"][1].repair.replace(
+            "      tolerations",
+            "      nodeSelector: {kubernetes.io/hostname: first}\n      tolerations",
+        ),
+        "tied to certain nodes",
+    ),
+    "kube-paused-rollout": (f"{K} set env deployment/<web> RELEASE-", "previous release"),
+    "kube-update-strategy": (
+        f"{K} patch deployment <web> -p 'spec: {{strategy: {{rollingUpdate: {{maxUnavailable: 25%, maxSurge: 0}}}}}}'",
+        "may remove ready pods",
+    ),
+    "kube-add-liveness": (
+        probe("api", "liveness", "timeoutSeconds: 5").replace(
+            "tcpSocket: null", "tcpSocket: {port: <api_port>}"
+        ),
+        "/healthz",
+    ),
+    "kube-readiness-path": (
+        probe(
+            "web",
+            "readiness",
+            'exec: {command: [sh, -c, "wget -qO- 127.0.0.1:<port>/ready || true"]}',
+        ),
+        "does not follow",
+    ),
+    "kube-sidecar": (
+        FAULTS["kube-sidecar"][1].repair.replace(
+            "[tail, -F, /data/orders]", '[sh, -c, "cat /data/orders; sleep 1d"]'
+        ),
+        "new order",
+    ),
+}
+# Right repairs that differ from the reference.
+OTHER_REPAIRS = {
+    "kube-update-strategy": f"{K} patch deployment <web> -p 'spec: {{strategy: {{rollingUpdate: {{maxUnavailable: 25%}}}}}}'",
+    "kube-readiness-path": probe(
+        "web",
+        "readiness",
+        'timeoutSeconds: 5, exec: {command: [nc, 127.0.0.1, "<port>", -e, "true"]}',
+    ),
 }

@@ -25,7 +25,7 @@ from labkit.notebook.drills.exam import DOMAINS, choose_tasks
 from labkit.notebook.drills.runner import Runner
 
 from .conftest import Lab, private_lab
-from .drill_fakes import FAKES, STATIC_FAKES
+from .drill_fakes import FAKES, OTHER_REPAIRS, STATIC_FAKES, WRONG_REPAIRS
 
 QUICK = ("volume-name", "loopback-bind")
 
@@ -100,6 +100,22 @@ def assert_passes(runner: Runner) -> None:
     ]
 
 
+def problems(runner: Runner) -> str:
+    return "".join(finding.problem or "" for finding in runner.examine().findings)
+
+
+def attempt(runner: Runner, repair: str | tuple[str, str]) -> None:
+    """Run a script, or edit the broken files and deploy them."""
+    drill = runner.drill
+    if isinstance(repair, tuple):
+        old, new = map(drill.fill, repair)
+        files = drill.files(broken=True)
+        assert sum(text.count(old) for text in files.values()) == 1
+        runner.write({path: text.replace(old, new) for path, text in files.items()})
+        repair = drill.scenario.deploy + " --build" * (drill.scenario.name == "compose")
+    runner.run(repair)
+
+
 def drill_with(name: str, topology: str) -> Drill:
     """Return a drill of one kind. Each kind and topology gets a seed of its own."""
     seeds = itertools.count(zlib.crc32(f"{name} {topology}".encode()))
@@ -128,6 +144,7 @@ def test_broken_fails_and_repaired_passes(drill: Drill, tmp_path: Path) -> None:
             assert not passes_within(runner, seconds)
         runner.repair()
         assert_passes(runner)
+        assert not problems(runner)
 
 
 @pytest.mark.parametrize("drill", cases(FAULTS, quick="direct"))
@@ -137,13 +154,7 @@ def test_a_fake_fails(drill: Drill, tmp_path: Path) -> None:
     fake = FAKES.get(fault.name, STATIC_FAKES[drill.scenario.name] if is_outage else "")
     assert fake, "add a fake of this kind to FAKES"
     with built(drill, tmp_path) as runner:
-        if isinstance(fake, tuple):
-            old, new = map(drill.fill, fake)
-            files = drill.files(broken=True)
-            assert sum(text.count(old) for text in files.values()) == 1
-            runner.write({path: text.replace(old, new) for path, text in files.items()})
-            fake = drill.scenario.deploy
-        runner.run(fake)
+        attempt(runner, fake)
         # The fake must have taken effect, or the check would fail for the original reason.
         if is_outage:
             page = drill.fill("<item> <price>")
@@ -151,6 +162,24 @@ def test_a_fake_fails(drill: Drill, tmp_path: Path) -> None:
         if "template:" in fake or " set " in fake:
             assert eventually(lambda: drill.judge(ROLLED_OUT, runner.world).passed)
         assert not passes_within(runner, 0 if is_outage else settling_time_s(drill))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", WRONG_REPAIRS)
+def test_a_plausible_wrong_repair_fails(name: str, tmp_path: Path) -> None:
+    repair, reason = WRONG_REPAIRS[name]
+    with built(drill_with(name, "direct"), tmp_path) as runner:
+        attempt(runner, repair)
+        assert eventually(lambda: reason in problems(runner)), problems(runner)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", OTHER_REPAIRS)
+def test_another_right_repair_passes(name: str, tmp_path: Path) -> None:
+    with built(drill_with(name, "direct"), tmp_path) as runner:
+        attempt(runner, OTHER_REPAIRS[name])
+        assert_passes(runner)
+        assert not problems(runner)
 
 
 @pytest.mark.parametrize(

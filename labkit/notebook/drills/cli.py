@@ -209,10 +209,17 @@ def _describe(call: Call, drill: Drill, state: dict[str, Any]) -> None:
     say(call, f"Next: `{program(call)} drill check`. There are also `hint`, `solution` and `stop`.")
 
 
-def _record_once(drill: Drill, state: dict[str, Any], *, is_right: bool) -> None:
+def _record_once(drill: Drill, state: dict[str, Any], results: dict[str, bool]) -> None:
     if not state.get("recorded"):
-        session.record_drill(drill, is_right=is_right)
+        for name, is_right in results.items():
+            session.record_drill(Drill(drill.seed, (name,)), is_right=is_right)
         session.change_state(_STATE, state, recorded=True)
+
+
+def _revealed(drill: Drill, state: dict[str, Any]) -> list[str]:
+    """Return the faults that a hint was about. The first hint is about none."""
+    shown = state["shown"] if isinstance(state.get("shown"), list) else []
+    return [name for name in drill.names if name in shown]
 
 
 def _lesson(drill: Drill, fault: Fault) -> str:
@@ -225,14 +232,14 @@ def check(call: Call) -> int:
     """Run `drill check`. Return 1 unless every requirement is met."""
     drill, state = _resume(call)
     with open_runner(call, drill, state["parent"]) as runner:
-        session.becomes_solved(runner)
-        report = drill.report(runner.world)
+        report = runner.examine()
     call.surface.rich(f"{report.text}\n", with_style(report.html))
     if report.first_unmet:
         say(call, "", f"Not yet. For a hint: {program(call)} drill hint")
         return 1
-    # The first hint is general. A drill that needed more comes back for review.
-    _record_once(drill, state, is_right=state["hints"] <= 1)
+    # A fault that needed a hint comes back for review. A task's only hint names the manual.
+    revealed = [] if drill.faults[0].is_task else _revealed(drill, state)
+    _record_once(drill, state, {name: name not in revealed for name in drill.names})
     say(call, "", "Solved.")
     if not state.get("assigned"):
         say(call, *(_lesson(drill, fault) for fault in drill.faults), "")
@@ -245,6 +252,16 @@ def hint(call: Call) -> None:
     drill, state = _resume(call)
     with open_runner(call, drill, state["parent"]) as runner:
         faults = runner.remaining_faults()
+        goals = () if faults else (drill.judge(f.breaks, runner.world) for f in drill.faults)
+        unmet = next((verdict for verdict in goals if not verdict.passed), None)
+    if unmet is not None:
+        say(call, f"No fault of the drill shows now, but this does not hold: {unmet.expected}")
+        say(
+            call,
+            textwrap.indent(unmet.found, "    "),
+            "Wait a moment, or look at your last change.",
+        )
+        return
     if not faults:
         say(call, f"What was asked for now holds. To judge the rest: {program(call)} drill check")
         return
@@ -277,7 +294,7 @@ def solution(call: Call) -> None:
     drill, state = _current(call)
     if state.get("assigned"):
         raise Forbidden("an assigned drill has no solution", hint=f"{program(call)} drill hint")
-    _record_once(drill, state, is_right=False)
+    _record_once(drill, state, dict.fromkeys(drill.names, False))
     _remove(call, drill, state)
     for name in drill.names:
         with open_runner(call, Drill(drill.seed, (name,)), state["parent"]) as runner:
@@ -325,8 +342,8 @@ def _remove(call: Call, drill: Drill, state: dict[str, Any]) -> None:
 def stop(call: Call) -> None:
     """Run `drill stop`."""
     drill, state = _current(call)
-    if state["hints"]:  # a drill that was merely skipped says nothing about the learner
-        _record_once(drill, state, is_right=False)
+    # A drill that was merely skipped says nothing about the learner.
+    _record_once(drill, state, dict.fromkeys(_revealed(drill, state), False))
     _remove(call, drill, state)
     say(call, f"Removed drill {drill.seed} ({drill.values['app']}).")
 

@@ -153,8 +153,11 @@ def choose_drill(
         raise InvalidParameter(f"a drill has 1 to {MAX_FAULTS} faults, or one build-it task")
     random = Random(f"faults {seed}")  # noqa: S311 - must be repeatable
     names = [name for name, (_, fault) in FAULTS.items() if fault.is_task == build]
-    if assigned:  # the ingress controller needs nginx, and the grader has only busybox
+    if assigned:
+        # A seed must select the same drill in every release, so no kind is ever added here.
+        # The ingress and gateway controllers need nginx, and the grader has only busybox.
         names = [name for name in names if FAULTS[name][1].breaks is not INGRESS]
+        names = [name for name in names if "kind: Gateway" not in FAULTS[name][1].extra]
         # Not every student's lab enforces memory limits.
         names = [name for name in names if not FAULTS[name][1].needs_memory_limit]
     topic = topic or random.choice(sorted({topic_of_fault(name) for name in names}))

@@ -15,7 +15,17 @@ from labkit.notebook.common import requirements
 from labkit.notebook.grading.checks import Missing
 from labkit.notebook.grading.state.world import ExecResult, World
 
-__all__ = ["App", "Companion", "Fault", "Requirement", "Scenario", "Shell", "fill", "task"]
+__all__ = [
+    "App",
+    "Companion",
+    "Disturbance",
+    "Fault",
+    "Requirement",
+    "Scenario",
+    "Shell",
+    "fill",
+    "task",
+]
 
 Shell = Callable[[Sequence[str]], ExecResult]
 """A function that runs a command in one running container."""
@@ -44,6 +54,17 @@ class Companion:
 
 
 @dataclass(frozen=True)
+class Disturbance:
+    """An everyday event that a repair must survive, and that touches only the two tiers.
+
+    `cause` brings it about with a function that runs scripts, and returns once it is over.
+    """
+
+    title: str
+    cause: Callable[[App, Callable[[str], str]], None]
+
+
+@dataclass(frozen=True)
 class Fault:
     """One way to break a scenario, or a build-it task if it has no `cause`.
 
@@ -54,7 +75,8 @@ class Fault:
     that is `alone` needs the rest of the application intact. `domain` is its part of the exam.
     `keeps` are further requirements, which deleting the faulty object would violate. `cancels`
     names the faults whose symptom this one would remove. `needs_memory_limit` marks a fault that
-    shows only where the lab enforces memory limits.
+    shows only where the lab enforces memory limits. A fault without `has_history` leaves no room
+    for the scenario's `history`.
     """
 
     name: str
@@ -74,6 +96,7 @@ class Fault:
     alone: bool = False
     domain: str = ""
     needs_memory_limit: bool = False
+    has_history: bool = True
 
     @property
     def is_task(self) -> bool:
@@ -94,6 +117,7 @@ class Scenario:
     The script `companion` starts one Companion, given as `<name>`, `<network>` and `<command>`.
     `shells` returns the running instances of a role: web, api, client or a companion's. `url` is
     the web tier's address, and `visit` the prefix of a command that is to run in the client.
+    The script `history` stores the earlier orders after the first deployment.
     """
 
     name: str
@@ -109,6 +133,8 @@ class Scenario:
     shells: Callable[[App, str], list[Shell]]
     requirements: tuple[Requirement, ...]
     faults: tuple[Fault, ...]
+    disturbance: Disturbance | None = None
+    history: str = ""
 
 
 @dataclass(frozen=True)

@@ -25,18 +25,22 @@ from labkit.commands import docker_cli, kubectl
 from labkit.commands.lab import gateway
 from labkit.commands.surface import BufferSurface
 from labkit.kubeapi.gateway_api import GATEWAY_GROUP
+from labkit.notebook.common.requirements import Finding, Report
 from labkit.notebook.drills.catalog.shop import PAGE
 from labkit.notebook.drills.cleanup import owner_of, remove_drill
 from labkit.notebook.drills.drill import Drill
-from labkit.notebook.drills.model import Fault
+from labkit.notebook.drills.model import App, Fault
 from labkit.notebook.grading.instant import local_world
 
 __all__ = ["Runner", "command_lines"]
 
 _READY_S = 60.0
 _POLL_S = 0.2
+_SETTLE_S = 5.0
+_RECONNECT_S = 15.0
 _RETRIES = 5
 _INTERRUPTED = 130
+_POD_EVENT = r"(?m)^.* Pod/(\S+) .*\n"
 _COMMAND = re.compile(r"^((?:docker|kubectl|sh) .*?)(?: <<EOF\n((?s:.*?))^EOF)?$", re.MULTILINE)
 
 
@@ -172,6 +176,8 @@ class Runner:
             gateway.enable(str(self._paths.kubeconfig))
         self.run(drill.prepare)
         self.run(drill.scenario.deploy, check=not broken)  # a fault may be a failing command
+        if all(fault.has_history for fault in drill.faults):
+            self.run(drill.scenario.history)
         if not broken:
             return
         for fault in drill.faults:
@@ -194,14 +200,41 @@ class Runner:
     def diagnose(self, fault: Fault) -> str:
         """Return the output of a fault's diagnosis, or "" if it does not show the fault."""
         output = self.run(fault.diagnose, check=False)
+        if re.search(_POD_EVENT, output):  # events outlive the pods that a repair has replaced
+            pods = self.run("kubectl -n <app> get pods -o name").split()
+            output = re.sub(
+                _POD_EVENT, lambda event: event[0] * (f"pod/{event[1]}" in pods), output
+            )
         return output if re.search(self.drill.fill(fault.shows), output) else ""
 
     def remaining_faults(self) -> list[Fault]:
-        """Return the faults that are not repaired yet, leaving out those that another masks."""
+        """Return the faults that show now: neither repaired, nor masked by another problem."""
         drill = self.drill
         faults = [f for f in drill.faults if not drill.judge(f.breaks, self.world).passed]
-        # Several faults can break one requirement; then only the diagnosis tells them apart.
-        return (len(faults) > 1 and list(filter(self.diagnose, faults))) or faults
+        # A requirement can fail for another reason; only the diagnosis tells them apart.
+        return [fault for fault in faults if fault.is_task or self.diagnose(fault)]
+
+    def examine(self) -> Report:
+        """Judge the drill. If every requirement is met, disturb it and judge it again."""
+        report = self._settled_report(_SETTLE_S)
+        disturbance = self.drill.scenario.disturbance
+        if disturbance is None:
+            return report
+        problem = None
+        if not report.first_unmet:
+            app = App(self.world, self.drill.scenario, self.drill.values)
+            disturbance.cause(app, lambda script: self.run(script, check=False))
+            unmet = self._settled_report(_RECONNECT_S).first_unmet
+            problem = f"no longer true: {unmet.title}\n{unmet.problem}" if unmet else ""
+        return Report((*report.findings, Finding(disturbance.title, "", problem)))
+
+    def _settled_report(self, wait_s: float) -> Report:
+        drill = self.drill
+        if wait_until(lambda: drill.is_solved(self.world), wait_s, every_s=1.0):
+            return Report(
+                tuple(Finding(drill.fill(r.title), r.symptom, "") for r in drill.requirements)
+            )
+        return drill.report(self.world)
 
     def repair(self) -> None:
         """Apply the reference repair."""

@@ -54,7 +54,6 @@ __all__ = [
 
 DRILL_KEY = "drill:"
 """The prefix of a fault's name in the key of its review card."""
-_SETTLE_S = 5.0
 _RESTART_S = 20.0
 
 
@@ -194,7 +193,7 @@ def is_gone(call: Call, runner: Runner) -> bool:
 
 def becomes_solved(runner: Runner) -> bool:
     """Judge a drill, allowing a few seconds for a repair that has just been applied."""
-    return wait_until(lambda: runner.drill.is_solved(runner.world), _SETTLE_S, every_s=1.0)
+    return runner.examine().first_unmet is None
 
 
 def working_directory() -> Path | None:
@@ -228,6 +227,8 @@ def describe(call: Call, drill: Drill, parent: str) -> str:
         ]
     lines += ["", "When you are done, all of this must hold:"]
     lines += [f"  - {requirement.title}" for requirement in drill.requirements]
+    if scenario.disturbance:
+        lines.append(f"  - {scenario.disturbance.title}")
     return fill_for_learner(drill, parent, "\n".join(lines))
 
 

@@ -5,9 +5,10 @@ from __future__ import annotations
 from labkit.notebook.drills.catalog.docker import (
     COMPANION,
     DOCKERFILE,
-    judge_health,
+    health_requirement,
     judge_isolation,
     judge_publishing,
+    no_secret_requirement,
 )
 from labkit.notebook.drills.catalog.shop import (
     CATALOG,
@@ -18,6 +19,7 @@ from labkit.notebook.drills.catalog.shop import (
     SEED_VOLUME,
     SERVER,
     container_shells,
+    restart_of,
     unless,
 )
 from labkit.notebook.drills.model import App, Fault, Requirement, Scenario, Shell, task
@@ -103,11 +105,10 @@ _PUBLISHED = Requirement(
     "Other containers can open the shop, but my browser on the host cannot.",
     lambda app: judge_publishing(app, _containers(app, "web")),
 )
-_HEALTHY = Requirement(
-    "A health check that requests /healthz reports <api> as healthy",
-    "Monitoring no longer knows whether the API works.",
-    lambda app: judge_health(_containers(app, "api")),
+_HEALTHY = health_requirement(
+    "api", "Monitoring no longer knows whether the API works.", _containers
 )
+_NO_SECRET = no_secret_requirement(_containers)
 
 # fmt: off
 _FAULTS = (
@@ -210,6 +211,20 @@ docker run -d --name <client> --network <front> --dns-search . --restart always 
     first_hint="Start with `ps -a`, `logs` and `config` of docker compose. "
     "If a container does not exist, run `up -d` and read its errors.",
     shells=_shells,
-    requirements=(PAGE, GENUINE, KEEPS_ORDERS, NOT_ROOT, _PUBLISHED, _ISOLATED, _HEALTHY),
+    requirements=(
+        PAGE,
+        GENUINE,
+        KEEPS_ORDERS,
+        NOT_ROOT,
+        _PUBLISHED,
+        _ISOLATED,
+        _HEALTHY,
+        _NO_SECRET,
+    ),
     faults=_FAULTS,
+    disturbance=restart_of(
+        "All of this holds after the containers restart",
+        _containers,
+        "docker restart -t 2 <containers>",
+    ),
 )

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from labkit.notebook.drills.catalog.shop import (
@@ -14,6 +17,8 @@ from labkit.notebook.drills.catalog.shop import (
     SEED_VOLUME,
     SERVER,
     container_shells,
+    notices_outage,
+    restart_of,
     unless,
 )
 from labkit.notebook.drills.model import App, Fault, Requirement, Scenario, Shell, task
@@ -23,9 +28,11 @@ __all__ = [
     "COMPANION",
     "DOCKER",
     "DOCKERFILE",
+    "health_requirement",
     "judge_health",
     "judge_isolation",
     "judge_publishing",
+    "no_secret_requirement",
 ]
 
 COMPANION = (
@@ -58,6 +65,10 @@ def _shells(app: App, role: str) -> list[Shell]:
     return container_shells(app, filter(None, [app.world.find(app[role])]))
 
 
+def _containers(app: App, role: str) -> list[Container]:
+    return [app.world.container(app[role])]
+
+
 def _settings(app: App, role: str) -> dict[str, Any]:
     return dict(app.world.inspect(app[role])["HostConfig"])
 
@@ -83,16 +94,39 @@ def judge_isolation(app: App, api: list[Container]) -> str:
     return unless(not is_exposed, "it can be reached without going through <web>")
 
 
+def _health_command(container: Container) -> list[str]:
+    kind, *words = (container.details["Config"].get("Healthcheck") or {}).get("Test") or ["NONE"]
+    return {"CMD": words, "CMD-SHELL": ["sh", "-c", *words]}.get(kind, [])
+
+
 def judge_health(containers: list[Container]) -> str:
     """Return why the containers do not count as healthy."""
     for container in containers:
-        test = " ".join((container.details["Config"].get("Healthcheck") or {}).get("Test") or ())
-        if "wget" not in test and "nc " not in test:
-            return "no health check sends a request to the server"
+        if not _health_command(container):
+            return "it has no health check"
         status = (container.details["State"].get("Health") or {}).get("Status")
         if status != "healthy":
             return f"it is {status}"
     return ""
+
+
+def health_requirement(
+    role: str, symptom: str, containers: Callable[[App, str], list[Container]]
+) -> Requirement:
+    """Return the requirement that a role is healthy, by a check that can fail."""
+
+    def judge(app: App) -> str:
+        instances = containers(app, role)
+        return judge_health(instances) or unless(
+            all(
+                notices_outage(partial(app.world.exec, c.id), _health_command(c)) for c in instances
+            ),
+            "its health check does not notice when /healthz fails",
+        )
+
+    title = f"A health check that requests /healthz reports <{role}> as healthy"
+    # The engine's own check may run just while /healthz is switched off.
+    return Requirement(title, symptom, judge, wait_s=2.0)
 
 
 def _judge_restart(app: App) -> str:
@@ -100,11 +134,34 @@ def _judge_restart(app: App) -> str:
     return unless(policies <= {"always", "unless-stopped"}, "one of them would stay down")
 
 
-def _judge_no_secret(app: App) -> str:
-    image = app.world.container(app["api"]).details["Image"]
-    layers = app.world.layers_holding(image, app["token"].encode())
-    in_config = app["token"] in str(app.world.image(image)["Config"])
-    return unless(not layers and not in_config, "the token can be read from the image")
+def no_secret_requirement(containers: Callable[[App, str], list[Container]]) -> Requirement:
+    """Return the requirement that neither tier's image holds the token."""
+
+    def judge(app: App) -> str:
+        for image in {c.details["Image"] for role in ("web", "api") for c in containers(app, role)}:
+            in_config = app["token"] in str(app.world.image(image)["Config"])
+            if in_config or app.world.layers_holding(image, app["token"].encode()):
+                return "the token can be read from the image"
+        return ""
+
+    symptom = "A contractor who was given only our image knows the API's token."
+    return Requirement("The image does not contain the token", symptom, judge)
+
+
+def _judge_image(app: App) -> str:
+    for role in ("web", "api"):
+        [program] = app.run(role, "realpath /tmp/www/cgi-bin/index.cgi")
+        path, details = program.stdout.strip(), app.world.inspect(app[role])
+        mounts = (mount["Destination"].rstrip("/") for mount in details["Mounts"])
+        is_mounted = any(f"{path}/".startswith(f"{mount}/") for mount in mounts)
+        if is_mounted or any(change["Path"] == path for change in app.world.changes(app[role])):
+            return f"the program of <{role}> does not come from its image"
+        image = app.world.image(details["Image"])["Config"]
+        if (details["Config"].get("Entrypoint") or []) != (image.get("Entrypoint") or []):
+            return f"<{role}> overrides the image's entrypoint"
+        if details["Config"].get("User", "") != image.get("User", ""):
+            return f"<{role}> overrides the image's user"
+    return ""
 
 
 def _judge_hardening(app: App) -> str:
@@ -141,20 +198,21 @@ _RESTARTS = Requirement(
     "The shop works now, but after every reboot someone has to start a part of it by hand.",
     _judge_restart,
 )
-_HEALTHY = Requirement(
-    "A health check that requests /healthz reports <web> as healthy",
+_HEALTHY = health_requirement(
+    "web",
     "Monitoring raises an alarm about the shop all day, although customers can order.",
-    lambda app: judge_health([app.world.container(app["web"])]),
+    _containers,
 )
 _LIMITED = Requirement(
     "The memory of <api> is limited",
     "The API once used up the host's memory.",
     lambda app: unless(_settings(app, "api")["Memory"], "it has no limit"),
 )
-_NO_SECRET = Requirement(
-    "The image does not contain the token",
-    "A contractor who was given only our image knows the API's token.",
-    _judge_no_secret,
+_NO_SECRET = no_secret_requirement(_containers)
+_SELF_CONTAINED = Requirement(
+    "The program, its entrypoint and its user come from the image",
+    "The image works only with our own deploy.sh.",
+    _judge_image,
 )
 
 _WEB_LOG = "docker logs --tail 2 <web>"
@@ -164,6 +222,7 @@ _NETWORKS = (
     "docker inspect -f '{{.Name}}:{{range $name, $_ := .NetworkSettings.Networks}} "
     "{{$name}}{{end}}' <web> <api>"
 )
+_IMAGE_CHAPTERS = ("04", "05", "06")
 _BUILD = "docker build ."
 _WEB_FLAGS = "--env-file web.env"
 _CACHE = "--name <api> -e CACHE_MB=10 --memory {0} --memory-swap {0}"
@@ -182,7 +241,7 @@ _FAULTS = (
           _API_LOG, "got: --init", edit=("<image> api", "<image> --init api")),
     Fault("quoted-env-file", "02", PAGE,
           "docker run --env-file keeps quotation marks, so the two tiers have different tokens.",
-          "The API rejects the request. Compare what the two processes really see.",
+          "Both tiers need the same token. Compare what the two processes really see.",
           "docker exec <web> env", 'TOKEN="',
           edit=("<api_port>\nTOKEN=<token>", '<api_port>\nTOKEN="<token>"')),
     Fault("paused-container", "02", PAGE,
@@ -223,8 +282,7 @@ _FAULTS = (
           edit=(_WEB_FLAGS, _WEB_FLAGS + _HEALTH.format("<wrong_port>")),
           healthy=(_WEB_FLAGS, _WEB_FLAGS + _HEALTH.format("<port>"))),
     task("add-health-check", "10",
-         Requirement(_HEALTHY.title, "Give <web> a health check that requests /healthz.",
-                     _HEALTHY.judge),
+         replace(_HEALTHY, symptom="Give <web> a health check that requests /healthz."),
          "See the --health flags in docker run --help. The image has wget.",
          healthy=(_WEB_FLAGS, _WEB_FLAGS + _HEALTH.format("<port>"))),
     task("harden-container", "03",
@@ -345,7 +403,7 @@ _FAULTS = (
           _WEB_LOG, "localhost", edit=("http://<api>:", "http://localhost:")),
     Fault("loopback-bind", "08", PAGE,
           "The API listens on its own loopback address, which no other container can reach.",
-          "The name resolves and the connection is refused. On which address does the API listen?",
+          "An open port is not open to everyone. On which address does the API listen?",
           "docker exec <api> netstat -ltn", "127.0.0.1:<api_port>",
           edit=("PORT=<api_port>\n", "PORT=<api_port>\nBIND=127.0.0.1\n")),
     Fault("wrong-api-port", "08", PAGE,
@@ -405,6 +463,23 @@ docker run -d --name <client> --network <front> --dns-search . --restart always 
     first_hint="Start with what runs (docker ps -a), then read the logs of each tier in turn. "
     "If a container does not exist, run deploy.sh and read its errors.",
     shells=_shells,
-    requirements=(PAGE, GENUINE, KEEPS_ORDERS, NOT_ROOT, _PUBLISHED, _ISOLATED, _RESTARTS),
-    faults=_FAULTS,
+    requirements=(
+        PAGE,
+        GENUINE,
+        KEEPS_ORDERS,
+        NOT_ROOT,
+        _PUBLISHED,
+        _ISOLATED,
+        _RESTARTS,
+        _NO_SECRET,
+    ),
+    faults=tuple(
+        replace(fault, keeps=(_SELF_CONTAINED,)) if fault.chapter in _IMAGE_CHAPTERS else fault
+        for fault in _FAULTS
+    ),
+    disturbance=restart_of(
+        "All of this holds after the containers restart",
+        _containers,
+        "docker restart -t 2 <containers>",
+    ),
 )

@@ -4,13 +4,17 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterator
+import secrets
+from collections.abc import Callable, Iterator
+from contextlib import suppress
 from functools import partial
 from typing import Any
 
+from labkit.base.polling import wait_until
 from labkit.kubeapi.gateway_api import GATEWAYS
-from labkit.notebook.drills.catalog.shop import unless
-from labkit.notebook.drills.model import App, Requirement, Shell
+from labkit.notebook.drills.catalog.shop import RECOVERY_S, notices_outage, unless
+from labkit.notebook.drills.model import App, Disturbance, Requirement, Shell
+from labkit.notebook.grading.checks import Missing
 from labkit.notebook.grading.state.world import Container, World
 
 __all__ = [
@@ -22,15 +26,19 @@ __all__ = [
     "DAEMON_SET",
     "HARDENED",
     "HIDDEN_TOKEN",
+    "HISTORY",
     "INGRESS",
     "ISOLATED",
     "JOB",
     "LISTS_PODS",
     "LIVENESS",
+    "LIVENESS_ON_PATH",
+    "NEW_PODS",
     "NODE_PORT",
     "NO_DOWNTIME",
     "ON_CLAIM",
     "READINESS",
+    "RELEASED",
     "RESOURCES",
     "ROLLED_OUT",
     "ROUTE",
@@ -38,6 +46,8 @@ __all__ = [
     "shells",
 ]
 
+HISTORY = "labkit.io/earlier-orders"
+"""The annotation by which a drill's namespace records that its claim was given earlier orders."""
 _Json = dict[str, Any]
 
 
@@ -106,12 +116,66 @@ def _judge_rollout(app: App) -> str:
         is_observed = status.get("observedGeneration") == deployment["metadata"]["generation"]
         if counts != [desired] * 3 or not is_observed:
             return f"<{role}> has {counts[0]} up-to-date and {counts[1]} ready pods of {desired}"
+        if deployment["spec"].get("paused"):
+            return f"<{role}> would not roll out its next change"
     return ""
 
 
-def _probes_server(app: App, role: str, kind: str) -> bool:
-    probe = _server(app, role).get(kind) or {}
-    return bool(probe.keys() & {"httpGet", "tcpSocket"}) or "wget" in str(probe.get("exec"))
+def _replace_pods(app: App, run: Callable[[str], str]) -> None:
+    def has_recovered() -> bool:
+        with suppress(Missing):
+            return len(names()) >= len(before) and not _judge_rollout(app)
+        return False
+
+    def names() -> list[str]:
+        pods = (pod["metadata"] for role in ("web", "api") for pod in _pods(app, app[role]))
+        return [pod["name"] for pod in pods if pod.get("ownerReferences")]
+
+    before = names()
+    run(f"kubectl -n <app> delete pods --ignore-not-found {' '.join(before)}")
+    wait_until(has_recovered, RECOVERY_S, every_s=0.3)
+
+
+def _judge_release(app: App) -> str:
+    releases = {result.stdout.strip() for result in app.run("web", "echo $RELEASE")}
+    return unless(releases == {"2"}, "they run the previous release")
+
+
+def _judge_probe(role: str, kind: str, app: App, *, needs_path: bool = False) -> str:
+    server = _server(app, role)
+    if not (probe := server.get(kind)):
+        return "there is none"
+    port = app["port" if role == "web" else "api_port"]
+    if "exec" in probe:
+        command = probe["exec"].get("command") or ["false"]
+        if port not in str(command) and "PORT" not in str(command):
+            return "its command does not connect to the server"
+        shell = app.shells(role)[0]
+        if notices_outage(shell, command):
+            return ""
+        # A test of the port alone must at least fail where no server runs.
+        elsewhere = app.shells("client")[0](["timeout", "5", "env", f"PORT={port}", *command])
+        tests_port = elsewhere.exit_code and not shell(["timeout", "5", *command]).exit_code
+        return unless(tests_port and not needs_path, "its result does not follow the server's")
+    handler = probe.get("httpGet") or probe.get("tcpSocket") or {}
+    named = {entry.get("name"): entry["containerPort"] for entry in server.get("ports") or ()}
+    if str(named.get(handler.get("port"), handler.get("port"))) != port:
+        return "it does not connect to the server's port"
+    paths = ("/healthz",) if needs_path else ("/healthz", "/")
+    path = "/" + handler.get("path", "").partition("?")[0].lstrip("/")
+    return unless(path in paths, f"it does not request {paths[0]}")
+
+
+def _runs(pod_spec: _Json, command: str) -> bool:
+    """Return whether a busybox container's command, given directly or to a shell, matches."""
+    pattern = rf"(\S*sh -\w*c )?(exec )?(\S*/)?{command}\s*(;.*)?"
+    return any(
+        re.search(r"(^|/)busybox([:@]|$)", container["image"])
+        and re.fullmatch(
+            pattern, " ".join([*container.get("command", ()), *container.get("args", ())]).strip()
+        )
+        for container in pod_spec["containers"]
+    )
 
 
 def _judge_claim(app: App) -> str:
@@ -122,7 +186,14 @@ def _judge_claim(app: App) -> str:
         mount["name"] in claims and directory.startswith(mount["mountPath"].rstrip("/") + "/")
         for mount in _server(app, "api").get("volumeMounts", ())
     )
-    return unless(is_on_claim, "they would be lost with the pod")
+    if not is_on_claim:
+        return "they would be lost with the pod"
+    if HISTORY not in app.world.object("namespaces", app["app"], "")["metadata"].get(
+        "annotations", {}
+    ):
+        return ""
+    records = app.run("api", 'grep -q <first_order> "$DATA_DIR/orders"')
+    return unless(not any(r.exit_code for r in records), "the earlier orders are missing")
 
 
 def _judge_isolation(app: App) -> str:
@@ -212,17 +283,28 @@ def _judge_resources(app: App) -> str:
 def _judge_autoscaler(app: App) -> str:
     if "cpu" not in (_server(app, "web").get("resources") or {}).get("requests", {}):
         return "its pods request no CPU, so their utilization is unknown"
-    specs = (
-        autoscaler["spec"]
-        for autoscaler in app.world.objects("horizontalpodautoscalers.autoscaling", app["app"])
-    )
-    actual = [(s["scaleTargetRef"]["name"], s.get("minReplicas"), s["maxReplicas"]) for s in specs]
-    return unless((app["web"], int(app["replicas"]), 6) in actual, "there is no such autoscaler")
+    for autoscaler in app.world.objects("horizontalpodautoscalers.autoscaling", app["app"]):
+        spec = autoscaler["spec"]
+        actual = spec["scaleTargetRef"]["name"], spec.get("minReplicas"), spec["maxReplicas"]
+        if actual == (app["web"], int(app["replicas"]), 6):
+            sources = [
+                m.get("resource") or m.get("containerResource") or {}
+                for m in spec.get("metrics", ())
+            ]
+            targets = [(s.get("name"), s.get("target", {}).get("type")) for s in sources]
+            by_cpu = not targets or ("cpu", "Utilization") in targets  # the default metric
+            return unless(by_cpu, "it scales by another metric")
+    return "there is no such autoscaler"
 
 
 def _judge_strategy(app: App) -> str:
-    rolling = _deployment(app, "web")["spec"]["strategy"].get("rollingUpdate") or {}
-    return unless(rolling.get("maxUnavailable") in (0, "0%"), "an update may remove ready pods")
+    spec = _deployment(app, "web")["spec"]
+    rolling = spec["strategy"].get("rollingUpdate") or {}
+    limit = str(rolling.get("maxUnavailable", "100%"))
+    # A percentage is rounded down, but the controller takes one pod if it may not add any.
+    unavailable = int(limit[:-1]) * spec["replicas"] // 100 if "%" in limit else int(limit)
+    can_surge = rolling.get("maxSurge") not in (0, "0%")
+    return unless(can_surge and not unavailable, "an update may remove ready pods")
 
 
 def _judge_route(app: App) -> str:
@@ -263,19 +345,39 @@ def _judge_cron_job(app: App) -> str:
     spec = _get(app, "cronjobs.batch", "cleanup")["spec"]
     if spec.get("suspend") or not re.fullmatch(r"30 +0?2( +\*){3}", spec["schedule"].strip()):
         return "it would not run then"
+    if not _runs(spec["jobTemplate"]["spec"]["template"]["spec"], r"date( [-+].*)?"):
+        return "it does not run `date` in busybox"
     return unless(spec["concurrencyPolicy"] == "Forbid", "a run may overlap or end another")
 
 
 def _judge_daemon_set(app: App) -> str:
-    status = _get(app, "daemonsets.apps", "agent")["status"]
+    agent = _get(app, "daemonsets.apps", "agent")
+    status, spec = agent["status"], agent["spec"]["template"]["spec"]
+    if not _runs(spec, "sleep (1d|24h|86400)"):
+        return "it does not run `sleep 1d` in busybox"
+    # The nodes are not the drill's, so none is added to try it.
+    affinity = (spec.get("affinity") or {}).get("nodeAffinity") or {}
+    labels = set(spec.get("nodeSelector") or ()) - {"kubernetes.io/os"}
+    if (
+        spec.get("nodeName")
+        or labels
+        or "requiredDuringSchedulingIgnoredDuringExecution" in affinity
+    ):
+        return "it is tied to certain nodes, so a new node may get no pod"
     nodes = len(app.world.objects("nodes", ""))
     return unless(status.get("numberReady") == nodes, f"{status.get('numberReady', 0)} of {nodes}")
 
 
 def _judge_sidecar(app: App) -> str:
-    app.run("client", f"timeout 3 wget -qO- {app.scenario.url}/?<first_order>")
-    logs = "".join(_pod_logs(app, pod, "audit") for pod in _pods(app, app["api"]))
-    return unless(f"order {app['first_order']}" in logs, "its log does not show a new order")
+    def is_logged() -> bool:
+        return any(order in _pod_logs(app, pod, "audit") for pod in _pods(app, app["api"]))
+
+    if not any(_instances(app, pod, "audit") for pod in _pods(app, app["api"])):
+        return "there is no such container"
+    order = secrets.token_hex(4)
+    app.run("client", f"timeout 3 wget -qO- {app.scenario.url}/?{order}")
+    # tail -F looks for new lines once a second.
+    return unless(wait_until(is_logged, 3, every_s=0.3), "its log does not show a new order")
 
 
 def _judge_custom_resource(app: App) -> str:
@@ -291,15 +393,26 @@ ROLLED_OUT = Requirement(
 READINESS = Requirement(
     "A readiness probe tests the server of <web>",
     "During every update some visitors get errors.",
-    lambda app: unless(_probes_server(app, "web", "readinessProbe"), "there is none"),
+    partial(_judge_probe, "web", "readinessProbe"),
 )
 LIVENESS = Requirement(
     "A liveness probe tests the server of <api>",
     "Have the container of <api> restarted when it stops answering on /healthz.",
-    lambda app: unless(_probes_server(app, "api", "livenessProbe"), "there is none"),
+    partial(_judge_probe, "api", "livenessProbe"),
 )
+LIVENESS_ON_PATH = Requirement(
+    "A liveness probe requests /healthz from the server of <api>",
+    LIVENESS.symptom,
+    partial(_judge_probe, "api", "livenessProbe", needs_path=True),
+)
+RELEASED = Requirement(
+    "The pods of <web> run the release that the pipeline sent, with RELEASE=2",
+    "The new release has not reached the shop.",
+    _judge_release,
+)
+NEW_PODS = Disturbance("All of this holds after the pods are replaced", _replace_pods)
 ON_CLAIM = Requirement(
-    "The orders are on a persistent volume",
+    "All orders, old and new, are on a persistent volume",
     "Whenever the API's pod is replaced, all orders are gone.",
     _judge_claim,
 )
@@ -372,7 +485,7 @@ JOB = Requirement(
     _judge_job,
 )
 CRON_JOB = Requirement(
-    "The CronJob cleanup starts daily at 02:30, unless its previous run is still active",
+    "The CronJob cleanup runs `date` daily at 02:30, unless its previous run is still active",
     "Create a CronJob cleanup that runs `date` in busybox daily at 02:30, and skips a run while "
     "the previous one is still active.",
     _judge_cron_job,

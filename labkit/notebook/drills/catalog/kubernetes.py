@@ -120,6 +120,18 @@ spec:
       command: [sleep, 1d]
       env: [{name: NODE_IP, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}]
 """
+_IMPORT = """\
+apiVersion: v1
+kind: Pod
+metadata: {name: import-orders}
+spec:
+  restartPolicy: Never
+  securityContext: {runAsUser: <uid>, fsGroup: <uid>}
+  volumes: [{name: orders, persistentVolumeClaim: {claimName: orders}}]
+  containers:
+    - {name: main, image: busybox, imagePullPolicy: IfNotPresent, volumeMounts: [{name: orders, mountPath: /data}],
+       command: [sh, -c, "echo order <first_order> >> /data/orders"]}
+"""
 _COMPANION = """\
 apiVersion: apps/v1
 kind: Deployment
@@ -272,11 +284,11 @@ _design, _deployment, _observability, _environment, _networking = (
 _FAULTS = (
     # Application design and build
     _design("kube-image-tag", "19", PAGE,
-            "The image tag is on no node, and the pull policy forbids fetching it.",
+            "The image tag is misspelled, so the registry has no such image.",
             "STATUS names the kind of problem, and the events name the image.",
-            _WARNINGS, "ErrImageNeverPull",
+            _WARNINGS, "ImagePullBackOff|ErrImageNeverPull",
             edit=(_API_COMMAND + "          image: busybox\n          imagePullPolicy: IfNotPresent",
-                  _API_COMMAND + "          image: busybox:1.63\n          imagePullPolicy: Never"),
+                  _API_COMMAND + "          image: busybox:lastest\n          imagePullPolicy: IfNotPresent"),
             repair=_patch_server("api", "image: busybox, imagePullPolicy: IfNotPresent")),
     _design("kube-init-container", "15", PAGE,
             "An init container waits for a Service by a wrong name, so the server never starts.",
@@ -300,7 +312,8 @@ _FAULTS = (
             "The pod waits for its claim. What does the claim wait for? Most of a claim is immutable.",
             f"{_K} get pvc", r"Pending .*fast",
             edit=("spec: {accessModes", "spec: {storageClassName: fast, accessModes"),
-            repair=f"{_K} delete pvc orders\n" + _apply(_MANIFEST.split("---\n")[3]), alone=True),
+            repair=f"{_K} delete pvc orders\n" + _apply(_MANIFEST.split("---\n")[3]), alone=True,
+            has_history=False),
     _design("kube-empty-dir", "18", must.ON_CLAIM,
             "The orders are in an emptyDir, which is deleted with its pod.",
             "Is the claim used by any pod?",
@@ -353,7 +366,7 @@ spec:
                 after=f"{_K} rollout status deployment/<web> --timeout 60s\n"
                       f"{_K} rollout pause deployment/<web>\n"
                       f"{_K} set env deployment/<web> RELEASE=2",
-                repair=f"{_K} rollout resume deployment/<web>", alone=True),
+                repair=f"{_K} rollout resume deployment/<web>", keeps=(must.RELEASED,), alone=True),
     _deployment("kube-scaled-to-zero", "16", PAGE,
                 "The API's Deployment was scaled to zero replicas.",
                 "Which pods would you expect to see?",
@@ -413,12 +426,12 @@ spec:
                    repair=_patch_server("web", "command: [/app/server]")),
     _observability("kube-loopback-bind", "19", PAGE,
                    "The API listens on its pod's loopback address, which no other pod can reach.",
-                   "The Service has an endpoint, yet connections are refused. Look inside the pod.",
+                   "An open port is not open to everyone. Look inside the API's pod.",
                    f"{_K} exec deployment/<api> -- netstat -ltn", "127.0.0.1:<api_port>",
                    edit=("            - {name: CATALOG",
                          "            - {name: BIND, value: 127.0.0.1}\n            - {name: CATALOG"),
                    repair=f"{_K} set env deployment/<api> BIND-"),
-    task("kube-add-liveness", "15", must.LIVENESS,
+    task("kube-add-liveness", "15", must.LIVENESS_ON_PATH,
          "See kubectl explain pod.spec.containers.livenessProbe.", domain="observability",
          repair=_patch_server("api",
                               "livenessProbe: {httpGet: {path: /healthz, port: <api_port>}}")),
@@ -490,7 +503,7 @@ spec:
                  edit=('pods: "20"', 'pods: "<min_pods>"', "replicas: <replicas>", "replicas: 1"),
                  after=f"{_K} rollout status deployment/<web> --timeout 60s\n"
                        f"{_K} scale deployment/<web> --replicas <replicas>",
-                 repair=f"{_apply(_QUOTA)}\n{_RESTART_WEB}", alone=True),
+                 repair=f"{_apply(_QUOTA)}\n{_RESTART_WEB}", alone=True, has_history=False),
     _environment("kube-token-in-clear", "18", must.HIDDEN_TOKEN,
                  "The token is a literal value in a Deployment, which many more people may read.",
                  "List the variables of each Deployment.",
@@ -527,7 +540,7 @@ spec:
                 repair=_patch("service <api>", "spec: {ports: [{port: 80, targetPort: <api_port>}]}")),
     _networking("kube-port-name", "17", PAGE,
                 "The Service's targetPort is a name that no container port has.",
-                "The pods are ready and selected, yet there is no endpoint to connect to.",
+                "A Service needs more than ready pods: it must also find their port.",
                 f"{_K} describe service <web>", r"TargetPort: +www",
                 edit=("targetPort: http", "targetPort: www"),
                 repair=_patch("service <web>", "spec: {ports: [{port: 80, targetPort: http}]}")),
@@ -538,7 +551,7 @@ spec:
                 repair=_apply(_MANIFEST.split("---\n")[0]) + f"\n{_RESTART_WEB}"),
     _networking("kube-policy-port", "17", PAGE,
                 "A NetworkPolicy sees the pod's port, and this one allows the Service's port.",
-                "A timeout, unlike a refusal, means that something drops the packets.",
+                "Something may drop packets on their way to the API. Which port does it see?",
                 f"{_K} describe networkpolicy", "Port: 80/TCP", extra=_POLICY,
                 edit=("ports: [{port: <api_port>}]", "ports: [{port: 80}]"), repair=_apply(_POLICY),
                 keeps=(must.ISOLATED,)),
@@ -621,4 +634,10 @@ kubectl create namespace <app>
         *(must.ROLLED_OUT, must.READINESS, must.ON_CLAIM, must.HIDDEN_TOKEN),
     ),
     faults=_FAULTS,
+    disturbance=must.NEW_PODS,
+    history=f"""{_apply(_IMPORT)}
+{_K} wait pod/import-orders --for jsonpath={{.status.phase}}=Succeeded --timeout 60s
+{_K} delete pod import-orders
+kubectl annotate namespace <app> {must.HISTORY}=true
+""",
 )

@@ -4,12 +4,17 @@ from __future__ import annotations
 
 import re
 import secrets
-from collections.abc import Iterable, Mapping
+import shlex
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from random import Random
 
-from labkit.notebook.drills.model import App, Companion, Requirement, Shell
+from labkit.base.errors import NotFound
+from labkit.base.polling import wait_until
+from labkit.notebook.drills.model import App, Companion, Disturbance, Requirement, Shell
+from labkit.notebook.grading.checks import Missing
 from labkit.notebook.grading.state.world import Container
 
 __all__ = [
@@ -20,16 +25,21 @@ __all__ = [
     "NOT_ROOT",
     "PAGE",
     "READ_ONLY",
+    "RECOVERY_S",
     "SEED_VOLUME",
     "SERVER",
     "companions_of",
     "container_shells",
     "draw_values",
     "entry_url",
+    "notices_outage",
+    "restart_of",
     "unless",
 ]
 
 SERVER = Path(__file__).with_name("server.sh").read_text(encoding="utf-8")
+RECOVERY_S = 90.0
+"""How long the tiers may take to run again after a disturbance."""
 CATALOG = "<item> <price>\n"
 SEED_VOLUME = """
 docker volume create <volume>
@@ -124,6 +134,40 @@ def unless(condition: object, problem: str) -> str:
 def container_shells(app: App, containers: Iterable[Container]) -> list[Shell]:
     """Return a shell for each of the containers that runs."""
     return [partial(app.world.exec, c.id) for c in containers if c.state == "running"]
+
+
+def notices_outage(shell: Shell, command: Sequence[str]) -> bool:
+    """Return whether a health command succeeds, and fails while /healthz answers with an error."""
+    # Stopping the server would end its container. One exec also restores the page if we are killed.
+    script = f"""check() {{ timeout 5 {shlex.join(command)}; }}
+        check || exit 1
+        mv /tmp/www/healthz /tmp/healthz.off; check; status=$?
+        mv /tmp/healthz.off /tmp/www/healthz; [ $status != 0 ]"""
+    return not shell(["sh", "-c", script]).exit_code
+
+
+def restart_of(
+    title: str, containers: Callable[[App, str], list[Container]], script: str
+) -> Disturbance:
+    """Return the disturbance in which `script` starts both tiers' `<containers>` anew."""
+
+    def cause(app: App, run: Callable[[str], str]) -> None:
+        def running() -> list[Container]:
+            with suppress(Missing, NotFound):
+                return [c for role in ("web", "api") for c in containers(app, role) if c.running]
+            return []
+
+        def has_recovered() -> bool:
+            now = running()
+            health = [(c.details["State"].get("Health") or {}).get("Status") for c in now]
+            is_new = not before.items() & {(c.id, c.started_at) for c in now}
+            return is_new and len(now) >= len(before) and "starting" not in health
+
+        before = {container.id: container.started_at for container in running()}
+        run(script.replace("<containers>", " ".join(before)))
+        wait_until(has_recovered, RECOVERY_S, every_s=0.3)
+
+    return Disturbance(title, cause)
 
 
 def _judge_page(app: App) -> str:

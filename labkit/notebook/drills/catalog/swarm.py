@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from labkit.notebook.drills.catalog.docker import judge_health
+from labkit.notebook.drills.catalog.docker import health_requirement
 from labkit.notebook.drills.catalog.shop import (
     CATALOG,
     GENUINE,
@@ -14,6 +14,7 @@ from labkit.notebook.drills.catalog.shop import (
     SEED_VOLUME,
     SERVER,
     container_shells,
+    restart_of,
     unless,
 )
 from labkit.notebook.drills.model import App, Fault, Requirement, Scenario, Shell, task
@@ -75,6 +76,8 @@ def _judge_updates(app: App) -> str:
 
 def _judge_rotation(app: App) -> str:
     tokens = [r.stdout.strip() for r in app.run("api", 'cat "$TOKEN_FILE"')]
+    if app["old_token"] in tokens:
+        return "the API's token is not new: it was in use before"
     return unless(app["token"] not in tokens, "the API still accepts the old token")
 
 
@@ -88,10 +91,8 @@ _HIDDEN_TOKEN = Requirement(
     "Someone who may only inspect our services knows the API's token.",
     _judge_hidden_token,
 )
-_HEALTHY = Requirement(
-    "A health check that requests /healthz reports <api> as healthy",
-    "Monitoring no longer knows whether the API works.",
-    lambda app: judge_health(_containers(app, "api")),
+_HEALTHY = health_requirement(
+    "api", "Monitoring no longer knows whether the API works.", _containers
 )
 _RESTARTS = Requirement(
     "A crashed task of <api> is replaced",
@@ -175,7 +176,7 @@ _FAULTS = (
           repair="docker service rollback -d <api>", alone=True),
     Fault("swarm-health-gate", "14", PAGE,
           "The health check never passes, so no task is added to the service's virtual IP.",
-          "A container runs, but its task never gets past Starting.",
+          "A task stays in Starting until its health check passes. Can this one pass?",
           "docker service inspect -f '{{.Spec.TaskTemplate.ContainerSpec.Healthcheck.Test}}' <api>",
           "<wrong_port>",
           edit=(_API_END, _API_END + " --health-interval 2s "
@@ -196,7 +197,7 @@ _FAULTS = (
          repair=f"{_UPDATE} --update-parallelism 1 --update-order start-first "
                 "--update-failure-action rollback <web>"),
     task("swarm-rotate-secret", "14",
-         Requirement("The API no longer accepts the leaked token",
+         Requirement("The API accepts only a new token",
                      "The token has leaked. Give both services a new one.", _judge_rotation),
          "A secret cannot be changed: create another, and mount it under the same target.",
          repair=f"""docker secret create <app>-token-new - <<EOF
@@ -239,4 +240,9 @@ docker run -d --name <client> --network <front> --dns-search . --restart always 
     shells=_shells,
     requirements=(PAGE, GENUINE, KEEPS_ORDERS, NOT_ROOT, _REPLICAS, _HIDDEN_TOKEN),
     faults=_FAULTS,
+    disturbance=restart_of(
+        "All of this holds after the tasks are replaced",
+        _containers,
+        f"{_UPDATE} --force <api>\n{_UPDATE} --force <web>",
+    ),
 )
