@@ -222,3 +222,32 @@ OTHER_REPAIRS = {
         'timeoutSeconds: 5, exec: {command: [nc, 127.0.0.1, "<port>", -e, "true"]}',
     ),
 }
+# For each task in the exam's form, a slip in its solution, and words of the reason for its refusal.
+WRONG_ANSWERS = {
+    "kube-build-image": (("-q", "-q --build-arg EDITION=<port>"), "it has another"),
+    "kube-init-volume": (("name: prepare", "name: init"), "name is init"),
+    "kube-parallel-job": (("  parallelism: 2\n", ""), "parallelism is 1"),
+    "kube-claim-pod": (("mountPath: <data>", "mountPath: /mnt"), "no such volume"),
+    "kube-helm-install": (("workers.count", "replicaCount"), "replicas is 1"),
+    "kube-kustomize": (("apply -k", "kustomize"), "builds something else"),
+    "kube-roll-back": ((" --to-revision 1", ""), "it does not"),
+    "kube-find-log-line": ((" | grep ERROR", ""), "it holds"),
+    "kube-find-by-label": ((",tier!=cache", ""), "it holds"),
+    "kube-find-exit-code": (("exitCode", "reason"), "it holds 'Error'"),
+    "kube-removed-api": (
+        (
+            "apply -f <files>/report.yaml",
+            "-n <app> create cronjob <api> --image busybox --schedule '<replicas> 4 * * 0'",
+        ),
+        "it does not",
+    ),
+    "kube-startup-probe": (("startupProbe", "readinessProbe"), "is not set"),
+    "kube-find-secret": ((" | base64decode", ""), "it holds"),
+    "kube-config-pod": (
+        ("envFrom: [{configMapRef: {name: offer}}]", "env: [{name: ITEM, value: <item>}]"),
+        "does not refer",
+    ),
+    "kube-secret-pod": (("runAsUser", "runAsGroup"), "it does not"),
+    "kube-expose": (("--name", "--type NodePort --name"), "type is NodePort"),
+    "kube-find-service": (("if .endpoints", "if not .endpoints"), "it holds"),
+}

@@ -14,6 +14,7 @@ from pathlib import Path
 
 import pytest
 
+from labkit.base.kube_programs import find_program
 from labkit.base.polling import wait_until
 from labkit.host.isolation.idmap import has_subordinate_ids
 from labkit.notebook.course.progress import TOPICS
@@ -25,7 +26,7 @@ from labkit.notebook.drills.exam import DOMAINS, choose_tasks
 from labkit.notebook.drills.runner import Runner
 
 from .conftest import Lab, private_lab
-from .drill_fakes import FAKES, OTHER_REPAIRS, STATIC_FAKES, WRONG_REPAIRS
+from .drill_fakes import FAKES, OTHER_REPAIRS, STATIC_FAKES, WRONG_ANSWERS, WRONG_REPAIRS
 
 QUICK = ("volume-name", "loopback-bind")
 
@@ -70,6 +71,8 @@ def built(drill: Drill, parent: Path, *, broken: bool = True) -> Iterator[Runner
         needs_limit = any(fault.needs_memory_limit for fault in drill.faults)
         if needs_limit and runner.run("docker info -f {{.MemoryLimit}}").strip() != "true":
             pytest.skip("the lab does not enforce memory limits")
+        if drill.faults[0].repair.startswith("helm ") and not find_program("helm"):
+            pytest.skip("Helm is not installed")
         runner.ensure_unused()
         before = inventory(runner)
         try:
@@ -119,8 +122,9 @@ def attempt(runner: Runner, repair: str | tuple[str, str]) -> None:
 def drill_with(name: str, topology: str) -> Drill:
     """Return a drill of one kind. Each kind and topology gets a seed of its own."""
     seeds = itertools.count(zlib.crc32(f"{name} {topology}".encode()))
-    drills = (Drill(seed, (name,)) for seed in seeds)
-    return next(drill for drill in drills if ("proxy" in drill.values) == (topology == "proxied"))
+    is_proxied = topology == "proxied"
+    seed = next(seed for seed in seeds if ("proxy" in Drill(seed, (name,)).values) == is_proxied)
+    return Drill(seed, (name,))  # a new one, whose values will hold the paths of the test's lab
 
 
 def cases(names: Iterable[str], quick: str = "") -> list[object]:
@@ -131,6 +135,7 @@ def cases(names: Iterable[str], quick: str = "") -> list[object]:
             marks=pytest.mark.quick if name in QUICK and topology == quick else pytest.mark.slow,
         )
         for topology, name in itertools.product(("proxied", "direct"), names)
+        if topology == "direct" or FAULTS[name][0].url
     ]
 
 
@@ -147,7 +152,7 @@ def test_broken_fails_and_repaired_passes(drill: Drill, tmp_path: Path) -> None:
         assert not problems(runner)
 
 
-@pytest.mark.parametrize("drill", cases(FAULTS, quick="direct"))
+@pytest.mark.parametrize("drill", cases([n for n in FAULTS if FAULTS[n][0].url], quick="direct"))
 def test_a_fake_fails(drill: Drill, tmp_path: Path) -> None:
     [fault] = drill.faults
     is_outage = fault.breaks is PAGE
@@ -171,6 +176,19 @@ def test_a_plausible_wrong_repair_fails(name: str, tmp_path: Path) -> None:
     with built(drill_with(name, "direct"), tmp_path) as runner:
         attempt(runner, repair)
         assert eventually(lambda: reason in problems(runner)), problems(runner)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", WRONG_ANSWERS)
+def test_a_task_refuses_a_wrong_answer(name: str, tmp_path: Path) -> None:
+    (old, new), reason = WRONG_ANSWERS[name]
+    drill = drill_with(name, "direct")
+    [fault] = drill.faults
+    assert old in fault.repair
+    with built(drill, tmp_path) as runner:
+        runner.run(fault.repair.replace(old, new))
+        assert eventually(lambda: reason in drill.report(runner.world).text), problems(runner)
+        assert not drill.is_solved(runner.world)
 
 
 @pytest.mark.slow
@@ -259,6 +277,16 @@ def test_an_exam_counts_what_was_recorded_in_time(lab: Lab, tmp_path: Path) -> N
     assert "the time is up" in labkit(lab, tmp_path, "exam submit").stderr
     _, weight, count = DOMAINS[tasks[0].faults[0].domain]
     assert f"Score: {weight / count:.0f}%" in labkit(lab, tmp_path, "exam finish").stdout
+    result = labkit(lab, tmp_path, "exam finish").stdout
+    assert f"✗ {tasks[1].fill(tasks[1].faults[0].breaks.title)}" in result
+    assert "Taught in chapter" in result
+    assert "Solved." in labkit(lab, tmp_path, "exam check 2").stdout
+    assert "Drills missed" not in labkit(lab, tmp_path, "review").stdout
+    solution = labkit(lab, tmp_path, "exam solution 2")
+    assert f"-n {tasks[1].values['app']}copy" in solution.stdout, solution.stderr
+    assert labkit(lab, tmp_path, "exam finish").stdout == result
+    assert tasks[0].values["app"] in labkit(lab, tmp_path, "kubectl get namespaces").stdout
+    assert not labkit(lab, tmp_path, "exam remove").returncode
     assert tasks[0].values["app"] not in labkit(lab, tmp_path, "kubectl get namespaces").stdout
 
 

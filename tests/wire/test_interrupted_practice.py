@@ -93,7 +93,9 @@ def test_an_exam_survives_a_kill_and_a_deleted_cluster(lab: Lab, tmp_path: Path)
     assert "built again" in opened.stdout, opened.stderr
     with contextlib.closing(Runner(drill, tmp_path)) as runner:
         assert drill.faults[0].is_task or runner.diagnose(drill.faults[0])
-        assert runner.run("kubectl get pods -n <app> -o name")
+        assert runner.run(namespace)
+        assert not drill.is_solved(runner.world)
     _, weight, count = DOMAINS[drill.faults[0].domain]
     assert f"Score: {weight / count:.0f}%" in labkit(lab, tmp_path, "exam finish").stdout
+    assert not labkit(lab, tmp_path, "exam remove").returncode
     assert stored(lab, "exam") is None

@@ -43,7 +43,8 @@ class Card:
     """What is known about one question (`step`) or one kind of drill.
 
     `streak` counts the right answers in a row. `due` is a Unix time, or None if the learner was
-    never wrong or has passed every review.
+    never wrong or has passed every review. `has_recovered` marks a right answer that followed a
+    wrong one too soon to count for the streak.
     """
 
     key: str
@@ -52,13 +53,24 @@ class Card:
     due: float | None = None
     chapter: str = ""
     step: Step | None = None
+    has_recovered: bool = False
+
+    @property
+    def was_right(self) -> bool:
+        """Whether the last answer was right."""
+        return self.streak > 0 or self.has_recovered
 
 
 def _read_card(key: str, value: object) -> Card | None:
     match value:
-        case {"topic": str(topic), "streak": int(streak), "due": int() | float() | None as due}:
+        case {
+            "topic": str(topic),
+            "streak": int(streak),
+            "due": int() | float() | None as due,
+            **rest,
+        }:
             if streak >= 0 and (due is None or 0 <= due < 1e11):
-                return Card(key, topic, streak, due)
+                return Card(key, topic, streak, due, has_recovered=rest.get("recovered") is True)
     return None
 
 
@@ -94,7 +106,7 @@ def cards(course: Path) -> list[Card]:
     by_key = _stored_cards()
     for card in _prediction_cards(course):
         reviewed = by_key.get(card.key, card)
-        by_key[card.key] = replace(card, streak=reviewed.streak, due=reviewed.due)
+        by_key[card.key] = replace(reviewed, topic=card.topic, chapter=card.chapter, step=card.step)
     return list(by_key.values())
 
 
@@ -110,7 +122,8 @@ def record_result(card: Card, *, is_right: bool, now: float) -> Card:
     def change(_: object) -> dict[str, object]:
         nonlocal card
         card = _after_result(_stored_cards().get(card.key, card), is_right, now)
-        return {"topic": card.topic, "streak": card.streak, "due": card.due}
+        stored = {"topic": card.topic, "streak": card.streak, "due": card.due}
+        return {**stored, "recovered": card.has_recovered}
 
     update(_PREFIX + card.key, change, exercise=FILE)
     return card
@@ -118,18 +131,19 @@ def record_result(card: Card, *, is_right: bool, now: float) -> Card:
 
 def _after_result(card: Card, is_right: bool, now: float) -> Card:
     if is_right and card.due is not None and card.due > now:
-        return card  # a repetition before its time says little about long-term memory
+        # A repetition before its time says little about long-term memory, so the date stays.
+        return replace(card, has_recovered=not card.streak)
     streak = card.streak + 1 if is_right else 0
     is_learned = is_right and (card.due is None or streak >= len(INTERVALS_DAYS))
     due = None if is_learned else now + INTERVALS_DAYS[streak] * DAY_S
-    return replace(card, streak=streak, due=due)
+    return replace(card, streak=streak, due=due, has_recovered=False)
 
 
 def strengths(known: list[Card]) -> dict[str, tuple[int, int]]:
     """Return for each practiced topic how many of its cards were right last time, of how many."""
     by_topic = {topic: [card for card in known if card.topic == topic] for topic in TOPICS}
     return {
-        topic: (sum(card.streak > 0 for card in members), len(members))
+        topic: (sum(card.was_right for card in members), len(members))
         for topic, members in by_topic.items()
         if members
     }

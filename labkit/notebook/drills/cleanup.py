@@ -37,12 +37,12 @@ def remove_drill(drill: Drill, directory: Path) -> list[str]:
     owner = owner_of(drill)
     if not directory.exists() and not ownership.entries(owner):
         return []
-    if drill.scenario.name == "kubernetes":
-        answers = list(_kube_answers(drill))
-    else:
+    is_kubernetes = drill.scenario.name == "kubernetes"
+    answers = list(_kube_answers(drill)) if is_kubernetes else []
+    if not is_kubernetes or "Dockerfile" in drill.scenario.files:
         engine = node_engine("default")
         with closing(engine.client):
-            answers = list(_docker_answers(drill, engine))
+            answers += _docker_answers(drill, engine)
     written = [Path(e.name).name for e in ownership.entries(owner) if e.kind == "file"]
     result = ownership.remove(owner, also=answers)
     with suppress(FileNotFoundError):
@@ -51,8 +51,10 @@ def remove_drill(drill: Drill, directory: Path) -> list[str]:
     for name in (*drill.scenario.files, *written):  # editing these is the repair
         with suppress(OSError):
             (directory / name).unlink()
-    with suppress(OSError):
-        directory.rmdir()
+    subdirectories = {(directory / name).parent for name in drill.scenario.files} - {directory}
+    for path in (*subdirectories, directory):
+        with suppress(OSError):
+            path.rmdir()
     kept = [f"kept the files that you added to {directory}"] if directory.exists() else []
     return [*result.kept, *result.failed, *kept]
 

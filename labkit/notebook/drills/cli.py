@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import difflib
 import textwrap
 import time
 from collections import Counter
@@ -17,14 +16,15 @@ from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.surface import Table
 from labkit.commands.terminal import run_for_lab
 from labkit.notebook.common.style import with_style
+from labkit.notebook.course.files import course_files
 from labkit.notebook.course.progress import TOPICS
-from labkit.notebook.course.review import due_cards
+from labkit.notebook.course.review import cards, due_cards
 from labkit.notebook.drills import session
 from labkit.notebook.drills.catalog import FAULTS
 from labkit.notebook.drills.drill import Drill, choose_drill, topic_of_fault
-from labkit.notebook.drills.model import Fault
 from labkit.notebook.drills.runner import Runner
-from labkit.notebook.drills.session import as_typed, open_runner, program, say
+from labkit.notebook.drills.session import open_runner, program, say
+from labkit.notebook.drills.solution import command, lesson, replay
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
@@ -61,7 +61,7 @@ TABLE = Tree(
 --build       | Get a build-it task instead of a fault
 --faults int  | Number of faults, 1 to 3; by default the seed decides
 --kind string | Practice one kind from `drill list TOPIC`
---review      | Practice a kind that is due for review
+--review      | Practice a kind that is due for review, or that you missed
 --seed int    | The same seed and options give the same drill
 """,
         ),
@@ -89,7 +89,6 @@ TABLE = Tree(
     groups=(),
 )
 _STATE = "drill"
-_OUTPUT_LINES = 14
 
 
 def run(words: Sequence[str], lab: LabClient, surface: Surface, prog: str = "labkit") -> int:
@@ -138,7 +137,8 @@ def _requested(call: Call) -> Drill:
     if len(call.args) + sum(map(flags.given, ("kind", "review", "faults", "build"))) > 1:
         raise InvalidParameter("--kind and --review can be combined only with --seed")
     if flags["review"]:
-        due = (card.key.removeprefix(session.DRILL_KEY) for card in due_cards(time.time()))
+        missed = [card for card in cards(course_files()) if not card.was_right]
+        due = (c.key.removeprefix(session.DRILL_KEY) for c in (*due_cards(time.time()), *missed))
         if not (name := next((name for name in due if name in FAULTS), "")):
             raise NotFound("no drill is due for review", hint=f"{program(call)} review")
         return Drill(seed, (name,))
@@ -222,12 +222,6 @@ def _revealed(drill: Drill, state: dict[str, Any]) -> list[str]:
     return [name for name in drill.names if name in shown]
 
 
-def _lesson(drill: Drill, fault: Fault) -> str:
-    cause = "" if fault.is_task else f"Cause: {drill.fill(fault.cause)}\n"
-    chapter = session.chapter_title(fault.chapter)
-    return f"{cause}Taught in chapter {chapter}." if chapter else cause.strip()
-
-
 def check(call: Call) -> int:
     """Run `drill check`. Return 1 unless every requirement is met."""
     drill, state = _resume(call)
@@ -242,7 +236,7 @@ def check(call: Call) -> int:
     _record_once(drill, state, {name: name not in revealed for name in drill.names})
     say(call, "", "Solved.")
     if not state.get("assigned"):
-        say(call, *(_lesson(drill, fault) for fault in drill.faults), "")
+        say(call, *(lesson(drill, fault) for fault in drill.faults), "")
         say(call, f"`{program(call)} drill solution` shows the shortest way, and `stop` cleans up.")
     return 0
 
@@ -270,8 +264,8 @@ def hint(call: Call) -> None:
         label = f"Fault {drill.faults.index(fault) + 1}: " if len(drill.faults) > 1 else ""
         hints[fault.name] = label + fault.hint
         if fault.diagnose and not state.get("assigned"):
-            command = _command(call, drill, state, fault.diagnose)
-            hints[f"{fault.name} diagnosis"] = f"{label}Look at this:\n    {command}"
+            line = command(call, drill, state["parent"], fault.diagnose)
+            hints[f"{fault.name} diagnosis"] = f"{label}Look at this:\n    {line}"
     shown = state["shown"] if isinstance(state.get("shown"), list) else []
     if unseen := [key for key in hints if key not in shown]:
         shown = [*shown, unseen[0]]
@@ -279,14 +273,6 @@ def hint(call: Call) -> None:
     for number, (key, text) in enumerate(hints.items(), 1):
         if key in shown:
             say(call, f"Hint {number} of {len(hints)}. {drill.fill(text)}")
-
-
-def _command(call: Call, drill: Drill, state: dict[str, Any], script: str) -> str:
-    """Return a script as the learner would type it outside the drill's directory."""
-    if "<directory>" not in script:
-        script = script.replace(" compose ", " compose --project-directory <directory> ")
-    script = script.replace("docker build .", "docker build <directory>")
-    return as_typed(call, session.fill_for_learner(drill, state["parent"], script))
 
 
 def solution(call: Call) -> None:
@@ -298,38 +284,9 @@ def solution(call: Call) -> None:
     _remove(call, drill, state)
     for name in drill.names:
         with open_runner(call, Drill(drill.seed, (name,)), state["parent"]) as runner:
-            _explain(call, runner, state)
+            say(call, name)
+            replay(call, runner, state["parent"])
     say(call, f"The drill is removed. For another: {program(call)} drill")
-
-
-def _explain(call: Call, runner: Runner, state: dict[str, Any]) -> None:
-    drill = runner.drill
-    [fault] = drill.faults
-    say(call, f"{fault.name}\n{_lesson(drill, fault)}")
-    if not fault.is_task:
-        runner.ensure_unused()
-        try:
-            runner.build()
-            output = runner.run(fault.diagnose, check=False).rstrip().splitlines()
-        finally:
-            runner.remove()
-        lines = [_command(call, drill, state, fault.diagnose), *output[-_OUTPUT_LINES:]]
-        say(call, "Diagnosis:", textwrap.indent("\n".join(lines), "    "))
-    repair = fault.repair or drill.scenario.redeploy
-    if not fault.repair:
-        say(call, "Change:", textwrap.indent(_difference(drill), "    "))
-    commands = runner.fill(_command(call, drill, state, repair))
-    say(call, "Repair:", textwrap.indent(commands, "    "), "")
-
-
-def _difference(drill: Drill) -> str:
-    broken, healthy = drill.files(broken=True), drill.files(broken=False)
-    return "\n".join(
-        f"{name}: {line}"
-        for name in broken
-        for line in difflib.ndiff(broken[name].splitlines(), healthy[name].splitlines())
-        if line[0] in "+-"
-    )
 
 
 def _remove(call: Call, drill: Drill, state: dict[str, Any]) -> None:

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import shlex
 from dataclasses import dataclass, replace
 from functools import cached_property, partial
 from itertools import combinations, permutations
 from random import Random
 
 from labkit.base.errors import Conflict, InvalidParameter, NotFound
+from labkit.base.paths import LabPaths
 from labkit.notebook.common.requirements import Report, check_requirements
 from labkit.notebook.course.progress import TOPICS, topic_of
 from labkit.notebook.drills.catalog import FAULTS
@@ -30,10 +32,14 @@ MAX_FAULTS = 3
 
 @dataclass(frozen=True)
 class Drill:
-    """One generated problem. The seed and the faults' names determine all of it."""
+    """One generated problem. The seed and the faults' names determine all of it.
+
+    A `suffix` makes a copy with other object names, which can run beside the original.
+    """
 
     seed: int
     names: tuple[str, ...]
+    suffix: str = ""
 
     @property
     def scenario(self) -> Scenario:
@@ -46,7 +52,16 @@ class Drill:
     @cached_property
     def values(self) -> dict[str, str]:
         values = draw_values(Random(f"values {self.seed}"))  # noqa: S311 - must be repeatable
-        return {**values, "directory": f"drill-{values['app']}"}
+        app = values["app"]
+        values = {name: text.replace(app, app + self.suffix) for name, text in values.items()}
+        values["directory"] = f"drill-{values['app']}"
+        if not self.scenario.url:
+            for companion in companions_of(values):
+                del values[companion.role]
+            paths = LabPaths.from_environment()
+            values["files"] = shlex.quote(str(paths.home / "drills" / values["directory"]))
+            values["kubeconfig"] = shlex.quote(str(paths.kubeconfig))
+        return values
 
     @property
     def requirements(self) -> list[Requirement]:
@@ -85,7 +100,8 @@ class Drill:
     def files(self, *, broken: bool) -> dict[str, str]:
         """Return the application's files. Raises Conflict if two faults edit the same text."""
         files = dict(self.scenario.files)
-        files[next(iter(files))] += "".join(fault.extra for fault in self.faults)
+        if extra := "".join(fault.extra for fault in self.faults):
+            files[next(iter(files))] += extra
         for fault in self.faults:
             edit = fault.edit if broken else fault.healthy
             for old, new in zip(edit[::2], edit[1::2], strict=True):
@@ -158,6 +174,7 @@ def choose_drill(
         # The ingress and gateway controllers need nginx, and the grader has only busybox.
         names = [name for name in names if FAULTS[name][1].breaks is not INGRESS]
         names = [name for name in names if "kind: Gateway" not in FAULTS[name][1].extra]
+        names = [name for name in names if FAULTS[name][0].url]
         # Not every student's lab enforces memory limits.
         names = [name for name in names if not FAULTS[name][1].needs_memory_limit]
     topic = topic or random.choice(sorted({topic_of_fault(name) for name in names}))
@@ -181,6 +198,8 @@ def _is_consistent(drill: Drill) -> bool:
         if overlaps or other.name in fault.cancels or (fault.extra and other.extra):
             return False
     try:
-        return all(drill.files(broken=broken) for broken in (True, False))
+        for broken in (True, False):
+            drill.files(broken=broken)
     except Conflict:
         return False
+    return True

@@ -5,7 +5,9 @@ from __future__ import annotations
 import math
 import time
 from collections.abc import Sequence
+from contextlib import closing
 from dataclasses import replace
+from pathlib import Path
 from random import Random
 from typing import TYPE_CHECKING, Any
 
@@ -14,10 +16,14 @@ from labkit.commands.grammar.dispatch import dispatch, whole_number
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.surface import Table
 from labkit.commands.terminal import run_for_lab
+from labkit.notebook.common.requirements import Finding, Report
+from labkit.notebook.common.style import with_style
 from labkit.notebook.drills import session
 from labkit.notebook.drills.catalog import FAULTS
 from labkit.notebook.drills.drill import Drill
+from labkit.notebook.drills.runner import Runner
 from labkit.notebook.drills.session import open_runner, program, say
+from labkit.notebook.drills.solution import replay, show_solution
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
@@ -26,11 +32,15 @@ if TYPE_CHECKING:
 __all__ = [
     "DOMAINS",
     "TABLE",
+    "check",
     "choose_tasks",
     "finish",
+    "remove",
     "run",
     "run_in_terminal",
     "score",
+    "share_of",
+    "solution",
     "start",
     "status",
     "submit",
@@ -68,12 +78,21 @@ TABLE = Tree(
         Command("task", "NUMBER", "Submit the open task, and open another", "exam:task", (1, 1)),
         Command("submit", "", "Record the state of the open task", "exam:submit", (0, 0)),
         Command("status", "", "Show the tasks and the remaining time", "exam:status", (0, 0)),
-        Command("finish", "", "Show the score, and remove the tasks", "exam:finish", (0, 0)),
+        Command("finish", "", "Show the score, and explain what was missed", "exam:finish", (0, 0)),
+        Command("check", "NUMBER", "After the exam, judge a task again", "exam:check", (1, 1)),
+        Command(
+            "solution", "NUMBER", "After the exam, solve a copy of a task", "exam:solution", (1, 1)
+        ),
+        Command("remove", "", "After the exam, remove its tasks", "exam:remove", (0, 0)),
     ),
     groups=(),
 )
 _STATE = "exam"
+_LAST = "last-exam"
 _MAX_MINUTES = 24 * 60
+_SERIES = 3
+_BUILD_TASKS = 2
+"""How many of a domain's tasks ask to create or find something; the others are repairs."""
 
 
 def run(words: Sequence[str], lab: LabClient, surface: Surface, prog: str = "labkit") -> int:
@@ -89,13 +108,21 @@ def run_in_terminal(argv: Sequence[str]) -> int:
 
 
 def choose_tasks(seed: int) -> list[Drill]:
-    """Return the tasks of an exam. Each has a namespace of its own."""
+    """Return the tasks of an exam. Each has a namespace of its own.
+
+    The exams of three consecutive seeds are dealt from one deck, so that their kinds differ.
+    """
+    series, position = divmod(seed, _SERIES)
+    dealer = Random(f"series {series}")  # noqa: S311 - must be repeatable
     random = Random(f"exam {seed}")  # noqa: S311 - must be repeatable
     names = []
     for domain, (_, _, count) in DOMAINS.items():
-        pool = [fault for _, fault in FAULTS.values() if fault.domain == domain]
-        built = random.choice([fault.name for fault in pool if fault.is_task])
-        names += [built, *random.sample([f.name for f in pool if f.name != built], count - 1)]
+        for is_task, size in ((True, _BUILD_TASKS), (False, count - _BUILD_TASKS)):
+            deck = [
+                f.name for _, f in FAULTS.values() if (f.domain, f.is_task) == (domain, is_task)
+            ]
+            dealer.shuffle(deck)
+            names += [deck[(position * size + index) % len(deck)] for index in range(size)]
     random.shuffle(names)
     by_namespace: dict[str, Drill] = {}
     while names:
@@ -105,13 +132,27 @@ def choose_tasks(seed: int) -> list[Drill]:
     return list(by_namespace.values())
 
 
-def score(results: Sequence[tuple[Drill, bool]]) -> dict[str, tuple[int, float]]:
+def share_of(drill: Drill, report: Report) -> float:
+    """Return the part of a task's points that a report earns.
+
+    Nothing counts until the task's goal is met. Then each requirement of the task has an equal
+    share, and so have the shop's standing requirements together, as most hold from the start.
+    """
+    [fault] = drill.faults
+    is_met = {finding.title: finding.problem == "" for finding in report.findings}
+    parts = [is_met.pop(drill.fill(goal.title)) for goal in (fault.breaks, *fault.keeps)]
+    if is_met:
+        parts.append(all(is_met.values()))
+    return sum(parts) / len(parts) if parts[0] else 0.0
+
+
+def score(results: Sequence[tuple[Drill, float]]) -> dict[str, tuple[int, float]]:
     """Return the number of solved tasks and the percentage points of each domain."""
-    solved = [drill.faults[0].domain for drill, is_solved in results if is_solved]
-    return {
-        domain: (solved.count(domain), weight * solved.count(domain) / count)
-        for domain, (_, weight, count) in DOMAINS.items()
-    }
+    points = {}
+    for domain, (_, weight, count) in DOMAINS.items():
+        shares = [share for drill, share in results if drill.faults[0].domain == domain]
+        points[domain] = shares.count(1), weight * sum(shares) / count
+    return points
 
 
 def _stored() -> dict[str, Any]:
@@ -126,21 +167,41 @@ def _current(call: Call) -> tuple[dict[int, Drill], dict[str, Any]]:
 
     `results` has an entry for each opened task. `building` lists the tasks whose build has begun
     but not ended, and `kept` those that were recorded as solved before they were built again.
+    `shares` and `unmet` hold the details of a result, and `diagnoses` what each fault showed.
     """
     if not (state := _stored()):
         raise NotFound("no exam is in progress", hint=f"{program(call)} exam start")
     for name in ("building", "kept"):
         state[name] = state[name] if isinstance(state.get(name), list) else []
+    for name in ("shares", "unmet", "diagnoses"):
+        state[name] = state[name] if isinstance(state.get(name), dict) else {}
     pairs = enumerate(zip(state["seeds"], state["names"], strict=True), 1)
     return {number: Drill(seed, (name,)) for number, (seed, name) in pairs}, state
 
 
+def _number(call: Call, tasks: dict[int, Drill]) -> int:
+    if number := next((number for number in tasks if str(number) == call.args[0]), 0):
+        return number
+    raise InvalidParameter(f"there is no task '{call.args[0]}'", hint=f"1 to {len(tasks)}")
+
+
+def _finished(call: Call) -> tuple[dict[int, Drill], dict[str, Any]]:
+    tasks, state = _current(call)
+    if not state.get("finished"):
+        raise Conflict("the exam is still in progress", hint=f"{program(call)} exam finish")
+    return tasks, state
+
+
 def _time_left(state: dict[str, Any]) -> str:
+    if state.get("finished"):
+        return "the exam is finished"
     minutes = math.ceil((state["ends"] - time.time()) / 60)
     return f"{minutes} min left" if minutes > 0 else "time is up"
 
 
 def _ensure_time(call: Call, state: dict[str, Any]) -> None:
+    if state.get("finished"):
+        raise Conflict("the exam is finished", hint=f"{program(call)} exam check NUMBER")
     if time.time() >= state["ends"]:
         raise Conflict("the time is up", hint=f"{program(call)} exam finish")
 
@@ -150,7 +211,13 @@ def _judge(call: Call, drill: Drill, number: int, state: dict[str, Any]) -> bool
     with open_runner(call, drill, "") as runner:
         if number in state["building"] or session.is_gone(call, runner):
             return False
-        state["results"][str(number)] = number in state["kept"] or session.becomes_solved(runner)
+        if number not in state["kept"]:
+            report = runner.examine()
+            state["results"][str(number)] = not report.first_unmet
+            state["shares"][str(number)] = share_of(drill, report)
+            state["unmet"][str(number)] = [
+                [f.title, f.problem] for f in report.findings if f.problem
+            ]
     session.save_state(_STATE, state)
     return True
 
@@ -174,6 +241,7 @@ def _ensure_built(call: Call, drill: Drill, number: int, state: dict[str, Any]) 
         session.save_state(_STATE, {**state, "building": [*others, number]})
         with session.removed_on_failure(runner):
             runner.build()
+            state["diagnoses"][str(number)] = runner.run(drill.faults[0].diagnose, check=False)
     state["building"] = others
     state["results"].setdefault(str(number), False)
 
@@ -186,11 +254,17 @@ def _show_table(call: Call, columns: tuple[str, ...], rows: list[tuple[str, ...]
 @session.build_lock()
 def start(call: Call) -> None:
     """Run `exam start`."""
-    if _stored():
+    if (previous := _stored()) and not previous.get("finished"):
         raise Conflict("an exam is in progress", hint=f"{program(call)} exam status, or finish")
     if not 0 < call.flags["minutes"] <= _MAX_MINUTES:
         raise InvalidParameter(f"--minutes must be from 1 to {_MAX_MINUTES}")
+    if previous:
+        _remove_tasks(call)
     seed = session.seed_of(call)
+    if not call.flags.given("seed"):
+        last = session.load_state(_LAST, seed=int)
+        seed = last["seed"] + 1 if last else seed - seed % _SERIES
+        session.save_state(_LAST, {"seed": seed})
     tasks = choose_tasks(seed)
     with open_runner(call, tasks[0], "") as runner:
         runner.ensure_unused()  # the cluster starts before the clock does
@@ -220,15 +294,14 @@ def status(call: Call) -> None:
 
 
 def task(call: Call) -> None:
-    """Run `exam task`. A task is built when it is first opened, and stays until the exam ends."""
+    """Run `exam task`. A task is built when it is first opened, and stays until it is removed."""
     with session.build_lock():
         tasks, state = _current(call)
-        number = next((number for number in tasks if str(number) == call.args[0]), 0)
-        if not number:
-            raise InvalidParameter(f"there is no task '{call.args[0]}'", hint=f"1 to {len(tasks)}")
-        _ensure_time(call, state)
-        if state["open"] in tasks and state["open"] != number:
-            _judge(call, tasks[state["open"]], state["open"], state)
+        number = _number(call, tasks)
+        if not state.get("finished"):
+            _ensure_time(call, state)
+            if state["open"] in tasks and state["open"] != number:
+                _judge(call, tasks[state["open"]], state["open"], state)
         _ensure_built(call, tasks[number], number, state)
         session.save_state(_STATE, {**state, "open": number})
     say(call, f"Task {number} of {len(tasks)} ({_time_left(state)})", "")
@@ -252,8 +325,39 @@ def submit(call: Call) -> None:
 
 @session.build_lock()
 def finish(call: Call) -> None:
-    """Run `exam finish`."""
+    """Run `exam finish`. Another run shows the same result."""
     tasks, state = _current(call)
+    if not state.get("finished"):
+        _close(call, tasks, state)
+    shares = {
+        number: 1.0 if number in state["solved"] else state["shares"].get(str(number), 0.0)
+        for number in tasks
+    }
+    for number, drill in tasks.items():
+        _, weight, count = DOMAINS[drill.faults[0].domain]
+        earned = f"{shares[number] * weight / count:.1f} of {weight / count:.1f} points"
+        is_missed = number in state["attempted"] and number not in state["solved"]
+        outcome = earned if number in state["attempted"] else "not opened"
+        say(call, f"Task {number} ({drill.names[0]}): {outcome}")
+        if is_missed:
+            _debrief(call, drill, str(number), state)
+    points = score([(drill, shares[number]) for number, drill in tasks.items()])
+    rows: list[tuple[str, ...]] = [
+        (title, f"{points[domain][0]} of {count}", f"{points[domain][1]:.1f} of {weight}")
+        for domain, (title, weight, count) in DOMAINS.items()
+    ]
+    say(call, "")
+    _show_table(call, ("DOMAIN", "SOLVED", "POINTS"), rows)
+    say(call, "", f"Score: {sum(value for _, value in points.values()):.0f}%", "")
+    say(
+        call,
+        f"Your work stays until `{program(call)} exam remove` or the next `start`. `task NUMBER` "
+        "shows a task again, `check NUMBER` judges it, and `solution NUMBER` solves a copy of it.",
+    )
+
+
+def _close(call: Call, tasks: dict[int, Drill], state: dict[str, Any]) -> None:
+    """Judge what is still unsolved if there is time, and fix the result."""
     opened = {number: drill for number, drill in tasks.items() if str(number) in state["results"]}
     if time.time() < state["ends"]:
         for number, drill in opened.items():
@@ -261,24 +365,66 @@ def finish(call: Call) -> None:
                 _judge(call, drill, number, state)
     else:
         say(call, "The time is up: only what was recorded in time counts.", "")
-    solved = {number for number in opened if state["results"][str(number)]}
-    points = score([(drill, number in solved) for number, drill in tasks.items()])
-    rows: list[tuple[str, ...]] = [
-        (title, f"{points[domain][0]} of {count}", f"{points[domain][1]:.1f} of {weight}")
-        for domain, (title, weight, count) in DOMAINS.items()
-    ]
-    _show_table(call, ("DOMAIN", "SOLVED", "POINTS"), rows)
-    say(call, "", f"Score: {sum(value for _, value in points.values()):.0f}%")
-    if missed := [(number, drill) for number, drill in opened.items() if number not in solved]:
-        say(call, "", "To try an unsolved task again, with hints and a solution:")
-    for number, drill in missed:
-        again = f"{program(call)} drill --kind {drill.names[0]} --seed {drill.seed}"
-        say(call, f"  task {number}: {again}")
+    solved = [number for number in opened if state["results"][str(number)]]
+    state.update(finished=True, attempted=list(opened), solved=solved)
+    session.save_state(_STATE, state)
+    for number, drill in opened.items():
+        session.record_drill(drill, is_right=number in solved)
+
+
+def _debrief(call: Call, drill: Drill, key: str, state: dict[str, Any]) -> None:
+    goal = drill.fill(drill.faults[0].breaks.title)
+    unmet = state["unmet"].get(key) or [(goal, "it was not recorded as met")]
+    _show_report(call, Report(tuple(Finding(title, "", problem) for title, problem in unmet)))
+    with closing(Runner(drill, Path())) as runner:
+        show_solution(call, runner, "", state["diagnoses"].get(key, ""))
+
+
+def _show_report(call: Call, report: Report) -> None:
+    call.surface.rich(f"{report.text}\n", with_style(report.html))
+
+
+@session.build_lock()
+def check(call: Call) -> int:
+    """Run `exam check`. A success counts for review, and not for the score."""
+    tasks, state = _finished(call)
+    number = _number(call, tasks)
+    _ensure_built(call, tasks[number], number, state)
+    session.save_state(_STATE, state)
+    with open_runner(call, tasks[number], "") as runner:
+        report = runner.examine()
+    _show_report(call, report)
+    if report.first_unmet:
+        say(call, "", f"Not yet. For the solution: {program(call)} exam solution {number}")
+        return 1
+    session.record_drill(tasks[number], is_right=True)
+    say(call, "", "Solved.")
+    return 0
+
+
+@session.build_lock()
+def solution(call: Call) -> None:
+    """Run `exam solution`. It works on a copy, so that the learner's attempt stays as it is."""
+    tasks, _ = _finished(call)
+    copy = replace(tasks[_number(call, tasks)], suffix="copy")
+    say(call, f"This is a copy of the task, in the namespace {copy.values['app']}.")
+    with open_runner(call, copy, "") as runner:
+        runner.remove()  # what a killed replay has left
+        replay(call, runner, "")
+
+
+@session.build_lock()
+def remove(call: Call) -> None:
+    """Run `exam remove`."""
+    _remove_tasks(call)
+
+
+def _remove_tasks(call: Call) -> None:
+    tasks, state = _finished(call)
     for number, drill in tasks.items():
-        if number in opened or number in state["building"]:
+        if str(number) in state["results"] or number in state["building"]:
             with open_runner(call, drill, "") as runner:
                 for sentence in runner.remove():
                     say(call, f"Task {number}: {sentence}")
-    for number, drill in opened.items():
-        session.record_drill(drill, is_right=number in solved)
     session.save_state(_STATE, None)
+    say(call, "Removed the tasks of the finished exam.")

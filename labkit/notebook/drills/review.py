@@ -103,6 +103,8 @@ def _show_next(call: Call) -> None:
     ]
     if count := sum(due <= time.time() for due in times):
         say(call, f"Drills due: {count}. Start one with: {program(call)} drill --review")
+    elif missed := sum(not c.was_right and c.key.removeprefix(DRILL_KEY) in FAULTS for c in known):
+        say(call, f"Drills missed: {missed}. Try one again now: {program(call)} drill --review")
     elif times:
         say(call, f"Nothing is due. The next review is {_in_days(min(times))}.")
     else:

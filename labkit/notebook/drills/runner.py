@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import shlex
+import subprocess
 import sys
 from collections.abc import Iterator
 from io import BytesIO
@@ -16,6 +17,7 @@ from labkit.base.errors import (
     Conflict,
     SystemFailure,
 )
+from labkit.base.kube_programs import find_program
 from labkit.base.paths import LabPaths
 from labkit.base.polling import wait_until
 from labkit.client import Client, LabClient
@@ -41,12 +43,20 @@ _RECONNECT_S = 15.0
 _RETRIES = 5
 _INTERRUPTED = 130
 _POD_EVENT = r"(?m)^.* Pod/(\S+) .*\n"
-_COMMAND = re.compile(r"^((?:docker|kubectl|sh) .*?)(?: <<EOF\n((?s:.*?))^EOF)?$", re.MULTILINE)
+_COMMAND = re.compile(
+    r"^((?:docker|helm|kubectl|sh) .*?)(?: <<EOF\n((?s:.*?))^EOF)?$", re.MULTILINE
+)
 
 
 def command_lines(script: str) -> list[tuple[str, str]]:
     """Return each command line of a script with the text of its here-document."""
     return _COMMAND.findall(script.replace("\\\n", ""))
+
+
+def _split_off(words: list[str], *operator: str) -> tuple[list[str], str]:
+    """Split a final operator and its one operand, such as `> FILE`, from a command line."""
+    start = -len(operator) - 1
+    return (words[:start], words[-1]) if tuple(words[start:-1]) == operator else (words, "")
 
 
 def _file_text(name: str, text: str, owner: str) -> str:
@@ -89,6 +99,8 @@ class Runner:
         output = ""
         for line, stdin in command_lines(self.fill(script)):
             program, *args = shlex.split(line)
+            args, target = _split_off(args, ">")
+            args, pattern = _split_off(args, "|", "grep")
             if program == "sh":
                 output += self.run((self.directory / args[0]).read_text("utf-8"), check=check)
                 continue
@@ -102,7 +114,10 @@ class Runner:
                 raise KeyboardInterrupt
             if code and check:
                 raise CommandError(f"`{line}` failed: {surface.stderr.strip()}")
-            output += surface.stdout + surface.stderr
+            printed = "".join(row for row in surface.stdout.splitlines(True) if pattern in row)
+            if target:
+                Path(target).write_text(printed, encoding="utf-8")
+            output += printed + surface.stderr
         return output
 
     def _run_command(self, program: str, args: list[str], stdin: str) -> tuple[int, BufferSurface]:
@@ -111,8 +126,16 @@ class Runner:
             code = docker_cli.main(args, client=self._docker, surface=surface, cwd=self.directory)
             return code, surface
         # The lab's kubeconfig is named, because KUBECONFIG may lead to a real cluster.
+        args = ["--kubeconfig", str(self._paths.kubeconfig), *args]
+        if program == "helm":
+            if (helm := find_program("helm")) is None:
+                raise CommandError("helm is not installed", hint="labkit tools install helm")
+            result = subprocess.run([helm, *args], capture_output=True, text=True, check=False)
+            surface.out(result.stdout)
+            surface.err(result.stderr)
+            return result.returncode, surface
         code = kubectl.main(
-            ["--kubeconfig", str(self._paths.kubeconfig), *args],
+            args,
             surface=surface,
             cwd=self.directory,
             paths=self._paths,
@@ -132,6 +155,7 @@ class Runner:
         try:
             self.directory.mkdir(parents=True, exist_ok=True)
             for name, text in files.items():
+                (self.directory / name).parent.mkdir(exist_ok=True)
                 (self.directory / name).write_text(_file_text(name, text, owner), encoding="utf-8")
         except OSError as error:
             raise SystemFailure(
@@ -178,7 +202,7 @@ class Runner:
         self.run(drill.scenario.deploy, check=not broken)  # a fault may be a failing command
         if all(fault.has_history for fault in drill.faults):
             self.run(drill.scenario.history)
-        if not broken:
+        if not broken or not drill.scenario.url:
             return
         for fault in drill.faults:
             self.run(fault.after)
@@ -236,13 +260,13 @@ class Runner:
             )
         return drill.report(self.world)
 
-    def repair(self) -> None:
-        """Apply the reference repair."""
-        if not all(fault.repair for fault in self.drill.faults):
+    def repair(self) -> str:
+        """Apply the reference repair, and return its output."""
+        faults, output = self.drill.faults, ""
+        if any(fault.healthy or not fault.repair for fault in faults):
             self.write(self.drill.files(broken=False))
-            self.run(self.drill.scenario.deploy)
-        for fault in self.drill.faults:
-            self.run(fault.repair)
+            output = self.run(self.drill.scenario.deploy)
+        return output + "".join(self.run(fault.repair) for fault in faults)
 
     def remove(self) -> list[str]:
         """Remove the drill's objects and files, and return sentences on what was kept."""

@@ -103,7 +103,7 @@ def as_typed(call: Call, script: str) -> str:
     if program(call) == "labkit":
         return re.sub(r"(?m)^(?=docker |kubectl )", "labkit ", script)
     script = re.sub(r"(?m)^(.*) <<EOF$", r"%%\1", script).replace("\nEOF", "\n")
-    return re.sub(r"(?m)^(?=sh )", "!", re.sub(r"(?m)^(?=docker |kubectl )", "%", script))
+    return re.sub(r"(?m)^(?=sh |helm )", "!", re.sub(r"(?m)^(?=docker |kubectl )", "%", script))
 
 
 def say(call: Call, *paragraphs: str) -> None:
@@ -219,7 +219,8 @@ def describe(call: Call, drill: Drill, parent: str) -> str:
     lines += [
         f"Task: {text}" if drill.faults[0].is_task else f"Report: {text}" for text in symptoms
     ]
-    lines += ["", "To visit the shop:", f"    {as_typed(call, drill.visit)}"]
+    if scenario.url:
+        lines += ["", "To visit the shop:", f"    {as_typed(call, drill.visit)}"]
     if scenario.redeploy:
         lines += [
             "It was deployed from the files in <directory>. After you change them:",

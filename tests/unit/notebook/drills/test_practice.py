@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
 import re
 import shlex
+import time
 from pathlib import Path
 
 import pytest
@@ -12,6 +14,7 @@ import yaml
 
 from labkit import cli
 from labkit.notebook.common.answers import answers_file, record
+from labkit.notebook.common.requirements import Finding, Report
 from labkit.notebook.course.files import chapter_document, course_files
 from labkit.notebook.course.lesson import read_lesson
 from labkit.notebook.course.progress import TOPICS
@@ -19,8 +22,9 @@ from labkit.notebook.course.questions import read_question
 from labkit.notebook.course.review import DAY_S, Card, cards, due_cards, record_result
 from labkit.notebook.course.start_page import start_page
 from labkit.notebook.drills.catalog import FAULTS, SCENARIOS
+from labkit.notebook.drills.catalog.exam_tasks import EXAM_TASKS
 from labkit.notebook.drills.drill import Drill, choose_drill, topic_of_fault
-from labkit.notebook.drills.exam import DOMAINS, choose_tasks, score
+from labkit.notebook.drills.exam import DOMAINS, choose_tasks, score, share_of
 from labkit.notebook.drills.runner import command_lines
 from labkit.notebook.grading.submissions.exercise import Exercise
 from labkit.notebook.grading.submissions.notebook_file import read_notebook
@@ -35,7 +39,7 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_the_catalog_has_sixty_faults_with_unique_names() -> None:
-    assert len(FAULTS) == sum(len(scenario.faults) for scenario in SCENARIOS)
+    assert len(FAULTS) == sum(len(scenario.faults) for scenario in (*SCENARIOS, *EXAM_TASKS))
     names = [name for name, (_, fault) in FAULTS.items() if not fault.is_task]
     assert len(names) >= 60
     assert {topic_of_fault(name) for name in names} == set(TOPICS)
@@ -90,6 +94,53 @@ def test_an_exam_is_weighted_by_domain() -> None:
     assert [points for _, points in full.values()] == [20, 20, 15, 25, 20]
     partial = score([(task, task.faults[0].domain == "environment") for task in tasks])
     assert sum(points for _, points in partial.values()) == DOMAINS["environment"][1]
+
+
+def test_the_first_three_exams_repeat_no_kind() -> None:
+    for first in range(0, 30, 3):
+        names = [task.names for seed in range(first, first + 3) for task in choose_tasks(seed)]
+        assert len(set(names)) == 48
+
+
+@pytest.mark.parametrize(
+    ("name", "unmet", "share"),
+    [
+        ("kube-policy-port", "nothing", 1),
+        ("kube-policy-port", "A visitor sees", 0),
+        ("kube-policy-port", "Only the pods", 2 / 3),
+        ("kube-crash-loop", "No server runs as root", 1 / 2),
+        ("kube-secret-pod", "The pod runs as", 2 / 3),
+    ],
+)
+def test_each_requirement_of_a_task_earns_points(name: str, unmet: str, share: float) -> None:
+    drill = Drill(1, (name,))
+    titles = [drill.fill(requirement.title) for requirement in drill.requirements]
+    report = Report(tuple(Finding(title, "", "no" * title.startswith(unmet)) for title in titles))
+    assert share_of(drill, report) == share
+
+
+def test_an_assigned_seed_gives_the_drill_of_the_release() -> None:
+    """The digest is that of 205f6bbe, whose students' notebooks are graded by later releases."""
+    drills = [
+        choose_drill(seed, topic, count, assigned=True)
+        for topic in TOPICS
+        for count in (1, 2, 3)
+        for seed in range(20)
+    ]
+    text = repr([(drill.names, sorted(drill.values.items())) for drill in drills])
+    assert hashlib.sha256(text.encode()).hexdigest()[:16] == "b8ec5de33e929d6b"
+
+
+def test_a_missed_drill_can_be_made_up_at_once(capsys: pytest.CaptureFixture[str]) -> None:
+    card = Card("drill:volume-name", "volumes")
+    record_result(card, is_right=False, now=time.time())
+    assert cli.main(["review"]) == 0
+    assert "Drills missed: 1" in capsys.readouterr().out
+    record_result(card, is_right=True, now=time.time())
+    assert cli.main(["review"]) == 0
+    output = capsys.readouterr().out
+    assert "1 of 1 right" in output
+    assert "The next review is within a day" in output
 
 
 def test_intervals_grow_and_a_wrong_answer_resets_them() -> None:

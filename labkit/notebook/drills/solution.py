@@ -1,0 +1,78 @@
+"""Worked solutions, for drills and for the exam's debrief."""
+
+from __future__ import annotations
+
+import difflib
+import textwrap
+
+from labkit.commands.grammar.tree import Call
+from labkit.notebook.drills import session
+from labkit.notebook.drills.drill import Drill
+from labkit.notebook.drills.model import Fault
+from labkit.notebook.drills.runner import Runner
+from labkit.notebook.drills.session import say
+
+__all__ = ["command", "lesson", "replay", "show_solution"]
+
+_OUTPUT_LINES = 14
+
+
+def lesson(drill: Drill, fault: Fault) -> str:
+    """Return a fault's cause, and the chapter that teaches it."""
+    cause = "" if fault.is_task else f"Cause: {drill.fill(fault.cause)}\n"
+    chapter = session.chapter_title(fault.chapter)
+    return f"{cause}Taught in chapter {chapter}." if chapter else cause.strip()
+
+
+def command(call: Call, drill: Drill, parent: str, script: str) -> str:
+    """Return a script as the learner would type it outside the drill's directory."""
+    if "<directory>" not in script:
+        script = script.replace(" compose ", " compose --project-directory <directory> ")
+    script = script.replace("docker build .", "docker build <directory>")
+    return session.as_typed(call, session.fill_for_learner(drill, parent, script))
+
+
+def show_solution(
+    call: Call, runner: Runner, parent: str, diagnosis: str, result: str = ""
+) -> None:
+    """Print the solution of a drill of one kind, with the output of its diagnosis and repair."""
+
+    def show(heading: str, script: str, output: str) -> None:
+        typed = runner.fill(command(call, drill, parent, script))
+        lines = [typed, *output.rstrip().splitlines()[-_OUTPUT_LINES:]]
+        say(call, heading, textwrap.indent("\n".join(lines), "    "))
+
+    drill = runner.drill
+    [fault] = drill.faults
+    say(call, lesson(drill, fault))
+    if diagnosis:
+        show("Diagnosis:", fault.diagnose, diagnosis)
+    if fault.healthy or not fault.repair:
+        say(call, "Change:", textwrap.indent(_difference(drill), "    "))
+    show(
+        "Solution:" if fault.is_task else "Repair:", fault.repair or drill.scenario.redeploy, result
+    )
+    say(call, "")
+
+
+def replay(call: Call, runner: Runner, parent: str) -> None:
+    """Build a drill of one kind, solve it, remove it, and print what happened."""
+    [fault] = runner.drill.faults
+    runner.ensure_unused()
+    try:
+        runner.build()
+        diagnosis = runner.run(fault.diagnose, check=False)
+        result = runner.repair()
+    finally:
+        runner.remove()
+    show_solution(call, runner, parent, diagnosis, result)
+
+
+def _difference(drill: Drill) -> str:
+    broken, healthy = drill.files(broken=True), drill.files(broken=False)
+    return "\n".join(
+        f"{name}: {line}"
+        for name in broken
+        for line in difflib.ndiff(broken[name].splitlines(), healthy[name].splitlines())
+        if line[0] in "+-"
+    )
