@@ -157,6 +157,8 @@ def test_a_session_prints_the_same_bytes_through_both_clients(lab: Lab) -> None:
 # Ours takes one manifest and no -v, and its help says so; swarm's commands explain themselves in
 # words of their own.
 HELP_OF_OURS = {"manifest inspect", *Tree("", "", SWARM_COMMANDS, ()).index}
+# The real client has these only with the buildx plugin.
+HELP_OF_OURS |= {spelling for spelling in COMMANDS.index if spelling.startswith("buildx ")}
 
 
 @pytest.mark.parametrize("spelling", sorted(set(COMMANDS.index) - HELP_OF_OURS))
@@ -171,7 +173,11 @@ def test_help_names_what_the_real_clients_does(spelling: str) -> None:
     surface = BufferSurface()
     client: Any = None
     assert main([*spelling.split(), "--help"], client=client, surface=surface, cwd=Path.cwd()) == 0
-    assert help_shape(surface.stdout) == help_shape(real.stdout)
+    usage, flags, commands = help_shape(surface.stdout)
+    if spelling.endswith("build"):
+        # Ours takes BuildKit's flags beside those of the classic builder, which `real` shows.
+        flags = [flag for flag in flags if flag in help_shape(real.stdout)[1]]
+    assert (usage, flags, commands) == help_shape(real.stdout)
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root makes device nodes")

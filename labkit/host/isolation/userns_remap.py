@@ -93,10 +93,10 @@ def remapped_ranges(
             ranges = [(_first_unassigned_id(folder), _DEFAULT_COUNT)]
         if not ranges:
             first = _first_unassigned_id(folder)
-            last = first + _DEFAULT_COUNT - 1
+            free_range = f"{first}-{first + _DEFAULT_COUNT - 1}"
             raise InvalidParameter(
                 f'userns-remap: no sub{kind} ranges found for "{owner}" in {file}',
-                hint=f"usermod --add-sub{kind}s {first}-{last} {quote(owner)}",
+                hint=f"usermod --add-sub{kind}s {quote(free_range)} {quote(owner)}",
             )
         maps.append(_contiguous_mappings(ranges))
     return maps[0], maps[1]

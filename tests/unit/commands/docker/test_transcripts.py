@@ -61,8 +61,10 @@ def test_the_line_does_what_the_real_client_did(
         client = Client(address)
         code = main(args, client=client, surface=surface, cwd=short_tmp)
         client.close()
-    # The client 29 has dropped this field, which released programs may read.
-    output = (re.sub(r',"VirtualSize":"[^"]*"', "", surface.stdout), surface.stderr)
+    output = (surface.stdout, surface.stderr)
+    if "VirtualSize" not in expected["out"]:
+        # The client 29 has dropped this field from `images`, but released programs may read it.
+        output = (re.sub(r',"VirtualSize":"[^"]*"', "", surface.stdout), surface.stderr)
     recorded = (expected["out"], expected["err"])
     if any("Usage:  docker" in text and "Options:" in text for text in recorded) or (
         "Run 'docker COMMAND --help'" in recorded[1] or "Commands:\n" in "".join(recorded)

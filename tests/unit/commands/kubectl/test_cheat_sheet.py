@@ -206,6 +206,9 @@ def test_config_set_and_unset(sandbox):
     output(sandbox, "config unset users.ann.test.password")
     user = json.loads(output(sandbox, "config view --raw -o json"))["users"][1]
     assert user == {"name": "ann.test", "user": {"token": "abc", "username": "ann"}}
+    # client-go allows a user only one method of authentication.
+    assert "token and basic authentication" in sandbox.run("get pods --user ann.test")[1].stderr
+    output(sandbox, "config unset users.ann.test.username")
     log = sandbox.run("get pods --user ann.test -v=7")[1].stderr
     assert "Authorization: <masked>" in log
     output(sandbox, "config --context=absent unset users.ann.test")
