@@ -406,7 +406,10 @@ def _refusal(user: Mapping[str, Any], cluster: Mapping[str, Any]) -> tuple[str, 
     if given & {"token", "tokenFile"} and given & {"username", "password"}:
         return "has both a token and basic authentication", "only one method is allowed"
     credentials = given & _CREDENTIAL_SHAPE.keys()
-    if credentials and (cluster.get("server") or "").lower().startswith("http:"):
+    server = (cluster.get("server") or "").lower()
+    # `kubectl proxy` serves plain HTTP on this machine, and authenticates for its clients.
+    is_local = re.match(r"http://(localhost|127\.0\.0\.1|\[::1\])(:\d+)?(/|\Z)", server)
+    if credentials and server.startswith("http:") and not is_local:
         return (
             f"has the setting {min(credentials)}, which is not sent to a server without TLS",
             "use a server of the form https://HOST:PORT, or a context without a user",

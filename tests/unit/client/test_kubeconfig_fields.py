@@ -88,9 +88,6 @@ REFUSED = [
     ({"user.As": "viewer"}, 'unknown field "As"'),
     ({"user.auth-provider": {"name": "oidc"}}, "not supported"),
     ({"user.exec": {"apiVersion": V1}}, "command is missing"),
-    ({"cluster.server": "http://<address>", "user.token": "fixed"}, "without TLS"),
-    ({"cluster.server": "http://<address>", **CERTIFICATE}, "without TLS"),
-    ({"cluster.server": "http://<address>", "status.token": "issued"}, "without TLS"),
     ({"exec.command": "./absent", "exec.installHint": "ask Ann"}, "ask Ann"),
     ({"exec.apiVersion": "client.authentication.k8s.io/v1alpha1"}, "invalid apiVersion"),
     ({"exec.interactiveMode": "Always"}, "needs a terminal"),
@@ -239,3 +236,17 @@ def test_a_login_code_reaches_a_notebook_while_the_cell_runs(connect, tmp_path):
         cell = "%load_ext labkit\nversions = %kubectl get --raw /api"
         kernel.execute_interactive(cell, output_hook=log_in, timeout=120)
     assert "Bearer issued" in (tmp_path / "received").read_text()
+
+
+@pytest.mark.parametrize("user", [{"token": "secret"}, {"username": "ann", "password": "secret"}])
+@pytest.mark.parametrize("host", ["cluster.invalid", "localhost.invalid", "localhost@a.invalid"])
+def test_credentials_for_a_remote_server_without_tls_are_refused(tmp_path, lab_paths, user, host):
+    config = {
+        "current-context": "a",
+        "clusters": [{"name": "a", "cluster": {"server": f"http://{host}"}}],
+        "users": [{"name": "a", "user": user}],
+        "contexts": [{"name": "a", "context": {"cluster": "a", "user": "a"}}],
+    }
+    (tmp_path / "config").write_text(json.dumps(config))
+    with pytest.raises(CommandError, match="without TLS"):
+        read_context(lab_paths, config=str(tmp_path / "config"))
