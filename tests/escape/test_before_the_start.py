@@ -48,8 +48,9 @@ def test_a_group_is_parsed_as_strictly(files: RootFiles, group: str) -> None:
         resolve_user(files, f"0:{group}")
 
 
-def test_a_name_that_looks_like_a_number_is_a_name(files: RootFiles) -> None:
-    assert resolve_user(files, "1000").uid == 2000
+def test_a_number_is_a_user_id_even_if_the_image_has_such_a_name(files: RootFiles) -> None:
+    """Otherwise an image that calls root "1000" would pass `runAsNonRoot`."""
+    assert resolve_user(files, "1000").uid == 1000
 
 
 def test_the_labs_folders_are_closed_to_others(lab_paths: LabPaths) -> None:

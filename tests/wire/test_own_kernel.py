@@ -324,7 +324,7 @@ def test_a_class_is_graded_in_it(lab, tmp_path):
 
 
 FURTHER = [
-    f"system/{name}" for name in ("isolation", "network", "builder", "image", "oci", "ground")
+    f"system/host/{name}" for name in ("isolation", "network", "builder", "image", "oci", "machine")
 ]
 
 
@@ -332,14 +332,14 @@ FURTHER = [
 @pytest.mark.parametrize(
     "folder",
     [
-        "system/engine",
+        "system/host/engine",
         *(pytest.param(name, marks=pytest.mark.slow) for name in (*FURTHER, "escape")),
     ],
 )
 def test_the_system_tests_hold_in_it(lab, folder):
     """As on the machine's kernel: real containers, and engines that are killed. /tmp lies on the
     kernel's disk, for the machine's own can only be read there; a clone in it stays in sight."""
-    if folder != "system/engine":
+    if folder != "system/host/engine":
         need_built_kernel()
     ours = sorted({str(ROOT), sys.prefix, sys.base_prefix, str(need_kernel().parent)})
     args = f"""

@@ -121,6 +121,9 @@ class NodesThatFailToStart:
     def check_capacity(self, count, *, hollow):
         pass
 
+    async def share(self, names, mounts):
+        assert not mounts
+
     async def add(self, names):
         raise Unavailable("no free network namespace")
 
