@@ -178,7 +178,9 @@ def test_an_unenforceable_limit_is_not_gradable_rather_than_zero(
     (exercise / "exercise.toml").write_text('needs = ["memory"]\n' + settings)
     from labkit.notebook.grading.sandbox import cgroups
 
-    monkeypatch.setattr(cgroups.CgroupHierarchies, "find", classmethod(lambda cls: cls("none", {})))
+    monkeypatch.setattr(
+        cgroups.CgroupHierarchies, "find", classmethod(lambda cls, *_: cls("none", {}))
+    )
     assert run(exercise, class_of_six, tmp_path / "out") == 0
     grades = table(tmp_path / "out" / "grades.csv")
     assert (grades["ann"]["status"], grades["ann"]["score"]) == ("not-gradable-here", "")
