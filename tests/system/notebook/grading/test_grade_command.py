@@ -9,6 +9,7 @@ import os
 import signal
 import subprocess
 import sys
+import sysconfig
 import time
 from pathlib import Path
 
@@ -284,6 +285,11 @@ def test_an_ordinary_user_can_grade_too(short_tmp: Path) -> None:
     exercise = tiny.write_exercise(short_tmp)
     hand_in(short_tmp / "subs", "ann", json.dumps(tiny.notebook(tiny.SUM, tiny.WORDS)).encode())
     hand_in(short_tmp / "subs", "eve", tiny.as_bytes("import os\nos._exit(0)"))
+    # An editable installation finds its native programs through a .pth file.
+    (short_tmp / "site").mkdir()
+    (short_tmp / "site/sitecustomize.py").write_text(
+        f"import site\nsite.addsitedir({sysconfig.get_path('purelib')!r})\n"
+    )
     for path, _, names in os.walk(short_tmp):
         for name in ("", *names):
             os.chown(os.path.join(path, name), uid, uid)
@@ -296,6 +302,7 @@ def test_an_ordinary_user_can_grade_too(short_tmp: Path) -> None:
         cwd=short_tmp,
         env={
             **plain_environment(),
+            "PYTHONPATH": f"{short_tmp}/site:{plain_environment()['PYTHONPATH']}",
             "HOME": str(short_tmp),
             "LABKIT_HOME": str(short_tmp / "home"),
             "LABKIT_RUN": str(short_tmp / "run"),
