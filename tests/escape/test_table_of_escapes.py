@@ -14,7 +14,7 @@
 | docker cp, both directions (CVE-2018-15664, 2026-42306 class) | test_reading_while_the_container_swaps_the_folder_for_a_link_out, test_writing_while_the_container_swaps_the_folder_for_a_link_out, test_a_mount_point_swapped_for_a_link_does_not_redirect_the_volume |
 | code of the image run by the daemon (CVE-2019-14271) | test_the_shim_loads_no_library_that_an_image_could_bring, test_nothing_of_the_container_runs_during_a_copy |
 | inheritable capabilities (CVE-2022-29162) | test_inheritable_capabilities_are_empty |
-| loose parsing of exec -u (CVE-2026-30892 class) | test_a_user_that_is_neither_name_nor_number_is_nobody, test_a_group_is_parsed_as_strictly, test_a_name_that_looks_like_a_number_is_a_name |
+| loose parsing of exec -u (CVE-2026-30892 class) | test_a_user_that_is_neither_a_name_nor_a_number_is_refused, test_a_group_is_parsed_as_strictly, test_a_number_is_a_user_id_even_if_the_image_has_such_a_name |
 | a control group that can be written (CVE-2022-0492, 2023-25809) | test_control_groups_cannot_be_written |
 | AF_ALG, AF_VSOCK and dangerous calls: keyrings, dmesg, kexec, bpf, time, overlay and mounts inside | test_a_dangerous_call_is_refused |
 | control sockets seen from the host's network (CVE-2020-15257) | test_the_host_network_shows_no_control_socket |
@@ -26,7 +26,7 @@
 | ptrace of others, of the runtime while it joins | test_another_containers_processes_are_out_of_reach, test_a_process_about_to_join_cannot_be_traced_or_read, test_root_of_a_user_namespace_cannot_look_into_an_exec_that_is_set_up |
 | sysrq and the kernel's switches | test_kernel_switches_cannot_be_thrown |
 | the old root within reach | test_nothing_of_the_old_root_is_mounted_any_more |
-| a container without anybody to end it | test_a_container_does_not_outlive_its_shim_though_nobody_else_ends_it |
+| a container without anybody to end it | test_a_container_dies_with_its_shim |
 
 Each of these tests was seen to fail in a build without its defence, but for
 test_ten_thousand_device_nodes_are_handled, with which that was not tried. A race is lost by chance: the one of
@@ -65,7 +65,7 @@ def test_every_escape_of_the_table_has_its_test() -> None:
 def test_every_test_of_an_escape_is_in_the_table() -> None:
     """The ones about archives, of which the table names the races, speak for themselves."""
     here = Path(__file__).parent
-    for name in ("test_known_escapes.py", "test_second_lines.py", "test_before_the_start.py"):
+    for name in ("test_known_escapes.py", "test_defence_in_depth.py", "test_before_the_start.py"):
         written = set(
             re.findall(r"^(?:async )?def (test_\w+)", (here / name).read_text(), re.MULTILINE)
         )
