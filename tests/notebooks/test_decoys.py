@@ -97,7 +97,7 @@ def test_a_chapter_runs_beside_the_learners_work(
     names = names_in("\n".join(cell.source for cell in cells), declared_in(cells))
     decoys.unused("before")
     decoys.file(tmp_path / f"work-{number}" / "Dockerfile")
-    second_part = [cell for cell in cells if PART.search(cell.source)][1]
+    second_part = [cell for cell in cells if PART.search(cell.source)][:2][-1]  # or the only one
 
     def work_in_a_terminal(cell: Any) -> None:
         if cell.id == second_part.id:
