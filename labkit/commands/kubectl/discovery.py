@@ -131,8 +131,9 @@ class RestMapper:
             return
         for group in discovery["items"]:
             name = group["metadata"].get("name", "")
-            for version in group["versions"]:
-                for resource in version["resources"]:
+            for version in group.get("versions") or ():
+                # An aggregated API whose server is down is listed without resources.
+                for resource in version.get("resources") or ():
                     yield Kind(
                         resource["resource"],
                         resource["responseKind"]["kind"],

@@ -117,3 +117,11 @@ def test_a_kind_in_the_wrong_case_gets_a_suggestion():
     with pytest.raises(CommandError, match='no matches for kind "POD"') as refused:
         kinds.of({"apiVersion": "v1", "kind": "POD"})
     assert refused.value.hint == "did you mean kind: Pod with apiVersion: v1?"
+
+
+def test_an_unavailable_aggregated_api_does_not_break_discovery():
+    stale = {"version": "v1beta1", "freshness": "Stale"}
+    groups = [{"metadata": {"name": "metrics.k8s.io"}, "versions": [stale]}]
+    document = {"kind": "APIGroupDiscoveryList", "items": groups}
+    kinds = RestMapper(SimpleNamespace(request=lambda *_, **__: (document,)))
+    assert kinds._group_kinds == []
