@@ -111,6 +111,8 @@ class EngineGuard(Guard):
             self._require(kind, name, is_pull=bool(query.get("fromImage")))
         if path.startswith(("/swarm/", "/nodes/")):
             self._require_swarm(path)
+        if path == "/swarm/join" and self._is_lab:
+            self._require_joined_swarm(body.get("JoinToken"))
         if path == "/containers/create" and self._is_lab and self.place != "default":
             binds = (body.get("HostConfig") or {}).get("Binds") or ()
             if any(bind.startswith("/") for bind in binds) and not self._is_own_node():
@@ -142,6 +144,16 @@ class EngineGuard(Guard):
             if self.place != "default" and path in ("/swarm/init", "/swarm/join"):
                 raise self.refusal(f"node {self.place}")
         elif swarm["NodeID"] not in self.ids("membership"):
+            raise self.refusal("the swarm")
+
+    def _require_joined_swarm(self, token: str | None) -> None:
+        """Refuse to add a node to a swarm that the learner formed on the lab host."""
+        from labkit.client.ownership.lab_objects import node_engine
+
+        host = node_engine("default")
+        swarm = host.send("GET", "/info")["Swarm"]
+        is_foreign = swarm.get("ControlAvailable") and swarm["NodeID"] not in self.ids("membership")
+        if is_foreign and token in host.send("GET", "/swarm")["JoinTokens"].values():
             raise self.refusal("the swarm")
 
     def _affected_objects(self, method: str, request: Request) -> list[tuple[str, str]]:
