@@ -156,7 +156,7 @@ class Cluster:
         return False
 
     def foreign(self, recorded: list[Entry], values: Iterable[Object]) -> list[str]:
-        """Return the names of the objects that somebody else created, without their dependents."""
+        """Return the names of the objects that the owner did not create, except dependents."""
         initial = {uid for entry in recorded for uid in entry.detail.get("initial", ())}
         return [
             title(value)

@@ -33,7 +33,7 @@ def node_engine(node: str) -> Engine:
 
 
 def foreign_swarm_objects(manager: Engine, recorded: list[Entry]) -> list[str]:
-    """Return the names of the services, secrets, configs and networks of somebody else."""
+    """Return the names of the services, secrets, configs and networks of other owners."""
     filters = {"network": {"filters": {"scope": ["swarm"]}}}
     return [
         f"{kind} {value.get('Spec', value)['Name']}"
@@ -64,7 +64,7 @@ class Lab:
         return {**status, "id": self.inventory()["swarm"] or status["id"]}
 
     def foreign_on_node(self, recorded: list[Entry], node: str) -> list[str]:
-        """Return the names of the objects on a running node that somebody else created."""
+        """Return the names of the objects on a running node that the owner did not create."""
         if node not in self.inventory()["running"]:
             return []
         engine, foreign, task_volumes = node_engine(node), [], set()
@@ -89,7 +89,7 @@ class Lab:
         return [f"{name} on {node}" for name in foreign]
 
     def foreign_in_swarm(self, recorded: list[Entry], swarm: Mapping[str, Any]) -> list[str]:
-        """Return the names of the swarm's members and objects that somebody else created.
+        """Return the names of the swarm's members and objects that the owner did not create.
 
         A swarm without a quorum lists no objects.
         """
@@ -110,7 +110,7 @@ class Lab:
         return foreign
 
     def foreign_in_cluster(self, recorded: list[Entry]) -> list[str]:
-        """Return the names of the cluster's nodes and objects that somebody else created.
+        """Return the names of the cluster's nodes and objects that the owner did not create.
 
         A cluster that is down may hold anything, unless an owner has taken it down itself.
         """

@@ -350,7 +350,7 @@ class _Remover:
         elif kind == "image":
             if details.get("RepoTags"):
                 self.remaining += [entry] if self._is_one_step else []
-                return False  # the tag is somebody else's
+                return False  # the tag has another owner
             with suppress(Conflict):  # another image is built on it
                 engine.send("DELETE", f"/images/{entry.id}")
             return False

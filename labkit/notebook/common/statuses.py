@@ -1,7 +1,7 @@
 """The exit statuses of a cell's commands.
 
 A magic reports a failure and returns, so a cell succeeds whatever its commands do. They report
-their status here, for whoever needs to know.
+their status here, for the tutor.
 """
 
 from __future__ import annotations

@@ -267,7 +267,7 @@ def _is_answered(source: str, key: str) -> bool:
 
 
 def _is_superseded(source: str, targets: Collection[str], later: Sequence[str]) -> bool:
-    """Return whether a later cell declared the same objects anew, as a corrected manifest does."""
+    """Return whether a later cell redeclared the same objects, as a corrected manifest does."""
     head = source.partition("\n")[0]
     verb = _DECLARATIVE.search(head)
     return verb is not None and any(

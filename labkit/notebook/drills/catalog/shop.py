@@ -149,7 +149,7 @@ def notices_outage(shell: Shell, command: Sequence[str]) -> bool:
 def restart_of(
     title: str, containers: Callable[[App, str], list[Container]], script: str
 ) -> Disturbance:
-    """Return the disturbance in which `script` starts both tiers' `<containers>` anew."""
+    """Return the disturbance in which `script` starts both tiers' `<containers>` again."""
 
     def cause(app: App, run: Callable[[str], str]) -> None:
         def running() -> list[Container]:
