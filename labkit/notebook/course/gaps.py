@@ -26,14 +26,14 @@ def check_gap(shell: Any, gap: Gap, evidence: Mapping[str, Any]) -> Report:
         names = {**shell.user_ns, **evidence} if gap.requires else {**evidence, **shell.user_ns}
         try:
             execute(shell, gap.setup, names)
-        except Exception:  # noqa: BLE001
+        except Exception:  # noqa: BLE001 - a wrong answer leaves nothing to inspect
             return None
         return names
 
     def judge(holds: str, names: _Names) -> str:
         try:
             return "" if names is not None and evaluate(shell, holds, names) else UNMET
-        except Exception:  # noqa: BLE001
+        except Exception:  # noqa: BLE001 - a missing object or field is an unmet requirement
             return UNMET
 
     requirements = [
