@@ -78,7 +78,7 @@ def test_a_learner_fills_gaps_and_answers_questions_in_chapter_01(chapter):
     page.page.evaluate(run)
     # Another command than the chapter's own, and as right.
     page.page.get_by_text("Correct.").wait_for()
-    page.page.get_by_text("This is the hostname of the").wait_for()
+    page.page.get_by_text("The result is the lab host").wait_for()
     page.shoot(".jp-Notebook", "chapter-01-gap.png")
     page.execute("%lab leave 01")
     assert page.errors() == []

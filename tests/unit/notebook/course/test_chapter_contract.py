@@ -25,6 +25,11 @@ def steps_of(number):
     return read_lesson(number, chapter_document(number)).steps
 
 
+def form_of(answer):
+    """Return an answer without the spacing, quotes and equals signs that do not change it."""
+    return tuple(re.findall(r"""[^\s="'\\]+""", answer))
+
+
 def as_python(code):
     python = TransformerManager().transform_cell(code)
     ast.parse(python)
@@ -50,8 +55,11 @@ def test_every_task_has_requirements_and_is_tried_with_several_answers(number):
         assert {attempt["unmet"] for attempt in wrong if "unmet" in attempt} <= set(titles), step.id
         if step.task:
             assert titles, step.id
-            assert len(set(right)) >= 2, step.id
-            assert len({attempt["typed"] for attempt in wrong}) >= 2, step.id
+            right_forms = {form_of(typed) for typed in right}
+            assert len(right_forms) >= 2, step.id
+            assert len({attempt["typed"] for attempt in wrong} - set(right)) >= 2, step.id
+            # A typo only shows that the command fails. A plausible mistake must reach the checks.
+            assert any("unmet" in attempt for attempt in wrong), step.id
         else:
             for pattern in step.gap.mistakes:
                 assert any(re.search(pattern, a["typed"]) for a in wrong), (step.id, pattern)
