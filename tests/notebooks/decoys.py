@@ -11,6 +11,7 @@ from io import BytesIO
 from pathlib import Path
 from typing import Any
 
+from labkit import IPRoute
 from labkit.base.paths import LabPaths
 from labkit.client import Client, LabClient
 from labkit.commands import docker_cli, kubectl
@@ -25,6 +26,7 @@ _PATTERNS = {
     "namespaces": r"(?:create namespace |kind: Namespace\nmetadata:\s*\{?name: )([\w-]+)",
     "deployments": r"(?:create deployment |kind: Deployment\nmetadata:\s*\{?name: )([\w-]+)",
 }
+_FILE = re.compile(r"""(?<=[\s"'])[\w-]+\.(?:txt|tar|conf|log|html|ya?ml|json|py|db)(?=[\s"'])""")
 _FORMATS = {
     "container": "{{.Id}} {{.Name}} {{.State.Status}} {{.State.StartedAt}} {{json .Mounts}} "
     "{{len .NetworkSettings.Networks}}",
@@ -116,8 +118,28 @@ class Decoys:
             path.write_text("mine")
             self._watch(str(path), lambda: path.is_file() and path.read_text())
 
+    def files_named_in(self, source: str, directory: Path) -> None:
+        for name in {"Dockerfile", *_FILE.findall(source + "\n")}:
+            self.file(directory / name)
+
+    def node(self, name: str) -> None:
+        """Add a node with a network of the course's name, and watch what is on it."""
+        lab_api("POST", "/v1/nodes", {"names": [name]})
+        self.docker(
+            "network",
+            "shop",
+            "network create -o com.docker.network.bridge.name=shop0 shop",
+            on=name,
+        )
+        self._watch(f"node {name}", lambda: terminal(f"docker on {name} ps -aq"))
+        self._watch(f"the links of {name}", lambda: IPRoute(name).link_lookup(ifname="tunnel0"))
+
     def swarm(self) -> None:
         succeed("docker swarm init")
+        self._watch("the swarm's services", lambda: terminal("docker service ls -q"))
+        self._watch(
+            "the swarm's node", lambda: terminal("docker node inspect -f '{{json .Spec}}' self")
+        )
         self._watch(
             "the swarm",
             lambda: terminal(
@@ -128,8 +150,16 @@ class Decoys:
 
     def cluster(self) -> None:
         lab_api("POST", "/v1/kube", {})
-        nodes = "kubectl get nodes -o jsonpath='{.items[*].metadata.uid} {.items[*].spec}'"
-        self._watch("the cluster", lambda: terminal(nodes))
+        fields = "{.items[*].metadata.uid} {.items[*].metadata.labels} {.items[*].spec}"
+        self._watch("the cluster", lambda: terminal(f"kubectl get nodes -o jsonpath='{fields}'"))
+
+    def pod(self, name: str) -> None:
+        """Run a pod that a drain would evict, which no setting of a node would show afterwards."""
+        program = "sh -c 'trap exit TERM; sleep 1d & wait'"
+        self.kube("deployment", name, f"--image busybox -- {program}")
+        succeed(f"kubectl rollout status deployment/{name} --timeout=120s")
+        line = f"kubectl exec deployment/{name} -- hostname"
+        self._watch(f"the pod of {name}", lambda: terminal(line))
 
     def under(self, names: Mapping[str, set[str]]) -> None:
         """Take each of these names that is free."""

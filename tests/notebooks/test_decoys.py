@@ -1,4 +1,4 @@
-"""Chapters, exercise setups and drills run beside a learner's own objects, and change none."""
+"""Chapters, exercises and drills run beside a learner's own objects, and change none."""
 
 from __future__ import annotations
 
@@ -159,35 +159,59 @@ def test_a_separate_lab_leaves_the_learners_lab_alone(
     assert decoys.changed() == []
 
 
-@pytest.mark.parametrize("folder", sample(EXERCISES, "06"))
-def test_an_exercises_setup_leaves_the_learners_objects_alone(
+def copy_of(folder: Path, parent: Path) -> Path:
+    ignore = shutil.ignore_patterns("*.toml", "*.py", "solution.*")
+    return shutil.copytree(folder, parent / folder.name, ignore=ignore)
+
+
+@pytest.mark.parametrize("folder", sample(EXERCISES, "04", "06"))
+def test_an_exercises_given_cells_leave_the_learners_work_alone(
     folder: Path, decoys: Decoys, private_lab: LabPaths, tmp_path: Path
 ) -> None:
     need_images(private_lab, folder)
-    setup = tomllib.loads((folder / "exercise.toml").read_text())["setup"]
-    cells = code_cells(folder / f"{folder.name}.ipynb")
-    steps = [cell.metadata.get("nbgrader", {}) for cell in cells]
-    assert set(setup) <= {step.get("grade_id") for step in steps if not step.get("solution")}
-    first_task = next(index for index, step in enumerate(steps) if step.get("solution"))
     cells = [
         cell
-        for index, cell in enumerate(cells)
-        if index < first_task or steps[index].get("grade_id") in setup
+        for cell in code_cells(folder / f"{folder.name}.ipynb")
+        if not cell.metadata.nbgrader.solution and cell.source not in ("%check", "%rehearse")
     ]
+    setup = tomllib.loads((folder / "exercise.toml").read_text())["setup"]
+    assert set(setup) <= {cell.metadata.nbgrader.grade_id for cell in cells}
     source = "\n".join(cell.source for cell in cells)
     names = names_in(source, {"containers": ["treasure", "spare"]})
     names["containers"].discard("warehouse")  # without its registry, the setup waits in vain
-    if "kubectl" in source and "kube start" not in source:
+    if "kubectl" in source:
         decoys.cluster()
+        decoys.pod("thesis")
     if "swarm " in source:
         decoys.swarm()
+    for name in " ".join(re.findall(r"%lab nodes add (.+)", source)).split():
+        decoys.node(name)
     decoys.under(names)
     decoys.unused("before")
-    copy = tmp_path / folder.name
-    shutil.copytree(folder, copy, ignore=shutil.ignore_patterns("*.toml", "*.py", "solution.*"))
-    leave = nbformat.v4.new_code_cell(f"%lab leave exercise {folder.name[:2]}")
-    shown = run([*cells, leave], copy, allow_errors=True)
-    assert f"exercise {folder.name[:2]}: " in shown
+    copy = copy_of(folder, tmp_path)
+    decoys.files_named_in(source, copy)
+    run(cells, copy, allow_errors=True)
+    assert decoys.changed() == []
+    leave = f"%load_ext labkit\n%lab leave exercise {folder.name[:2]}"
+    assert f"exercise {folder.name[:2]}: " in run([nbformat.v4.new_code_cell(leave)], copy)
+    assert decoys.changed() == []
+
+
+@pytest.mark.slow
+def test_an_exercise_that_needs_a_cluster_to_itself_is_solved_in_a_separate_lab(
+    decoys: Decoys, tmp_path: Path
+) -> None:
+    decoys.cluster()
+    decoys.pod("thesis")
+    folder = ROOT / "exercises/22-scheduling"
+    cells = [cell for cell in code_cells(folder / "solution.ipynb") if cell.source != "%rehearse"]
+    first, separate, leave = map(
+        nbformat.v4.new_code_cell, (cells[1].source, "%lab separate", "%lab leave exercise 22")
+    )
+    shown = run([first, separate, *cells, leave], copy_of(folder, tmp_path), allow_errors=True)
+    assert shown.count("yours: the cluster") == 2  # the error's value and its displayed text
+    assert re.search(r"22-scheduling: (\d+) of \1\b", shown)
+    assert "uses your own lab again" in shown
     assert decoys.changed() == []
 
 

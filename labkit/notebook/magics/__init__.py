@@ -97,7 +97,6 @@ def load_ipython_extension(ipython: Any) -> None:
     ipython.events.register("post_run_cell", _advise_on_cell)
     loaded.shell_escapes.install(ipython)
     loaded.update_watcher.install()
-    loaded.exercise_setup.install()
     matcher = completion.install(ipython, loaded.notebook)
     setattr(ipython, _ATTRIBUTE, (loaded, matcher))
     # A grader that starts thousands of kernels needs a daemon only if a cell uses one.
@@ -107,6 +106,7 @@ def load_ipython_extension(ipython: Any) -> None:
 
     names = "%docker, %compose, %kubectl, %host, %lab, %explain"
     print(f"labkit {__version__} is loaded: {names} (%lab --help)")
+    loaded.exercise_setup.install()  # last, because it may end the cell
 
 
 def unload_ipython_extension(ipython: Any) -> None:

@@ -170,28 +170,34 @@ def _unrecorded(notebook: Notebook, number: str, recorded: set[str]) -> list[str
     )
 
 
-def require_names(number: str, names: Mapping[str, Any] | None) -> None:
-    """Free the names that a chapter needs, by removing other chapters' objects.
+def require_names(number: str, names: Mapping[str, Any] | None, kind: str = "chapter") -> None:
+    """Free the names that a chapter or an exercise needs, by removing other chapters' objects.
 
-    Raises Conflict, and changes nothing of the learner's, if their objects hold such a name.
+    Raises Conflict, and changes nothing of the learner's, if their objects hold such a name. Those
+    of another exercise count as theirs, because they hold its answers.
     """
-    owner = _owner(number)
+    owner = f"{kind}:{number}"
     holders = ownership.conflicts(owner, names or {})
-    if holders and None not in holders.values():
+    if holders and all(holder and ownership.Actor(holder).chapter for holder in holders.values()):
         for other in sorted(set(filter(None, holders.values()))):
             ownership.remove(other, only=lambda entry: entry.kind not in ("file", "directory"))
         holders = dict.fromkeys(ownership.conflicts(owner, names or {}))
-    if taken := [subject for subject, holder in holders.items() if holder is None]:
+    taken = [
+        f"{subject} (from {ownership.Actor(holder).title})" if holder else subject
+        for subject, holder in holders.items()
+        if not (holder and ownership.Actor(holder).chapter)
+    ]
+    if taken:
         raise Conflict(
-            f"chapter {number} cannot start, because it would have to replace or change what is "
+            f"{kind} {number} cannot start, because it would have to replace or change what is "
             f"yours: {', '.join(taken)}. Nothing of yours was changed.",
             hint="choose one, then run this cell again: (1) run `%lab separate` in a new cell, and "
-            "the chapter gets a lab of its own; (2) rename or remove these yourself",
+            f"the {kind} gets a lab of its own; (2) rename or remove these yourself",
         )
 
 
 def separate(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
-    """Switch this kernel to a second lab, until the chapter is left or `%lab separate off`."""
+    """Switch this kernel to a second lab, until `%lab leave` or `%lab separate off`."""
     if words not in ([], ["off"]):
         raise InvalidParameter(
             f"%lab separate: unknown argument {words[0]}", hint="%lab separate off"
@@ -213,8 +219,8 @@ def separate(notebook: Notebook, words: list[str], surface: NotebookSurface) -> 
     os.environ.pop(CHAPTER_VARIABLE, None)
     home = notebook.session.ensure().home
     surface.out(
-        f"This notebook now uses a separate lab in {home}, until the chapter's last cell or "
-        "%lab separate off. Your progress is shared. Run the first cell of the part again.\n"
+        f"This notebook now uses a separate lab in {home}, until %lab leave or "
+        "%lab separate off. Your progress is shared. Run the cell that was refused again.\n"
     )
     return 0
 
@@ -283,6 +289,8 @@ def _leave_exercise(words: list[str], surface: NotebookSurface) -> int:
     summary = f"exercise {number}: " + (f"removed {removed}" if removed else "nothing to remove")
     for sentence in (summary, *result.kept, *result.failed):
         surface.out(f"{for_terminal(sentence)}\n")
+    if not result.failed:  # the answers are always kept, and stay in that lab's directory
+        _end_separation(surface)
     return 1 if result.failed else 0
 
 

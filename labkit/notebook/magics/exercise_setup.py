@@ -1,13 +1,20 @@
-"""The hooks that make an exercise's setup cells act for it, under the ownership rule."""
+"""The hooks that keep an exercise's given cells away from the learner's own work.
+
+Its setup cells act for it, under the ownership rule. The other given cells act on the learner's
+answers, so that rule cannot apply to them: they run only while the exercise's `names` are its own.
+"""
 
 from __future__ import annotations
 
+import ast
 import json
 import os
 import tomllib
 from contextlib import ExitStack
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
+
+from IPython.core.error import InputRejected
 
 from labkit.base.errors import LabkitError
 from labkit.client import ownership
@@ -17,6 +24,11 @@ if TYPE_CHECKING:
     from labkit.notebook.magics.exercise_history import ExerciseHistory
 
 __all__ = ["ExerciseSetup"]
+
+
+class _RefusedError(InputRejected):
+    def _render_traceback_(self) -> list[str]:
+        return [str(self)]
 
 
 def _exercise_here() -> Path | None:
@@ -44,9 +56,11 @@ class ExerciseSetup:
     def __init__(self, shell: Any) -> None:
         self._shell = shell
         self._acting = ExitStack()
-        self._owner = ""
+        self._number = ""
+        self._settings: dict[str, Any] = {}
         self._steps: dict[str, str] = {}
-        """The grade ID of each setup cell, by its cell ID and by its text."""
+        """The grade ID of each given cell, by its cell ID and by its text."""
+        self._refusal = ""
         self.history: ExerciseHistory | None = None
         folder = None if os.environ.get("LABKIT_GRADING") else _exercise_here()
         if folder is None:
@@ -55,28 +69,29 @@ class ExerciseSetup:
 
         self.history = exercise_history.ExerciseHistory(shell, folder.name)
         try:
-            setup = tomllib.loads((folder / "exercise.toml").read_text("utf-8-sig")).get(
-                "setup", ()
-            )
+            self._settings = tomllib.loads((folder / "exercise.toml").read_text("utf-8-sig"))
             cells = json.loads((folder / f"{folder.name}.ipynb").read_bytes())["cells"]
         except (OSError, ValueError, KeyError):
             return  # `%check` explains a damaged exercise
-        self._owner = f"exercise:{folder.name.partition('-')[0]}"
+        self._number = folder.name.partition("-")[0]
         for cell in cells:
-            step = cell["metadata"].get("nbgrader", {}).get("grade_id")
-            if step in setup:
-                self._steps |= {cell.get("id", step): step, "".join(cell["source"]).strip(): step}
+            marks, source = cell["metadata"].get("nbgrader", {}), "".join(cell["source"]).strip()
+            step = marks.get("grade_id")
+            if step and not marks.get("solution") and source not in ("%check", "%rehearse"):
+                self._steps |= {cell.get("id", step): step, source: step}
 
     def install(self) -> None:
-        """Register the hooks. The cell that loads labkit may be a setup cell itself."""
+        """Register the hooks. The cell that loads labkit is a given one, and may end here."""
         if self.history:
             self.history.install()
         if self._steps:
             self._shell.events.register("pre_run_cell", self._before_cell)
             self._shell.events.register("post_run_cell", self._after_cell)
+            self._shell.ast_transformers.append(self)
             request = getattr(self._shell, "parent_header", None) or {}
             source = request.get("content", {}).get("code", "")
             self._begin(source, request.get("metadata", {}).get("cellId"))
+            self._raise_refusal()
 
     def uninstall(self) -> None:
         """Unregister the hooks."""
@@ -85,14 +100,34 @@ class ExerciseSetup:
         if self._steps:
             self._shell.events.unregister("pre_run_cell", self._before_cell)
             self._shell.events.unregister("post_run_cell", self._after_cell)
+            self._shell.ast_transformers.remove(self)
             self._acting.close()
 
+    def visit(self, tree: ast.Module) -> ast.Module:
+        """Hold back a refused cell. An error in `pre_run_cell` would not stop it."""
+        self._raise_refusal()
+        return tree
+
+    def _raise_refusal(self) -> None:
+        refusal, self._refusal = self._refusal, ""
+        if refusal:
+            raise _RefusedError(refusal)
+
     def _begin(self, source: str, cell_id: str | None) -> None:
-        if step := self._steps.get(cell_id or "") or self._steps.get(source.strip()):
-            self._acting.enter_context(ownership.acting_for(self._owner, step))
+        step = self._steps.get(cell_id or "") or self._steps.get(source.strip())
+        if step and (names := self._settings.get("names")):
+            from labkit.notebook.magics.chapter import require_names
+
+            try:
+                require_names(self._number, names, "exercise")
+            except LabkitError as error:
+                self._refusal = error.message + (f"\ntry next: {error.hint}" if error.hint else "")
+        if step in self._settings.get("setup", ()):
+            self._acting.enter_context(ownership.acting_for(f"exercise:{self._number}", step))
 
     def _before_cell(self, info: Any) -> None:
         self._begin(info.raw_cell or "", getattr(info, "cell_id", None))
 
     def _after_cell(self, _result: Any = None) -> None:
+        self._refusal = ""
         self._acting.close()

@@ -72,6 +72,7 @@ _KEYS: dict[str, tuple[Any, str]] = {
     "lab": (bool, "true or false, without quotes"),
     "limits": (dict, "a table, [limits]"),
     "setup": _NAMES,
+    "names": (dict, "a table, such as { cluster = true }"),
     "editable": _NAMES,
 }
 

@@ -1,6 +1,8 @@
 """Given cells are graded as they were handed out, in every edition of an exercise."""
 
 import json
+import subprocess
+from pathlib import Path
 
 import pytest
 
@@ -59,8 +61,27 @@ def test_a_given_cell_that_was_moved_above_a_task_is_reported():
 
 @pytest.mark.parametrize("name", EDITIONS)
 def test_work_on_an_earlier_edition_is_graded_unchanged(tmp_path, name):
+    for edition in EDITIONS[name]:
+        assert_is_graded_unchanged(tmp_path, name, edition)
+
+
+@pytest.mark.parametrize(
+    "name", sorted(p.parent.name for p in course_files().glob("exercises/*/checks.py"))
+)
+def test_work_on_the_last_release_is_graded_unchanged(tmp_path, name):
+    """If this fails, add that release's edition of the exercise to the editions' file."""
+    edition = {}
+    for key, stem in (("notebook", name), ("solution", "solution")):
+        command = ["git", "show", f"205f6bbe:exercises/{name}/{stem}.ipynb"]
+        shown = subprocess.run(command, cwd=Path(__file__).parent, capture_output=True, check=False)
+        if shown.returncode:
+            pytest.skip("needs the repository's history, and an exercise of that release")
+        edition[key] = json.loads(shown.stdout)
+    assert_is_graded_unchanged(tmp_path, name, edition)
+
+
+def assert_is_graded_unchanged(tmp_path, name, edition):
     exercise = Exercise.load(course_files() / "exercises" / name)
-    edition = EDITIONS[name][0]
     solution = {c["metadata"]["nbgrader"]["grade_id"]: c for c in edition["solution"]["cells"]}
     blank = edition["notebook"]["cells"]
     copied = [solution.get(cell["metadata"]["nbgrader"]["grade_id"], cell) for cell in blank]
