@@ -4,9 +4,11 @@
 
 The mark must equal the saved `%check`, or `%check` must have warned about exactly the difference.
 So the student puts back what its warnings name, and nothing else, and must get the saved mark.
+It also pastes IDs from listings, and a command that took one must succeed in the replay too.
 """
 
 import argparse
+import ast
 import json
 import os
 import random
@@ -19,15 +21,15 @@ import tempfile
 from contextlib import chdir, closing
 from functools import partial
 from pathlib import Path
+from typing import NamedTuple
 
 from labkit.notebook.grading.authoring.release import release_exercise
 from labkit.notebook.grading.reports.report import MIME_TYPE
 from labkit.notebook.grading.runner import open_grader
 from labkit.notebook.grading.self_check import prepare_images, unmet_needs
-from labkit.notebook.grading.state.bounded_http import BoundedHttpClient, connect_unix
-from labkit.notebook.grading.state.inventory import take_inventory
 from labkit.notebook.grading.submissions.discovery import find_submissions
 from labkit.notebook.grading.submissions.exercise import Exercise
+from labkit.notebook.grading.submissions.given_cells import with_seed
 
 from .conftest import ROOT, temporary_lab
 from .kernel import Kernel
@@ -35,8 +37,22 @@ from .kernel import Kernel
 HABITS = ("paste", "terminal", "overwrite", "delete", "move", "markdown")
 _PLAIN_COMMAND = re.compile(r"%(docker|kubectl) [^{$|&<>#]*")
 _TAKES_ID = re.compile(
-    r"%docker (?:stop|exec|logs|inspect|network (?:dis)?connect|node \w+|service update) "
+    r"^(?:\w+ = )?(%docker(?: -H \S+)?|%kubectl) (stop|start|kill|exec|logs|inspect|delete pod"
+    r"|network (?:dis)?connect|node \w+|service (?:update|ps)) ",
+    re.MULTILINE,
 )
+_LISTINGS = {
+    "container": "ps -a --no-trunc --format '{{.ID}} {{.Names}}'",
+    "image": "images --no-trunc --format '{{.ID}} {{.Repository}}'",
+    "network": "network ls --no-trunc --format '{{.ID}} {{.Name}}'",
+    "node": "node ls --format '{{.ID}} {{.Hostname}}'",
+    "service": "service ls --format '{{.ID}} {{.Name}}'",
+    "pod": "get pods --field-selector status.phase=Running --no-headers -o custom-columns="
+    "NAME:.metadata.name,OWNER:.metadata.generateName,GONE:.metadata.deletionTimestamp",
+}
+_LISTED_ID = re.compile(r"^(?:sha256:)?([0-9a-z]{12,}) ([^<\s]+)$", re.MULTILINE)
+_LISTED_POD = re.compile(r"^(\S+-\w{5}) +(\S+)-\w+- +<none>$", re.MULTILINE)
+_FAILED = re.compile(r"^exit code \d+$", re.MULTILINE)
 
 
 def new_cell(cell_id, source):
@@ -46,14 +62,16 @@ def new_cell(cell_id, source):
 class Student:
     """One attempt. `repairs` has a function for each accident, which undoes it if it was named."""
 
-    def __init__(self, paths, folder, seed, log):
-        self.paths, self.folder, self.log = paths, folder, log
+    def __init__(self, folder, seed, log):
+        self.folder, self.seed, self.log = folder, seed, log
         self.path = folder / f"{folder.name}.ipynb"
         self.document = json.loads(self.path.read_text())
         self.cells = self.document["cells"]
         self.random = random.Random(f"{folder.name} {seed}")
         self.kernel = Kernel(folder)
         self.habits, self.repairs, self.deleted = [], [], []
+        self.pasted = []
+        """The kind, the text and the cell of each pasted ID."""
 
     def run(self, cell, source=None):
         cell["source"] = "".join(cell["source"]) if source is None else source
@@ -73,31 +91,81 @@ class Student:
             if answer := answers.get(cell["metadata"]["nbgrader"]["grade_id"]):
                 self.habits.append(self.random.choice(HABITS))
                 getattr(self, self.habits[-1])(cell, answer)
+            elif "parameters" in cell["metadata"].get("tags", ()):
+                self.run(cell, with_seed("".join(cell["source"]), self.seed))
             else:
                 self.run(cell)
             if self.random.random() < 0.3:
                 self.save()
+        self.look_around()
         self.save()
         outputs = self.run(check).outputs
         self.save()
         return next(o["data"][MIME_TYPE] for o in outputs if MIME_TYPE in o.get("data", {}))
 
+    def add_cell(self, above):
+        cell = new_cell(f"added-{len(self.cells)}", "")
+        self.cells.insert(self.cells.index(above) + 1, cell)
+        return cell
+
+    def list_ids(self, cell, program, kind):
+        """List objects in `cell`, and return their IDs by name, or pods' names by Deployment."""
+        text = self.run(cell, f"{program} {_LISTINGS[kind]}").text
+        rows = (_LISTED_POD if kind == "pod" else _LISTED_ID).findall(text)
+        return {name: identifier for identifier, name in rows}
+
+    def value_of(self, word):
+        """Return a command's word with a `{variable}` expanded, without running a cell."""
+        if not re.fullmatch(r"\{\w+\}", word):
+            return word
+        reply = self.kernel.client.execute(
+            "", silent=True, user_expressions={"value": f"str({word[1:-1]})"}, reply=True
+        )
+        return ast.literal_eval(reply["content"]["user_expressions"]["value"]["data"]["text/plain"])
+
     def paste(self, cell, answer):
-        """Name containers, networks, nodes and services by their IDs, or by four characters."""
-        sockets = (self.paths.docker_socket, self.paths.lab_socket)
-        inventory = take_inventory(*(BoundedHttpClient(partial(connect_unix, s)) for s in sockets))
-        ids = {
-            item.name: item.id[: self.random.choice((4, 12, 64))]
-            for item in inventory.items.values()
-            if item.kind in ("container", "network", "node", "service")
-        }
-        lines = [
-            " ".join(ids.get(word, word) for word in line.split(" "))
-            if _TAKES_ID.match(line) and "http" not in line
-            else line
-            for line in answer.split("\n")
-        ]
-        self.run(cell, "\n".join(lines))
+        """Before each command that names objects, list them; then give their IDs instead."""
+        starts = [] if answer.startswith("%%") else [m.start() for m in _TAKES_ID.finditer(answer)]
+        self.run(cell, answer[: starts[0]] if starts else answer)
+        for start, end in zip(starts, [*starts[1:], None], strict=False):
+            line, newline, rest = answer[start:end].partition("\n")
+            program, verb = _TAKES_ID.match(line).groups()
+            kinds = {"network": ["network", "container"], "node": ["node"], "service": ["service"]}
+            default = ["pod" if program == "%kubectl" else "container"]
+            words, pasted = re.split(r" (?<! -l )", line), []
+            for kind in kinds.get(verb.split()[0], default):
+                ids = self.list_ids(cell := self.add_cell(cell), program, kind)
+                for index, word in enumerate(words):
+                    name = re.sub(r"^(deployment/|-l app=)", "", self.value_of(word))
+                    by_id = (full for full in ids.values() if full[:12] == name)
+                    if identifier := ids.get(name) or next(by_id, None):
+                        length = None if kind == "pod" else self.random.choice((4, 12, None))
+                        words[index] = identifier[:length]
+                        pasted.append((kind, words[index]))
+                        if kind != "node":  # a later word may be a host name
+                            break
+            self.run_pasted(cell := self.add_cell(cell), " ".join(words) + newline + rest, pasted)
+
+    def look_around(self):
+        """At the notebook's end, inspect an object of each kind by its ID and by a short prefix."""
+        code = json.dumps([cell["source"] for cell in self.cells])
+        kinds = ["container", "image"] + ["node"] * ("%docker node" in code or "%swarm" in code)
+        for kind in ["pod"] if "%kubectl" in code else kinds:
+            program = "%kubectl" if kind == "pod" else "%docker"
+            ids = self.list_ids(self.add_cell(self.cells[-1]), program, kind)
+            for name in self.random.sample(sorted(ids), min(2, len(ids))):
+                is_short = kind != "pod" and not any(
+                    (other, len(text)) == (kind, 4) for other, text, _ in self.pasted
+                )
+                text = ids[name][: 4 if is_short else None]
+                command = "get pod" if kind == "pod" else f"{kind} inspect -f ok"
+                cell = self.add_cell(self.cells[-1])
+                self.run_pasted(cell, f"{program} {command} {text}", [(kind, text)])
+
+    def run_pasted(self, cell, source, pasted):
+        shown = self.run(cell, source)
+        if not shown.errors and not _FAILED.search(shown.text):
+            self.pasted += [(kind, text, cell) for kind, text in pasted]
 
     def terminal(self, cell, answer):
         """Type the first commands in a terminal."""
@@ -154,16 +222,27 @@ class Student:
         self.repairs.append(repair)
 
 
-def visible_mark(grader, student):
+class Outcome(NamedTuple):
+    """`is_fair` is None if it cannot be graded here. `pasted` has kinds, and `prefix`."""
+
+    is_fair: bool | None
+    summary: str
+    pasted: frozenset[str] = frozenset()
+
+
+def grade(grader, student):
+    """Return the visible checks' mark, and the pasted IDs whose cells failed in the replay."""
     (submission,) = find_submissions(student.folder.parents[1], grader.exercise)
     result = grader.grade(submission)
     checks = (result.report or {}).get("checks", [])
     student.log(f"graded: {result.status} {result.review} {result.troubles}")
-    return sum(entry["score"] for entry in checks if not entry["hidden"])
+    failed = [submission.notebook.cells[trouble["cell"] - 1].source for trouble in result.troubles]
+    unmapped = [text for _, text, cell in student.pasted if cell["source"] in failed]
+    return sum(entry["score"] for entry in checks if not entry["hidden"]), unmapped
 
 
 def attempt(number, seed, log=lambda text: None):
-    """Return whether the mark is fair, or None if it cannot be graded here, and a summary."""
+    """Solve an exercise in a new lab, grade the notebook, and return the Outcome."""
     exercise = Exercise.load(next((ROOT / "exercises").glob(f"{number}-*")))
     solution = json.loads(exercise.solution_path.read_text())["cells"]
     answers = {
@@ -179,25 +258,31 @@ def attempt(number, seed, log=lambda text: None):
     ):
         os.chmod(paths.home.parent, 0o711)  # sandboxes run under other IDs
         if unmet := unmet_needs(exercise, grader.factory):
-            return None, f"needs {', '.join(unmet)}"
-        student = Student(paths, release_exercise(exercise, Path(directory, "ada")), seed, log)
+            return Outcome(None, f"needs {', '.join(unmet)}")
+        student = Student(release_exercise(exercise, Path(directory, "ada")), seed, log)
         with closing(student.kernel):
             saved = student.solve(answers)
         subprocess.run(
             [sys.executable, "-m", "labkit.cli", "down"], check=True, capture_output=True
         )
         if problems := prepare_images(exercise, grader.factory, log):
-            return None, problems[0]
+            return Outcome(None, problems[0])
         warnings = saved.get("unsaved", [])
         for repair in student.repairs:
             repair(warnings)
         student.save()
-        mark = visible_mark(grader, student)
-        summary = (
-            f"{' '.join(student.habits)}: saw {saved['score']:g} of {saved['max']:g} with "
-            f"{len(warnings)} warnings and {len(saved['pasted'])} IDs, got {mark:g}"
-        )
-        return saved["score"] > 0 and abs(mark - saved["score"]) < 0.01, summary
+        mark, unmapped = grade(grader, student)
+    recorded = {record["text"] for record in saved["pasted"]}
+    unmapped += [text for _, text, _ in student.pasted if text not in recorded]
+    pasted = {kind for kind, _, _ in student.pasted}
+    pasted |= {"prefix" for _, text, _ in student.pasted if len(text) == 4}
+    summary = (
+        f"{' '.join(student.habits)}: saw {saved['score']:g} of {saved['max']:g} with "
+        f"{len(warnings)} warnings, got {mark:g}; pasted {len(student.pasted)} IDs "
+        f"({' '.join(sorted(pasted))}), not mapped: {' '.join(unmapped) or 'none'}"
+    )
+    is_fair = saved["score"] > 0 and abs(mark - saved["score"]) < 0.01 and not unmapped
+    return Outcome(is_fair, summary, frozenset(pasted))
 
 
 def main():
@@ -211,7 +296,7 @@ def main():
     outcomes = []
     for seed in args.seeds.split(","):
         for number in args.exercises:
-            is_fair, summary = attempt(number.zfill(2), int(seed), log)
+            is_fair, summary, _ = attempt(number.zfill(2), int(seed), log)
             outcomes.append(is_fair)
             verdict = {True: "fair", False: "UNFAIR", None: "skipped"}[is_fair]
             print(f"{number} seed {seed} {verdict}: {summary}", flush=True)
