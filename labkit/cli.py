@@ -54,6 +54,10 @@ COMMANDS: dict[str, tuple[str, str]] = {
         "commands.lab.load:run_in_terminal",
     ),
     "course": ("List the chapters", "notebook.terminal:main course"),
+    "project": (
+        "Check the milestones of your own application",
+        "notebook.project.cli:run_in_terminal",
+    ),
     "drill": ("Repair a broken application", "notebook.drills.cli:run_in_terminal"),
     "review": ("Repeat what you got wrong", "notebook.drills.review:run_in_terminal"),
     "exam": ("Take a timed practice exam", "notebook.drills.exam:run_in_terminal"),

@@ -30,8 +30,10 @@ nav:
   - Learn:
       - docs/tutorial.md
       - docs/students.md
+      - docs/project.md
       - docs/practice.md
       - docs/troubleshooting.md
+      - notebooks/project.md
       - notebooks/glossary.md
   - Course: []
   - Teach:

@@ -39,6 +39,7 @@ COMMAND_TREES = {
     "notebook.grading.gradebook_cli": "notebook.grading",
     "notebook.drills.cli": "notebook.drills",
     "notebook.drills.exam": "notebook.drills",
+    "notebook.project.cli": "notebook.project",
     "notebook.terminal": "notebook",
 }
 

@@ -1,7 +1,8 @@
 """A learner's progress: the steps that ran at least once, and the parts that are finished.
 
 It is stored with the answers, in answers/course.json under LABKIT_HOME: `ran:NN` and `parts:NN`
-hold the IDs. `steps:NN` is what releases up to 0.2.0 stored, and is only read.
+hold the IDs, and `milestones` the project's. `steps:NN` is what releases up to 0.2.0 stored, and is
+only read.
 """
 
 from __future__ import annotations
@@ -16,8 +17,10 @@ __all__ = [
     "TOPICS",
     "complete_step",
     "finished",
+    "milestones_done",
     "part_progress",
     "parts_done",
+    "record_milestone",
     "record_part",
     "record_step",
     "steps_done",
@@ -78,6 +81,16 @@ def parts_done(number: str) -> set[str]:
 def record_part(number: str, part: str) -> None:
     """Record that a part is finished. It stays finished when its cells change."""
     _add_id(f"parts:{number}", part)
+
+
+def milestones_done() -> set[int]:
+    """Return the numbers of the project's milestones that have passed their check."""
+    return {int(number) for number in _stored_ids("milestones") if number.isdecimal()}
+
+
+def record_milestone(number: int) -> None:
+    """Record that a milestone has passed its check."""
+    _add_id("milestones", str(number))
 
 
 def complete_step(lesson: Lesson, step: Step) -> bool:

@@ -11,7 +11,7 @@ from urllib.parse import quote
 
 from labkit.notebook.course.index import Chapter, chapters
 from labkit.notebook.course.lesson import Lesson, read_lesson
-from labkit.notebook.course.progress import finished, steps_done
+from labkit.notebook.course.progress import finished, milestones_done, steps_done
 from labkit.notebook.course.review import cards, strengths
 
 __all__ = ["Entry", "entries", "start_page"]
@@ -112,6 +112,10 @@ def _routes_section(contents: list[Entry]) -> list[str]:
         "",
         f"- **Short route: using Docker and Kubernetes**, about {short_hours:.0f} hours: {links}",
         f"- **Full route: also how they work**, about {hours:.0f} hours: all chapters, in order",
+        (
+            "- **[Your project](notebooks/project.md)**, on either route: one application of your "
+            f"own, from a Dockerfile to a Helm chart. Milestones done: {len(milestones_done())}"
+        ),
     ]
 
 

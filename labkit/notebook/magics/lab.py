@@ -34,6 +34,7 @@ _HELP_THEMSELVES = frozenset(
         "capture",
         "load",
         "measure",
+        "project",
         "drill",
         "review",
         "exam",
@@ -204,7 +205,7 @@ def _practice(module: str) -> _Run:
     def run(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
         from importlib import import_module
 
-        command = import_module(f"labkit.notebook.drills.{module}")
+        command = import_module(f"labkit.notebook.{module}")
         return int(command.run(words, _lab_for(notebook, words), surface, prog="%lab"))
 
     return run
@@ -474,11 +475,18 @@ SUBCOMMANDS: dict[str, Subcommand] = {
         "Show how a container's seccomp filter treats a syscall",
         _verdict,
     ),
-    "drill": Subcommand(
-        "drill [TOPIC|COMMAND]", "Repair a broken application, given the symptom", _practice("cli")
+    "project": Subcommand(
+        "project COMMAND", "Check the milestones of your own application", _practice("project.cli")
     ),
-    "review": Subcommand("review [CHOICE]", "Repeat what you got wrong", _practice("review")),
-    "exam": Subcommand("exam COMMAND", "Take a timed practice exam", _practice("exam")),
+    "drill": Subcommand(
+        "drill [TOPIC|COMMAND]",
+        "Repair a broken application, given the symptom",
+        _practice("drills.cli"),
+    ),
+    "review": Subcommand(
+        "review [CHOICE]", "Repeat what you got wrong", _practice("drills.review")
+    ),
+    "exam": Subcommand("exam COMMAND", "Take a timed practice exam", _practice("drills.exam")),
     "jobs": Subcommand("jobs [stop NUMBER|all]", "List or stop background commands", _jobs),
     "chapter": Subcommand(
         "chapter NN", "Start a chapter and record what it creates", _begin_chapter

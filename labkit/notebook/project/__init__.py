@@ -1,0 +1,1 @@
+"""The project: one application that the learner carries through the course, in milestones."""

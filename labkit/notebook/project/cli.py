@@ -1,0 +1,186 @@
+"""The `project` command, for terminal and notebook."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from pathlib import Path
+from shlex import quote
+from typing import TYPE_CHECKING
+
+from labkit.base.errors import InvalidParameter
+from labkit.base.kube_programs import tools_directory
+from labkit.base.paths import LabPaths
+from labkit.commands.grammar.dispatch import dispatch
+from labkit.commands.grammar.tree import Call, Command, Tree
+from labkit.commands.lab.shell import wrappers_without
+from labkit.commands.terminal import run_for_lab
+from labkit.notebook.course.learner_copy import refresh_start_page
+from labkit.notebook.course.progress import milestones_done, record_milestone
+from labkit.notebook.drills.session import program, say
+from labkit.notebook.project import files
+from labkit.notebook.project.check import check_milestone
+from labkit.notebook.project.milestones import MILESTONES, Milestone
+
+if TYPE_CHECKING:
+    from labkit.client import LabClient
+    from labkit.commands.surface import Surface
+
+__all__ = [
+    "TABLE",
+    "catch_up",
+    "check",
+    "list_milestones",
+    "milestone_of",
+    "run",
+    "run_in_terminal",
+    "shell",
+    "solution",
+    "start",
+]
+
+_DIRECTORY = (
+    "--dir string | The project's directory; by default `project` in your copy of the course"
+)
+TABLE = Tree(
+    program="project",
+    description="Carry an application of your own through the course\n\n"
+    "notebooks/project.md in your copy of the course describes the milestones.",
+    commands=(
+        Command(
+            "shell",
+            "[OPTIONS]",
+            "Print shell lines that enter the project and select the lab\n\n"
+            'Use them with: eval "$(labkit project shell)"',
+            "cli:shell",
+            (0, 0),
+            flags=_DIRECTORY,
+        ),
+        Command(
+            "start",
+            "[OPTIONS]",
+            "Create the project's directory",
+            "cli:start",
+            (0, 0),
+            flags=_DIRECTORY,
+        ),
+        Command(
+            "list",
+            "",
+            "List the milestones, and mark those that you passed",
+            "cli:list_milestones",
+            (0, 0),
+        ),
+        Command(
+            "check",
+            "[OPTIONS] MILESTONE",
+            "Run a temporary instance of the project, and judge it",
+            "cli:check",
+            (1, 1),
+            flags=_DIRECTORY,
+        ),
+        Command(
+            "catch-up",
+            "[OPTIONS] MILESTONE",
+            "Add the solutions of the milestones before this one, and keep your files",
+            "cli:catch_up",
+            (1, 1),
+            flags=_DIRECTORY,
+        ),
+        Command("solution", "MILESTONE", "Show a reference solution", "cli:solution", (1, 1)),
+    ),
+    groups=(),
+)
+
+
+def run(words: Sequence[str], lab: LabClient, surface: Surface, prog: str = "labkit") -> int:
+    """Run `project …`."""
+    tree = replace(TABLE, program=f"{prog} project")
+    return dispatch(tree, words or ["list"], lab, surface, package=__package__, misuse=2)
+
+
+def run_in_terminal(argv: Sequence[str]) -> int:
+    """Run `labkit project …`."""
+    return run_for_lab("project", lambda lab, surface: run(argv, lab, surface))
+
+
+def milestone_of(call: Call) -> Milestone:
+    """Return the milestone that the first operand names. Raises InvalidParameter."""
+    for milestone in MILESTONES:
+        if call.args[0] == str(milestone.number):
+            return milestone
+    raise InvalidParameter(
+        f"there is no milestone {call.args[0]!r}: give a number from 1 to {len(MILESTONES)}",
+        hint=f"{program(call)} project list",
+    )
+
+
+def _directory(call: Call) -> Path:
+    given = call.flags["dir"]
+    return call.cwd / Path(given).expanduser() if given else files.default_directory(call.cwd)
+
+
+def start(call: Call) -> None:
+    """Run `project start`."""
+    directory = _directory(call)
+    written, _ = files.catch_up(directory, 0)
+    say(call, f"Your project is in {directory}", f"Added {', '.join(written) or 'nothing'}.")
+
+
+def shell(call: Call) -> None:
+    """Run `project shell`. It creates the project if there is none."""
+    directory, paths = _directory(call), LabPaths.from_environment()
+    if not directory.exists():
+        files.catch_up(directory, 0)
+    variables = {"DOCKER_HOST": f"unix://{paths.docker_socket}", "KUBECONFIG": paths.kubeconfig}
+    lines = [f"export {name}={quote(str(value))}" for name, value in variables.items()]
+    lines += [
+        f'export PATH={quote(str(wrappers_without(())))}:"$PATH":{quote(str(tools_directory()))}',
+        f"cd {quote(str(directory))} && echo {quote(f'Your project is in {directory}')}",
+        '# To apply these lines: eval "$(labkit project shell)"',
+    ]
+    call.surface.out("".join(f"{line}\n" for line in lines))
+
+
+def list_milestones(call: Call) -> None:
+    """Run `project list`."""
+    done = milestones_done()
+    for milestone in MILESTONES:
+        mark = "✓" if milestone.number in done else "○"
+        say(call, f" {mark} {milestone.number:2}  {milestone.title} (chapter {milestone.chapter})")
+
+
+def check(call: Call) -> int:
+    """Run `project check`."""
+    milestone, directory = milestone_of(call), _directory(call)
+    say(
+        call,
+        f"Checking milestone {milestone.number}, {milestone.title}. This can take a minute or two.",
+    )
+    if check_milestone(milestone, directory, lambda text: say(call, text)).first_unmet:
+        say(call, "Not yet. Change your files, save them, and check again.")
+        return 1
+    record_milestone(milestone.number)
+    refresh_start_page(directory.parent)
+    say(call, f"Milestone {milestone.number} is done.")
+    for following in MILESTONES[milestone.number :][:1]:
+        say(
+            call, f"Next, after chapter {following.chapter}: {following.number}, {following.title}."
+        )
+    return 0
+
+
+def catch_up(call: Call) -> None:
+    """Run `project catch-up`."""
+    milestone, directory = milestone_of(call), _directory(call)
+    written, kept = files.catch_up(directory, milestone.number - 1)
+    say(call, f"Your project is in {directory}", f"Wrote {', '.join(written) or 'nothing'}.")
+    for name in kept:
+        say(call, f"Kept your {name}. Compare it with {name}.reference.")
+    say(call, f"Continue with milestone {milestone.number}, {milestone.title}.")
+
+
+def solution(call: Call) -> None:
+    """Run `project solution`."""
+    for name, data in files.files_of(milestone_of(call).number).items():
+        call.surface.out(f"# ---- {name}\n{data.decode()}\n")

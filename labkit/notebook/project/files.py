@@ -1,0 +1,77 @@
+"""The project's directory, and the starter and reference files that are copied into it."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from labkit.base.errors import SystemFailure
+from labkit.base.stored_file import replace_file
+from labkit.notebook.common.course_location import course_files
+from labkit.notebook.course.learner_copy import MARK
+
+__all__ = ["catch_up", "default_directory", "files_after", "files_of"]
+
+
+def default_directory(cwd: Path) -> Path:
+    """Return the project around `cwd`, else that of the course copy, else `cwd`/project."""
+    for directory in (cwd, *cwd.parents, Path.home() / "labkit-course"):
+        if directory.name == "project" and (directory / "app.py").is_file():
+            return directory
+        if (directory / MARK).is_file():
+            return directory / "project"
+    return cwd / "project"
+
+
+def files_of(number: int) -> dict[str, bytes]:
+    """Return the files that a milestone's reference solution writes; for 0, the starter files."""
+    root = course_files() / "notebooks" / "project" / (f"{number:02}" if number else "start")
+    return {
+        path.relative_to(root).as_posix(): path.read_bytes()
+        for path in sorted(root.rglob("*"))
+        if path.is_file() and path.suffix != ".pyc"
+    }
+
+
+def files_after(number: int) -> dict[str, bytes]:
+    """Return the whole reference project after a milestone."""
+    return {name: data for step in range(number + 1) for name, data in files_of(step).items()}
+
+
+def catch_up(directory: Path, number: int) -> tuple[list[str], list[str]]:
+    """Write the reference project after a milestone. Return the written and the kept files.
+
+    Only a file that equals an earlier reference version is replaced. Beside any other that differs,
+    the reference is written as NAME.reference. Starter files get none: editing them is expected.
+    """
+    written, kept = [], []
+    steps = [files_of(step) for step in range(number + 1)]
+    try:
+        for name, data in files_after(number).items():
+            versions = [step[name] for step in steps if name in step]
+            path = directory / name
+            if _is_replaceable(path, versions):
+                written += [name] if _write(path, data) else []
+            elif name not in steps[0]:
+                kept.append(name)
+                if _is_replaceable(beside := directory / f"{name}.reference", versions):
+                    _write(beside, data)
+    except OSError as error:
+        raise SystemFailure(
+            f"cannot write the project to {directory}: {error.strerror}",
+            hint="name a directory that you can write to, with --dir",
+        ) from error
+    return written, kept
+
+
+def _is_replaceable(path: Path, versions: list[bytes]) -> bool:
+    if path.is_symlink():
+        return False
+    return not path.exists() or (path.is_file() and path.read_bytes() in versions)
+
+
+def _write(path: Path, data: bytes) -> bool:
+    if path.exists() and path.read_bytes() == data:
+        return False
+    path.parent.mkdir(parents=True, exist_ok=True)
+    replace_file(path, data, mode=0o644)
+    return True

@@ -1,0 +1,5 @@
+FROM python:slim
+RUN pip install flask
+COPY app.py /app/
+ENV GREETING="Good morning"
+CMD ["python", "/app/app.py"]

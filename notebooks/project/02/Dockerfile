@@ -1,0 +1,8 @@
+FROM python:slim
+WORKDIR /app
+COPY requirements.txt .
+RUN pip install --no-cache-dir -r requirements.txt
+COPY app.py .
+ENV GREETING="Good morning"
+USER 1000
+CMD ["python", "app.py"]

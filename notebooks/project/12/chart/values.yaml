@@ -1,0 +1,3 @@
+image: poll:1
+replicas: 2
+greeting: Good morning

@@ -1,0 +1,103 @@
+"""The milestones in a real lab: right answers pass, and wrong ones fail where they should."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from labkit.base.kube_programs import find_program
+from labkit.client import ownership
+from labkit.notebook.project.check import check_milestone
+from labkit.notebook.project.files import catch_up
+from labkit.notebook.project.milestones import MILESTONES
+from labkit.notebook.project.trial import OWNER
+
+from .conftest import Lab, private_lab
+from .project_answers import RIGHT, WRONG, Answer
+
+REFERENCES = tuple(Answer(milestone.number, "reference") for milestone in MILESTONES)
+
+
+@pytest.fixture(scope="module")
+def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
+    """A lab in which the learner runs their own instance, under the names that answers use."""
+    with private_lab(LABKIT_OFFLINE="images") as lab:
+        labkit(lab, "docker pull -q busybox")
+        probe = labkit(lab, "docker run --rm --network none busybox chown 1000 /tmp", check=False)
+        if probe.returncode:
+            pytest.skip("the lab has no range of user IDs, which the solutions' user needs")
+        directory = tmp_path_factory.mktemp("own")
+        catch_up(directory, 3)
+        labkit(lab, "docker pull -q redis:7")
+        labkit(lab, f"docker build -q -t poll:1 {directory}")
+        labkit(lab, "docker network create poll")
+        labkit(lab, "docker run -d --name poll --network poll -v poll-votes:/data poll:1")
+        yield lab
+
+
+@pytest.fixture(autouse=True)
+def in_lab(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
+    for name in ("LABKIT_HOME", "LABKIT_RUN", "DOCKER_HOST", "DOCKER_CONFIG"):
+        monkeypatch.setenv(name, lab.env[name])
+
+
+def labkit(lab: Lab, line: str, *, check: bool = True) -> subprocess.CompletedProcess[str]:
+    env = {name: value for name, value in lab.env.items() if name != "KUBECONFIG"}
+    command = [sys.executable, "-m", "labkit.cli", *line.split()]
+    return subprocess.run(
+        command, env=env, capture_output=True, text=True, timeout=900, check=check
+    )
+
+
+def inventory(lab: Lab) -> list[list[str]]:
+    lines = (
+        "docker ps -a --format {{.ID}}:{{.State}}",
+        "docker images -f reference=poll -f reference=check* --format {{.Repository}}:{{.ID}}",
+        "docker volume ls -q",
+        "docker network ls -q -f type=custom",
+        "docker info -f {{.Swarm.LocalNodeState}}",
+        "nodes ls",
+    )
+    return [sorted(labkit(lab, line).stdout.splitlines()) for line in lines]
+
+
+def write_answer(answer: Answer, directory: Path) -> None:
+    catch_up(directory, answer.milestone if answer.base is None else answer.base)
+    for name, old, new in answer.edits:
+        path = directory / name
+        if old:
+            assert old in path.read_text()
+            path.write_text(path.read_text().replace(old, new))
+        elif new:
+            path.write_text(new)
+        else:
+            path.unlink()
+
+
+def case(answer: Answer) -> object:
+    is_sample = (answer.milestone, answer.name) == (4, "fixed-names")
+    marks = () if is_sample else pytest.mark.slow
+    return pytest.param(answer, id=f"m{answer.milestone:02}-{answer.name}", marks=marks)
+
+
+@pytest.mark.parametrize("answer", list(map(case, (*REFERENCES, *RIGHT, *WRONG))))
+def test_an_answer_is_judged_and_the_lab_stays_as_it_was(
+    lab: Lab, tmp_path: Path, answer: Answer
+) -> None:
+    if answer.milestone == len(MILESTONES) and not find_program("helm"):
+        pytest.skip("helm is not installed")
+    write_answer(answer, tmp_path)
+    files, before = sorted(tmp_path.rglob("*")), inventory(lab)
+    lines: list[str] = []
+    report = check_milestone(MILESTONES[answer.milestone - 1], tmp_path, lines.append)
+    print(*lines, sep="\n")
+    unmet = [finding.title for finding in report.findings if finding.problem]
+    assert len(unmet) == len(answer.unmet)
+    assert all(part in title for part, title in zip(answer.unmet, unmet, strict=True))
+    assert not any(line.startswith("Cleanup") for line in lines)
+    assert (sorted(tmp_path.rglob("*")), inventory(lab)) == (files, before)
+    assert [e for e in ownership.entries(OWNER) if not e.detail.get("is_cache")] == []
