@@ -31,6 +31,7 @@ from labkit.daemon.nodes.node import Node
 from labkit.daemon.nodes.registry import HOLLOW_MAX, REAL_MAX, Nodes
 from labkit.daemon.workloads.images import Images, SharedImageCache
 from labkit.host.isolation.node_root import NodeMount
+from labkit.kubeapi.temporary_node import TEMPORARY_LABEL
 
 if TYPE_CHECKING:
     from labkit.daemon.docker_host.host import Host
@@ -175,7 +176,7 @@ class KubernetesManager:
             planes[0][1],
             node.name,
             node.address,
-            record["nodes"].index(node.name),
+            record["nodes"].index(node.name) if node.name in record["nodes"] else REAL_MAX,
             lambda: _socket_on(host),
         )
         return client
@@ -465,6 +466,26 @@ class KubernetesManager:
         response = await self._control().ask("kubelets", "GET", f"/objects/{resource}")
         items: list[JsonDict] = response["items"]
         return items
+
+    async def delete_object(self, key: str) -> None:
+        """Delete an API object such as `pods/default/web`, if it exists."""
+        await self._control().ask("kubelets", "POST", "/delete", {"key": key})
+
+    async def join(self, name: str) -> None:
+        """Run a kubelet on a lab node until that is removed, and wait until the node is ready.
+
+        The node is cordoned and not recorded: it does not return when the cluster restarts.
+        """
+        async with self._lock:
+            self._control()
+            node = self._nodes.get(name)
+            if node.host is None or node.host.namespaces is None:
+                raise Conflict(f"cannot join {name} to the cluster: it is hollow or not running")
+            if self._agents.get(name) in node.agents:
+                raise Conflict(f"cannot join {name} to the cluster: it is already a member")
+            agent = self._agents[name] = _KubeletAgent(self, {TEMPORARY_LABEL: ""})
+            await node.add_agent(agent)
+            await self._wait_for_nodes([name])
 
     async def explain_scheduling(self, name: str, namespace: str) -> JsonDict:
         """Return the scheduler's evaluation of each node for a pod. Raises NotFound."""

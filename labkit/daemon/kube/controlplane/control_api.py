@@ -2,6 +2,7 @@
 
 POST /certificates/NAME   a certificate for a kubelet whose node has come up
 POST /hollow              set the number of hollow nodes
+POST /delete              delete the object with this key, if it exists
 GET  /status              nodes and pods, counted
 GET  /objects/RESOURCE    every object of a kind, such as deployments.apps
 GET  /considered          the scheduler's evaluation of each node for a pod
@@ -57,6 +58,7 @@ class ControlApi:
         routes = [
             post("/certificates/{name}", json_handler(self._certify)),
             post("/hollow", json_handler(self._hollow)),
+            post("/delete", json_handler(self._delete)),
             get("/status", json_handler(self._status)),
             get("/health", json_handler(self._health)),
             get("/objects/{name}", json_handler(self._objects)),
@@ -77,6 +79,11 @@ class ControlApi:
         existing = self._cluster().view.every("nodes", "nodes/hollow-")
         writes += [Write(node.key, None) for node in existing if node.key not in names]
         await self._cluster().commit(writes)
+        return {}
+
+    async def _delete(self, _: str, body: Json) -> Json:
+        if self._cluster().registry.get_latest(body["key"]) is not None:
+            await self._cluster().delete(body["key"])
         return {}
 
     async def _status(self, _: str, __: Json) -> Json:

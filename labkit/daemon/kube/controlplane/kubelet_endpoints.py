@@ -43,6 +43,7 @@ from labkit.daemon.kube.apiserver.tokens import AUDIENCE, Tokens
 from labkit.daemon.kube.controlplane.node_updates import NodeSet
 from labkit.daemon.kube.kubelet.node_status import conditions, pressures
 from labkit.kubeapi.errors import StoreTimeoutError
+from labkit.kubeapi.temporary_node import initial_node_spec
 from labkit.kubeapi.timestamps import micro_stamp
 
 __all__ = ["CLUSTER_CIDR", "KUBELET_STATUS_FIELDS", "KubeletEndpoints", "json_handler"]
@@ -132,7 +133,7 @@ class KubeletEndpoints:
         if existing is None:
             value = {
                 "metadata": {"name": name, "labels": body["labels"]},
-                "spec": {"podCIDR": (cidr := self._free_pod_cidr()), "podCIDRs": [cidr]},
+                "spec": initial_node_spec(body["labels"], self._free_pod_cidr()),
                 "status": status,
             }
             if await self._cluster.commit([Write(key, value, 0)]) is None:

@@ -13,6 +13,7 @@ from labkit.cluster.kube.conditions import is_condition_true
 from labkit.daemon.kube.kubelet.node_status import conditions, pressures
 from labkit.daemon.kube.upstream.rest import RestClient, path_of
 from labkit.kubeapi.errors import StatusError
+from labkit.kubeapi.temporary_node import initial_node_spec
 from labkit.kubeapi.timestamps import micro_stamp
 
 __all__ = ["NodeRegistration"]
@@ -89,7 +90,7 @@ class NodeRegistration:
     async def _new_node(self, now: float) -> JsonDict:
         return {
             "metadata": {"labels": self.labels},
-            "spec": {"podCIDR": self._pod_cidr, "podCIDRs": [self._pod_cidr]},
+            "spec": initial_node_spec(self.labels, self._pod_cidr),
             "status": {**await self._versioned_status(), "conditions": conditions(now)},
         }
 

@@ -31,7 +31,7 @@ from labkit.daemon.controlplane.context import Context
 from labkit.daemon.controlplane.node_host import NodeHost
 from labkit.daemon.http.call import Call
 from labkit.daemon.http.certificates import Subject, tls_context
-from labkit.daemon.http.routing import build_app, get
+from labkit.daemon.http.routing import build_app, get, post
 from labkit.daemon.kube.apiserver.credentials import ADMIN, Credentials, kubeconfig, write_private
 from labkit.daemon.kube.controlplane.control_api import (
     cluster_status,
@@ -197,6 +197,7 @@ class _UpstreamProcess:
     def control_app(self) -> web.Application:
         """Build the application for labkitd."""
         routes = [
+            post("/delete", json_handler(self._delete)),
             get("/status", json_handler(self._status)),
             get("/health", json_handler(self._health)),
             get("/pending", json_handler(self._pending)),
@@ -213,6 +214,11 @@ class _UpstreamProcess:
         except (LabkitError, TimeoutError):
             return False
         return True
+
+    async def _delete(self, _: str, body: Json) -> Json:
+        if await self._get(body["key"]) is not None:
+            await self._client.request("DELETE", path_of(body["key"]))
+        return {}
 
     async def _status(self, _: str, __: Json) -> Json:
         return {**cluster_status(self._view), "api_ready": await self._is_api_server_ready()}

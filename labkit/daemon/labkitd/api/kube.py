@@ -19,6 +19,7 @@ if TYPE_CHECKING:
 
 __all__ = ["ROUTES"]
 
+_DELETABLE = re.compile(r"(pods/[a-z0-9-]+|nodes)/[a-z0-9][a-z0-9.-]*")
 _RESOURCE = re.compile(r"[a-z]+(\.[a-z0-9.-]+)?")
 
 
@@ -128,6 +129,22 @@ async def load(call: Call[Lab]) -> web.Response:
     return json_response({"nodes": await run_shielded((await call.state.kubernetes()).load(image))})
 
 
+async def join(call: Call[Lab]) -> web.Response:
+    """POST /v1/kube/join {"node": NAME}: add a lab node to the cluster, cordoned, for a check."""
+    name = str((await call.body()).get("node") or "")
+    await run_shielded((await call.state.kubernetes()).join(name))
+    return json_response({})
+
+
+async def delete_object(call: Call[Lab]) -> web.Response:
+    """POST /v1/kube/delete-object {"key": "pods/default/web"}: delete a pod or a node."""
+    key = str((await call.body()).get("key"))
+    if not _DELETABLE.fullmatch(key):
+        raise InvalidParameter("key must be pods/NAMESPACE/NAME or nodes/NAME")
+    await (await call.state.kubernetes()).delete_object(key)
+    return json_response({})
+
+
 async def route(call: Call[Lab]) -> web.Response:
     """POST /v1/kube/route {"node": NAME}: route a node's address from the machine, if possible."""
     lab, name = call.state, str((await call.body()).get("node") or "")
@@ -151,5 +168,7 @@ ROUTES: tuple[Route, ...] = (
     delete("/v1/kube", remove),
     post("/v1/kube/stop", stop),
     post("/v1/kube/load", load),
+    post("/v1/kube/join", join),
+    post("/v1/kube/delete-object", delete_object),
     post("/v1/kube/route", route),
 )

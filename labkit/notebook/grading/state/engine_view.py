@@ -163,6 +163,11 @@ class EngineView:
                 f"the image {reference}", found="no such image", look="docker images"
             ) from None
 
+    def build_steps(self, image: str) -> list[str]:
+        """Return the instructions that built an image, newest first, like `docker history`."""
+        self.image(image)
+        return [str(step["CreatedBy"]) for step in self._docker.get(f"/images/{image}/history")]
+
     def changes(self, name: str) -> list[dict[str, Any]]:
         """Return a container's file changes: Path, and Kind (0 modified, 1 added, 2 deleted)."""
         return list(self._docker.get(f"/containers/{self.container(name).id}/changes") or [])

@@ -11,6 +11,7 @@ from typing import Any
 
 from labkit.notebook.grading.state.bounded_http import BoundedHttpClient
 from labkit.notebook.grading.state.controller_proxy import Reconcile, missing
+from labkit.notebook.grading.state.disturber import Disturber
 from labkit.notebook.grading.state.engine_view import Container, ExecResult
 from labkit.notebook.grading.state.errors import UNANSWERED, Missing, NotGradableHere
 from labkit.notebook.grading.state.lab_view import LabView
@@ -40,6 +41,11 @@ class World(LabView):
         self._answers = dict(answers or {})
         self._controller = controller
         self.seed = seed
+
+    @property
+    def disturber(self) -> Disturber:
+        """The one way to change the lab, for checks that restart what they judge."""
+        return Disturber(self._docker, self._lab)
 
     def on(self, machine: str) -> World:
         """Return this world with the containers, images and volumes of another node."""
