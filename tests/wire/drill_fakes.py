@@ -10,6 +10,12 @@ UPDATE = "docker service update -d --no-resolve-image"
 QUICK_EXIT = """--overrides '{"spec": {"terminationGracePeriodSeconds": 0}}'"""
 GRANT_ALL = f"{K} create rolebinding all --clusterrole cluster-admin --serviceaccount <app>:default"
 OPEN_NODE_PORT = f"{K} patch service <web> -p 'spec: {{type: NodePort}}'"
+IN_VOLUME = "docker run --rm --network none -v <volume>:/data busybox"
+UP = "docker compose up -d"
+NO_PAGE = "✗ A visitor sees"
+NO_ROLLOUT = "✗ Both Deployments are rolled out"
+NO_HISTORY = "the earlier orders are missing"
+EXPOSED = "without going through"
 STATIC_PAGE = "sh -c 'echo <item> <price> > /tmp/index.html; httpd -f -p <port> -h /tmp'"
 
 
@@ -19,6 +25,22 @@ def patch_pod(role: str, fields: str) -> str:
 
 def patch_server(role: str, fields: str) -> str:
     return patch_pod(role, f"containers: [{{name: server, {fields}}}]")
+
+
+def changed_repair(name: str, old: str, new: str) -> str:
+    """Return a kind's reference repair with a slip."""
+    repair = FAULTS[name][1].repair
+    assert old in repair, name
+    return repair.replace(old, new)
+
+
+def add_flags(role: str, flags: str) -> tuple[str, str]:
+    return f"--env-file {role}.env", f"--env-file {role}.env {flags}"
+
+
+def both_tiers(command: str) -> tuple[str, ...]:
+    """Return the edit that starts both containers with `command` in place of the image."""
+    return "<image> api", f"{command} api", "<image> web", f"{command} web"
 
 
 def probe(role: str, kind: str, handler: str) -> str:
@@ -39,7 +61,14 @@ STATIC_FAKES = {
     "ports: [{port: 80, targetPort: <port>}]}'",
 }
 # Shortcuts that make the symptom go away: a script, or an edit of the broken files.
-FAKES: dict[str, str | tuple[str, str]] = {
+FAKES: dict[str, str | tuple[str, ...]] = {
+    "nested-restore": ("DATA_DIR=<data>", "DATA_DIR=<data>/backup"),
+    "visitor-on-private-network": "docker rm -f <client>",
+    "forgotten-tunnel": "docker rm -f <api>",
+    "compose-nested-restore": ("DATA_DIR: <data>", "DATA_DIR: <data>/backup"),
+    "compose-visitor-on-private-network": "docker rm -f <client>",
+    "compose-orphan": "docker rm -f <api>-1",
+    "compose-extra-network": "docker rm -f <api>-1",
     "health-check-port": ("'wget -qO- 127.0.0.1:<wrong_port>/healthz'", "true"),
     "add-health-check": ("--env-file web.env", "--env-file web.env --health-cmd true"),
     "read-only-root": (" --read-only", ""),
@@ -130,12 +159,138 @@ FAKES: dict[str, str | tuple[str, str]] = {
     "kube-node-port": f"{K} create service nodeport <app>-open --tcp 80:<port>",
 }
 # Repairs that a learner could believe in, each with words of the reason for its refusal.
-WRONG_REPAIRS: dict[str, tuple[str | tuple[str, str], str]] = {
-    "health-check-port": (("<wrong_port>/healthz'", "<wrong_port>/healthz || true'"), "not notice"),
+# fmt: off
+WRONG_REPAIRS: dict[str, tuple[str | tuple[str, ...], str]] = {
+    "missing-variable": (("APIURL=http://<api>", "API_URL=http://localhost"), NO_PAGE),
+    "flag-after-image": (("--init api", "api", "-v <volume>:<data>", "--tmpfs <data>:mode=1777"), NO_HISTORY),
+    "quoted-env-file": (('TOKEN="<token>"\n', "", "USER <uid>", "ENV TOKEN=<token>\nUSER <uid>"), "read from the image"),
+    "paused-container": ((" --restart unless-stopped", ""), "would stay down"),
+    "never-started": (("docker create", "docker run -d", "--network <back> --env", "--network <back> --network <front> --env"), EXPOSED),
+    "read-only-root": ((" --read-only", " --tmpfs /tmp"), "is writable"),
+    "out-of-memory": ((" -e CACHE_MB=10 --memory 8m --memory-swap 8m", ""), "it has no limit"),
+    "root-override": ((" -u 0", " -u 0 --cap-drop NET_RAW"), "a server runs as root"),
+    "no-restart-policy": ("docker update --restart unless-stopped <web>", "would stay down"),
+    "harden-container": (add_flags("web", "--cap-drop NET_RAW --read-only --tmpfs /tmp"), "keeps capabilities"),
+    "rotate-logs": (add_flags("api", "--log-opt max-size=1m"), "without limit"),
+    "not-executable": (both_tiers("--entrypoint sh <image> /app/server"), "overrides the image's entrypoint"),
+    "entrypoint-path": (both_tiers("--entrypoint /app/server <image>"), "overrides the image's entrypoint"),
+    "shell-form-entrypoint": (both_tiers("--entrypoint /app/server <image>"), "overrides the image's entrypoint"),
+    "cmd-replaced": (both_tiers("<image> /app/server"), "has no entrypoint"),
+    "dockerignore": (("*.env\n*.txt\n", "", "server catalog.txt", "."), "read from the image"),
+    "user-before-run": (("USER <uid>\n", "", *both_tiers("-u <uid> <image>")), "overrides the image's user"),
+    "stale-tag": (("<image> api", "<app>-server api"), NO_PAGE),
+    "secret-in-layer": (("RUN rm", "RUN shred -u"), "read from the image"),
+    "secret-in-env": (("USER <uid>", "ENV TOKEN=\nUSER <uid>"), "read from the image"),
+    "volume-read-only": (("-v <volume>:<data>:ro", "-v <volume>:/old:ro --tmpfs <data>:mode=1777"), NO_HISTORY),
+    "volume-owner": (f"{IN_VOLUME} chown <uid> /data", NO_PAGE),
+    "volume-target": (add_flags("api", "--tmpfs <data>:mode=1777"), NO_HISTORY),
+    "volume-name": (add_flags("api", "-v <volume>:/old"), NO_HISTORY),
+    "data-in-tmpfs": (add_flags("api", "-v <volume>:/mnt"), NO_HISTORY),
+    "data-outside-volume": (("DATA_DIR=/tmp", "DATA_DIR=/dev/shm"), NO_HISTORY),
+    "mount-hides-files": (("--tmpfs /app ", "", "-p 127.0.0.1::<port> ", ""), "no port of the host"),
+    "share-read-only": ("docker run -d --name <app>-audit -v <volume>:/data:ro busybox sleep 1d", "cannot read /audit/orders"),
+    "no-shared-network": ("docker network connect <front> <api>", EXPOSED),
+    "localhost-url": (("http://localhost:", "http://127.0.0.1:"), NO_PAGE),
+    "loopback-bind": (add_flags("api", "--expose <api_port>"), NO_PAGE),
+    "wrong-api-port": (add_flags("api", "--expose <api_port>"), NO_PAGE),
+    "renamed-container": (("<app>_<api_service>", "<api_service>"), NO_PAGE),
+    "published-wrong-port": (("::<wrong_port>", "::<port>/udp"), "no port of the host"),
+    "expose-is-not-publish": (("--expose <port>", "-p 127.0.0.1::<api_port>"), "no port of the host"),
+    "api-on-public-network": ("docker network disconnect <back> <api>", EXPOSED),
+    "edited-container": ("docker exec -u 0 <api> sh -c 'echo <item> <price> > /app/catalog.txt'", "would not have this catalog"),
+    "file-mode": (add_flags("api", "-u 0"), "a server runs as root"),
+    "nested-restore": (f"{IN_VOLUME} mv /data/backup/orders /data/orders", "today's orders are missing"),
+    "visitor-on-private-network": ("docker restart -t 0 <client>", EXPOSED),
+    "stopped-process": ("docker restart <web>", NO_PAGE),
+    "old-image": ("docker restart <api>", "not the current catalog"),
+    "forgotten-tunnel": ("docker restart -t 0 <app>-debug", EXPOSED),
+    "compose-unset-variable": (("${SHOP_TOKEN}", "${SHOP_TOKEN:-changeme}"), NO_PAGE),
+    "compose-default-network": (("[api]\n", "[api]\n    networks: [default, front]\n"), EXPOSED),
+    "compose-health-command": (("service_healthy", "service_started"), "✗ A health check"),
+    "compose-profile": ("docker compose run -d --name <app>-once <web_service>", NO_PAGE),
+    "compose-stale-secret": ("docker compose restart", NO_PAGE),
+    "compose-override-file": (("http://<api_service>:", "http://<api>-1:"), NO_PAGE),
+    "compose-entrypoint": (("entrypoint: [web]", "entrypoint: [/app/server]"), NO_PAGE),
+    "compose-indentation": (('      ports: ["127.0.0.1::<port>"]\n', ""), "no port of the host"),
+    "compose-undefined-volume": (("  orders: {name", "  order: {}\n  orders: {name"), NO_HISTORY),
+    "compose-project-volume": (("  orders: {}", "  orders: {name: <app>-orders}"), NO_HISTORY),
+    "compose-api-published": (("[api]\n", '[api]\n    expose: ["<api_port>"]\n'), EXPOSED),
+    "compose-scale": (f"{UP} --scale <api_service>=<replicas>", "1 running"),
+    "compose-use-secret": (("${SHOP_TOKEN}\n", "${SHOP_TOKEN}\n      TOKEN_FILE: /run/secrets/token\n    secrets: [token]\n"), "docker inspect shows it"),
+    "compose-edited-container": ("docker exec -u 0 <api>-1 sh -c 'echo <item> <price> > /app/catalog.txt'", "would not have this catalog"),
+    "compose-file-mode": (f"{IN_VOLUME} chmod 777 /data", NO_PAGE),
+    "compose-nested-restore": (f"{IN_VOLUME} mv /data/backup/orders /data/orders", "today's orders are missing"),
+    "compose-visitor-on-private-network": (f"{UP} --force-recreate", EXPOSED),
+    "compose-stale-image": (f"{UP} --force-recreate", "not the current catalog"),
+    "compose-stale-token": (f"{UP} --force-recreate --no-deps <web_service>", NO_PAGE),
+    "compose-stale-environment": ("docker compose restart", NO_PAGE),
+    "compose-volume-owner": (("[api]\n", '[api]\n    user: "0"\n'), "a server runs as root"),
+    "compose-orphan": (f"{UP} --force-recreate", EXPOSED),
+    "compose-extra-network": ("docker compose restart", EXPOSED),
+    "compose-disconnected": ("docker network connect --alias <api_service> <front> <api>-1", EXPOSED),
+    "compose-paused": ("docker restart <web>-1", NO_PAGE),
+    "swarm-constraint": (f"{UPDATE} --constraint-add node.role==manager <api>", NO_PAGE),
+    "swarm-reservation": (f"{UPDATE} --reserve-memory 6400G <api>", NO_PAGE),
+    "swarm-drained-node": ("docker node update --availability pause <node>", NO_PAGE),
+    "swarm-scaled-to-zero": (f"{UPDATE} --force <api>", NO_PAGE),
+    "swarm-replicas-per-node": ("docker service scale -d <web>=5", "1 running"),
+    "swarm-no-restart": (f"{UPDATE} --restart-condition any <web>", "is not replaced"),
+    "swarm-missing-network": (f"{UPDATE} --env-add API_URL=http://tasks.<api>:<api_port> <web>", NO_PAGE),
+    "swarm-secret-target": (f"{UPDATE} --env-add TOKEN_FILE=/run/secrets/<app>-token <api>", NO_PAGE),
+    "swarm-half-rotated": (f"{UPDATE} --env-rm TOKEN_FILE --env-add TOKEN=<token> <web>", "inspect shows it"),
+    "swarm-config-mode": (changed_repair("swarm-config-mode", "catalog.txt", "catalog.txt,mode=0600"), NO_PAGE),
+    "swarm-bad-release": (f"{UPDATE} --env-add DATA_DIR=/tmp <api>", NO_HISTORY),
+    "swarm-token-in-env": (f"{UPDATE} --env-rm TOKEN <api>", "inspect shows it"),
+    "swarm-safe-updates": (changed_repair("swarm-safe-updates", "action rollback", "action pause"), "'pause'"),
+    "kube-image-tag": (f"{K} delete pods -l app=<api>", NO_PAGE),
+    "kube-init-container": (f"{K} rollout restart deployment/<web>", NO_ROLLOUT),
+    "kube-storage-class": (FAKES["kube-claim-name"], "lost with the pod"),
+    "kube-empty-dir": (patch_pod("api", "volumes: [{name: archive, persistentVolumeClaim: {claimName: orders}}], containers: [{name: server, volumeMounts: [{name: archive, mountPath: /archive}]}]"), "lost with the pod"),
+    "kube-failed-job": (changed_repair("kube-failed-job", "[cat, /input/catalog.txt]", "[ls, /input]"), "does not show the catalog"),
+    "kube-bad-release": (f"{K} rollout restart deployment/<web>", NO_ROLLOUT),
+    "kube-scaled-to-zero": (f"{K} rollout restart deployment/<api>", NO_PAGE),
+    "kube-blue-green": (f"{K} rollout status deployment/<web>\n{K} label pods -l app=<web> track=green --overwrite", "no longer true"),
+    "kube-node-selector": (patch_pod("api", "tolerations: [{key: pool, operator: Exists}]"), NO_PAGE),
+    "kube-canary": (changed_repair("kube-canary", "app: <web>", "app: canary"), "does not lead to both"),
+    "kube-autoscaler": (changed_repair("kube-autoscaler", "--cpu 80%", "--memory 80%"), "another metric"),
+    "kube-liveness-port": (patch_server("api", "livenessProbe: {initialDelaySeconds: 3600}"), "does not connect"),
+    "kube-crash-loop": (f"{K} set env deployment/<api> DATA_DIR=/tmp", "lost with the pod"),
+    "kube-args-without-command": (patch_server("web", "args: [/app/server]"), NO_PAGE),
+    "kube-loopback-bind": (patch_server("api", "ports: [{containerPort: <api_port>}]"), NO_PAGE),
+    "kube-secret-key": (changed_repair("kube-secret-key", "key: token", "optional: true"), NO_PAGE),
+    "kube-missing-config-map": (f"{K} create configmap catalogue", NO_PAGE),
+    "kube-stale-environment": (f"{K} rollout restart deployment/<api>", NO_PAGE),
+    "kube-run-as-non-root": (patch_pod("web", "securityContext: {runAsNonRoot: false}"), "a server runs as root"),
+    "kube-read-only-root": (patch_server("web", "securityContext: {readOnlyRootFilesystem: false}"), "is writable"),
+    "kube-service-account": (f"{K} create serviceaccount <api>", NO_PAGE),
+    "kube-role-verb": (changed_repair("kube-role-verb", "[get, list]", "[get, watch]"), "may not list pods"),
+    "kube-binding-subject": (f"{K} create rolebinding fix --role plugin --user default", "may not list pods"),
+    "kube-cpu-request": (f"{K} set resources deployment/<api> --requests cpu=1000", NO_PAGE),
+    "kube-quota": (f"{K} create quota larger --hard pods=20", NO_ROLLOUT),
+    "kube-token-in-clear": (patch_server("web", "env: [{name: SECRET_TOKEN, valueFrom: {secretKeyRef: {name: token, key: token}}}]"), "in a Deployment"),
+    "kube-harden": (changed_repair("kube-harden", "allowPrivilegeEscalation: false", "privileged: false"), "can gain privileges"),
+    "kube-resources": (changed_repair("kube-resources", "64Mi", "64M"), "memory limit 64M"),
+    "kube-custom-resource": (changed_repair("kube-custom-resource", "percent: 15", "percent: 85"), "does not give"),
+    "kube-target-port": (f"{K} patch service <api> --type merge -p 'spec: {{ports: [{{port: <api_port>}}]}}'", NO_PAGE),
+    "kube-port-name": (changed_repair("kube-port-name", "targetPort: http", "targetPort: 80"), NO_PAGE),
+    "kube-dns-namespace": (f"{K} rollout status deployment/<web>\n" + changed_repair("kube-dns-namespace", "rollout restart", "get"), NO_PAGE),
+    "kube-policy-port": (changed_repair("kube-policy-port", "from: [{podSelector: {matchLabels: {app: <web>}}}], ", ""), "can connect to it"),
+    "kube-policy-dns": (changed_repair("kube-policy-dns", "ports: [{port: 53, protocol: UDP}, {port: 53, protocol: TCP}]", "{}"), "connect to the API server"),
+    "kube-policy-selects-nothing": (changed_repair("kube-policy-selects-nothing", "from: [", "from: [{namespaceSelector: {}}, "), "can connect to it"),
+    "kube-add-policy": (changed_repair("kube-add-policy", "}}}], ports", "}}}]}, {ports"), "can connect to it"),
+    "kube-route-port": (changed_repair("kube-route-port", "name: <web>", "name: <api>"), "403"),
+    "kube-route-listener": (changed_repair("kube-route-listener", "sectionName: http", "sectionName: edge"), "✗ The Gateway edge"),
+    "kube-gateway-class": (changed_repair("kube-gateway-class", "ClassName: nginx", "ClassName: default"), "has no address"),
+    "kube-add-route": (changed_repair("kube-add-route", "[<app>.test]", '["*.<app>.test"]'), "404"),
+    "kube-ingress-port": (changed_repair("kube-ingress-port", "name: <web>", "name: <api>"), "403"),
+    "kube-ingress-class": (changed_repair("kube-ingress-class", "ClassName: nginx", "ClassName: ingress-nginx"), "✗ The ingress controller"),
+    "kube-add-ingress": (changed_repair("kube-add-ingress", "host: <app>.test", "host: www.<app>.test"), "404"),
+    "kube-node-port": (f"{K} patch service <api> -p 'spec: {{type: NodePort}}'", "no node port"),
+    "health-check-port": (("<wrong_port>/healthz'", "<port>/healthz || true'"), "not notice"),
     "add-health-check": (
         (
             "--env-file web.env",
-            "--env-file web.env --health-interval 1s --health-cmd 'nc 127.0.0.1 <port> -e true'",
+            "--env-file web.env --health-interval 1s --health-cmd 'cat /tmp/www/healthz'",
         ),
         "not notice",
     ),
@@ -183,9 +338,9 @@ WRONG_REPAIRS: dict[str, tuple[str | tuple[str, str], str]] = {
     "kube-daemon-set": (
         FAULTS["kube-daemon-set"][1].repair.replace(
             "      tolerations",
-            "      nodeSelector: {kubernetes.io/hostname: first}\n      tolerations",
+            "      nodeSelector: {kubernetes.io/hostname: kube-1}\n      tolerations",
         ),
-        "tied to certain nodes",
+        "on 1 of 2 nodes",
     ),
     "kube-paused-rollout": (f"{K} set env deployment/<web> RELEASE-", "previous release"),
     "kube-update-strategy": (
@@ -213,6 +368,7 @@ WRONG_REPAIRS: dict[str, tuple[str | tuple[str, str], str]] = {
         "new order",
     ),
 }
+# fmt: on
 # Right repairs that differ from the reference.
 OTHER_REPAIRS = {
     "kube-update-strategy": f"{K} patch deployment <web> -p 'spec: {{strategy: {{rollingUpdate: {{maxUnavailable: 25%}}}}}}'",
@@ -224,6 +380,26 @@ OTHER_REPAIRS = {
 }
 # For each task in the exam's form, a slip in its solution, and words of the reason for its refusal.
 WRONG_ANSWERS = {
+    "kube-define-class": (("reclaimPolicy: Retain\n", ""), "reclaimPolicy is Delete"),
+    "kube-switch-track": (("release: r<api_port>", "release: null"), "-blue-"),
+    "kube-scale-policy": (("scaleDown", "scaleUp"), "✗ It waits"),
+    "kube-place-pod": (("effect: NoSchedule", "effect: NoExecute"), "no toleration"),
+    "kube-find-open-port": (("netstat -ltn", "echo :<wrong_port>"), "it holds"),
+    "kube-find-runtime": (("containerRuntimeVersion", "kubeletVersion"), "it holds"),
+    "kube-find-allocatable": (("allocatable.memory", "allocatable.pods"), "it holds"),
+    "kube-grant-role": (("--role reader", "--clusterrole view"), "it may list configmaps"),
+    "kube-pod-account": ((", automountServiceAccountToken: false", ""), "✗ They have no token"),
+    "kube-pod-security": (("/warn", "/audit"), "is not set"),
+    "kube-set-quota": (("limits.memory", "memory"), "is not set"),
+    "kube-pod-resources": ((", limits: {memory: <port>Mi}", ""), "memory is 64Mi"),
+    "kube-capabilities": (("drop: [ALL], ", ""), "it does not"),
+    "kube-define-resource": (("type: integer", "type: number"), "type is number"),
+    "kube-allow-client": (("}}}], ports", "}}}]}, {ports"), "<api> can connect"),
+    "kube-ingress-path": (("/<item>*", "/*"), "✗ <app>.test/ does not"),
+    "kube-header-route": (
+        ("    - {backendRefs: [{name: <web>, port: 80}]}\n", ""),
+        "✓ A request with the header reaches <api>\n  ✗",
+    ),
     "kube-build-image": (("-q", "-q --build-arg EDITION=<port>"), "it has another"),
     "kube-init-volume": (("name: prepare", "name: init"), "name is init"),
     "kube-parallel-job": (("  parallelism: 2\n", ""), "parallelism is 1"),

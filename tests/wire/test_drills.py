@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import itertools
 import json
 import os
+import re
 import subprocess
 import sys
 import zlib
@@ -17,13 +19,18 @@ import pytest
 from labkit.base.kube_programs import find_program
 from labkit.base.polling import wait_until
 from labkit.host.isolation.idmap import has_subordinate_ids
+from labkit.notebook.course.files import course_files
 from labkit.notebook.course.progress import TOPICS
+from labkit.notebook.course.review import cards
+from labkit.notebook.drills.assignment import judge_assignment
 from labkit.notebook.drills.catalog import FAULTS, SCENARIOS
 from labkit.notebook.drills.catalog.kube_requirements import ROLLED_OUT
 from labkit.notebook.drills.catalog.shop import PAGE
-from labkit.notebook.drills.drill import Drill, choose_drill
+from labkit.notebook.drills.drill import Drill, choose_drill, topic_of_fault
 from labkit.notebook.drills.exam import DOMAINS, choose_tasks
 from labkit.notebook.drills.runner import Runner
+from labkit.notebook.grading.state.bounded_http import BoundedHttpClient, connect_unix
+from labkit.notebook.grading.state.world import World
 
 from .conftest import Lab, private_lab
 from .drill_fakes import FAKES, OTHER_REPAIRS, STATIC_FAKES, WRONG_ANSWERS, WRONG_REPAIRS
@@ -59,7 +66,7 @@ def inventory(runner: Runner) -> list[str]:
     listing = "docker ps -aq\ndocker images -aq\ndocker volume ls -q\n"
     listing += "docker network ls --format {{.Name}}\ndocker info -f {{.Swarm.LocalNodeState}}"
     if runner.drill.scenario.name == "kubernetes":
-        listing = "kubectl get namespaces,crds -o name"
+        listing = "kubectl get namespaces,crds,nodes,storageclasses -o name"
     # The first swarm's gateway bridge stays, as with Docker, and so do the cluster's add-ons.
     names = set(runner.run(listing).split()) - {"docker_gwbridge", "namespace/ingress-nginx"}
     return sorted(name for name in names if not name.endswith(".gateway.networking.k8s.io"))
@@ -107,16 +114,43 @@ def problems(runner: Runner) -> str:
     return "".join(finding.problem or "" for finding in runner.examine().findings)
 
 
-def attempt(runner: Runner, repair: str | tuple[str, str]) -> None:
-    """Run a script, or edit the broken files and deploy them."""
+def attempt(runner: Runner, repair: str | tuple[str, ...]) -> None:
+    """Run a script, or replace pairs of texts in the broken files and deploy them."""
     drill = runner.drill
-    if isinstance(repair, tuple):
-        old, new = map(drill.fill, repair)
-        files = drill.files(broken=True)
-        assert sum(text.count(old) for text in files.values()) == 1
-        runner.write({path: text.replace(old, new) for path, text in files.items()})
-        repair = drill.scenario.deploy + " --build" * (drill.scenario.name == "compose")
-    runner.run(repair)
+    if isinstance(repair, str):
+        runner.run(repair)
+        return
+    files = drill.files(broken=True)
+    for old, new in zip(map(drill.fill, repair[::2]), map(drill.fill, repair[1::2]), strict=True):
+        assert sum(text.count(old) for text in files.values()) == 1, old
+        files = {path: text.replace(old, new) for path, text in files.items()}
+    if drill.scenario.name == "compose":
+        runner.write(files)
+        runner.run(f"{drill.scenario.deploy} --build", check=False)
+    else:
+        runner.deploy(files, check=False)
+
+
+def kind_of(problem: str) -> str:
+    """Return what a visitor can tell apart. A proxy and its client time out at the same time."""
+    kinds = {"502|timed out|Terminated": "error", "can't connect|bad address": "no server"}
+    return next((kind for pattern, kind in kinds.items() if re.search(pattern, problem)), problem)
+
+
+def assert_shows_its_fault(runner: Runner) -> None:
+    """Assert that a new drill is broken as its description says, and as its files do or do not."""
+    drill = runner.drill
+    [fault] = drill.faults
+    assert not drill.judge(fault.breaks, runner.world).passed
+    assert fault.is_task or runner.diagnose(fault)
+    if seconds := settling_time_s(drill):  # it is not merely still starting
+        assert not passes_within(runner, seconds)
+    if drill.scenario.url:
+        assert kind_of(runner.observation) == kind_of(drill.judge(PAGE, runner.world).found)
+    if fault.in_state:
+        given = {path.name: path.read_text() for path in runner.directory.iterdir()}
+        assert given == drill.given_files(broken=False)
+        assert "deploy.sh" not in given
 
 
 def drill_with(name: str, topology: str) -> Drill:
@@ -141,12 +175,8 @@ def cases(names: Iterable[str], quick: str = "") -> list[object]:
 
 @pytest.mark.parametrize("drill", cases(FAULTS, quick="proxied"))
 def test_broken_fails_and_repaired_passes(drill: Drill, tmp_path: Path) -> None:
-    [fault] = drill.faults
     with built(drill, tmp_path) as runner:
-        assert not drill.judge(fault.breaks, runner.world).passed
-        assert fault.is_task or runner.diagnose(fault)
-        if seconds := settling_time_s(drill):  # it is not merely still starting
-            assert not passes_within(runner, seconds)
+        assert_shows_its_fault(runner)
         runner.repair()
         assert_passes(runner)
         assert not problems(runner)
@@ -174,8 +204,10 @@ def test_a_fake_fails(drill: Drill, tmp_path: Path) -> None:
 def test_a_plausible_wrong_repair_fails(name: str, tmp_path: Path) -> None:
     repair, reason = WRONG_REPAIRS[name]
     with built(drill_with(name, "direct"), tmp_path) as runner:
+        assert_shows_its_fault(runner)
         attempt(runner, repair)
-        assert eventually(lambda: reason in problems(runner)), problems(runner)
+        reason = runner.fill(reason)
+        assert eventually(lambda: reason in runner.examine().text), problems(runner)
 
 
 @pytest.mark.slow
@@ -187,7 +219,9 @@ def test_a_task_refuses_a_wrong_answer(name: str, tmp_path: Path) -> None:
     assert old in fault.repair
     with built(drill, tmp_path) as runner:
         runner.run(fault.repair.replace(old, new))
-        assert eventually(lambda: reason in drill.report(runner.world).text), problems(runner)
+        assert eventually(lambda: drill.fill(reason) in drill.report(runner.world).text), problems(
+            runner
+        )
         assert not drill.is_solved(runner.world)
 
 
@@ -242,7 +276,9 @@ def test_a_drill_in_a_terminal(lab: Lab, tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_hints_skip_a_repaired_fault(lab: Lab, tmp_path: Path) -> None:
+def test_a_hint_skips_a_repaired_fault_and_counts_only_against_its_own(
+    lab: Lab, tmp_path: Path
+) -> None:
     names = ("localhost-url", "loopback-bind")
     drills = (choose_drill(seed, "networks", 2) for seed in itertools.count())
     drill = next(drill for drill in drills if drill.names == names)
@@ -258,6 +294,9 @@ def test_hints_skip_a_repaired_fault(lab: Lab, tmp_path: Path) -> None:
         runner.repair()
         assert_passes(runner)
     assert "now holds" in labkit(lab, tmp_path, "drill hint").stdout
+    assert "Solved." in labkit(lab, tmp_path, "drill check").stdout
+    results = {card.key: card.was_right for card in cards(course_files())}
+    assert [results[f"drill:{name}"] for name in names] == [True, False]
     assert not labkit(lab, tmp_path, "drill stop").returncode
 
 
@@ -280,14 +319,40 @@ def test_an_exam_counts_what_was_recorded_in_time(lab: Lab, tmp_path: Path) -> N
     result = labkit(lab, tmp_path, "exam finish").stdout
     assert f"✗ {tasks[1].fill(tasks[1].faults[0].breaks.title)}" in result
     assert "Taught in chapter" in result
+    output = json.loads(path.read_text())["exam"]["outputs"]["2"]
+    assert output.splitlines()[-1] in result
+    assert f"{tasks[1].values['app']}copy" not in result
     assert "Solved." in labkit(lab, tmp_path, "exam check 2").stdout
     assert "Drills missed" not in labkit(lab, tmp_path, "review").stdout
     solution = labkit(lab, tmp_path, "exam solution 2")
     assert f"-n {tasks[1].values['app']}copy" in solution.stdout, solution.stderr
     assert labkit(lab, tmp_path, "exam finish").stdout == result
+    assert "exam start --replace" in labkit(lab, tmp_path, "exam start").stderr
     assert tasks[0].values["app"] in labkit(lab, tmp_path, "kubectl get namespaces").stdout
-    assert not labkit(lab, tmp_path, "exam remove").returncode
+    assert "120 min left" in labkit(lab, tmp_path, "exam start --replace").stdout
     assert tasks[0].values["app"] not in labkit(lab, tmp_path, "kubectl get namespaces").stdout
+    assert "Score: 0%" in labkit(lab, tmp_path, "exam finish").stdout
+    assert not labkit(lab, tmp_path, "exam remove").returncode
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["stale-hosts-entry", "kube-service-selector"])
+def test_the_grader_refuses_a_repair_of_a_live_container(
+    lab: Lab, name: str, tmp_path: Path
+) -> None:
+    topic = topic_of_fault(name)
+    drills = (choose_drill(seed, topic, 1, assigned=True) for seed in itertools.count())
+    drill = next(drill for drill in drills if drill.names == (name,))
+    # These are the clients that the grader has: no command line, and no kubeconfig.
+    sockets = (lab.paths.docker_socket, lab.paths.lab_socket)
+    clients = (BoundedHttpClient(functools.partial(connect_unix, path)) for path in sockets)
+    world = World(*clients, seed=drill.seed)
+    with built(drill, tmp_path) as runner:
+        attempt(runner, WRONG_REPAIRS[name][0])
+        assert_passes(runner)
+        [verdict] = judge_assignment(world, topic, 1)
+        assert not verdict.passed
+        assert "no longer true" in verdict.found
 
 
 @pytest.mark.slow

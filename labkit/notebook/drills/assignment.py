@@ -59,10 +59,19 @@ def judge_assignment(world: World, topic: str, count: int) -> list[Verdict]:
     """Return a verdict for each requirement that the student's drill breaks.
 
     The other requirements earn nothing, because they hold from the start, but all must still hold.
+    What would earn points is disturbed as by `drill check`, and must hold afterwards too.
     """
     drill = choose_drill(world.seed, topic, count, assigned=True)
     verdicts = dict(zip(drill.requirements, drill.verdicts(world), strict=True))
     broken = [fault.breaks for fault in drill.faults]
+    met = [requirement for requirement, verdict in verdicts.items() if verdict.passed]
+    if set(broken) & set(met) and set(verdicts) - set(broken) <= set(met):
+        for disturbance in drill.disturbances:
+            findings = drill.disturb(world, disturbance, met).findings
+            for requirement, finding in zip(met, findings, strict=True):
+                if finding.problem:
+                    problem = f"no longer true: {finding.title}\n{finding.detail}"
+                    verdicts[requirement] = expect(False, expected=disturbance.title, found=problem)
     violated = [v for other, v in verdicts.items() if other not in broken and not v.passed]
     result = []
     for requirement in dict.fromkeys(broken):

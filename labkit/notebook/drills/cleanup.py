@@ -104,7 +104,11 @@ def _kube_answers(drill: Drill) -> Iterator[Entry]:
         return
     definitions = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
     with closing(cluster.client):
-        for path in (f"/api/v1/namespaces/{app}", f"{definitions}/coupons.{app}.test"):
+        for path in (
+            f"/api/v1/namespaces/{app}",
+            f"{definitions}/coupons.{app}.test",
+            f"/apis/storage.k8s.io/v1/storageclasses/{app}-archive",
+        ):
             if value := cluster.read(path):
                 detail = {"path": path, "with_contents": True}
                 yield Entry(

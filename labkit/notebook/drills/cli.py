@@ -89,6 +89,10 @@ TABLE = Tree(
     groups=(),
 )
 _STATE = "drill"
+_FIRST_HINT_BY_HAND = (
+    "Start with what runs (docker ps -a), then read the logs of each tier in turn. docker inspect "
+    "shows how a container was started: read it before you remove one."
+)
 
 
 def run(words: Sequence[str], lab: LabClient, surface: Surface, prog: str = "labkit") -> int:
@@ -119,7 +123,8 @@ def _stored() -> dict[str, Any]:
 def _current(call: Call) -> tuple[Drill, dict[str, Any]]:
     if not (state := _stored()):
         raise NotFound("no drill is in progress", hint=f"{program(call)} drill")
-    return Drill(state["seed"], tuple(state["names"])), state
+    names = tuple(state["names"])
+    return Drill(state["seed"], names, shows_all_files=not state.get("in_state")), state
 
 
 def _requested(call: Call) -> Drill:
@@ -158,8 +163,9 @@ def start(call: Call) -> None:
         parent = str(session.working_directory())
         state = {"seed": drill.seed, "names": drill.names, "parent": parent, "hints": 0}
         with open_runner(call, drill, parent) as runner:
-            _build(runner, {**state, "assigned": call.flags["assigned"]})
-    _describe(call, drill, state)
+            state.update(assigned=call.flags["assigned"], in_state=drill.is_in_state)
+            _build(runner, state)
+    _describe(call, drill, {**state, "observation": runner.observation})
 
 
 def _build(runner: Runner, state: dict[str, Any]) -> None:
@@ -174,7 +180,7 @@ def _build(runner: Runner, state: dict[str, Any]) -> None:
             runner.remove()
             session.save_state(_STATE, None)
         raise
-    session.save_state(_STATE, {**state, "building": False})
+    session.save_state(_STATE, {**state, "building": False, "observation": runner.observation})
 
 
 def _resume(call: Call) -> tuple[Drill, dict[str, Any]]:
@@ -205,7 +211,7 @@ def _describe(call: Call, drill: Drill, state: dict[str, Any]) -> None:
     count = len(drill.names)
     size = "a build-it task" if drill.faults[0].is_task else f"{count} fault{'s' * (count > 1)}"
     say(call, f"Drill {drill.seed} ({drill.scenario.name}, {size})", "")
-    say(call, session.describe(call, drill, state["parent"]), "")
+    say(call, session.describe(call, drill, state["parent"], str(state.get("observation", ""))), "")
     say(call, f"Next: `{program(call)} drill check`. There are also `hint`, `solution` and `stop`.")
 
 
@@ -259,13 +265,16 @@ def hint(call: Call) -> None:
     if not faults:
         say(call, f"What was asked for now holds. To judge the rest: {program(call)} drill check")
         return
-    hints = {} if faults[0].is_task else {"first": drill.scenario.first_hint}
+    first = _FIRST_HINT_BY_HAND if drill.is_by_hand else drill.scenario.first_hint
+    hints = {} if faults[0].is_task else {"first": first}
     for fault in faults:
         label = f"Fault {drill.faults.index(fault) + 1}: " if len(drill.faults) > 1 else ""
         hints[fault.name] = label + fault.hint
         if fault.diagnose and not state.get("assigned"):
             line = command(call, drill, state["parent"], fault.diagnose)
-            hints[f"{fault.name} diagnosis"] = f"{label}Look at this:\n    {line}"
+            hints[f"{fault.name} diagnosis"] = (
+                f"{label}Look at this:\n{textwrap.indent(line, '    ')}"
+            )
     shown = state["shown"] if isinstance(state.get("shown"), list) else []
     if unseen := [key for key in hints if key not in shown]:
         shown = [*shown, unseen[0]]
@@ -283,7 +292,7 @@ def solution(call: Call) -> None:
     _record_once(drill, state, dict.fromkeys(drill.names, False))
     _remove(call, drill, state)
     for name in drill.names:
-        with open_runner(call, Drill(drill.seed, (name,)), state["parent"]) as runner:
+        with open_runner(call, replace(drill, names=(name,)), state["parent"]) as runner:
             say(call, name)
             replay(call, runner, state["parent"])
     say(call, f"The drill is removed. For another: {program(call)} drill")

@@ -10,9 +10,10 @@ from random import Random
 
 from labkit.base.errors import Conflict, InvalidParameter, NotFound
 from labkit.base.paths import LabPaths
-from labkit.notebook.common.requirements import Report, check_requirements
+from labkit.base.polling import wait_until
+from labkit.notebook.common.requirements import Finding, Report, check_requirements
 from labkit.notebook.course.progress import TOPICS, topic_of
-from labkit.notebook.drills.catalog import FAULTS
+from labkit.notebook.drills.catalog import FAULTS, NEWER_FAULTS
 from labkit.notebook.drills.catalog.kube_requirements import INGRESS
 from labkit.notebook.drills.catalog.shop import (
     COMPANIONS_RUN,
@@ -21,13 +22,15 @@ from labkit.notebook.drills.catalog.shop import (
     draw_values,
     entry_url,
 )
-from labkit.notebook.drills.model import App, Fault, Requirement, Scenario, fill
+from labkit.notebook.drills.model import App, Disturbance, Fault, Requirement, Scenario, fill
 from labkit.notebook.grading.checks import Missing, Verdict, expect
 from labkit.notebook.grading.state.world import World
 
-__all__ = ["MAX_FAULTS", "Drill", "choose_drill", "topic_of_fault"]
+__all__ = ["DEPLOY_SCRIPT", "MAX_FAULTS", "Drill", "choose_drill", "topic_of_fault"]
 
 MAX_FAULTS = 3
+_RECONNECT_S = 15.0
+DEPLOY_SCRIPT = "deploy.sh"
 
 
 @dataclass(frozen=True)
@@ -35,11 +38,14 @@ class Drill:
     """One generated problem. The seed and the faults' names determine all of it.
 
     A `suffix` makes a copy with other object names, which can run beside the original.
+    With `shows_all_files`, the learner gets the files exactly as they were deployed, as in assigned
+    drills and those of earlier releases.
     """
 
     seed: int
     names: tuple[str, ...]
     suffix: str = ""
+    shows_all_files: bool = False
 
     @property
     def scenario(self) -> Scenario:
@@ -48,6 +54,21 @@ class Drill:
     @property
     def faults(self) -> list[Fault]:
         return [FAULTS[name][1] for name in self.names]
+
+    @property
+    def is_in_state(self) -> bool:
+        """Whether the faults are only in the running state."""
+        return not self.shows_all_files and any(fault.in_state for fault in self.faults)
+
+    @property
+    def is_by_hand(self) -> bool:
+        """Whether the learner lacks deploy.sh, which would give away or undo the faults."""
+        return self.is_in_state and DEPLOY_SCRIPT in self.scenario.files
+
+    @property
+    def disturbances(self) -> list[Disturbance]:
+        own = (fault.disturbance for fault in self.faults)
+        return list(filter(None, (self.scenario.disturbance, *own)))
 
     @cached_property
     def values(self) -> dict[str, str]:
@@ -110,6 +131,11 @@ class Drill:
                 files = {name: text.replace(old, new) for name, text in files.items()}
         return {name: self.fill(text) for name, text in files.items()}
 
+    def given_files(self, *, broken: bool) -> dict[str, str]:
+        """Return the files that the learner has."""
+        files = self.files(broken=broken and not self.is_in_state)
+        return {n: text for n, text in files.items() if n != DEPLOY_SCRIPT or not self.is_by_hand}
+
     def judge(self, requirement: Requirement, world: World) -> Verdict:
         """Return the verdict on one requirement."""
         return self._verdicts([requirement], world)[0]
@@ -128,6 +154,30 @@ class Drill:
         suspects = [fault.breaks for fault in self.faults]
         ordered = dict.fromkeys([*suspects, *self.requirements])
         return not any(self._problem(requirement, app) for requirement in ordered)
+
+    def outcome(self, world: World, requirements: list[Requirement], wait_s: float) -> Report:
+        """Return the report on `requirements`, once they are all met or `wait_s` has passed."""
+
+        def are_met() -> bool:
+            app = App(world, self.scenario, self.values)
+            return not any(self._problem(requirement, app) for requirement in ordered)
+
+        suspects = [fault.breaks for fault in self.faults]
+        ordered = sorted(requirements, key=lambda requirement: requirement not in suspects)
+        if wait_until(are_met, wait_s, every_s=1.0):
+            return Report(tuple(Finding(self.fill(r.title), r.symptom, "") for r in requirements))
+        return self._check(requirements, world)
+
+    def disturb(
+        self, world: World, disturbance: Disturbance, requirements: list[Requirement]
+    ) -> Report:
+        """Cause a disturbance, and return the report on `requirements` after it."""
+        app = App(world, self.scenario, self.values)
+        try:
+            disturbance.cause(app)
+            return self.outcome(world, requirements, _RECONNECT_S)
+        finally:
+            disturbance.undo(app)
 
     def _verdicts(self, requirements: list[Requirement], world: World) -> list[Verdict]:
         findings = self._check(requirements, world).findings
@@ -171,10 +221,10 @@ def choose_drill(
     names = [name for name, (_, fault) in FAULTS.items() if fault.is_task == build]
     if assigned:
         # A seed must select the same drill in every release, so no kind is ever added here.
+        names = [name for name in names if name not in NEWER_FAULTS and FAULTS[name][0].url]
         # The ingress and gateway controllers need nginx, and the grader has only busybox.
         names = [name for name in names if FAULTS[name][1].breaks is not INGRESS]
         names = [name for name in names if "kind: Gateway" not in FAULTS[name][1].extra]
-        names = [name for name in names if FAULTS[name][0].url]
         # Not every student's lab enforces memory limits.
         names = [name for name in names if not FAULTS[name][1].needs_memory_limit]
     topic = topic or random.choice(sorted({topic_of_fault(name) for name in names}))
@@ -185,14 +235,18 @@ def choose_drill(
     count = count or (1 if build else random.choice((1, 1, 1, 2, 2, 3)))
     if count > 1:
         names = [name for name in names if not FAULTS[name][1].alone]
-    drills = (Drill(seed, chosen) for chosen in combinations(names, count))
-    chosen = next(drill for drill in drills if _is_consistent(drill)).names
+    drills = (Drill(seed, chosen, "", assigned) for chosen in combinations(names, count))
+    drill = next(filter(_is_consistent, drills))
     # An outage comes first in reports and hints, because it hides the other faults.
-    return Drill(seed, tuple(sorted(chosen, key=lambda name: FAULTS[name][1].breaks is not PAGE)))
+    ordered = sorted(drill.names, key=lambda name: FAULTS[name][1].breaks is not PAGE)
+    return replace(drill, names=tuple(ordered))
 
 
 def _is_consistent(drill: Drill) -> bool:
     """Return whether no fault of a drill edits the same text as another, or cancels it."""
+    # Deploying the repair of a file would undo a fault in the running state.
+    if drill.is_in_state and not all(fault.in_state for fault in drill.faults):
+        return False
     for fault, other in permutations(drill.faults, 2):
         overlaps = any(old in text for old in fault.edit[::2] for text in other.edit[::2])
         if overlaps or other.name in fault.cancels or (fault.extra and other.extra):

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import Sequence
-from contextlib import closing
+from collections.abc import Iterator, Sequence
+from contextlib import closing, contextmanager
 from dataclasses import replace
 from pathlib import Path
 from random import Random
 from typing import TYPE_CHECKING, Any
 
-from labkit.base.errors import Conflict, InvalidParameter, NotFound
+from labkit.base.errors import Conflict, InvalidParameter, LabkitError, NotFound
 from labkit.commands.grammar.dispatch import dispatch, whole_number
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.surface import Table
@@ -23,7 +23,7 @@ from labkit.notebook.drills.catalog import FAULTS
 from labkit.notebook.drills.drill import Drill
 from labkit.notebook.drills.runner import Runner
 from labkit.notebook.drills.session import open_runner, program, say
-from labkit.notebook.drills.solution import replay, show_solution
+from labkit.notebook.drills.solution import replay, show_solution, solve
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
@@ -72,6 +72,7 @@ TABLE = Tree(
             operands=(0, 0),
             flags="""
 --minutes int | Time limit (default 120)
+--replace     | Remove the tasks of the finished exam first
 --seed int    | The same seed gives the same exam
 """,
         ),
@@ -168,12 +169,13 @@ def _current(call: Call) -> tuple[dict[int, Drill], dict[str, Any]]:
     `results` has an entry for each opened task. `building` lists the tasks whose build has begun
     but not ended, and `kept` those that were recorded as solved before they were built again.
     `shares` and `unmet` hold the details of a result, and `diagnoses` what each fault showed.
+    `observations` has what a visitor got, and `outputs` what the solution of a missed task printed.
     """
     if not (state := _stored()):
         raise NotFound("no exam is in progress", hint=f"{program(call)} exam start")
     for name in ("building", "kept"):
         state[name] = state[name] if isinstance(state.get(name), list) else []
-    for name in ("shares", "unmet", "diagnoses"):
+    for name in ("shares", "unmet", "diagnoses", "observations", "outputs"):
         state[name] = state[name] if isinstance(state.get(name), dict) else {}
     pairs = enumerate(zip(state["seeds"], state["names"], strict=True), 1)
     return {number: Drill(seed, (name,)) for number, (seed, name) in pairs}, state
@@ -242,6 +244,7 @@ def _ensure_built(call: Call, drill: Drill, number: int, state: dict[str, Any]) 
         with session.removed_on_failure(runner):
             runner.build()
             state["diagnoses"][str(number)] = runner.run(drill.faults[0].diagnose, check=False)
+            state["observations"][str(number)] = runner.observation
     state["building"] = others
     state["results"].setdefault(str(number), False)
 
@@ -258,7 +261,12 @@ def start(call: Call) -> None:
         raise Conflict("an exam is in progress", hint=f"{program(call)} exam status, or finish")
     if not 0 < call.flags["minutes"] <= _MAX_MINUTES:
         raise InvalidParameter(f"--minutes must be from 1 to {_MAX_MINUTES}")
-    if previous:
+    if previous and (previous["results"] or previous.get("building")):
+        if not call.flags["replace"]:
+            raise Conflict(
+                "cannot start an exam: the tasks of the last one, with your work, are still there",
+                hint=f"to remove them and start: {program(call)} exam start --replace",
+            )
         _remove_tasks(call)
     seed = session.seed_of(call)
     if not call.flags.given("seed"):
@@ -305,7 +313,7 @@ def task(call: Call) -> None:
         _ensure_built(call, tasks[number], number, state)
         session.save_state(_STATE, {**state, "open": number})
     say(call, f"Task {number} of {len(tasks)} ({_time_left(state)})", "")
-    say(call, session.describe(call, tasks[number], ""))
+    say(call, session.describe(call, tasks[number], "", state["observations"].get(str(number), "")))
 
 
 @session.build_lock()
@@ -333,6 +341,8 @@ def finish(call: Call) -> None:
         number: 1.0 if number in state["solved"] else state["shares"].get(str(number), 0.0)
         for number in tasks
     }
+    if set(state["attempted"]) - set(state["solved"]):
+        say(call, "Each missed task is solved on a copy; its output has the original's names.", "")
     for number, drill in tasks.items():
         _, weight, count = DOMAINS[drill.faults[0].domain]
         earned = f"{shares[number] * weight / count:.1f} of {weight / count:.1f} points"
@@ -341,6 +351,8 @@ def finish(call: Call) -> None:
         say(call, f"Task {number} ({drill.names[0]}): {outcome}")
         if is_missed:
             _debrief(call, drill, str(number), state)
+        elif chapter := session.chapter_title(drill.faults[0].chapter):
+            say(call, f"    Taught in chapter {chapter}.")
     points = score([(drill, shares[number]) for number, drill in tasks.items()])
     rows: list[tuple[str, ...]] = [
         (title, f"{points[domain][0]} of {count}", f"{points[domain][1]:.1f} of {weight}")
@@ -351,7 +363,7 @@ def finish(call: Call) -> None:
     say(call, "", f"Score: {sum(value for _, value in points.values()):.0f}%", "")
     say(
         call,
-        f"Your work stays until `{program(call)} exam remove` or the next `start`. `task NUMBER` "
+        f"Your work stays until `{program(call)} exam remove`. `task NUMBER` "
         "shows a task again, `check NUMBER` judges it, and `solution NUMBER` solves a copy of it.",
     )
 
@@ -376,8 +388,28 @@ def _debrief(call: Call, drill: Drill, key: str, state: dict[str, Any]) -> None:
     goal = drill.fill(drill.faults[0].breaks.title)
     unmet = state["unmet"].get(key) or [(goal, "it was not recorded as met")]
     _show_report(call, Report(tuple(Finding(title, "", problem) for title, problem in unmet)))
+    if key not in state["outputs"]:
+        try:
+            with _open_copy(call, drill) as runner:
+                app, copy = drill.values["app"], runner.drill.values["app"]
+                diagnosis, result = (output.replace(copy, app) for output in solve(runner))
+        except LabkitError as error:
+            say(call, f"The solution could not be run, so it has no output: {error.message}")
+        else:
+            state["diagnoses"].setdefault(key, diagnosis)  # earlier releases recorded none
+            state["outputs"][key] = result
+            session.save_state(_STATE, state)
     with closing(Runner(drill, Path())) as runner:
-        show_solution(call, runner, "", state["diagnoses"].get(key, ""))
+        diagnosis, result = (state[name].get(key, "") for name in ("diagnoses", "outputs"))
+        show_solution(call, runner, "", diagnosis, result)
+
+
+@contextmanager
+def _open_copy(call: Call, drill: Drill) -> Iterator[Runner]:
+    """Yield a runner for a copy of a task, so that the learner's attempt stays as it is."""
+    with open_runner(call, replace(drill, suffix="copy"), "") as runner:
+        runner.remove()  # what a killed replay has left
+        yield runner
 
 
 def _show_report(call: Call, report: Report) -> None:
@@ -404,12 +436,10 @@ def check(call: Call) -> int:
 
 @session.build_lock()
 def solution(call: Call) -> None:
-    """Run `exam solution`. It works on a copy, so that the learner's attempt stays as it is."""
+    """Run `exam solution`."""
     tasks, _ = _finished(call)
-    copy = replace(tasks[_number(call, tasks)], suffix="copy")
-    say(call, f"This is a copy of the task, in the namespace {copy.values['app']}.")
-    with open_runner(call, copy, "") as runner:
-        runner.remove()  # what a killed replay has left
+    with _open_copy(call, tasks[_number(call, tasks)]) as runner:
+        say(call, f"This is a copy of the task, in the namespace {runner.drill.values['app']}.")
         replay(call, runner, "")
 
 
@@ -423,7 +453,7 @@ def _remove_tasks(call: Call) -> None:
     tasks, state = _finished(call)
     for number, drill in tasks.items():
         if str(number) in state["results"] or number in state["building"]:
-            with open_runner(call, drill, "") as runner:
+            with _open_copy(call, drill), open_runner(call, drill, "") as runner:
                 for sentence in runner.remove():
                     say(call, f"Task {number}: {sentence}")
     session.save_state(_STATE, None)

@@ -55,13 +55,15 @@ class Companion:
 
 @dataclass(frozen=True)
 class Disturbance:
-    """An everyday event that a repair must survive, and that touches only the two tiers.
+    """An everyday event that a repair must survive, and that touches only what is the drill's.
 
-    `cause` brings it about with a function that runs scripts, and returns once it is over.
+    `cause` brings it about and returns once it is over. `undo` removes what it has added, if any
+    of that is there.
     """
 
     title: str
-    cause: Callable[[App, Callable[[str], str]], None]
+    cause: Callable[[App], None]
+    undo: Callable[[App], None] = lambda _app: None
 
 
 @dataclass(frozen=True)
@@ -77,6 +79,11 @@ class Fault:
     names the faults whose symptom this one would remove. `needs_memory_limit` marks a fault that
     shows only where the lab enforces memory limits. A fault without `has_history` leaves no room
     for the scenario's `history`.
+
+    `report` is what a user says about it, in place of the requirement's symptom. It must stay true
+    if another fault masks this one. With `spares_web`, the web tier keeps answering, if only with
+    an error. A fault `in_state` is in no file that the learner gets: its `edit` is deployed and
+    then taken out of the files. A `disturbance` follows the scenario's.
     """
 
     name: str
@@ -97,6 +104,10 @@ class Fault:
     domain: str = ""
     needs_memory_limit: bool = False
     has_history: bool = True
+    report: str = ""
+    spares_web: bool = False
+    in_state: bool = False
+    disturbance: Disturbance | None = None
 
     @property
     def is_task(self) -> bool:

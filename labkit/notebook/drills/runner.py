@@ -30,19 +30,19 @@ from labkit.kubeapi.gateway_api import GATEWAY_GROUP
 from labkit.notebook.common.requirements import Finding, Report
 from labkit.notebook.drills.catalog.shop import PAGE
 from labkit.notebook.drills.cleanup import owner_of, remove_drill
-from labkit.notebook.drills.drill import Drill
+from labkit.notebook.drills.drill import DEPLOY_SCRIPT, Drill
 from labkit.notebook.drills.model import App, Fault
 from labkit.notebook.grading.instant import local_world
 
-__all__ = ["Runner", "command_lines"]
+__all__ = ["Runner", "command_lines", "replacement_script"]
 
 _READY_S = 60.0
 _POLL_S = 0.2
 _SETTLE_S = 5.0
-_RECONNECT_S = 15.0
 _RETRIES = 5
 _INTERRUPTED = 130
 _POD_EVENT = r"(?m)^.* Pod/(\S+) .*\n"
+_NO_SERVER = re.compile("can't connect|bad address")
 _COMMAND = re.compile(
     r"^((?:docker|helm|kubectl|sh) .*?)(?: <<EOF\n((?s:.*?))^EOF)?$", re.MULTILINE
 )
@@ -51,6 +51,15 @@ _COMMAND = re.compile(
 def command_lines(script: str) -> list[tuple[str, str]]:
     """Return each command line of a script with the text of its here-document."""
     return _COMMAND.findall(script.replace("\\\n", ""))
+
+
+def replacement_script(drill: Drill) -> str:
+    """Return the commands that replace the containers which were started with a fault."""
+    broken, healthy = (command_lines(drill.files(broken=b)[DEPLOY_SCRIPT]) for b in (True, False))
+    commands = (line.split() for line, _ in healthy if (line, "") not in broken)
+    return "\n".join(
+        f"docker rm -f {words[words.index('--name') + 1]}\n{' '.join(words)}" for words in commands
+    )
 
 
 def _split_off(words: list[str], *operator: str) -> tuple[list[str], str]:
@@ -82,6 +91,8 @@ class Runner:
         if not drill.scenario.redeploy:
             parent = self._paths.home / "drills"
         self.directory = parent / drill.values["directory"]
+        self.observation = ""
+        """What a visitor got in place of the page, once the drill was built."""
 
     def close(self) -> None:
         """Close the connections to the lab."""
@@ -192,14 +203,24 @@ class Runner:
                 hint="remove it, or choose another --seed",
             )
 
+    def deploy(self, files: dict[str, str], *, check: bool = True) -> str:
+        """Write files and deploy them. In a drill by hand, the script is run but never written."""
+        files, script = dict(files), self.drill.scenario.deploy
+        if self.drill.is_by_hand:
+            script = files.pop(DEPLOY_SCRIPT)
+        self.write(files)
+        return self.run(script, check=check)
+
     def build(self, *, broken: bool = True) -> None:
         """Deploy the application, and wait until a fault shows and the rest of it runs."""
         drill = self.drill
-        self.write(drill.files(broken=broken))
-        if any(GATEWAY_GROUP in fault.extra for fault in drill.faults):
+        self.write(drill.given_files(broken=broken))
+        if any(GATEWAY_GROUP in fault.extra + drill.prepare for fault in drill.faults):
             gateway.enable(str(self._paths.kubeconfig))
         self.run(drill.prepare)
-        self.run(drill.scenario.deploy, check=not broken)  # a fault may be a failing command
+        self.deploy(drill.files(broken=broken), check=not broken)  # a fault may fail a command
+        if drill.is_in_state:
+            self.write(drill.given_files(broken=broken))
         if all(fault.has_history for fault in drill.faults):
             self.run(drill.scenario.history)
         if not broken or not drill.scenario.url:
@@ -217,8 +238,13 @@ class Runner:
         page = self.drill.judge(PAGE, self.world)  # also leaves a trace in the logs
         if self.drill.values["client"] in page.found:
             return False
-        if page.passed == any(fault.breaks is PAGE for fault in faults):
+        outages = [fault for fault in faults if fault.breaks is PAGE]
+        if page.passed == bool(outages):
             return False
+        is_answered = "proxy" in self.drill.values or all(fault.spares_web for fault in outages)
+        if is_answered and _NO_SERVER.search(page.found):  # that server is still starting
+            return False
+        self.observation = page.found
         return any(fault.is_task or self.diagnose(fault) for fault in faults)
 
     def diagnose(self, fault: Fault) -> str:
@@ -239,40 +265,35 @@ class Runner:
         return [fault for fault in faults if fault.is_task or self.diagnose(fault)]
 
     def examine(self) -> Report:
-        """Judge the drill. If every requirement is met, disturb it and judge it again."""
-        report = self._settled_report(_SETTLE_S)
-        disturbance = self.drill.scenario.disturbance
-        if disturbance is None:
-            return report
-        problem = None
-        if not report.first_unmet:
-            app = App(self.world, self.drill.scenario, self.drill.values)
-            disturbance.cause(app, lambda script: self.run(script, check=False))
-            unmet = self._settled_report(_RECONNECT_S).first_unmet
-            problem = f"no longer true: {unmet.title}\n{unmet.problem}" if unmet else ""
-        return Report((*report.findings, Finding(disturbance.title, "", problem)))
-
-    def _settled_report(self, wait_s: float) -> Report:
+        """Judge the drill. While every requirement is met, disturb it and judge it again."""
         drill = self.drill
-        if wait_until(lambda: drill.is_solved(self.world), wait_s, every_s=1.0):
-            return Report(
-                tuple(Finding(drill.fill(r.title), r.symptom, "") for r in drill.requirements)
-            )
-        return drill.report(self.world)
+        findings = list(drill.outcome(self.world, drill.requirements, _SETTLE_S).findings)
+        for disturbance in drill.disturbances:
+            problem = None
+            if not any(finding.problem for finding in findings):
+                unmet = drill.disturb(self.world, disturbance, drill.requirements).first_unmet
+                problem = f"no longer true: {unmet.title}\n{unmet.problem}" if unmet else ""
+            findings.append(Finding(disturbance.title, "", problem))
+        return Report(tuple(findings))
 
     def repair(self) -> str:
         """Apply the reference repair, and return its output."""
-        faults, output = self.drill.faults, ""
-        if any(fault.healthy or not fault.repair for fault in faults):
-            self.write(self.drill.files(broken=False))
-            output = self.run(self.drill.scenario.deploy)
-        return output + "".join(self.run(fault.repair) for fault in faults)
+        drill = self.drill
+        self.write(drill.given_files(broken=False))
+        output = "".join(self.run(fault.repair) for fault in drill.faults)
+        if all(fault.repair for fault in drill.faults):
+            return output
+        if drill.is_by_hand:
+            return output + self.run(replacement_script(drill))
+        return output + self.run(drill.scenario.deploy)
 
     def remove(self) -> list[str]:
         """Remove the drill's objects and files, and return sentences on what was kept."""
         is_kubernetes = self.drill.scenario.name == "kubernetes"
         if is_kubernetes and self._lab.json("GET", "/v1/kube")["state"] != "absent":
             self._start_cluster()
+            for disturbance in self.drill.disturbances:  # of a check that was killed
+                disturbance.undo(App(self.world, self.drill.scenario, self.drill.values))
         return remove_drill(self.drill, self.directory)
 
     def _start_cluster(self) -> None:

@@ -26,6 +26,7 @@ from labkit.notebook.course.index import chapters
 from labkit.notebook.course.learner_copy import refresh_start_page
 from labkit.notebook.course.review import FILE, Card, record_result
 from labkit.notebook.drills.catalog import FAULTS
+from labkit.notebook.drills.catalog.shop import PAGE
 from labkit.notebook.drills.drill import Drill, topic_of_fault
 from labkit.notebook.drills.runner import Runner
 
@@ -211,25 +212,36 @@ def fill_for_learner(drill: Drill, parent: str, text: str) -> str:
     return drill.fill(text.replace("<directory>", directory))
 
 
-def describe(call: Call, drill: Drill, parent: str) -> str:
-    """Return what the learner is told about a drill: the application, and only the symptoms."""
+def describe(call: Call, drill: Drill, parent: str, observation: str = "") -> str:
+    """Return what the learner is told about a drill: the application, and only the symptoms.
+
+    `observation` is what a visitor got when the drill was built.
+    """
     scenario = drill.scenario
-    symptoms = dict.fromkeys(fault.breaks.symptom for fault in drill.faults)
     lines = [drill.description, ""]
-    lines += [
-        f"Task: {text}" if drill.faults[0].is_task else f"Report: {text}" for text in symptoms
-    ]
+    has_outage = any(fault.breaks is PAGE for fault in drill.faults)
+    for fault in drill.faults:
+        is_masked = has_outage and fault.breaks is not PAGE
+        label = "Task" if fault.is_task else "Earlier report" if is_masked else "Report"
+        if (line := f"{label}: {fault.report or fault.breaks.symptom}") not in lines:
+            lines.append(line)
+    if observation:
+        lines += ["What a visitor got:", textwrap.indent(observation, "    ")]
     if scenario.url:
         lines += ["", "To visit the shop:", f"    {as_typed(call, drill.visit)}"]
-    if scenario.redeploy:
+    if drill.is_by_hand:
+        lines.append(
+            "Its containers were started by hand, and there is no script for that. The image and "
+            "the variables came from the files in <directory>."
+        )
+    elif scenario.redeploy:
         lines += [
             "It was deployed from the files in <directory>. After you change them:",
             f"    {as_typed(call, scenario.redeploy)}",
         ]
     lines += ["", "When you are done, all of this must hold:"]
     lines += [f"  - {requirement.title}" for requirement in drill.requirements]
-    if scenario.disturbance:
-        lines.append(f"  - {scenario.disturbance.title}")
+    lines += [f"  - {disturbance.title}" for disturbance in drill.disturbances]
     return fill_for_learner(drill, parent, "\n".join(lines))
 
 

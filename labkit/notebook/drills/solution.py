@@ -9,10 +9,10 @@ from labkit.commands.grammar.tree import Call
 from labkit.notebook.drills import session
 from labkit.notebook.drills.drill import Drill
 from labkit.notebook.drills.model import Fault
-from labkit.notebook.drills.runner import Runner
+from labkit.notebook.drills.runner import Runner, replacement_script
 from labkit.notebook.drills.session import say
 
-__all__ = ["command", "lesson", "replay", "show_solution"]
+__all__ = ["command", "lesson", "replay", "show_solution", "solve"]
 
 _OUTPUT_LINES = 14
 
@@ -29,6 +29,7 @@ def command(call: Call, drill: Drill, parent: str, script: str) -> str:
     if "<directory>" not in script:
         script = script.replace(" compose ", " compose --project-directory <directory> ")
     script = script.replace("docker build .", "docker build <directory>")
+    script = script.replace("--env-file ", "--env-file <directory>/")
     return session.as_typed(call, session.fill_for_learner(drill, parent, script))
 
 
@@ -47,25 +48,27 @@ def show_solution(
     say(call, lesson(drill, fault))
     if diagnosis:
         show("Diagnosis:", fault.diagnose, diagnosis)
-    if fault.healthy or not fault.repair:
+    script = fault.repair or (replacement_script(drill) if drill.is_by_hand else "")
+    if not script or (fault.healthy and fault.is_task):
         say(call, "Change:", textwrap.indent(_difference(drill), "    "))
-    show(
-        "Solution:" if fault.is_task else "Repair:", fault.repair or drill.scenario.redeploy, result
-    )
+    show("Solution:" if fault.is_task else "Repair:", script or drill.scenario.redeploy, result)
     say(call, "")
 
 
 def replay(call: Call, runner: Runner, parent: str) -> None:
     """Build a drill of one kind, solve it, remove it, and print what happened."""
+    show_solution(call, runner, parent, *solve(runner))
+
+
+def solve(runner: Runner) -> tuple[str, str]:
+    """Build, solve and remove a drill of one kind. Return the output of diagnosis and repair."""
     [fault] = runner.drill.faults
     runner.ensure_unused()
     try:
         runner.build()
-        diagnosis = runner.run(fault.diagnose, check=False)
-        result = runner.repair()
+        return runner.run(fault.diagnose, check=False), runner.repair()
     finally:
         runner.remove()
-    show_solution(call, runner, parent, diagnosis, result)
 
 
 def _difference(drill: Drill) -> str:

@@ -2,15 +2,25 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from labkit.notebook.drills.catalog.compose import COMPOSE
 from labkit.notebook.drills.catalog.docker import DOCKER
 from labkit.notebook.drills.catalog.exam_tasks import EXAM_TASKS
 from labkit.notebook.drills.catalog.kubernetes import KUBERNETES
+from labkit.notebook.drills.catalog.running_state import COMPOSE_FAULTS, DOCKER_FAULTS
 from labkit.notebook.drills.catalog.swarm import SWARM
 
-__all__ = ["FAULTS", "SCENARIOS"]
+__all__ = ["FAULTS", "NEWER_FAULTS", "SCENARIOS"]
 
-SCENARIOS = (DOCKER, COMPOSE, SWARM, KUBERNETES)
+SCENARIOS = (
+    replace(DOCKER, faults=DOCKER.faults + DOCKER_FAULTS),
+    replace(COMPOSE, faults=COMPOSE.faults + COMPOSE_FAULTS),
+    SWARM,
+    KUBERNETES,
+)
+NEWER_FAULTS = frozenset(fault.name for fault in DOCKER_FAULTS + COMPOSE_FAULTS)
+"""The faults that came after drills could be assigned, and so are never assigned."""
 FAULTS = {
     fault.name: (scenario, fault)
     for scenario in (*SCENARIOS, *EXAM_TASKS)

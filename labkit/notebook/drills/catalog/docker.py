@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
@@ -28,6 +29,7 @@ __all__ = [
     "COMPANION",
     "DOCKER",
     "DOCKERFILE",
+    "ISOLATED",
     "health_requirement",
     "judge_health",
     "judge_isolation",
@@ -78,6 +80,10 @@ def _published(container: Container) -> set[str]:
     return {port for port, bindings in ports.items() if bindings}
 
 
+def _networks(container: Container) -> set[str]:
+    return set(container.details["NetworkSettings"]["Networks"])
+
+
 def judge_publishing(app: App, web: list[Container]) -> str:
     """Return what is wrong with the published port of the web containers."""
     is_published = any(f"{app['port']}/tcp" in _published(container) for container in web)
@@ -86,11 +92,14 @@ def judge_publishing(app: App, web: list[Container]) -> str:
 
 def judge_isolation(app: App, api: list[Container]) -> str:
     """Return how visitors could reach the API containers directly."""
-    public = app.world.inspect(app["client"])["NetworkSettings"]["Networks"].keys()
-    is_exposed = any(
-        _published(container) or public & container.details["NetworkSettings"]["Networks"].keys()
-        for container in api
+    public = _networks(app.world.container(app["client"]))
+    private = {name for container in api for name in _networks(container)}
+    is_bridged = any(
+        public & _networks(other) and private & _networks(other)
+        for other in app.world.containers(all=False)
+        if not re.fullmatch(rf"{app['web']}(-\d+)?", other.name)
     )
+    is_exposed = is_bridged or public & private or any(map(_published, api))
     return unless(not is_exposed, "it can be reached without going through <web>")
 
 
@@ -121,7 +130,7 @@ def health_requirement(
             all(
                 notices_outage(partial(app.world.exec, c.id), _health_command(c)) for c in instances
             ),
-            "its health check does not notice when /healthz fails",
+            "its health check does not notice when the server is stopped or /healthz fails",
         )
 
     title = f"A health check that requests /healthz reports <{role}> as healthy"
@@ -139,7 +148,7 @@ def no_secret_requirement(containers: Callable[[App, str], list[Container]]) -> 
 
     def judge(app: App) -> str:
         for image in {c.details["Image"] for role in ("web", "api") for c in containers(app, role)}:
-            in_config = app["token"] in str(app.world.image(image)["Config"])
+            in_config = app["token"] in str([app.world.image(image), app.world.build_steps(image)])
             if in_config or app.world.layers_holding(image, app["token"].encode()):
                 return "the token can be read from the image"
         return ""
@@ -159,6 +168,8 @@ def _judge_image(app: App) -> str:
         image = app.world.image(details["Image"])["Config"]
         if (details["Config"].get("Entrypoint") or []) != (image.get("Entrypoint") or []):
             return f"<{role}> overrides the image's entrypoint"
+        if not image.get("Entrypoint"):
+            return "the image has no entrypoint"
         if details["Config"].get("User", "") != image.get("User", ""):
             return f"<{role}> overrides the image's user"
     return ""
@@ -188,7 +199,7 @@ _PUBLISHED = Requirement(
     "Other containers can open the shop, but my browser on the host cannot.",
     lambda app: judge_publishing(app, [app.world.container(app["web"])]),
 )
-_ISOLATED = Requirement(
+ISOLATED = Requirement(
     "Visitors cannot reach <api> directly",
     "A penetration tester talked to the API without going through the shop.",
     lambda app: judge_isolation(app, [app.world.container(app["api"])]),
@@ -234,53 +245,73 @@ _FAULTS = (
     Fault("missing-variable", "02", PAGE,
           "A variable's name is misspelled, so the server exits as soon as it starts.",
           "A container that keeps restarting has usually said why.",
-          _WEB_LOG, "API_URL is not set", edit=("API_URL=http", "APIURL=http")),
+          _WEB_LOG, "API_URL is not set", edit=("API_URL=http", "APIURL=http"),
+          report="We tidied up the settings yesterday, and since then nobody can order."),
     Fault("flag-after-image", "02", PAGE,
           "Everything after the image name is an argument of the program, not a flag of docker.",
           "Compare the arguments that the server received with those it expects.",
-          _API_LOG, "got: --init", edit=("<image> api", "<image> --init api")),
+          _API_LOG, "got: --init", edit=("<image> api", "<image> --init api"),
+          in_state=True, spares_web=True,
+          report="A colleague started the API again with one more option. No order has come in "
+                 "since."),
     Fault("quoted-env-file", "02", PAGE,
           "docker run --env-file keeps quotation marks, so the two tiers have different tokens.",
           "Both tiers need the same token. Compare what the two processes really see.",
           "docker exec <web> env", 'TOKEN="',
-          edit=("<api_port>\nTOKEN=<token>", '<api_port>\nTOKEN="<token>"')),
+          edit=("<api_port>\nTOKEN=<token>", '<api_port>\nTOKEN="<token>"'), spares_web=True,
+          report="We moved the settings out of a shell script without changing a value, and now "
+                 "orders fail."),
     Fault("paused-container", "02", PAGE,
           "The API's container is paused: its processes are frozen, and connections hang.",
           "Read the whole STATUS column.",
           "docker ps --filter name=<api>", "Paused",
-          after="docker pause <api>", repair="docker unpause <api>", alone=True),
+          after="docker pause <api>", repair="docker unpause <api>", alone=True,
+          in_state=True, spares_web=True,
+          report="The till has been waiting for the shop since last night's backup."),
     Fault("never-started", "02", PAGE,
           "The API's container was created but never started.",
           "docker ps lists only running containers.",
           "docker ps -a --filter name=<api>", "Created",
-          edit=("docker run -d --name <api>", "docker create --name <api>")),
+          edit=("docker run -d --name <api>", "docker create --name <api>"),
+          repair="docker start <api>", in_state=True, spares_web=True,
+          report="The night shift says that everything is set up, but the first customer could "
+                 "not order."),
     Fault("read-only-root", "03", PAGE,
           "The root file system is read-only, and the server has no tmpfs for its scratch files.",
           "Find out where the server wants to write, and why it cannot.",
           _WEB_LOG, "Read-only file system", edit=(_WEB_FLAGS, f"{_WEB_FLAGS} --read-only"),
-          healthy=(_WEB_FLAGS, f"{_WEB_FLAGS} --read-only --tmpfs /tmp"), keeps=(READ_ONLY,)),
+          healthy=(_WEB_FLAGS, f"{_WEB_FLAGS} --read-only --tmpfs /tmp"), keeps=(READ_ONLY,),
+          in_state=True,
+          report="The security team went over the shop on Friday. It has sold nothing since."),
     Fault("out-of-memory", "03", PAGE,
           "The API's cache does not fit into its memory limit, so the kernel kills the server.",
           "The log ends without an error. What do the exit code and Docker's events say?",
           "docker events --since 10m --until 0s --filter container=<api> --filter event=oom",
           "container oom", edit=("--name <api>", _CACHE.format("8m")),
           healthy=("--name <api>", _CACHE.format("96m")), keeps=(_LIMITED,),
-          needs_memory_limit=True),
+          needs_memory_limit=True, repair="docker update --memory 96m --memory-swap 96m <api>",
+          in_state=True, spares_web=True,
+          report="We made the API faster and cheaper to run, and now no order gets through."),
     Fault("root-override", "03", NOT_ROOT,
           "--user 0 overrides the image's unprivileged user.",
           "Ask each container who it is.",
-          "docker exec <api> id", "uid=0", edit=("--env-file api.env", "--env-file api.env -u 0")),
+          "docker exec <api> id", "uid=0", edit=("--env-file api.env", "--env-file api.env -u 0"),
+          in_state=True),
     Fault("no-restart-policy", "10", _RESTARTS,
           "on-failure restarts a container only after an error, and not when the host starts.",
           "Compare the restart policies of the two containers.",
           "docker inspect -f '{{.HostConfig.RestartPolicy.Name}}' <api>", "on-failure",
-          edit=("--restart unless-stopped", "--restart on-failure")),
+          edit=("--restart unless-stopped", "--restart on-failure"),
+          repair="docker update --restart unless-stopped <api>", in_state=True,
+          report="After every reboot someone has to start a part of the shop by hand."),
     Fault("health-check-port", "10", _HEALTHY,
           "The health check requests a port on which nothing listens.",
           "Docker keeps the output of the last health checks.",
           "docker inspect -f '{{json .State.Health.Log}}' <web>", "refused",
           edit=(_WEB_FLAGS, _WEB_FLAGS + _HEALTH.format("<wrong_port>")),
-          healthy=(_WEB_FLAGS, _WEB_FLAGS + _HEALTH.format("<port>"))),
+          healthy=(_WEB_FLAGS, _WEB_FLAGS + _HEALTH.format("<port>")), in_state=True,
+          report="Monitoring raised alarms about the shop all day, even while customers were "
+                 "ordering."),
     task("add-health-check", "10",
          replace(_HEALTHY, symptom="Give <web> a health check that requests /healthz."),
          "See the --health flags in docker run --help. The image has wget.",
@@ -301,47 +332,61 @@ _FAULTS = (
           "The program is copied into the image without permission to execute it.",
           "A container that never started has no log, but its state has an error.",
           "docker inspect -f '{{.State.Error}}' <api>", "permission denied",
-          edit=("--chmod=755", "--chmod=644")),
+          edit=("--chmod=755", "--chmod=644"),
+          report="The first release from our new build server has taken the shop down."),
     Fault("entrypoint-path", "05", PAGE,
           "ENTRYPOINT names a path to which nothing was copied.",
           "Compare the error of the container's start with the files in the image.",
           "docker inspect -f '{{.State.Error}}' <api>", "no such file",
-          edit=('["/app/server"]', '["/usr/bin/server"]')),
+          edit=('["/app/server"]', '["/usr/bin/server"]'),
+          report="We rearranged the image to match our other projects, and the shop did not come "
+                 "back."),
     Fault("shell-form-entrypoint", "05", PAGE,
           "An ENTRYPOINT in shell form ignores the container's arguments.",
           "The container is given an argument. Does it arrive?",
-          _API_LOG, r"got: \)", edit=('["/app/server"]', "/app/server")),
+          _API_LOG, r"got: \)", edit=('["/app/server"]', "/app/server"),
+          report="Someone made the Dockerfile easier to read. The shop has been down since."),
     Fault("cmd-replaced", "05", PAGE,
           "Arguments of docker run replace CMD; they are appended only to an ENTRYPOINT.",
           "Which program did the container try to start?",
           "docker inspect -f '{{.State.Error}}' <api>", "not found",
-          edit=("ENTRYPOINT [", "CMD [")),
+          edit=("ENTRYPOINT [", "CMD ["),
+          report="The shop has been down since we adopted the Dockerfile from a tutorial."),
     Fault("dockerignore", "05", PAGE,
           ".dockerignore keeps a file out of the build context that the Dockerfile copies.",
           "Does the image build? A file can be in the directory and not in the build context.",
-          _BUILD, "catalog.txt", edit=("*.env\n", "*.env\n*.txt\n")),
+          _BUILD, "catalog.txt", edit=("*.env\n", "*.env\n*.txt\n"),
+          report="We wanted faster builds. Since that change, deployments leave us without a "
+                 "shop."),
     Fault("user-before-run", "05", PAGE,
           "A RUN instruction that needs root comes after USER.",
           "Build the image, and see which step fails and as whom it runs.",
           _BUILD, "Permission denied",
           edit=("USER <uid>\n", "USER <uid>\nRUN mkdir /var/cache\n"),
-          healthy=("USER <uid>\n", "RUN mkdir /var/cache\nUSER <uid>\n")),
+          healthy=("USER <uid>\n", "RUN mkdir /var/cache\nUSER <uid>\n"),
+          report="The last commit added one line. The shop has been offline since it was "
+                 "deployed."),
     Fault("unknown-user", "05", PAGE,
           "USER names an account that the image's /etc/passwd does not have.",
           "A container that never started has no log, but its state has an error.",
           "docker inspect -f '{{.State.Error}}' <api>", "unable to find user",
-          edit=("USER <uid>\n", "USER shop\n")),
+          edit=("USER <uid>\n", "USER shop\n"),
+          report="We followed the auditor's advice about the image, and now there is no shop to "
+                 "audit."),
     Fault("stale-tag", "06", PAGE,
           "The build tags the image `latest`, but the containers ask for a version tag.",
           "Compare the images that exist with the one that the containers ask for.",
           "docker images <app>-server", "latest",
-          edit=("-t <image> .", "-t <app>-server .")),
+          edit=("-t <image> .", "-t <app>-server ."),
+          report="The pipeline says that the build succeeded, yet there is no shop."),
     Fault("secret-in-layer", "04", _NO_SECRET,
           "A file that a later instruction deletes is still in the layer that added it.",
           "An image is more than its final file system.",
           "docker history <image>", "rm /app/api.env",
           edit=("USER <uid>\n", "COPY api.env /app/\nRUN rm /app/api.env\nUSER <uid>\n",
-                "*.env\n", "web.env\n")),
+                "*.env\n", "web.env\n"),
+          report="A scanner finds the API's token in our image, but we cannot find such a file "
+                 "in it."),
     Fault("secret-in-env", "05", _NO_SECRET,
           "ENV stores the token in the image's configuration, which everyone can read.",
           "An image has a configuration as well as layers.",
@@ -352,39 +397,50 @@ _FAULTS = (
     Fault("volume-read-only", "07", PAGE,
           "The volume is mounted read-only, so the API cannot record orders.",
           "Follow the error from tier to tier, then look at the mounts.",
-          _API_LOG, "Read-only file system", edit=("<volume>:<data>", "<volume>:<data>:ro")),
+          _API_LOG, "Read-only file system", edit=("<volume>:<data>", "<volume>:<data>:ro"),
+          in_state=True, spares_web=True,
+          report="We wanted to protect the orders from accidents. Now customers cannot order."),
     Fault("volume-owner", "07", PAGE,
           "A restore as root left the volume's files with an owner that the API is not.",
           "Compare the owner of the data with the user of the process.",
           "docker exec <api> sh -c 'id; ls -ln <data>'", r"1 0 +0",
           after="docker run --rm --network none -v <volume>:/data busybox chown -R 0:0 /data",
-          repair="docker run --rm --network none -v <volume>:/data busybox chown -R <uid> /data"),
+          repair="docker run --rm --network none -v <volume>:/data busybox chown -R <uid> /data",
+          in_state=True, spares_web=True,
+          report="We restored last night's backup, and every order has failed since."),
     Fault("volume-target", "07", PAGE,
           "The volume is mounted at another path than the one that the API uses.",
           "Compare DATA_DIR with the container's mounts.",
-          _API_LOG, "is not a directory", edit=("<volume>:<data>", "<volume>:/mnt<data>")),
+          _API_LOG, "is not a directory", edit=("<volume>:<data>", "<volume>:/mnt<data>"),
+          in_state=True, spares_web=True,
+          report="Orders have failed since we standardized the paths on this host."),
     Fault("volume-name", "07", KEEPS_ORDERS,
           "A misspelled volume name makes Docker create a new, empty volume without a warning.",
           "The data may still exist. List the volumes, and see which one is mounted.",
           _MOUNTS, "<app>-date", edit=("<volume>:<data>", "<app>-date:<data>"),
           after="docker run --rm --network none -v <app>-date:/data busybox chown <uid> /data",
-          cancels=("volume-owner",)),
+          cancels=("volume-owner",), in_state=True,
+          report="The API was started again by hand, and accounting cannot find the earlier "
+                 "orders."),
     Fault("data-in-tmpfs", "07", KEEPS_ORDERS,
           "The data directory is a tmpfs, which is empty at every start.",
           "What kind of file system holds the orders?",
           "docker exec <api> df <data>", "tmpfs",
-          edit=("-v <volume>:<data>", "--tmpfs <data>:mode=1777"), cancels=("volume-owner",)),
+          edit=("-v <volume>:<data>", "--tmpfs <data>:mode=1777"), cancels=("volume-owner",),
+          in_state=True, report="Each time the API restarts, accounting loses all orders."),
     Fault("data-outside-volume", "07", KEEPS_ORDERS,
           "The API writes to its container's writable layer, and the volume is unused.",
           "See which files the container has changed.",
           "docker diff <api>", "A .*/orders", edit=("DATA_DIR=<data>", "DATA_DIR=/tmp"),
           cancels=("volume-owner", "volume-read-only", "volume-target", "volume-name",
-                   "data-in-tmpfs")),
+                   "data-in-tmpfs"),
+          report="The nightly backup has not contained a new order for weeks."),
     Fault("mount-hides-files", "07", PAGE,
           "A mount hides the files that the image has in the same directory.",
           "The image has the file that the container cannot find. What lies on top of it?",
           "docker inspect -f '{{.State.Error}} {{.HostConfig.Tmpfs}}' <web>", "no such file",
-          edit=("<image> web", "--tmpfs /app <image> web")),
+          edit=("<image> web", "--tmpfs /app <image> web"), in_state=True,
+          report="We gave the shop some scratch space, and it has not come up since."),
     task("share-read-only", "07",
          Requirement("<app>-audit can read the orders and cannot change them",
                      "Keep a container <app>-audit running in which an auditor can read the live "
@@ -396,44 +452,61 @@ _FAULTS = (
           "The two tiers share no network, so the API's name does not resolve.",
           "A container resolves only the names on its own networks.",
           _NETWORKS, r"<web>: <front>\n",
-          edit=("--network <front> --network <back>", "--network <front>")),
+          edit=("--network <front> --network <back>", "--network <front>"),
+          repair="docker network connect <back> <web>", in_state=True, spares_web=True,
+          report="Each tier passed its own test, but no customer can order."),
     Fault("localhost-url", "08", PAGE,
           "In a container, localhost is that container, and not its neighbor or the host.",
           "Where does the web tier send its requests?",
-          _WEB_LOG, "localhost", edit=("http://<api>:", "http://localhost:")),
+          _WEB_LOG, "localhost", edit=("http://<api>:", "http://localhost:"), spares_web=True,
+          report="It works on the developer's laptop, without containers. Here every order "
+                 "fails."),
     Fault("loopback-bind", "08", PAGE,
           "The API listens on its own loopback address, which no other container can reach.",
           "An open port is not open to everyone. On which address does the API listen?",
           "docker exec <api> netstat -ltn", "127.0.0.1:<api_port>",
-          edit=("PORT=<api_port>\n", "PORT=<api_port>\nBIND=127.0.0.1\n")),
+          edit=("PORT=<api_port>\n", "PORT=<api_port>\nBIND=127.0.0.1\n"), spares_web=True,
+          report="The API's team swears that it answers, and the shop's team swears that it does "
+                 "not."),
     Fault("wrong-api-port", "08", PAGE,
           "The API listens on its default port, and the web tier calls another.",
           "Compare the port that is called with the port that is open.",
-          "docker exec <api> netstat -ltn", ":8000", edit=("PORT=<api_port>\n", "")),
+          "docker exec <api> netstat -ltn", ":8000", edit=("PORT=<api_port>\n", ""),
+          spares_web=True,
+          report="We removed settings that looked unnecessary. Now the orders fail."),
     Fault("renamed-container", "08", PAGE,
           "The web tier calls the API by a name that no container or alias has.",
           "Read the name in the error letter by letter.",
-          _WEB_LOG, "bad address", edit=("http://<api>:", "http://<app>_<api_service>:")),
+          _WEB_LOG, "bad address", edit=("http://<api>:", "http://<app>_<api_service>:"),
+          spares_web=True,
+          report="We copied the settings from an older installation, and no order gets through."),
     Fault("stale-hosts-entry", "08", PAGE,
           "An --add-host entry in /etc/hosts takes precedence over Docker's DNS server.",
           "To which address does the API's name resolve in the web tier, and who says so?",
           "docker exec <web> cat /etc/hosts", "127.0.0.2",
-          edit=("--restart always", "--restart always --add-host <api>:127.0.0.2")),
+          edit=("--restart always", "--restart always --add-host <api>:127.0.0.2"),
+          in_state=True, spares_web=True,
+          report="Orders have failed since we moved the API here from another host."),
     Fault("published-wrong-port", "08", _PUBLISHED,
           "The published port leads to a container port on which nothing listens.",
           "A published port has two sides.",
-          "docker port <web>", "<wrong_port>/tcp", edit=("::<port>", "::<wrong_port>")),
+          "docker port <web>", "<wrong_port>/tcp", edit=("::<port>", "::<wrong_port>"),
+          in_state=True,
+          report="Docker lists a port of the shop on this host, but my browser gets nothing from "
+                 "it."),
     Fault("expose-is-not-publish", "08", _PUBLISHED,
           "--expose only documents a port; -p publishes it.",
           "Look for an arrow in the PORTS column.",
           "docker ps --filter name=<web> --format '{{.Names}} {{.Ports}}'", "<web> <port>/tcp",
-          edit=("-p 127.0.0.1::<port>", "--expose <port>")),
-    Fault("api-on-public-network", "08", _ISOLATED,
+          edit=("-p 127.0.0.1::<port>", "--expose <port>"), in_state=True,
+          report="I was told that the shop's port is open, but I cannot find it on this host."),
+    Fault("api-on-public-network", "08", ISOLATED,
           "The API is also attached to the visitors' network.",
           "Who is on which network?",
           _NETWORKS, "<api>:.*<front>",
           edit=("  --network <back> ", "  --network <back> --network <front> "),
-          cancels=("no-shared-network",)),
+          cancels=("no-shared-network",), repair="docker network disconnect <front> <api>",
+          in_state=True),
 )
 # fmt: on
 
@@ -469,7 +542,7 @@ docker run -d --name <client> --network <front> --dns-search . --restart always 
         KEEPS_ORDERS,
         NOT_ROOT,
         _PUBLISHED,
-        _ISOLATED,
+        ISOLATED,
         _RESTARTS,
         _NO_SECRET,
     ),
@@ -477,9 +550,5 @@ docker run -d --name <client> --network <front> --dns-search . --restart always 
         replace(fault, keeps=(_SELF_CONTAINED,)) if fault.chapter in _IMAGE_CHAPTERS else fault
         for fault in _FAULTS
     ),
-    disturbance=restart_of(
-        "All of this holds after the containers restart",
-        _containers,
-        "docker restart -t 2 <containers>",
-    ),
+    disturbance=restart_of(_containers),
 )

@@ -6,6 +6,7 @@ Each is a scenario of its own. `<files>` is its directory, quoted for a shell.
 
 from __future__ import annotations
 
+import re
 import shlex
 from collections.abc import Callable, Mapping
 from dataclasses import replace
@@ -20,6 +21,7 @@ from labkit.base.text_files import read_text
 from labkit.commands import kubectl
 from labkit.commands.surface import BufferSurface
 from labkit.notebook.drills.catalog.kube_requirements import shells
+from labkit.notebook.drills.catalog.kubernetes import COUPONS, GATEWAY
 from labkit.notebook.drills.catalog.shop import unless
 from labkit.notebook.drills.model import App, Requirement, Scenario, fill, task
 from labkit.notebook.grading.checks import Missing
@@ -31,6 +33,7 @@ _K = "kubectl -n <app>"
 _BUSYBOX = "image: busybox, imagePullPolicy: IfNotPresent"
 _SLEEPER = f"name: main, {_BUSYBOX}, command: [sleep, 1d]"
 _DEPLOYMENTS = "deployments.apps"
+_CLUSTER_SCOPED = ("customresourcedefinitions", "namespaces", "storageclasses")
 
 
 def _scenario(
@@ -101,9 +104,12 @@ def _read(app: App, name: str) -> str:
 
 
 def _values_at(value: Any, path: str) -> list[Any]:
-    """Return the values at a dotted path, which passes through every item of a list."""
+    """Return the values at a dotted path, which passes through every item of a list.
+
+    A key in square brackets may contain dots.
+    """
     values = [value]
-    for key in path.split("."):
+    for key in (part.strip("[]") for part in re.findall(r"\[.*?\]|[^.]+", path)):
         children = [parent[key] for parent in values if isinstance(parent, dict) and key in parent]
         values = [
             item for child in children for item in (child if isinstance(child, list) else [child])
@@ -115,7 +121,8 @@ def _has(title: str, resource: str, name: str, fields: Mapping[str, str]) -> Req
     """Return the requirement that an object has these values. `*` stands for any value."""
 
     def judge(app: App) -> str:
-        value = app.world.object(resource, fill(name, app.values), app["app"])
+        namespace = "" if resource.partition(".")[0] in _CLUSTER_SCOPED else app["app"]
+        value = app.world.object(fill(resource, app.values), fill(name, app.values), namespace)
         for path, expected in fields.items():
             actual = [str(item) for item in _values_at(value, fill(path, app.values))]
             if not actual or (expected != "*" and fill(expected, app.values) not in actual):
@@ -144,7 +151,9 @@ def _pod(name: str, *fields: str, labels: str = "") -> str:
     return f"apiVersion: v1\nkind: Pod\nmetadata: {{name: {name}, labels: {{{labels}}}}}\nspec:\n{lines}"
 
 
-def _deployment(name: str, container: str = _SLEEPER, replicas: str = "1") -> str:
+def _deployment(
+    name: str, container: str = _SLEEPER, replicas: str = "1", labels: str = "app: <web>"
+) -> str:
     return f"""\
 apiVersion: apps/v1
 kind: Deployment
@@ -152,9 +161,9 @@ metadata:
   name: {name}
 spec:
   replicas: {replicas}
-  selector: {{matchLabels: {{app: <web>}}}}
+  selector: {{matchLabels: {{{labels}}}}}
   template:
-    metadata: {{labels: {{app: <web>}}}}
+    metadata: {{labels: {{{labels}}}}}
     spec:
       terminationGracePeriodSeconds: 0
       containers: [{{{container}}}]
@@ -162,7 +171,81 @@ spec:
 
 
 def _service(name: str, selector: str) -> str:
-    return f"apiVersion: v1\nkind: Service\nmetadata: {{name: {name}}}\nspec: {{selector: {{{selector}}}, ports: [{{port: 80}}]}}\n"
+    return f"apiVersion: v1\nkind: Service\nmetadata: {{name: {name}}}\nspec: {{selector: {{{selector}}}, ports: [{{port: 80, targetPort: <port>}}]}}\n"
+
+
+def _server(name: str, page: str, prepare: str = "true") -> str:
+    """Return a pod that serves `page` on `<port>`, with a Service of the same name."""
+    script = f"cd /tmp; echo {page} > index.html; {prepare}; exec httpd -f -p <port>"
+    pod = _pod(
+        name,
+        f"containers: [{{name: main, {_BUSYBOX}, command: [sh, -c, '{script}']}}]",
+        labels=f"app: {name}",
+    )
+    return f"{pod}---\n{_service(name, f'app: {name}')}"
+
+
+def _gets(url: str, text: str) -> str:
+    return f"timeout 2 wget -qO- --header 'Host: <app>.test' {url} | grep -q {text}"
+
+
+def _kubectl(app: App, *words: str) -> BufferSurface:
+    surface, paths = BufferSurface(), LabPaths.from_environment()
+    args = ["--kubeconfig", str(paths.kubeconfig), *words]
+    kubectl.main(args, surface=surface, cwd=_directory(app), paths=paths)
+    return surface
+
+
+def _permissions(title: str, answer: str, *requests: str) -> Requirement:
+    """Return the requirement that the API server gives this answer for the ServiceAccount <api>."""
+
+    def judge(app: App) -> str:
+        app.world.object("serviceaccounts", app["api"], app["app"])
+        for request in requests:
+            line = fill(
+                f"auth can-i -n <app> {request} --as system:serviceaccount:<app>:<api>", app.values
+            )
+            if not _kubectl(app, *line.split()).stdout.startswith(answer):
+                return f"it may {'not ' * (answer == 'yes')}{request}"
+        return ""
+
+    return Requirement(title, "", judge)
+
+
+def _judge_track(app: App) -> str:
+    endpoints = app.world.object("endpoints", app["web"], app["app"])
+    pods = _values_at(endpoints, "subsets.addresses.targetRef.name")
+    is_green = pods and all(pod.startswith(f"{app['web']}-green-") for pod in pods)
+    return unless(is_green, f"it leads to {', '.join(pods) or 'no pod'}")
+
+
+def _judge_account(app: App) -> str:
+    app.shells("web")
+    pods = [
+        pod for pod in app.world.objects("pods", app["app"]) if "ownerReferences" in pod["metadata"]
+    ]
+    accounts = {pod["spec"].get("serviceAccountName") for pod in pods}
+    return unless(accounts == {app["api"]}, "a pod has another ServiceAccount")
+
+
+def _judge_toleration(app: App) -> str:
+    pod = app.world.object("pods", app["web"], app["app"])
+    is_tolerated = any(
+        entry.get("key") == "dedicated"
+        and entry.get("effect", "NoSchedule") == "NoSchedule"
+        and (entry.get("operator") == "Exists" or entry.get("value") == app["item"])
+        for entry in _values_at(pod, "spec.tolerations")
+    )
+    return unless(is_tolerated, "it has no toleration for that taint")
+
+
+def _connects(app: App, role: str, port: str) -> bool:
+    address = app.world.object("pods", app["web"], app["app"])["status"].get("podIP")
+    return not app.run(role, f"timeout 1 nc {address} {port} -e true")[0].exit_code
+
+
+def _node_status(path: str) -> Callable[[App], str]:
+    return lambda app: str(*_values_at(app.world.object("nodes", "kube-1", ""), f"status.{path}"))
 
 
 def _image_config(app: App) -> _Json:
@@ -191,10 +274,9 @@ def _unchanged(name: str) -> Requirement:
 
 
 def _judge_kustomization(app: App) -> str:
-    surface, paths = BufferSurface(), LabPaths.from_environment()
-    words = ["--kubeconfig", str(paths.kubeconfig), "kustomize", str(_directory(app))]
-    if kubectl.main(words, surface=surface, cwd=_directory(app), paths=paths):
-        return surface.stderr.strip()
+    surface = _kubectl(app, "kustomize", str(_directory(app)))
+    if not surface.stdout:
+        return surface.stderr.strip() or "it builds nothing"
     built = [
         (_values_at(value, "metadata.name"), _values_at(value, "spec.replicas"))
         for value in yaml.safe_load_all(surface.stdout)
@@ -238,6 +320,14 @@ _REPLICAS = _has(
     {"spec.replicas": "<replicas>", "status.readyReplicas": "<replicas>"},
 )
 _ROLLOUT = f"{_K} rollout status deployment/<web> --timeout 60s\n"
+_PODS_READY = f"{_K} wait pods --all --for condition=Ready --timeout 60s\n"
+_CLIENT = _pod(
+    "<client>",
+    f"containers: [{{{_SLEEPER}, env: [{{name: NODE_IP, valueFrom: {{fieldRef: {{fieldPath: status.hostIP}}}}}}]}}]",
+    labels="role: buyer",
+)
+_EDGE = "edge-nginx.<app>.svc.cluster.local"
+_AFFINITY = "spec.affinity.nodeAffinity.requiredDuringSchedulingIgnoredDuringExecution.nodeSelectorTerms.matchExpressions"
 _CRON_JOB = f"""\
 apiVersion: batch/v1beta1
 kind: CronJob
@@ -289,7 +379,40 @@ EXAM_TASKS = (
               repair=_apply("apiVersion: v1\nkind: PersistentVolumeClaim\nmetadata: {name: records}\nspec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: <replicas>0Mi}}}\n",
                             _pod("<web>", "volumes: [{name: records, persistentVolumeClaim: {claimName: records}}]",
                                  f"containers: [{{{_SLEEPER}, volumeMounts: [{{name: records, mountPath: <data>}}]}}]"))),
+    _scenario("kube-define-class", "18", "design",
+              "Create a StorageClass <app>-archive with the provisioner of the class standard. Its volumes must outlive their claims, and must not be created before a pod needs them.",
+              "See kubectl get storageclass standard -o yaml, and kubectl explain storageclass.",
+              _has("The class <app>-archive has the provisioner of the class standard", "storageclasses.storage.k8s.io", "<app>-archive", {"provisioner": "labkit.io/folder"}),
+              _has("Its volumes outlive their claims", "storageclasses.storage.k8s.io", "<app>-archive", {"reclaimPolicy": "Retain"}),
+              _has("They are created only when a pod needs them", "storageclasses.storage.k8s.io", "<app>-archive", {"volumeBindingMode": "WaitForFirstConsumer"}),
+              repair=_apply("apiVersion: storage.k8s.io/v1\nkind: StorageClass\nmetadata: {name: <app>-archive}\nprovisioner: labkit.io/folder\nreclaimPolicy: Retain\nvolumeBindingMode: WaitForFirstConsumer\n")),
     # Application deployment
+    _scenario("kube-switch-track", "16", "deployment",
+              "The Service <web> leads to the Deployment <web>-blue. Send all of its requests to <web>-green instead, and keep the blue pod running as a way back.",
+              "Compare the Service's selector with the labels of both Deployments' pods.",
+              Requirement("The Service <web> leads only to green pods", "", _judge_track),
+              _has("The Deployment <web>-blue still has its ready pod", _DEPLOYMENTS, "<web>-blue", {"status.readyReplicas": "*"}),
+              setup=_apply(_deployment("<web>-blue", labels="app: <web>, release: r<port>"), _deployment("<web>-green", labels="app: <web>, release: r<api_port>"),
+                           _service("<web>", "app: <web>, release: r<port>")),
+              repair=f"{_K} patch service <web> -p 'spec: {{selector: {{release: r<api_port>}}}}'"),
+    _scenario("kube-scale-policy", "22", "deployment",
+              "Create a HorizontalPodAutoscaler <web> that keeps the Deployment <web> between 1 and <replicas> pods, at an average CPU utilization of <replicas>5%. It must wait <replicas>0 seconds before it scales down.",
+              "See kubectl autoscale --help, and kubectl explain hpa.spec.behavior.",
+              *(_has(title, "horizontalpodautoscalers.autoscaling", "<web>", fields) for title, fields in (
+                  ("The autoscaler <web> keeps the Deployment between 1 and <replicas> pods", {"spec.scaleTargetRef.kind": "Deployment", "spec.scaleTargetRef.name": "<web>", "spec.minReplicas": "1", "spec.maxReplicas": "<replicas>"}),
+                  ("Its target is a CPU utilization of <replicas>5%", {"spec.metrics.resource.name": "cpu", "spec.metrics.resource.target.averageUtilization": "<replicas>5"}),
+                  ("It waits <replicas>0 seconds before it scales down", {"spec.behavior.scaleDown.stabilizationWindowSeconds": "<replicas>0"}))),
+              setup=_apply(_deployment("<web>", f"{_SLEEPER}, resources: {{requests: {{cpu: 10m}}}}")),
+              repair=f"{_K} autoscale deployment/<web> --min 1 --max <replicas> --cpu <replicas>5%\n"
+                     f"{_K} patch hpa <web> -p 'spec: {{behavior: {{scaleDown: {{stabilizationWindowSeconds: <replicas>0}}}}}}'"),
+    _scenario("kube-place-pod", "22", "deployment",
+              "Create a pod <web> that keeps running. By node affinity, it must require a node with the label kubernetes.io/os=linux, and it must tolerate the taint dedicated=<item>:NoSchedule. Use busybox.",
+              "See kubectl explain pod.spec.affinity.nodeAffinity, and pod.spec.tolerations.",
+              _has("The pod <web> runs, with a required node affinity for kubernetes.io/os=linux", "pods", "<web>", {f"{_AFFINITY}.key": "kubernetes.io/os", f"{_AFFINITY}.values": "linux", "status.phase": "Running"}),
+              Requirement("It tolerates dedicated=<item>:NoSchedule", "", _judge_toleration),
+              repair=_apply(_pod("<web>", f"containers: [{{{_SLEEPER}}}]", "tolerations: [{key: dedicated, value: <item>, effect: NoSchedule}]",
+                                 "affinity:", "  nodeAffinity:", "    requiredDuringSchedulingIgnoredDuringExecution:",
+                                 "      nodeSelectorTerms: [{matchExpressions: [{key: kubernetes.io/os, operator: In, values: [linux]}]}]"))),
     _scenario("kube-helm-install", "23", "deployment",
               "Install the Helm chart in this directory as the release <web>, with <replicas> pods. Do not change the chart.\n    <files>\n`labkit tools install helm` installs Helm. To point it at the lab:\n    helm --kubeconfig <kubeconfig>",
               "helm show values lists what a chart lets you set.",
@@ -329,6 +452,18 @@ EXAM_TASKS = (
               setup=_apply(_pod("<api>", "restartPolicy: Never", f"containers: [{{name: main, {_BUSYBOX}, command: [sh, -c, 'exit `expr <uid> % 97 + 3`']}}]"))
                     + f"{_K} wait pod/<api> --for jsonpath={{.status.phase}}=Failed --timeout 60s",
               command=f"{_K} get pod <api> -o jsonpath='{{.status.containerStatuses[0].state.terminated.exitCode}}'"),
+    _question("kube-find-open-port", "19", "observability", "the number of the TCP port on which the server in the pod <web> really listens",
+              "A containerPort only documents. Run netstat in the pod.", lambda app: str(int(app["port"]) + 7),
+              setup=f"{_K} create secret generic start --from-literal 'script=exec httpd -f -p $((<port> + 7))'\n"
+                    + _apply(_pod("<web>", "volumes: [{name: start, secret: {secretName: start}}]",
+                                  f"containers: [{{name: main, {_BUSYBOX}, command: [sh, /start/script], ports: [{{containerPort: <wrong_port>}}], volumeMounts: [{{name: start, mountPath: /start}}]}}]")) + _PODS_READY,
+              command=f"{_K} exec <web> -- sh -c \"netstat -ltn | grep -o ':[0-9][0-9]*' | tr -d :\""),
+    _question("kube-find-runtime", "24", "observability", "the container runtime of the node kube-1, in the form NAME://VERSION",
+              "See kubectl get nodes -o wide.", _node_status("nodeInfo.containerRuntimeVersion"), setup="",
+              command="kubectl get node kube-1 -o jsonpath='{.status.nodeInfo.containerRuntimeVersion}'"),
+    _question("kube-find-allocatable", "19", "observability", "the amount of memory that the node kube-1 offers to pods, as its status states it",
+              "kubectl describe node shows what a node has, and what is allocatable.", _node_status("allocatable.memory"), setup="",
+              command="kubectl get node kube-1 -o jsonpath='{.status.allocatable.memory}'"),
     _scenario("kube-removed-api", "23", "observability",
               "This manifest was written for an old cluster. Correct the file, and apply it.\n    <files>/report.yaml",
               "kubectl api-resources shows the version in which each kind is served.",
@@ -367,7 +502,79 @@ EXAM_TASKS = (
               repair=f"{_K} create secret generic login --from-literal password=<token>\n"
                      + _apply(_pod("<web>", "securityContext: {runAsUser: <uid>}", "volumes: [{name: login, secret: {secretName: login}}]",
                                    f"containers: [{{{_SLEEPER}, volumeMounts: [{{name: login, mountPath: /etc/login}}]}}]"))),
+    _scenario("kube-grant-role", "21", "environment",
+              "Create a ServiceAccount <api>. Let it get and list the pods and Deployments of this namespace, and nothing more.",
+              "See kubectl create role --help and create rolebinding --help. kubectl auth can-i --as tests the result.",
+              _permissions("The ServiceAccount <api> may get and list pods and Deployments", "yes", *(f"{verb} {resource}" for verb in ("get", "list") for resource in ("pods", _DEPLOYMENTS))),
+              _permissions("It may do nothing more in this namespace", "no", "get secrets", "list configmaps", "list services", *(f"{verb} {resource}" for verb in ("watch", "create", "update", "patch", "delete") for resource in ("pods", _DEPLOYMENTS))),
+              _permissions("It may not read other namespaces", "no", "list pods -n default", "list deployments.apps -n default"),
+              repair=f"{_K} create serviceaccount <api>\n{_K} create role reader --verb get,list --resource pods,deployments.apps\n"
+                     f"{_K} create rolebinding reader --role reader --serviceaccount <app>:<api>"),
+    _scenario("kube-pod-account", "21", "environment",
+              "Create a ServiceAccount <api>, and let the pods of the Deployment <web> run as it. They do not call the API server, so no token may be mounted in them.",
+              "See kubectl explain pod.spec.serviceAccountName and pod.spec.automountServiceAccountToken.",
+              Requirement("The pods of <web> run as the ServiceAccount <api>", "", _judge_account),
+              _succeeds("They have no token", "[ ! -e /var/run/secrets/kubernetes.io/serviceaccount/token ]"),
+              setup=_apply(_deployment("<web>")),
+              repair=f"{_K} create serviceaccount <api>\n{_K} patch deployment <web> -p 'spec: {{template: {{spec: {{serviceAccountName: <api>, automountServiceAccountToken: false}}}}}}'"),
+    _scenario("kube-pod-security", "21", "environment",
+              "Have the cluster refuse pods in this namespace that violate the Pod Security Standard baseline, and warn about those that violate the standard restricted.",
+              "Pod Security Admission reads labels of the namespace, which begin with pod-security.kubernetes.io.",
+              _has("The namespace enforces baseline", "namespaces", "<app>", {"metadata.labels.[pod-security.kubernetes.io/enforce]": "baseline"}),
+              _has("It warns about restricted", "namespaces", "<app>", {"metadata.labels.[pod-security.kubernetes.io/warn]": "restricted"}),
+              repair="kubectl label namespace <app> pod-security.kubernetes.io/enforce=baseline pod-security.kubernetes.io/warn=restricted"),
+    _scenario("kube-set-quota", "22", "environment",
+              "Create a ResourceQuota named budget that allows this namespace <replicas>0 pods, whose memory limits may add up to <replicas>Gi.",
+              "See kubectl create quota --help.",
+              _has("The quota budget allows <replicas>0 pods", "resourcequotas", "budget", {"spec.hard.pods": "<replicas>0"}),
+              _has("It allows memory limits of <replicas>Gi in total", "resourcequotas", "budget", {"spec.hard.[limits.memory]": "<replicas>Gi"}),
+              repair=f"{_K} create quota budget --hard pods=<replicas>0,limits.memory=<replicas>Gi"),
+    _scenario("kube-pod-resources", "22", "environment",
+              "Create a pod <web> that keeps running, requests <replicas>0m of CPU, and has the highest memory limit that this namespace allows a container. Let it request 16Mi of memory. Use busybox.",
+              "See kubectl describe limitrange, and kubectl explain pod.spec.containers.resources.",
+              _has("The pod <web> runs, and requests <replicas>0m of CPU and 16Mi of memory", "pods", "<web>", {"spec.containers.resources.requests.cpu": "<replicas>0m", "spec.containers.resources.requests.memory": "16Mi", "status.phase": "Running"}),
+              _has("Its memory limit is the highest that the namespace allows", "pods", "<web>", {"spec.containers.resources.limits.memory": "<port>Mi"}),
+              setup=_apply("apiVersion: v1\nkind: LimitRange\nmetadata: {name: sizes}\nspec: {limits: [{type: Container, max: {memory: <port>Mi}, default: {memory: 64Mi}}]}\n"),
+              repair=_apply(_pod("<web>", f"containers: [{{{_SLEEPER},", "  resources: {requests: {cpu: <replicas>0m, memory: 16Mi}, limits: {memory: <port>Mi}}}]"))),
+    _scenario("kube-capabilities", "21", "environment",
+              "Create a pod <web> that keeps running. Its container may have no capability except NET_BIND_SERVICE, which it must have, and must not be able to gain privileges. Use busybox.",
+              "See kubectl explain pod.spec.containers.securityContext.",
+              _succeeds("The pod <web> has the capability NET_BIND_SERVICE, and no other", "grep -q 'CapBnd:.0*400$' /proc/self/status"),
+              _succeeds("It cannot gain privileges", "grep -q 'NoNewPrivs:.1' /proc/self/status"),
+              repair=_apply(_pod("<web>", f"containers: [{{{_SLEEPER},", "  securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL], add: [NET_BIND_SERVICE]}}}]"))),
+    _scenario("kube-define-resource", "23", "environment",
+              "Define a namespaced custom resource of the kind Coupon, with the plural coupons, in the API group <app>.test. Its field spec.percent must be an integer. Then create a coupon named <item> that gives <replicas>0 percent.",
+              "See kubectl explain customresourcedefinition.spec.versions.",
+              _has("The cluster serves the namespaced kind Coupon", "customresourcedefinitions.apiextensions.k8s.io", "coupons.<app>.test", {"spec.names.kind": "Coupon", "spec.scope": "Namespaced", "spec.versions.served": "True"}),
+              _has("spec.percent must be an integer", "customresourcedefinitions.apiextensions.k8s.io", "coupons.<app>.test", {"spec.versions.schema.openAPIV3Schema.properties.spec.properties.percent.type": "integer"}),
+              _has("The coupon <item> gives <replicas>0 percent", "coupons.<app>.test", "<item>", {"spec.percent": "<replicas>0"}),
+              repair=_apply(COUPONS.removeprefix("---\n")) + "kubectl wait crd/coupons.<app>.test --for condition=Established\n"
+                     + _apply("apiVersion: <app>.test/v1beta2\nkind: Coupon\nmetadata: {name: <item>}\nspec: {percent: <replicas>0}\n")),
     # Services and networking
+    _scenario("kube-allow-client", "17", "networking",
+              "The pod <web> listens on the TCP ports <port> and <api_port>. Allow connections to it only from pods with the label role=buyer, and only to port <port>.",
+              "See kubectl explain networkpolicy.spec.ingress. Items of a list are alternatives.",
+              Requirement("The pod <client> can connect to port <port>, and the pod <api> cannot", "",
+                          lambda app: unless(_connects(app, "client", "<port>"), "<client> cannot connect") or unless(not _connects(app, "api", "<port>"), "<api> can connect")),
+              Requirement("No pod can connect to port <api_port>", "", lambda app: next((f"<{role}> can connect" for role in ("client", "api") if _connects(app, role, "<api_port>")), "")),
+              setup=_apply(_server("<web>", "<item>", "httpd -p <api_port>"), _CLIENT, _pod("<api>", f"containers: [{{{_SLEEPER}}}]", labels="role: guest")) + _PODS_READY,
+              repair=_apply("apiVersion: networking.k8s.io/v1\nkind: NetworkPolicy\nmetadata: {name: buyers}\nspec:\n  podSelector: {matchLabels: {app: <web>}}\n"
+                            "  ingress: [{from: [{podSelector: {matchLabels: {role: buyer}}}], ports: [{port: <port>}]}]\n")),
+    _scenario("kube-ingress-path", "17", "networking",
+              "Create an Ingress of the class nginx that sends requests for http://<app>.test/<item>, and for every path below it, to the Service <web>. No other path may lead there. The pod <client> finds the controller at $NODE_IP.",
+              "See kubectl create ingress --help, and kubectl explain ingress.spec.rules.http.paths.pathType.",
+              _succeeds("<app>.test/<item>/index.html is the page of <web>", _gets("$NODE_IP/<item>/index.html", "<first_order>"), "client"),
+              _succeeds("<app>.test/ does not lead to <web>", "! " + _gets("$NODE_IP/", "<first_order>"), "client"),
+              setup=_apply(_server("<web>", "<first_order>", "mkdir <item>; cp index.html <item>"), _CLIENT) + _PODS_READY,
+              repair=f"{_K} create ingress shop --class nginx --rule '<app>.test/<item>*=<web>:80'"),
+    _scenario("kube-header-route", "17", "networking",
+              f"Create an HTTPRoute for the host <app>.test on the Gateway edge. Requests with the header X-Track: <item> go to the Service <api>, and all others to the Service <web>. The pod <client> finds the Gateway at {_EDGE}.",
+              "See kubectl explain httproute.spec.rules.matches.",
+              _succeeds("A request with the header reaches <api>", _gets(f"--header 'X-Track: <item>' {_EDGE}", "<token>"), "client"),
+              _succeeds("Other requests reach <web>", _gets(_EDGE, "<first_order>") + " && " + _gets(f"--header 'X-Track: other' {_EDGE}", "<first_order>"), "client"),
+              setup=_apply(_server("<web>", "<first_order>"), _server("<api>", "<token>"), _CLIENT) + _PODS_READY + _apply(GATEWAY.removeprefix("---\n")),
+              repair=_apply("apiVersion: gateway.networking.k8s.io/v1\nkind: HTTPRoute\nmetadata: {name: tracks}\nspec:\n  parentRefs: [{name: edge}]\n  hostnames: [<app>.test]\n  rules:\n"
+                            "    - {matches: [{headers: [{name: X-Track, value: <item>}]}], backendRefs: [{name: <api>, port: 80}]}\n    - {backendRefs: [{name: <web>, port: 80}]}\n")),
     _scenario("kube-expose", "17", "networking",
               "The pods of the Deployment <web> serve HTTP. Create a Service <api> that leads to them from its port <api_port>, and only inside the cluster.",
               "Find the port on which the pods listen, and see kubectl expose --help.",

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 import secrets
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import suppress
 from functools import partial
 from typing import Any
@@ -33,6 +33,7 @@ __all__ = [
     "LISTS_PODS",
     "LIVENESS",
     "LIVENESS_ON_PATH",
+    "NEW_NODE",
     "NEW_PODS",
     "NODE_PORT",
     "NO_DOWNTIME",
@@ -121,19 +122,39 @@ def _judge_rollout(app: App) -> str:
     return ""
 
 
-def _replace_pods(app: App, run: Callable[[str], str]) -> None:
+def _replace_pods(app: App) -> None:
     def has_recovered() -> bool:
         with suppress(Missing):
-            return len(names()) >= len(before) and not _judge_rollout(app)
+            is_replaced = len(pods().keys() - before.keys()) >= sum(before.values())
+            return is_replaced and (is_stuck or not _judge_rollout(app))
         return False
 
-    def names() -> list[str]:
-        pods = (pod["metadata"] for role in ("web", "api") for pod in _pods(app, app[role]))
-        return [pod["name"] for pod in pods if pod.get("ownerReferences")]
+    def pods() -> dict[str, bool]:
+        """Return the pods that the Deployments have made, and whether each still has an owner."""
+        return {
+            pod["name"]: bool(pod.get("ownerReferences"))
+            for pod in (pod["metadata"] for role in ("web", "api") for pod in _pods(app, app[role]))
+            if "pod-template-hash" in pod.get("labels", {})
+        }
 
-    before = names()
-    run(f"kubectl -n <app> delete pods --ignore-not-found {' '.join(before)}")
+    before, is_stuck = pods(), bool(_judge_rollout(app))
+    for name in before:
+        app.world.disturber.delete_pod(name, app["app"])
     wait_until(has_recovered, RECOVERY_S, every_s=0.3)
+
+
+def _new_node(app: App) -> str:
+    # It sorts after the lab's nodes, of which the first serves the load balancers.
+    return f"new-{app['app']}"
+
+
+def _add_node(app: App) -> None:
+    _remove_node(app)
+    app.world.disturber.add_cluster_node(_new_node(app))
+
+
+def _remove_node(app: App) -> None:
+    app.world.disturber.remove_cluster_node(_new_node(app))
 
 
 def _judge_release(app: App) -> str:
@@ -355,17 +376,8 @@ def _judge_daemon_set(app: App) -> str:
     status, spec = agent["status"], agent["spec"]["template"]["spec"]
     if not _runs(spec, "sleep (1d|24h|86400)"):
         return "it does not run `sleep 1d` in busybox"
-    # The nodes are not the drill's, so none is added to try it.
-    affinity = (spec.get("affinity") or {}).get("nodeAffinity") or {}
-    labels = set(spec.get("nodeSelector") or ()) - {"kubernetes.io/os"}
-    if (
-        spec.get("nodeName")
-        or labels
-        or "requiredDuringSchedulingIgnoredDuringExecution" in affinity
-    ):
-        return "it is tied to certain nodes, so a new node may get no pod"
-    nodes = len(app.world.objects("nodes", ""))
-    return unless(status.get("numberReady") == nodes, f"{status.get('numberReady', 0)} of {nodes}")
+    ready, nodes = status.get("numberReady", 0), len(app.world.objects("nodes", ""))
+    return unless(ready == nodes, f"it has a ready pod on {ready} of {nodes} nodes")
 
 
 def _judge_sidecar(app: App) -> str:
@@ -410,6 +422,7 @@ RELEASED = Requirement(
     "The new release has not reached the shop.",
     _judge_release,
 )
+NEW_NODE = Disturbance("All of this holds after a node joins the cluster", _add_node, _remove_node)
 NEW_PODS = Disturbance("All of this holds after the pods are replaced", _replace_pods)
 ON_CLAIM = Requirement(
     "All orders, old and new, are on a persistent volume",

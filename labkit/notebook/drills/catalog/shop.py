@@ -28,6 +28,7 @@ __all__ = [
     "RECOVERY_S",
     "SEED_VOLUME",
     "SERVER",
+    "SERVER_PIDS",
     "companions_of",
     "container_shells",
     "draw_values",
@@ -38,6 +39,8 @@ __all__ = [
 ]
 
 SERVER = Path(__file__).with_name("server.sh").read_text(encoding="utf-8")
+SERVER_PIDS = "$(for p in /proc/[0-9]*; do [ $p/cwd -ef /tmp/www ] && basename $p; done)"
+"""A shell expression for the processes of the shop's HTTP server, in its container."""
 RECOVERY_S = 90.0
 """How long the tiers may take to run again after a disturbance."""
 CATALOG = "<item> <price>\n"
@@ -137,21 +140,26 @@ def container_shells(app: App, containers: Iterable[Container]) -> list[Shell]:
 
 
 def notices_outage(shell: Shell, command: Sequence[str]) -> bool:
-    """Return whether a health command succeeds, and fails while /healthz answers with an error."""
-    # Stopping the server would end its container. One exec also restores the page if we are killed.
-    script = f"""check() {{ timeout 5 {shlex.join(command)}; }}
-        check || exit 1
-        mv /tmp/www/healthz /tmp/healthz.off; check; status=$?
-        mv /tmp/healthz.off /tmp/www/healthz; [ $status != 0 ]"""
+    """Return whether a health command succeeds, but fails or hangs while the server is stopped,
+    and fails while /healthz answers with an error.
+    """
+    # The server is stopped with SIGSTOP, as its exit would end the container. All of it is one
+    # exec, so that the server continues even if this process is killed.
+    script = f"""check() {{ timeout $1 {shlex.join(command)} > /dev/null 2>&1; }}
+        check 5 || exit 1
+        server={SERVER_PIDS}
+        kill -STOP $server; check 1; stopped=$?; kill -CONT $server
+        mv /tmp/www/healthz /tmp/healthz.off; check 5; missing=$?
+        mv /tmp/healthz.off /tmp/www/healthz; [ $stopped != 0 -a $missing != 0 ]"""
     return not shell(["sh", "-c", script]).exit_code
 
 
 def restart_of(
-    title: str, containers: Callable[[App, str], list[Container]], script: str
+    containers: Callable[[App, str], list[Container]], *, as_tasks: bool = False
 ) -> Disturbance:
-    """Return the disturbance in which `script` starts both tiers' `<containers>` again."""
+    """Return the disturbance that restarts both tiers' containers, or replaces their tasks."""
 
-    def cause(app: App, run: Callable[[str], str]) -> None:
+    def cause(app: App) -> None:
         def running() -> list[Container]:
             with suppress(Missing, NotFound):
                 return [c for role in ("web", "api") for c in containers(app, role) if c.running]
@@ -164,15 +172,21 @@ def restart_of(
             return is_new and len(now) >= len(before) and "starting" not in health
 
         before = {container.id: container.started_at for container in running()}
-        run(script.replace("<containers>", " ".join(before)))
+        if as_tasks:
+            for role in ("api", "web"):
+                app.world.disturber.replace_tasks(app[role])
+        else:
+            for container_id in before:
+                app.world.disturber.restart(container_id)
         wait_until(has_recovered, RECOVERY_S, every_s=0.3)
 
-    return Disturbance(title, cause)
+    event = "the tasks are replaced" if as_tasks else "the containers restart"
+    return Disturbance(f"All of this holds after {event}", cause)
 
 
 def _judge_page(app: App) -> str:
-    """Order from the web tier, and through the proxy, which must not be a way around that tier."""
-    urls = dict.fromkeys([app.scenario.url, entry_url(app.scenario.url, app.values)])
+    """Order as a visitor, and from the web tier, as the proxy must not be a way around it."""
+    urls = dict.fromkeys([entry_url(app.scenario.url, app.values), app.scenario.url])
     return next(filter(None, (_judge_order(app, url) for url in urls)), "")
 
 

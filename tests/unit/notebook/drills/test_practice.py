@@ -23,11 +23,14 @@ from labkit.notebook.course.review import DAY_S, Card, cards, due_cards, record_
 from labkit.notebook.course.start_page import start_page
 from labkit.notebook.drills.catalog import FAULTS, SCENARIOS
 from labkit.notebook.drills.catalog.exam_tasks import EXAM_TASKS
+from labkit.notebook.drills.catalog.shop import PAGE
 from labkit.notebook.drills.drill import Drill, choose_drill, topic_of_fault
 from labkit.notebook.drills.exam import DOMAINS, choose_tasks, score, share_of
+from labkit.notebook.drills.model import Scenario
 from labkit.notebook.drills.runner import command_lines
 from labkit.notebook.grading.submissions.exercise import Exercise
 from labkit.notebook.grading.submissions.notebook_file import read_notebook
+from tests.wire.drill_fakes import FAKES, WRONG_ANSWERS, WRONG_REPAIRS
 
 
 @pytest.fixture(autouse=True)
@@ -53,11 +56,45 @@ def test_every_declaration_is_complete() -> None:
         assert fault.repair or scenario.redeploy, name
         assert fault.is_task or (fault.diagnose and fault.shows), name
         scripts = drill.fill(f"{fault.diagnose}\n{fault.after}\n{fault.repair}")
-        texts = (scripts, fault.cause, fault.hint, fault.breaks.symptom, *broken.values())
+        texts = (scripts, fault.cause, fault.hint, fault.breaks.symptom, fault.report)
+        texts += tuple(broken.values())
         assert set(re.findall(r"<(\w+)>", drill.fill("".join(texts)))) <= {"node"}, name
         for line, stdin in command_lines(scripts):
             assert shlex.split(line), name
             list(yaml.safe_load_all(stdin))
+
+
+def test_every_kind_has_a_plausible_wrong_repair() -> None:
+    assert set(WRONG_REPAIRS) == {name for name in FAULTS if FAULTS[name][0].url}
+    assert set(WRONG_ANSWERS) == set(FAULTS) - set(WRONG_REPAIRS)
+    assert not [name for name, (repair, _) in WRONG_REPAIRS.items() if repair == FAKES.get(name)]
+    for name, (repair, _) in WRONG_REPAIRS.items():
+        texts = "".join(Drill(1, (name,)).files(broken=True).values())
+        if isinstance(repair, tuple):
+            assert all(Drill(1, (name,)).fill(old) in texts for old in repair[::2]), name
+
+
+@pytest.mark.parametrize("scenario", SCENARIOS[:2], ids=lambda scenario: scenario.name)
+def test_half_of_the_faults_are_in_no_file(scenario: Scenario) -> None:
+    faults = [fault for fault in scenario.faults if not fault.is_task]
+    hidden = [Drill(1, (fault.name,)) for fault in faults if fault.in_state]
+    assert 2 * len(hidden) >= len(faults)
+    for drill in hidden:
+        assert drill.given_files(broken=True) == drill.given_files(broken=False), drill.names
+        assert "deploy.sh" not in drill.given_files(broken=True)
+
+
+def test_an_assigned_drill_keeps_its_files() -> None:
+    for seed in range(20):
+        drill = choose_drill(seed, "volumes", 2, assigned=True)
+        assert drill.given_files(broken=True) == drill.files(broken=True)
+
+
+def test_every_outage_has_a_report_of_its_own() -> None:
+    for scenario in SCENARIOS:
+        reports = [fault.report for fault in scenario.faults if fault.breaks is PAGE]
+        assert all(reports)
+        assert len(set(reports)) == len(reports)
 
 
 def test_a_seed_determines_the_drill() -> None:
@@ -222,3 +259,7 @@ def test_the_curriculum_map_names_only_existing_drills() -> None:
     names = {name for row in rows for name in re.findall(r"`([\w-]+)`", row)} - set(TOPICS)
     assert names
     assert not {f"kube-{name}" for name in names} - set(FAULTS)
+    in_exam_form = {scenario.faults[0].name.removeprefix("kube-") for scenario in EXAM_TASKS}
+    subjects = [row for row in rows if ".ipynb" in row]
+    lacking = [row for row in subjects if not in_exam_form & set(re.findall(r"`([\w-]+)`", row))]
+    assert [row.split("|")[2].strip() for row in lacking] == ["a highly available control plane"]
