@@ -371,6 +371,11 @@ WRONG_REPAIRS: dict[str, tuple[str | tuple[str, ...], str]] = {
 # fmt: on
 # Right repairs that differ from the reference.
 OTHER_REPAIRS = {
+    "kube-liveness-port": probe(
+        "api",
+        "liveness",
+        'initialDelaySeconds: 3, failureThreshold: 3, exec: {command: [wget, -qO-, "127.0.0.1:<api_port>/healthz"]}',
+    ),
     "kube-update-strategy": f"{K} patch deployment <web> -p 'spec: {{strategy: {{rollingUpdate: {{maxUnavailable: 25%}}}}}}'",
     "kube-readiness-path": probe(
         "web",

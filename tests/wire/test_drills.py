@@ -257,6 +257,18 @@ def test_three_faults_at_once_can_be_repaired(topic: str, seed: int, tmp_path: P
         assert_passes(runner)
 
 
+@pytest.mark.slow
+def test_a_drill_without_a_script_keeps_the_learners_own(lab: Lab, tmp_path: Path) -> None:
+    brief = labkit(lab, tmp_path, "drill --kind volume-read-only --seed 7").stdout
+    assert "started by hand" in brief
+    assert "502 Bad Gateway" in brief
+    [directory] = tmp_path.iterdir()
+    assert not (directory / "deploy.sh").exists()
+    (directory / "deploy.sh").write_text("# mine")
+    assert "kept the files that you added" in labkit(lab, tmp_path, "drill stop").stdout
+    assert [path.name for path in directory.iterdir()] == ["deploy.sh"]
+
+
 def test_a_drill_in_a_terminal(lab: Lab, tmp_path: Path) -> None:
     drill = Drill(7, ("localhost-url",))
     brief = labkit(lab, tmp_path, "drill --kind localhost-url --seed 7").stdout

@@ -48,7 +48,7 @@ def remove_drill(drill: Drill, directory: Path) -> list[str]:
     with suppress(FileNotFoundError):
         if Path.cwd().is_relative_to(directory):
             os.chdir(directory.parent)  # a notebook's kernel needs a working directory
-    for name in (*drill.scenario.files, *written):  # editing these is the repair
+    for name in (*drill.given_files(broken=False), *written):  # editing these is the repair
         with suppress(OSError):
             (directory / name).unlink()
     subdirectories = {(directory / name).parent for name in drill.scenario.files} - {directory}

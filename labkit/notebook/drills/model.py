@@ -82,8 +82,9 @@ class Fault:
 
     `report` is what a user says about it, in place of the requirement's symptom. It must stay true
     if another fault masks this one. With `spares_web`, the web tier keeps answering, if only with
-    an error. A fault `in_state` is in no file that the learner gets: its `edit` is deployed and
-    then taken out of the files. A `disturbance` follows the scenario's.
+    an error, and with `spares_proxy` the proxy does. A fault `in_state` is in no file that the
+    learner gets: its `edit` is deployed and then taken out of the files. A `disturbance` follows
+    the scenario's.
     """
 
     name: str
@@ -106,6 +107,7 @@ class Fault:
     has_history: bool = True
     report: str = ""
     spares_web: bool = False
+    spares_proxy: bool = True
     in_state: bool = False
     disturbance: Disturbance | None = None
 

@@ -241,7 +241,8 @@ class Runner:
         outages = [fault for fault in faults if fault.breaks is PAGE]
         if page.passed == bool(outages):
             return False
-        is_answered = "proxy" in self.drill.values or all(fault.spares_web for fault in outages)
+        is_proxied = "proxy" in self.drill.values
+        is_answered = all(f.spares_proxy if is_proxied else f.spares_web for f in outages)
         if is_answered and _NO_SERVER.search(page.found):  # that server is still starting
             return False
         self.observation = page.found

@@ -143,14 +143,16 @@ def notices_outage(shell: Shell, command: Sequence[str]) -> bool:
     """Return whether a health command succeeds, but fails or hangs while the server is stopped,
     and fails while /healthz answers with an error.
     """
-    # The server is stopped with SIGSTOP, as its exit would end the container. All of it is one
-    # exec, so that the server continues even if this process is killed.
-    script = f"""check() {{ timeout $1 {shlex.join(command)} > /dev/null 2>&1; }}
-        check 5 || exit 1
+    # The server gets SIGSTOP, as its exit would end the container, and for less than the shortest
+    # timeout of a probe. All of it is one exec, so that it continues even if we are killed.
+    script = f"""check() {{ timeout 5 {shlex.join(command)} > /dev/null 2>&1; }}
+        check || exit 1
         server={SERVER_PIDS}
-        kill -STOP $server; check 1; stopped=$?; kill -CONT $server
-        mv /tmp/www/healthz /tmp/healthz.off; check 5; missing=$?
-        mv /tmp/healthz.off /tmp/www/healthz; [ $stopped != 0 -a $missing != 0 ]"""
+        events=$(kill -STOP $server; (check && echo passed) &
+            sleep 0.4; echo continued; kill -CONT $server; wait)
+        case $events in passed*) exit 1 ;; esac
+        mv /tmp/www/healthz /tmp/healthz.off; check; status=$?
+        mv /tmp/healthz.off /tmp/www/healthz; [ $status != 0 ]"""
     return not shell(["sh", "-c", script]).exit_code
 
 

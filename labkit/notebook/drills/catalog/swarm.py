@@ -129,7 +129,7 @@ _FAULTS = (
           "The only node was drained for maintenance and never made active again.",
           "Tasks need a node that accepts them.",
           "docker node ls", "Drain", after="docker node update --availability drain <node>",
-          repair="docker node update --availability active <node>",
+          repair="docker node update --availability active <node>", spares_proxy=False,
           report="The maintenance window ended an hour ago, and the shop is still down."),
     Fault("swarm-scaled-to-zero", "12", PAGE,
           "The API was scaled to zero replicas.",
