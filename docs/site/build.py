@@ -25,7 +25,7 @@ from nbconvert.filters import strip_ansi
 from nbformat import NotebookNode
 from traitlets.config import Config
 
-from labkit.base.kube_programs import installed_programs
+from labkit.kubeapi.programs import installed_programs
 from labkit.notebook.course.index import Chapter, chapters
 from labkit.notebook.course.lesson import read_lesson
 from labkit.notebook.grading.nbgrader import temporary_lab

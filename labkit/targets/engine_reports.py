@@ -11,8 +11,8 @@ from typing import Any
 from labkit.base.errors import NotFound
 from labkit.base.types import JsonDict
 from labkit.client import Client
-from labkit.host.engine.model.states import STATES, TRANSITIONS
-from labkit.host.engine.reports.compose_view import parse_dependencies
+from labkit.dockerapi.compose_labels import parse_dependencies
+from labkit.dockerapi.container_states import STATES, TRANSITIONS
 from labkit.kubeapi.timestamps import seconds_of
 from labkit.targets.source import Query
 

@@ -8,7 +8,7 @@ from collections import Counter, defaultdict
 from dataclasses import dataclass
 
 from labkit.base.types import JsonDict
-from labkit.host.image.layers.listing import kind_of
+from labkit.dockerapi.layer_rows import kind_of
 from labkit.targets.image_archive import FileEntry, LayerIndex, absolute_path
 
 __all__ = ["WHITEOUT", "LayerStack"]

@@ -14,8 +14,8 @@ from labkit.base.errors import InvalidParameter, NotFound, Unsupported
 from labkit.base.quantities import format_size
 from labkit.base.types import JsonDict
 from labkit.client import Client
-from labkit.host.image.digests import chain_ids
-from labkit.host.image.store.layer_views import history_steps, layer_row
+from labkit.dockerapi.digests import chain_ids
+from labkit.dockerapi.layer_rows import history_steps, layer_row
 from labkit.targets.image_archive import (
     FileEntry,
     LayerIndex,

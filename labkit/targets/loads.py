@@ -22,13 +22,13 @@ from labkit.base.stored_file import locked, replace_file
 from labkit.base.types import JsonDict
 from labkit.client import Client
 from labkit.client.kube import KubeClient
-from labkit.daemon.nodes.load_generator.load import LOADS_MAX, Load, start_load
-from labkit.daemon.nodes.load_generator.subject import (
+from labkit.load.run import LOADS_MAX, Load, start_load
+from labkit.load.sender import Target
+from labkit.load.subject import (
     DeploymentSubject,
     LoadSubject,
     ServiceSubject,
 )
-from labkit.host.network.load import Target
 from labkit.targets.selection import ClusterTarget, EngineTarget
 from labkit.targets.source import Handler, Query
 from labkit.targets.workload_history import collection_path

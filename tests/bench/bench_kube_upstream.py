@@ -13,7 +13,7 @@ import sys
 import time
 from pathlib import Path
 
-from labkit.base.kube_programs import installed_programs
+from labkit.kubeapi.programs import installed_programs
 from tests.wire.conftest import Lab, private_lab
 
 

@@ -31,9 +31,9 @@ from pathlib import Path
 from types import CodeType, FrameType
 from typing import Any, cast
 
-from labkit.base.dockerignore import IgnoreRules
 from labkit.base.errors import InvalidParameter, LabkitError, SystemFailure
 from labkit.base.image_reference import parse as parse_reference
+from labkit.dockerapi.dockerignore import IgnoreRules
 from labkit.host.image.builder.dockerfile.parser import parse
 from labkit.host.image.builder.source_trees import SpooledTree
 from labkit.host.image.confined_fs import open_directory

@@ -14,9 +14,9 @@ from pathlib import Path
 import pytest
 
 from labkit.base.errors import Conflict, LabkitError
-from labkit.base.kube_programs import DIRECTORY_VARIABLE, installed_programs
 from labkit.base.paths import LabPaths
 from labkit.client import Client, LabClient, ensure_daemon
+from labkit.kubeapi.programs import DIRECTORY_VARIABLE, installed_programs
 
 ROOT = Path(__file__).resolve().parents[2]
 

@@ -16,14 +16,18 @@ import pytest
 
 PACKAGE = Path(__file__).resolve().parents[2] / "labkit"
 
-# What each layer may import besides itself and labkit.base. The longest matching prefix applies.
+# The formats that clients and servers share. They import only labkit.base.
+SHARED = ("labkit.dockerapi", "labkit.kubeapi")
+
+# What each layer may import besides itself, labkit.base and SHARED. The longest prefix applies.
 ALLOWED: dict[str, tuple[str, ...]] = {
     "labkit": ("labkit.notebook", "labkit._compat"),
     "labkit.base": (),
     "labkit._compat": (),
     "labkit.world": (),
-    # Kubernetes data formats, shared by clients and servers.
+    "labkit.dockerapi": (),
     "labkit.kubeapi": (),
+    "labkit.load": (),
     "labkit.host": ("labkit.world",),
     "labkit.host.isolation": (),
     # The snapshotter describes a root filesystem with the types of the container spec.
@@ -53,7 +57,6 @@ ALLOWED: dict[str, tuple[str, ...]] = {
     "labkit.cluster.control": (
         "labkit.world",
         "labkit.cluster.store",
-        "labkit.kubeapi.merge_patch",
     ),
     "labkit.cluster.scheduler": ("labkit.world", "labkit.cluster.control"),
     "labkit.cluster.swarm": (
@@ -63,33 +66,24 @@ ALLOWED: dict[str, tuple[str, ...]] = {
         "labkit.cluster.store",
     ),
     "labkit.cluster.kube": (
-        "labkit.kubeapi",
         "labkit.world",
         "labkit.cluster.control",
         "labkit.cluster.scheduler",
         "labkit.cluster.store",
     ),
-    "labkit.daemon": ("labkit.host", "labkit.kubeapi", "labkit.cluster", "labkit.world"),
+    "labkit.daemon": ("labkit.host", "labkit.load", "labkit.cluster", "labkit.world"),
     # A lab's processes may run in another kernel than the notebook, so this queries the daemon.
     "labkit.isolation": ("labkit.host.isolation", "labkit.client"),
     # A learner's controller is tested like the built-in ones and connects to a cluster.
     "labkit.controller": ("labkit.cluster", "labkit.client"),
     "labkit.client": (),
-    # Views of other engines and clusters reuse the code that computes the lab's own reports.
-    "labkit.targets": (
-        "labkit.client",
-        "labkit.kubeapi",
-        "labkit.cluster",
-        "labkit.host",
-        "labkit.daemon.nodes.load_generator",
-        "labkit.daemon.swarm.manager.history",
-    ),
-    "labkit.commands": ("labkit.client", "labkit.kubeapi", "labkit.targets"),
+    # Other engines and clusters have no labkitd: their views come from public APIs and pure code.
+    "labkit.targets": ("labkit.client", "labkit.cluster", "labkit.load"),
+    "labkit.commands": ("labkit.client", "labkit.targets"),
     # `setup` and `up` examine the machine as the user; a rootless daemon is root of a namespace.
     "labkit.commands.lab": (
         "labkit.commands",
         "labkit.client",
-        "labkit.kubeapi",
         "labkit.targets",
         "labkit.host.isolation",
     ),
@@ -101,7 +95,6 @@ ALLOWED: dict[str, tuple[str, ...]] = {
     ),
     "labkit.notebook": (
         "labkit.client",
-        "labkit.kubeapi",
         "labkit.commands",
         "labkit.controller",
         "labkit.targets",
@@ -203,6 +196,8 @@ def test_imports_follow_the_layers() -> None:
     for module in modules():
         layer = layer_of(module)
         allowed = ("labkit.base", *ALLOWED[layer], *([layer] if layer != "labkit" else []))
+        if layer not in ("labkit.base", *SHARED):
+            allowed += SHARED
         for line, name in imports(module):
             # Any module may import the top-level package, which holds the version.
             if name.startswith("labkit.") and not any(is_within(name, other) for other in allowed):

@@ -16,9 +16,9 @@ from pathlib import Path
 
 import pytest
 
-from labkit.base.kube_programs import find_program
 from labkit.base.polling import wait_until
 from labkit.host.isolation.idmap import has_subordinate_ids
+from labkit.kubeapi.programs import find_program
 from labkit.notebook.course.files import course_files
 from labkit.notebook.course.progress import TOPICS
 from labkit.notebook.course.review import cards

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from labkit.base.kube_programs import installed_programs
 from labkit.base.polling import wait_until
+from labkit.kubeapi.programs import installed_programs
 
 pytestmark = [
     pytest.mark.slow,

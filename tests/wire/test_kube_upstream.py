@@ -9,10 +9,10 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from labkit.base.kube_programs import DIRECTORY_VARIABLE, installed_programs
 from labkit.base.paths import LabPaths
 from labkit.base.polling import wait_until
 from labkit.daemon.http.certificates import Authority, Subject
+from labkit.kubeapi.programs import DIRECTORY_VARIABLE, installed_programs
 
 from .conftest import private_lab
 

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from labkit.base.kube_programs import find_program
 from labkit.client import ownership
+from labkit.kubeapi.programs import find_program
 from labkit.notebook.project.check import check_milestone
 from labkit.notebook.project.files import catch_up
 from labkit.notebook.project.milestones import MILESTONES

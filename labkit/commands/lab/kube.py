@@ -9,11 +9,11 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import CommandError, NotFound
-from labkit.base.kube_programs import DIRECTORY_VARIABLE, program_search_path
 from labkit.commands.grammar.dispatch import dispatch, whole_number
 from labkit.commands.grammar.flags import Validators
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.swarm.nodes import mounts_option
+from labkit.kubeapi.programs import DIRECTORY_VARIABLE, program_search_path
 
 if TYPE_CHECKING:
     from labkit.client import Client, LabClient

@@ -18,11 +18,11 @@ from pathlib import Path
 from typing import IO
 
 from labkit.base.errors import InvalidParameter, SystemFailure, Unavailable, Unsupported
-from labkit.base.kube_programs import find_program, tools_directory
 from labkit.commands.grammar.dispatch import parse_command_line
 from labkit.commands.grammar.tree import Command
 from labkit.commands.surface import Surface
 from labkit.commands.terminal import TerminalSurface
+from labkit.kubeapi.programs import find_program, tools_directory
 
 __all__ = ["TABLE", "TOOLS", "Package", "install_package", "main", "run"]
 

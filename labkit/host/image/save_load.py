@@ -19,8 +19,8 @@ from typing import Any, Protocol
 from labkit.base.errors import InvalidParameter, LabkitError, NotFound
 from labkit.base.ids import new_id
 from labkit.base.image_reference import parse
+from labkit.dockerapi.digests import canonical_json, digest_of
 from labkit.host.image.confined_fs import open_directory, remove_tree
-from labkit.host.image.digests import canonical_json, digest_of
 from labkit.host.image.model import Image, check_config
 from labkit.host.image.registry.client import INDEX_TYPES
 from labkit.host.image.registry.pull import choose_platform

@@ -21,7 +21,7 @@ from urllib.parse import quote
 from labkit.base.errors import SystemFailure
 from labkit.base.ids import new_id
 from labkit.base.image_reference import Reference, parse
-from labkit.host.image.digests import hex_of
+from labkit.dockerapi.digests import hex_of
 from labkit.host.image.store.image_store import ImageStore
 from labkit.host.image.store.index import LayerBlob
 from labkit.host.image.tar.decompress import decompressor

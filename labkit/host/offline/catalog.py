@@ -17,7 +17,7 @@ from importlib import import_module
 from typing import Any
 
 from labkit.base.image_reference import DEFAULT_DOMAIN, Reference
-from labkit.host.image.digests import canonical_json
+from labkit.dockerapi.digests import canonical_json
 from labkit.host.image.model import format_time
 from labkit.host.image.platforms import architecture
 from labkit.host.image.store.image_store import ImageStore

@@ -11,8 +11,8 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from labkit.base.errors import CommandError, LabkitError
-from labkit.base.kube_programs import program_search_path
 from labkit.base.paths import LabPaths
+from labkit.kubeapi.programs import program_search_path
 
 __all__ = ["course_folder", "open_lab", "start_lab"]
 

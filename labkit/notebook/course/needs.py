@@ -6,7 +6,7 @@ from functools import cache
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.kube_programs import find_program, installed_programs
+from labkit.kubeapi.programs import find_program, installed_programs
 
 if TYPE_CHECKING:
     from labkit.client import LabClient

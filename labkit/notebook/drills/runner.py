@@ -17,7 +17,6 @@ from labkit.base.errors import (
     Conflict,
     SystemFailure,
 )
-from labkit.base.kube_programs import find_program
 from labkit.base.paths import LabPaths
 from labkit.base.polling import wait_until
 from labkit.client import Client, LabClient
@@ -27,6 +26,7 @@ from labkit.commands import docker_cli, kubectl
 from labkit.commands.lab import gateway
 from labkit.commands.surface import BufferSurface
 from labkit.kubeapi.gateway_api import GATEWAY_GROUP
+from labkit.kubeapi.programs import find_program
 from labkit.notebook.common.requirements import Finding, Report
 from labkit.notebook.drills.catalog.shop import PAGE
 from labkit.notebook.drills.cleanup import owner_of, remove_drill

@@ -12,15 +12,15 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from labkit.base.errors import LabkitError, SystemFailure, Unavailable
-from labkit.base.kube_programs import (
+from labkit.base.paths import LabPaths
+from labkit.base.stored_file import replace_file
+from labkit.client import Client
+from labkit.kubeapi.programs import (
     DIRECTORY_VARIABLE,
     PROGRAMS,
     UPSTREAM_NEED,
     installed_programs,
 )
-from labkit.base.paths import LabPaths
-from labkit.base.stored_file import replace_file
-from labkit.client import Client
 from labkit.notebook.grading.reports.report import format_points
 from labkit.notebook.grading.reports.result import Result
 from labkit.notebook.grading.runner import Grader

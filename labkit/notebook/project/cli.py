@@ -9,12 +9,12 @@ from shlex import quote
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.kube_programs import tools_directory
 from labkit.base.paths import LabPaths
 from labkit.commands.grammar.dispatch import dispatch
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.lab.shell import wrappers_without
 from labkit.commands.terminal import run_for_lab
+from labkit.kubeapi.programs import tools_directory
 from labkit.notebook.course.learner_copy import refresh_start_page
 from labkit.notebook.course.progress import milestones_done, record_milestone
 from labkit.notebook.drills.session import program, say

@@ -9,12 +9,12 @@ from functools import cached_property, partial
 from typing import Any
 
 from labkit.base.errors import CommandError, LabkitError
-from labkit.base.kube_programs import find_program
 from labkit.base.polling import wait_until
 from labkit.client import LabClient
 from labkit.client.ownership import acting_for
 from labkit.commands.kubectl.serialization import read_yaml
 from labkit.commands.lab import gateway
+from labkit.kubeapi.programs import find_program
 from labkit.notebook.drills.model import Shell
 from labkit.notebook.grading.state.world import ExecResult
 from labkit.notebook.project.trial import OWNER, START_S, Trial, Unmet, require, tail

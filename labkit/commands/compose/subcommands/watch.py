@@ -17,7 +17,6 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from labkit.base.dockerignore import IgnoreRules
 from labkit.base.errors import CommandError, LabkitError
 from labkit.base.text_files import decode
 from labkit.base.types import JsonDict
@@ -27,6 +26,7 @@ from labkit.commands.compose.execution.images import build_service, find_image
 from labkit.commands.compose.planning.observe import containers_of
 from labkit.commands.compose_file import select
 from labkit.commands.compose_file.model import Project
+from labkit.dockerapi.dockerignore import IgnoreRules
 
 if TYPE_CHECKING:
     from labkit.commands.compose.invocation import ComposeCall

@@ -18,12 +18,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import CommandError, InvalidParameter, LabkitError
-from labkit.base.git_context import checkout, is_git_url
 from labkit.base.quantities import format_size
 from labkit.commands.docker.image import build_context
 from labkit.commands.docker.image.build_secrets import secret_header
 from labkit.commands.docker.registry import credentials
 from labkit.commands.progress import plain_line, show_progress
+from labkit.dockerapi.git_context import checkout, is_git_url
 
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call

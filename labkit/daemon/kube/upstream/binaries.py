@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from labkit.base.errors import Conflict, NotFound, Unsupported
-from labkit.base.kube_programs import PROGRAMS, locate_programs
+from labkit.kubeapi.programs import PROGRAMS, locate_programs
 
 __all__ = ["Binaries", "BinariesRequest", "select_binaries"]
 

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 from labkit.base.errors import InvalidParameter, NotFound
 from labkit.base.ids import new_id
 from labkit.base.types import JsonDict
+from labkit.dockerapi.container_states import Change
 from labkit.host.engine.containers import validation as validate
 from labkit.host.engine.containers.names import check_name, random_name
 from labkit.host.engine.containers.unsupported import unsupported
@@ -28,7 +29,6 @@ from labkit.host.engine.model.config import (
 from labkit.host.engine.model.container import Container, Definition
 from labkit.host.engine.model.go_json import changed, read
 from labkit.host.engine.model.host_config import HostConfig, NetworkingConfig
-from labkit.host.engine.model.states import Change
 from labkit.host.engine.networks import host_files
 from labkit.host.engine.networks import sandbox as networking
 from labkit.host.engine.process import specs

@@ -18,13 +18,13 @@ import time
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import LabkitError
+from labkit.dockerapi.container_states import Change
 from labkit.host.engine.containers import restart_policy
 from labkit.host.engine.containers.health import initial_health
 from labkit.host.engine.core.records import StoredContainer
 from labkit.host.engine.model.container import Container, Definition, State
 from labkit.host.engine.model.execs import EXEC_DIR_PREFIX, exec_dir_name
 from labkit.host.engine.model.ports import ExitLike
-from labkit.host.engine.model.states import Change
 from labkit.host.engine.process import specs
 
 if TYPE_CHECKING:

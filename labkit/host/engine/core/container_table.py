@@ -10,12 +10,12 @@ import time
 from labkit.base.errors import Conflict, InvalidParameter, NotFound, SystemFailure
 from labkit.base.ids import is_id_prefix
 from labkit.base.types import JsonDict
+from labkit.dockerapi.container_states import Action, Change, successor
 from labkit.host.engine.core.events import EventLog
 from labkit.host.engine.core.records import Records, Write
 from labkit.host.engine.core.tasks import Tasks
 from labkit.host.engine.model.container import Container, Definition, Exec, State
 from labkit.host.engine.model.ports import ShimPort
-from labkit.host.engine.model.states import Action, Change, successor
 
 __all__ = ["ContainerTable", "network_owner_of"]
 

@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.ids import short_id
+from labkit.dockerapi.container_states import Change
 from labkit.host.engine.containers import validation as validate
 from labkit.host.engine.containers.names import random_name
 from labkit.host.engine.containers.unsupported import unsupported
@@ -25,7 +26,6 @@ from labkit.host.engine.model.config import ContainerConfig
 from labkit.host.engine.model.container import Container, Definition, MountRecord, State
 from labkit.host.engine.model.go_json import read
 from labkit.host.engine.model.host_config import HostConfig, NetworkingConfig
-from labkit.host.engine.model.states import Change
 from labkit.host.engine.networks import host_files
 from labkit.host.engine.networks import sandbox as networking
 from labkit.host.engine.process.limits import limits_of

@@ -8,12 +8,12 @@ from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Literal
 
+from labkit.dockerapi.container_states import Change, Status
 from labkit.host.engine.model.config import ContainerConfig
 from labkit.host.engine.model.execs import ExecConfig
 from labkit.host.engine.model.go_json import read, write
 from labkit.host.engine.model.host_config import HostConfig, NetworkingConfig
 from labkit.host.engine.model.ports import ShimPort
-from labkit.host.engine.model.states import Change, Status
 from labkit.host.isolation.spec import RootSpec
 
 if TYPE_CHECKING:

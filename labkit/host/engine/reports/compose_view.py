@@ -14,6 +14,7 @@ from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.types import JsonDict
+from labkit.dockerapi.compose_labels import parse_dependencies
 from labkit.host.engine.reports.connections import MACHINE_KEY, Connections
 from labkit.host.engine.reports.inspection import published_ports
 from labkit.host.engine.reports.processes import interface_counters
@@ -26,11 +27,10 @@ if TYPE_CHECKING:
     from labkit.host.engine.reports.connections import Connections
     from labkit.host.engine.storage.volumes import Volumes
 
-__all__ = ["compose_view", "parse_dependencies"]
+__all__ = ["compose_view"]
 
 
 _PREFIX = "com.docker.compose."
-_MAX_DEPENDENCIES = 64
 """A limit on `depends_on` entries, because the label may come from an untrusted image."""
 
 
@@ -166,15 +166,6 @@ def _container_json(networks: NetworkTable, container: Container, observed: Json
 
 def _bytes(counters: JsonDict, live: Any, key: str) -> int:
     return int(counters.get(live.interface, {}).get(key, 0)) if live else 0
-
-
-def parse_dependencies(label: str) -> list[JsonDict]:
-    """Parse Compose v2's label, such as `db:service_healthy:false,cache:service_started:true`."""
-    dependencies = []
-    for entry in filter(None, label.split(",", _MAX_DEPENDENCIES)[:_MAX_DEPENDENCIES]):
-        service, _, rest = entry.partition(":")
-        dependencies.append({"service": service, "condition": rest.partition(":")[0]})
-    return dependencies
 
 
 # -- kernel counters and connections --------------------------------------------------------------

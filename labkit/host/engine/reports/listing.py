@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from labkit.base.errors import InvalidParameter, NotFound
 from labkit.base.quantities import format_age
 from labkit.base.types import JsonDict
+from labkit.dockerapi.container_states import STATES
 from labkit.host.engine.model.container import Container
 from labkit.host.engine.model.filters import (
     Filters,
@@ -18,7 +19,6 @@ from labkit.host.engine.model.filters import (
     matches_labels,
     matches_pattern,
 )
-from labkit.host.engine.model.states import STATES
 from labkit.host.engine.networks.port_bindings import exposed_ports
 from labkit.host.engine.reports.inspection import networks_json, published_ports
 

@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 
 from labkit.base.errors import NotFound
 from labkit.base.types import JsonDict
+from labkit.dockerapi.container_states import STATES, TRANSITIONS
 from labkit.host.engine.model.container import Container
-from labkit.host.engine.model.states import STATES, TRANSITIONS
 from labkit.host.engine.reports.listing import status_text
 
 if TYPE_CHECKING:

@@ -17,13 +17,13 @@ from typing import Any
 
 from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.types import JsonDict
+from labkit.dockerapi.digests import canonical_json
 from labkit.host.image.builder import image_config
 from labkit.host.image.builder.build_state import Emit, in_thread
 from labkit.host.image.builder.dockerfile import instructions as ins
 from labkit.host.image.builder.dockerfile.parser import parse_trigger
 from labkit.host.image.builder.plan import find_stage
 from labkit.host.image.builder.stage import StageBuild
-from labkit.host.image.digests import canonical_json
 from labkit.host.image.model import Image, format_time
 from labkit.host.image.platforms import architecture
 from labkit.host.image.store.index import LayerBlob

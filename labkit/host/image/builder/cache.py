@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from labkit.base.errors import LabkitError, NotFound
-from labkit.host.image.digests import canonical_json
+from labkit.dockerapi.digests import canonical_json
 from labkit.host.image.model import Image, parse_time
 from labkit.host.image.platforms import architecture
 from labkit.host.image.store.commit import add_layer

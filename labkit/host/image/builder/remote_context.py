@@ -9,7 +9,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.git_context import checkout, is_git_url
+from labkit.dockerapi.git_context import checkout, is_git_url
 from labkit.host.image.builder.ports import Fetcher
 from labkit.host.image.builder.source_trees import SpooledTree, tree_from_directory
 from labkit.host.image.confined_fs import discard_tree

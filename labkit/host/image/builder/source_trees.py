@@ -19,8 +19,8 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Protocol
 
-from labkit.base.dockerignore import IgnoreRules
 from labkit.base.errors import InvalidParameter
+from labkit.dockerapi.dockerignore import IgnoreRules
 from labkit.host.image.confined_fs import open_directory
 from labkit.host.image.layers.union import UnionEntry, UnionView
 from labkit.host.image.layers.walk import entry_of, read_file, walk

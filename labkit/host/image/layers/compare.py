@@ -8,8 +8,9 @@ from collections.abc import Sequence
 from contextlib import ExitStack
 
 from labkit.base.types import JsonDict
+from labkit.dockerapi.layer_rows import kind_of
 from labkit.host.image.confined_fs import open_directory
-from labkit.host.image.layers.listing import NumberedLayer, kind_of
+from labkit.host.image.layers.listing import NumberedLayer
 from labkit.host.image.layers.stats import UnionCursor, files_below
 from labkit.host.image.layers.union import UnionEntry, UnionView
 from labkit.host.image.layers.walk import walk

@@ -16,29 +16,16 @@ from pathlib import Path
 
 from labkit.base.errors import NotFound
 from labkit.base.types import JsonDict
+from labkit.dockerapi.layer_rows import kind_of
 from labkit.host.image.confined_fs import open_directory
 from labkit.host.image.layers.changes import is_same_stat
 from labkit.host.image.layers.union import UnionEntry, UnionView
 from labkit.host.image.layers.whiteouts import is_opaque, is_whiteout
 
-__all__ = ["NumberedLayer", "kind_of", "list_directory"]
+__all__ = ["NumberedLayer", "list_directory"]
 
 
 _ENTRIES_MAX = 600
-_KINDS = {
-    stat.S_IFREG: "file",
-    stat.S_IFDIR: "folder",
-    stat.S_IFLNK: "link",
-    stat.S_IFIFO: "pipe",
-    stat.S_IFSOCK: "socket",
-    stat.S_IFCHR: "device",
-    stat.S_IFBLK: "device",
-}
-
-
-def kind_of(mode: int) -> str:
-    """Return the file type of a mode: "file", "folder", "link", "pipe", "socket" or "device"."""
-    return _KINDS.get(stat.S_IFMT(mode), "file")
 
 
 @dataclass(frozen=True, slots=True)

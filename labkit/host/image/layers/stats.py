@@ -12,8 +12,9 @@ from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, suppress
 
 from labkit.base.types import JsonDict
+from labkit.dockerapi.layer_rows import kind_of
 from labkit.host.image.confined_fs import open_directory
-from labkit.host.image.layers.listing import NumberedLayer, kind_of
+from labkit.host.image.layers.listing import NumberedLayer
 from labkit.host.image.layers.union import UnionEntry, UnionView
 from labkit.host.image.layers.walk import walk
 from labkit.host.image.layers.whiteouts import is_opaque, is_whiteout

@@ -25,7 +25,7 @@ from labkit.base.errors import (
     Unavailable,
 )
 from labkit.base.image_reference import Reference, validate_digest
-from labkit.host.image.digests import digest_of
+from labkit.dockerapi.digests import digest_of
 from labkit.host.image.registry.auth import Authorizer, parse_challenges
 from labkit.host.image.registry.endpoints import Endpoint, endpoints
 from labkit.host.image.registry.options import RegistryOptions

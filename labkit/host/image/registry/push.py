@@ -14,7 +14,7 @@ from typing import Any
 from labkit.base.errors import InvalidParameter, LabkitError, NotFound, SystemFailure, Unavailable
 from labkit.base.ids import short_id
 from labkit.base.image_reference import Reference, parse
-from labkit.host.image.digests import canonical_json
+from labkit.dockerapi.digests import canonical_json
 from labkit.host.image.model import Image
 from labkit.host.image.registry.client import RegistryClient
 from labkit.host.image.registry.options import RegistryOptions
@@ -164,7 +164,7 @@ async def _push_one(
 async def _put_manifest(
     client: RegistryClient, reference: Reference, media_type: str, manifest: bytes
 ) -> str:
-    from labkit.host.image.digests import digest_of
+    from labkit.dockerapi.digests import digest_of
 
     async with client.request(
         "PUT",

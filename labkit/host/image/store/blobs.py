@@ -17,8 +17,8 @@ from pathlib import Path
 
 from labkit.base.errors import NotFound, SystemFailure
 from labkit.base.ids import new_id
+from labkit.dockerapi.digests import digest_of, hex_of
 from labkit.host.image.confined_fs import open_directory, remove_tree
-from labkit.host.image.digests import digest_of, hex_of
 
 __all__ = ["BlobStore", "BlobWriter"]
 

@@ -7,8 +7,8 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Protocol
 
 from labkit.base.image_reference import Reference
+from labkit.dockerapi.digests import canonical_json
 from labkit.host.image.confined_fs import open_directory
-from labkit.host.image.digests import canonical_json
 from labkit.host.image.layers.diff import diff_trees, write_upper
 from labkit.host.image.layers.export import write_union
 from labkit.host.image.model import Image, format_time

@@ -18,7 +18,7 @@ from labkit.base.errors import Conflict, InvalidParameter, LabkitError, NotFound
 from labkit.base.hostfs import is_on_hostfs
 from labkit.base.ids import is_id_prefix
 from labkit.base.image_reference import Reference, familiar_name, parse
-from labkit.host.image.digests import chain_ids
+from labkit.dockerapi.digests import chain_ids
 from labkit.host.image.model import Image, check_config, parse_time
 from labkit.host.image.store.blobs import BlobStore
 from labkit.host.image.store.index import ImageIndex, ImageRow

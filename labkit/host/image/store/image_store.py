@@ -17,7 +17,7 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from labkit.host.image.digests import chain_ids
+from labkit.dockerapi.digests import chain_ids
 from labkit.host.image.model import Image
 from labkit.host.image.store import lending, presentation, removal
 from labkit.host.image.store.core import ImageStoreCore

@@ -18,8 +18,8 @@ from typing import IO, TYPE_CHECKING, Any
 
 from labkit.base.errors import SystemFailure
 from labkit.base.ids import new_id
+from labkit.dockerapi.digests import hex_of
 from labkit.host.image.confined_fs import open_directory, remove_tree
-from labkit.host.image.digests import hex_of
 from labkit.host.image.store.index import ImageIndex, LayerRow
 from labkit.host.image.tar.decompress import decompressor
 

@@ -6,14 +6,14 @@ container's writable layer is read again each time.
 
 from __future__ import annotations
 
-import re
 from collections import OrderedDict
-from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Any
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
 from labkit.base.errors import NotFound
 from labkit.base.types import JsonDict
-from labkit.host.image.digests import chain_ids
+from labkit.dockerapi.digests import chain_ids
+from labkit.dockerapi.layer_rows import history_steps, layer_row
 from labkit.host.image.layers.listing import NumberedLayer, list_directory
 from labkit.host.image.layers.stats import layer_changes
 from labkit.host.image.model import Image
@@ -22,24 +22,11 @@ if TYPE_CHECKING:
     from labkit.host.image.store.image_store import ImageStore
     from labkit.host.image.store.snapshots import Snapshotter
 
-__all__ = ["LayerViews", "history_steps", "instruction", "layer_row"]
+__all__ = ["LayerViews"]
 
 
 _CACHED_IMAGES = 8
 _NO_CHANGES: JsonDict = {"files": 0, "added": 0, "replaced": 0, "deleted": 0, "wasted": 0}
-_NOP = re.compile(r"/bin/sh -c #\(nop\)\s+")
-_BUILDKIT_SUFFIX = re.compile(r"\s*# buildkit\Z")
-
-
-def instruction(created_by: str) -> str:
-    """Return the Dockerfile instruction for the `created_by` of a history entry."""
-    text = _BUILDKIT_SUFFIX.sub("", created_by.strip())
-    if _NOP.match(text):
-        return _NOP.sub("", text)
-    shell = "/bin/sh -c "
-    if text.startswith(shell):
-        return "RUN " + text[len(shell) :].strip()
-    return text
 
 
 class LayerViews:
@@ -223,40 +210,6 @@ def _list_directories(sources: Sequence[NumberedLayer], paths: Sequence[str]) ->
     return listings
 
 
-def layer_row(
-    number: int, kind: str, created_by: str, size: int, changes: Mapping[str, Any]
-) -> JsonDict:
-    """Return the view's row for a layer, without its digests."""
-    return {
-        "number": number,
-        "kind": kind,
-        "instruction": created_by,
-        "bytes": size,
-        "diff_id": "",
-        "chain_id": "",
-        "blobs": [],
-        **changes,
-    }
-
-
 def _instructions_by_layer(image: Image) -> dict[int, str]:
     steps = history_steps(image.config, len(image.diff_ids))
     return {step["layer"]: step["instruction"] for step in steps if step["layer"]}
-
-
-def history_steps(config: Mapping[str, Any], layer_count: int) -> list[JsonDict]:
-    """Return the history steps, oldest first; `layer` is 0 for a step that created none."""
-    steps: list[JsonDict] = []
-    number = 0
-    for step in config.get("history") or []:
-        has_layer = not step.get("empty_layer") and number < layer_count
-        number += bool(has_layer)
-        text = instruction(str(step.get("created_by", "")))
-        steps.append(
-            {
-                "instruction": text,
-                "comment": str(step.get("comment", "")),
-                "layer": number if has_layer else 0,
-            }
-        )
-    return steps

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 from labkit.base.errors import InvalidParameter
 from labkit.base.go_regexp import PatternSet
 from labkit.base.quantities import parse_duration_ns
-from labkit.host.image.digests import chain_ids
+from labkit.dockerapi.digests import chain_ids
 from labkit.host.image.model import Image, format_time, parse_time
 
 if TYPE_CHECKING:

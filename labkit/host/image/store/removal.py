@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 from labkit.base.errors import Conflict
 from labkit.base.ids import is_id_prefix, short_id
 from labkit.base.image_reference import familiar_name, parse
-from labkit.host.image.digests import chain_ids
+from labkit.dockerapi.digests import chain_ids
 from labkit.host.image.store import presentation
 
 if TYPE_CHECKING:

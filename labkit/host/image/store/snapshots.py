@@ -21,8 +21,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
 
 from labkit.base.errors import Conflict, NotFound, SystemFailure
+from labkit.dockerapi.digests import chain_ids
 from labkit.host.image.confined_fs import open_directory
-from labkit.host.image.digests import chain_ids
 from labkit.host.image.model import Image
 from labkit.host.image.store.image_store import ImageStore
 from labkit.host.isolation.spec import RootSpec

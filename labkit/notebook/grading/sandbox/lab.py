@@ -17,10 +17,10 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import LabkitError, SystemFailure, Unavailable
-from labkit.base.kube_programs import DIRECTORY_VARIABLE, UPSTREAM_NEED, installed_programs
 from labkit.client import Client
 from labkit.host.isolation.idmap import has_subordinate_ids
 from labkit.host.isolation.probe import probe
+from labkit.kubeapi.programs import DIRECTORY_VARIABLE, UPSTREAM_NEED, installed_programs
 from labkit.notebook.common.answers import parse_answers
 from labkit.notebook.grading.sandbox.cgroups import CgroupHierarchies, SubmissionCgroup
 from labkit.notebook.grading.sandbox.launcher import Child, Zygote

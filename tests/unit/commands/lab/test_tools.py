@@ -13,8 +13,8 @@ import pytest
 import zstandard
 
 from labkit.base.errors import SystemFailure, Unavailable
-from labkit.base.kube_programs import find_program, tools_directory
 from labkit.commands.lab.tools import Package, install_package
+from labkit.kubeapi.programs import find_program, tools_directory
 
 
 def publish(channel, file):

@@ -7,7 +7,6 @@ import pytest
 import yaml
 
 from labkit.base.errors import Conflict, InvalidParameter, NotFound, Unsupported
-from labkit.base.kube_programs import PROGRAMS
 from labkit.cluster.control import Update, View, Write
 from labkit.cluster.kube.apiserver.metrics import stats_summary
 from labkit.cluster.kube.controllers.persistent_volume import ExternalProvisioner
@@ -26,6 +25,7 @@ from labkit.daemon.kube.upstream.static_pods import (
     mirrored_uid,
     static_pod,
 )
+from labkit.kubeapi.programs import PROGRAMS
 
 MANIFEST = "{apiVersion: v1, kind: Pod, metadata: {name: web}, spec: {containers: [%s]}}"
 WEB = (MANIFEST % "{name: c, image: busybox}").encode()

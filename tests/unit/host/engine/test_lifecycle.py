@@ -17,7 +17,7 @@ from labkit.base.errors import (
     StartFailure,
     SystemFailure,
 )
-from labkit.host.engine.model.states import STATES, TRANSITIONS, successor
+from labkit.dockerapi.container_states import STATES, TRANSITIONS, successor
 from tests.unit.host.engine.engine_fakes import World, fake_image
 
 

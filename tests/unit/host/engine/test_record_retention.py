@@ -3,10 +3,10 @@
 import sqlite3
 from contextlib import closing
 
+from labkit.dockerapi.container_states import Change
 from labkit.host.engine.core.events import EventLog
 from labkit.host.engine.core.records import EVENTS_KEPT
 from labkit.host.engine.model.container import HISTORY_KEPT
-from labkit.host.engine.model.states import Change
 
 
 def stored_times(records, query, *params):

@@ -12,11 +12,12 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from labkit.base.errors import NotFound
+from labkit.dockerapi.layer_rows import instruction
 from labkit.host.image.layers.listing import NumberedLayer, list_directory
 from labkit.host.image.layers.union import UnionView
 from labkit.host.image.layers.whiteouts import make_whiteout, set_opaque
 from labkit.host.image.store.image_store import ImageStore
-from labkit.host.image.store.layer_views import LayerViews, instruction
+from labkit.host.image.store.layer_views import LayerViews
 from labkit.host.image.store.snapshots import Snapshotter
 from labkit.host.image.tar.entry import Entry
 from tests.unit.host.image.conftest import MakeImage

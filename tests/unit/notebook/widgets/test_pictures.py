@@ -138,7 +138,7 @@ def test_every_row_of_the_table_is_an_arrow_in_the_lifecycle() -> None:
 
 
 def test_the_engines_own_table_fits_the_picture() -> None:
-    states = pytest.importorskip("labkit.host.engine.model.states")
+    states = pytest.importorskip("labkit.dockerapi.container_states")
     table = [{"from": t.source, "to": t.target, "action": t.action} for t in states.TRANSITIONS]
     state = lifecycle_state({"states": list(states.STATES), "transitions": table, "containers": []})
     arrows = picture._ARROWS

@@ -4,40 +4,20 @@ from __future__ import annotations
 
 import json
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from shlex import quote
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+from typing import Any, NamedTuple, Protocol
 
-from labkit.base.errors import Conflict, InvalidParameter, LabkitError, NotFound, Unsupported
+from labkit.base.errors import Conflict, NotFound
 from labkit.base.types import JsonDict
-from labkit.host.network.load import Target
-
-if TYPE_CHECKING:
-    from labkit.daemon.controlplane.supervisor import ControlProcesses
-    from labkit.daemon.nodes.fleet import Fleet
-    from labkit.daemon.nodes.kubernetes import KubernetesManager
-    from labkit.daemon.swarm.agent.membership import Membership
+from labkit.load.sender import Target
 
 __all__ = [
-    "Clusters",
     "DeploymentSubject",
     "LoadSubject",
     "RolloutSample",
     "ServiceSubject",
-    "find_subject",
 ]
-
-
-class Clusters(Protocol):
-    """The part of a lab that gives access to its swarms and its Kubernetes cluster."""
-
-    controls: ControlProcesses
-    membership: Membership
-
-    @property
-    def has_fleet(self) -> bool: ...
-    async def fleet(self) -> Fleet: ...
-    async def kubernetes(self) -> KubernetesManager: ...
 
 
 class _SwarmApi(Protocol):
@@ -199,52 +179,3 @@ def _phase(deployment: JsonDict) -> str:
                status.get("availableReplicas", 0))  # fmt: skip
     is_observed = status.get("observedGeneration") == deployment["metadata"].get("generation")
     return "" if is_observed and current == (desired, desired, desired) else "rolling out"
-
-
-async def find_subject(lab: Clusters, word: str, space: str) -> LoadSubject:
-    """Resolve `service/web` (Swarm) or `deployment/web` (Kubernetes) to a load subject.
-
-    A bare name is looked up in both. Raises NotFound.
-    """
-    kind, slash, name = word.rpartition("/")
-    if slash and kind not in ("service", "deployment", "deploy", "deployments"):
-        raise InvalidParameter(f"cannot send requests to a {kind}", hint="try deployment/web")
-    if not name:
-        raise InvalidParameter("no service was given to send requests to", hint="%lab load web")
-    problem: LabkitError = NotFound(
-        f"there is no service {name}: no swarm and no cluster is up in this lab",
-        hint="docker swarm init, or labkit kube start",
-    )
-    if not kind.startswith("deploy"):
-        try:
-            for member in await _managers(lab):
-                await member.ask("GET", f"/services/{name}")
-                return ServiceSubject(member, name)
-        except NotFound as error:
-            problem = error
-        if slash:
-            raise problem
-    if "kube" not in lab.controls.all:
-        raise problem
-    cluster = await lab.kubernetes()
-    subject = DeploymentSubject(cluster, space, name, await _kube_node(lab, cluster))
-    await subject.sample()
-    return subject
-
-
-async def _managers(lab: Clusters) -> Sequence[Membership]:
-    members = [lab.membership]
-    if lab.has_fleet:
-        nodes = (await lab.fleet()).nodes.all.values()
-        members += [node.membership for node in nodes if node.membership is not None]
-    return [member for member in members if member.manages]
-
-
-async def _kube_node(lab: Clusters, cluster: KubernetesManager) -> int | None:
-    """Return the network namespace of a running node: cluster IPs work only on nodes."""
-    nodes = (await lab.fleet()).nodes.all
-    for row in (await cluster.status())["nodes"]:
-        node = nodes.get(row["name"] if isinstance(row, dict) else row)
-        if node is not None and node.namespaces is not None:
-            return node.namespaces.net
-    raise Unsupported("no node of the cluster has a network: hollow pods cannot serve requests")

@@ -10,20 +10,18 @@ import time
 from collections import Counter
 from collections.abc import Awaitable, Callable
 from dataclasses import asdict
-from functools import partial
 from typing import TYPE_CHECKING
 
-from labkit.base.errors import InvalidParameter, LabkitError, NotFound
+from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.ids import new_id
 from labkit.base.tasks import supervise
 from labkit.base.types import JsonDict
-from labkit.daemon.nodes.load_generator.subject import find_subject
 
 if TYPE_CHECKING:
-    from labkit.daemon.nodes.load_generator.subject import Clusters, LoadSubject
-    from labkit.host.network.load import Target
+    from labkit.load.sender import Target
+    from labkit.load.subject import LoadSubject
 
-__all__ = ["LOADS_MAX", "Load", "Loads", "start_load"]
+__all__ = ["LOADS_MAX", "Load", "start_load"]
 
 
 _POLL_INTERVAL_S = 0.2
@@ -71,7 +69,7 @@ class Load:
         namespace = self._subject.namespace
         options = {"target": asdict(self._target), "rate": self._rate, "namespace": namespace}
         process = await asyncio.create_subprocess_exec(
-            sys.executable, "-m", "labkit.host.network.load", json.dumps(options),
+            sys.executable, "-P", "-m", "labkit.load.sender", json.dumps(options),
             stdin=asyncio.subprocess.PIPE, stdout=asyncio.subprocess.PIPE,
             stderr=asyncio.subprocess.PIPE, limit=1 << 20,
             pass_fds=() if namespace is None else (namespace,),
@@ -157,38 +155,6 @@ class Load:
             "phases": self._phases,
             "now": time.time(),
         }
-
-
-class Loads:
-    """The eight most recent load runs of a lab."""
-
-    def __init__(self, lab: Clusters) -> None:
-        self._lab = lab
-        self._loads: dict[str, Load] = {}
-
-    def every(self) -> list[Load]:
-        """Return the load runs in the order in which they started."""
-        return list(self._loads.values())
-
-    def get(self, identifier: str) -> Load:
-        """Return a load run by id. Raises NotFound."""
-        try:
-            return self._loads[identifier]
-        except KeyError:
-            raise NotFound(f"No such load: {identifier}") from None
-
-    async def start(self, body: JsonDict) -> Load:
-        """Start sending requests to a service. Raises NotFound, Conflict and InvalidParameter."""
-        load = await start_load(body, partial(find_subject, self._lab))
-        self._loads[load.id] = load
-        while len(self._loads) > LOADS_MAX:
-            oldest = self._loads.pop(next(iter(self._loads)))
-            await oldest.stop()
-        return load
-
-    async def close(self) -> None:
-        """Stop every load run."""
-        await asyncio.gather(*(load.stop() for load in self.every()))
 
 
 async def start_load(body: JsonDict, find: Callable[[str, str], Awaitable[LoadSubject]]) -> Load:

@@ -1,6 +1,6 @@
 """An HTTP load generator: a steady rate of requests, each on a new connection.
 
-It runs as a separate process (`python -m labkit.host.network.load`) so that it does not slow the
+It runs as a separate process (`python -m labkit.load.sender`) so that it does not slow the
 daemon. It prints one JSON line of results per quarter of a second, and exits when stdin closes.
 """
 
@@ -15,7 +15,7 @@ from collections import Counter
 from dataclasses import dataclass, field
 from typing import Any
 
-from labkit.host.network.namespaces import enter
+from labkit.base.syscalls import CLONE_NEWNET, setns
 
 __all__ = ["BUCKET_S", "Bucket", "Target", "count", "send_request"]
 
@@ -159,6 +159,6 @@ async def _main(options: dict[str, Any]) -> None:
 if __name__ == "__main__":
     given = json.loads(sys.argv[1])
     if given["namespace"] is not None:
-        enter(given["namespace"])
+        setns(given["namespace"], CLONE_NEWNET)
     with contextlib.suppress(KeyboardInterrupt, BrokenPipeError):
         asyncio.run(_main(given))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from labkit.host.network.load import Bucket, Target, count
+from labkit.load.sender import Bucket, Target, count
 
 
 def served(answer: bytes, times: int = 1) -> Bucket:

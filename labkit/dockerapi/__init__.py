@@ -1,0 +1,1 @@
+"""Docker's formats and rules that clients and the engine share."""
