@@ -37,7 +37,7 @@ _LAB_CLUSTER_VIEWS = {
     "scheduler": "the lab's scheduler",
     "request": "the lab's network",
 }
-_DEFAULT_HOST_VIEWS = ("namespaces", "mounts")
+_DEFAULT_HOST_VIEWS = ("mounts",)
 """The views that labkitd supplies only for the default host's engine."""
 
 
@@ -71,7 +71,7 @@ def view_source(name: str, words: Sequence[str], lab: Callable[[], LabClient]) -
     engine = selected_engine()
     if engine.node == DEFAULT_NODE:
         return ViewSource(lab(), args)
-    if name == "cluster" and engine.node:
+    if name in ("cluster", "namespaces") and engine.node:
         return ViewSource(lab(), args if operands else [engine.node, *args])
     if name == "cluster" and operands:
         raise InvalidParameter(

@@ -48,7 +48,11 @@ class ViewEntry:
 
 
 VIEWS: dict[str, ViewEntry] = {
-    "namespaces": ViewEntry("namespaces with their processes, and what each process sees"),
+    "namespaces": ViewEntry(
+        "namespaces with their processes, and what each process sees",
+        "[NODE|POD|TASK|CONTAINER|all]",
+        1,
+    ),
     "lifecycle": ViewEntry("container states and the transitions between them"),
     "layers": ViewEntry("the layers of an image or a container", "IMAGE|CONTAINER [IMAGE2]", 2),
     "mounts": ViewEntry("where the files of containers are stored", "[CONTAINER…]", 20),

@@ -21,18 +21,19 @@ __all__ = ["ROUTES", "confinements"]
 _ARGUMENTS_MAX = 6  # the maximum for a system call (syscall(2))
 
 
-async def confinements(lab: Lab) -> dict[str, dict[str, Any]]:
-    """Return all confinement reports, keyed by `container:ID` or `box:ID`.
+async def confinements(lab: Lab, node: str) -> dict[str, dict[str, Any]]:
+    """Return a host's confinement reports, keyed by `container:ID` or `box:ID`.
 
     Each report has the format of GET /v1/containers/X/confinement.
     """
     from labkit.host.engine.reports.confinement import all_confinements
 
+    engine = lab.engine if node == lab.node else lab.engines[node]
     reports = {
         f"container:{identifier}": report
-        for identifier, report in (await all_confinements(lab.engine.table)).items()
+        for identifier, report in (await all_confinements(engine.table)).items()
     }
-    for box in lab.boxes.living():
+    for box in lab.boxes.living() if node == lab.node else ():
         try:
             reports[f"box:{box.id}"] = await asyncio.to_thread(_box_confinement, box)
         except NotFound:

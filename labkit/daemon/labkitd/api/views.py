@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from aiohttp import web
 
+from labkit.base.errors import NotFound
 from labkit.daemon.common.namespace_contents import namespace_contents
 from labkit.daemon.common.procfs import ProcessOwner, describe_all, namespaces_of
 from labkit.daemon.http.call import Call, json_response
@@ -21,43 +22,62 @@ if TYPE_CHECKING:
 __all__ = ["ROUTES", "owners_of"]
 
 
-def owners_of(lab: Lab) -> dict[int, ProcessOwner]:
-    """Return the owners of the lab's top-level processes by PID.
+def owners_of(lab: Lab, node: str = "") -> dict[int, ProcessOwner]:
+    """Return the owners of the top-level processes of a node or the lab host, by PID.
 
     Their descendants are found later by walking /proc.
     """
+    node = node or lab.node
     owners = {
         1: ProcessOwner("host", name="pid 1"),
         os.getpid(): ProcessOwner("labkit", name="labkitd"),
     }
-    if lab.host is not None and lab.host.anchor_pid:
-        owners[lab.host.anchor_pid] = ProcessOwner("anchor", name=lab.node)
-    for entry in lab.engine.views.process_owners():
+    if anchor_pid := _anchor_pid(lab, node):
+        owners[anchor_pid] = ProcessOwner("anchor", name=node)
+    for entry in _engines(lab)[node].views.process_owners():
         owner = entry["owner"]
         owners[int(entry["pid"])] = ProcessOwner(
             owner["kind"], owner.get("id", ""), owner.get("name", ""), owner.get("image", "")
         )
-    for box in lab.boxes.living():
+    for box in lab.boxes.living() if node == lab.node else ():
         owners[box.pid] = ProcessOwner("box", box.id, box.name, box.labels.get("image", ""))
     return owners
 
 
+def _engines(lab: Lab) -> dict[str, Any]:
+    return {lab.node: lab.engine, **lab.engines}
+
+
+def _anchor_pid(lab: Lab, node: str) -> int:
+    if node == lab.node:
+        return lab.host.anchor_pid if lab.host is not None else 0
+    return next(int(entry["anchor_pid"]) for entry in lab.nodes if entry["name"] == node)
+
+
 async def namespaces(call: Call[Lab]) -> web.Response:
-    """GET /v1/views/namespaces: return the lab's processes with their namespaces and
-    confinement.
+    """GET /v1/views/namespaces?node=NAME: return the processes of a node or the lab host, with
+    their namespaces and confinement. `workloads` lists what runs on every host.
     """
     from labkit.host.isolation.confinement import capability_catalogue
 
     lab = call.state
+    node, engines = call.text("node") or lab.node, _engines(lab)
+    if node not in engines:
+        raise NotFound(f"no running node named {node}", hint=f"one of: {', '.join(engines)}")
     taken_at_ns = time.time_ns()
-    processes, others = await asyncio.to_thread(describe_all, owners_of(lab))
+    # Everything that needs the node is asked for before the first wait, in which it may stop.
+    owners, host = owners_of(lab, node), host_namespaces(lab, node)
+    workloads = {name: engine.views.workloads() for name, engine in engines.items()}
+    confinement = await confinements(lab, node)
+    processes, others = await asyncio.to_thread(describe_all, owners)
     return json_response(
         {
-            "host": {"name": lab.node, "namespaces": host_namespaces(lab)},
+            "host": {"name": node, "is_node": node != lab.node, "namespaces": host},
+            "workloads": workloads,
             "processes": processes,
             "others": others,
             "contents": await asyncio.to_thread(namespace_contents, _without_machine(processes)),
-            "confinement": await confinements(lab),
+            "confinement": confinement,
             "capabilities": capability_catalogue(),
             "taken_at_ns": taken_at_ns,
         }
@@ -69,9 +89,9 @@ def _without_machine(processes: list[dict[str, Any]]) -> list[dict[str, Any]]:
     return [process for process in processes if process["owner"]["kind"] != "host"]
 
 
-def host_namespaces(lab: Lab) -> dict[str, int]:
-    """Return the lab host's namespaces, or the daemon's if there is no lab host."""
-    pid = lab.host.anchor_pid if lab.host is not None else 0
+def host_namespaces(lab: Lab, node: str = "") -> dict[str, int]:
+    """Return the namespaces of a node or the lab host, or the daemon's if it has none."""
+    pid = _anchor_pid(lab, node or lab.node)
     return (namespaces_of(pid) if pid else {}) or namespaces_of("self")
 
 

@@ -41,6 +41,22 @@ def _owners(container: Container) -> list[JsonDict]:
     return rows
 
 
+def _workload(container: Container) -> JsonDict:
+    labels = container.config.labels or {}
+    entry = {"id": container.id, "kind": "container", "name": container.name}
+    if pod := labels.get("io.kubernetes.pod.name"):
+        return entry | {
+            "kind": "pod",
+            "name": pod,
+            "namespace": labels.get("io.kubernetes.pod.namespace", ""),
+            "container": labels.get("io.kubernetes.container.name", ""),
+        }
+    if task := labels.get("com.docker.swarm.task.name"):
+        name = task.removesuffix(f".{labels.get('com.docker.swarm.task.id')}")
+        return entry | {"kind": "task", "name": name}
+    return entry
+
+
 class Views:
     """The containers of one host, as the notebook's views show them."""
 
@@ -101,6 +117,10 @@ class Views:
         if stored is None:
             raise NotFound(f"No such exec instance: {exec_id}")
         return {**stored, "steps": stored["steps"]()}
+
+    def workloads(self) -> list[JsonDict]:
+        """Return each running container with the pod or Swarm task that its labels name."""
+        return [_workload(each) for each in self._containers.by_id.values() if each.shim]
 
     def process_owners(self) -> list[JsonDict]:
         """Return every process that belongs to a container, with its role."""

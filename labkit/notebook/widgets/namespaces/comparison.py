@@ -120,7 +120,7 @@ def draw_comparison(
     right = _LEFT + _COLUMN + _GAP
     title = f"What {process['name']} in {group['name']} sees"
     shapes.text(_LEFT + 2, 18, fit(title, _COLUMN, 14), size=14, classes="b")
-    shapes.text(right + 2, 18, "What the host sees", size=14, classes="b")
+    shapes.text(right + 2, 18, f"What the {_host_word(state)} sees", size=14, classes="b")
     y = 27.0
     for kind, inside, host in aspects_of(state, process):
         lines = max(1, len(host.entries), len(inside.entries) if inside else 0)
@@ -129,7 +129,8 @@ def draw_comparison(
         shapes.text(46, y + 19, _ASPECTS[kind], size=13.5, classes="b")
         if inside is None:
             diagram.box(shapes, _LEFT, y, WIDTH - _LEFT - 2, height, diagram.PLAIN, tint=0.08)
-            shapes.text(_LEFT + 10, y + 18, "The same: it is in the host’s namespace  →", size=12.5)
+            same = f"The same: it is in the {_host_word(state)}’s namespace  →"
+            shapes.text(_LEFT + 10, y + 18, same, size=12.5)
         else:
             diagram.box(shapes, _LEFT, y, _COLUMN, height, colour)
             diagram.box(shapes, right, y, _COLUMN, height, diagram.PLAIN, tint=0.08)
@@ -138,6 +139,10 @@ def draw_comparison(
         _draw_listing(shapes, kind, host, right, y)
         y += height + 6
     return shapes, y - 4
+
+
+def _host_word(state: Mapping[str, Any]) -> str:
+    return "node" if state["host"]["is_node"] else "host"
 
 
 def _draw_listing(shapes: Shapes, kind: str, listing: Listing, x: float, y: float) -> None:

@@ -4,11 +4,14 @@
 const CSS = `
 .lkn{${THEME};padding:4px 2px;max-width:944px;container-type:inline-size}
 .lkn *{box-sizing:border-box}
-.lkn-head{display:flex;flex-wrap:wrap;align-items:center;gap:2px 18px;margin:0 0 6px}
+.lkn-head{display:flex;flex-wrap:wrap;align-items:center;gap:2px 10px;margin:0 0 6px}
 .lkn-title{font-size:16px;font-weight:650;display:flex;align-items:center;gap:9px}
 .lkn-live{width:9px;height:9px;border-radius:50%;background:#009E73;flex:none}
 .lkn-live.off{background:transparent;border:2px solid #D55E00}
-.lkn-hint{color:var(--soft)}
+.lkn-hint{color:var(--soft);margin-right:auto}
+.lkn [hidden]{display:none}
+.lkn-head :is(select,button){font:inherit;max-width:19em;min-height:24px;padding:1px 8px;color:var(--fg);background:var(--back);border:1px solid var(--soft);border-radius:6px;cursor:pointer}
+.lkn-head :focus-visible{outline:2px solid var(--focus);outline-offset:1px}
 .lkn-main{display:flex;flex-direction:column;max-height:606px}
 .lkn-map{overflow:auto;margin-bottom:4px}
 .lkn-sees{overflow-x:auto;flex:none}
@@ -116,6 +119,7 @@ function sentence(state, kind, inode) {
 
 function render({ model, el }) {
   let chosen = ""; // the key of the process that the reader chose
+  let shownCase = ""; // the key of the container, pod or task on the map, or "all"
   let pinned = null; // "kind:inode" chosen with a click or the keyboard
   let before = new Map();
   const typed = new Map(); // the text typed into each group's query field
@@ -126,6 +130,13 @@ function render({ model, el }) {
   const warning = h("div", { class: "lkn-warn", role: "status" });
   const map = s("svg", { role: "group", "aria-label": "Namespaces and their processes" });
   const sees = s("svg", { role: "img" });
+  const hosts = h("select", {
+    class: "lk-needs-kernel",
+    "aria-label": "Host",
+    onchange: () => model.send({ type: "host", name: hosts.value }),
+  });
+  const cases = h("select", { "aria-label": "Shown on the map", onchange: () => showCase(cases.value) });
+  const showAll = h("button", { type: "button", onclick: () => showCase("all") });
   const cards = h("div");
   const details = h(
     "details",
@@ -142,11 +153,10 @@ function render({ model, el }) {
         "div",
         { class: "lkn-head" },
         h("div", { class: "lkn-title" }, live, "Namespaces"),
-        h(
-          "div",
-          { class: "lkn-hint" },
-          "Namespaces decide what a process can see. Choose a process to see the system as it does.",
-        ),
+        h("div", { class: "lkn-hint" }, "Choose a process to see the system as it does."),
+        hosts,
+        cases,
+        showAll,
       ),
       warning,
       h("div", { class: "lkn-map" }, map),
@@ -169,9 +179,38 @@ function render({ model, el }) {
   map.addEventListener("click", choose);
   map.addEventListener("keydown", choose);
 
+  function showCase(key) {
+    shownCase = key;
+    drawScene();
+    cases.focus();
+  }
+
+  // Replacing the options would close an open list, so it happens only when they change.
+  function offer(select, options, value) {
+    const signature = JSON.stringify(options);
+    if (select.signature !== signature)
+      select.replaceChildren(...options.map(([key, text]) => h("option", { value: key }, text)));
+    select.signature = signature;
+    if (select.value !== value) select.value = value;
+  }
+
   function drawScene() {
-    const { parts, map: placements, height, comparisons, first } = model.get("state").scene;
-    const current = chosen in comparisons ? chosen : first;
+    const { scene, host, hosts: summaries } = model.get("state");
+    if (shownCase !== "all" && !scene.cases.some(({ key }) => key === shownCase))
+      shownCase = scene.cases.length ? scene.opening : "";
+    const { parts, comparisons } = scene;
+    const { map: placements, height, first } = scene.cases.find(({ key }) => key === shownCase) ?? scene;
+    const current = placements.some(([key]) => key === chosen) ? chosen : first;
+    offer(
+      hosts,
+      summaries.map(([name, summary]) => [name, summary ? `${name}: ${summary}` : name]),
+      host.name,
+    );
+    offer(cases, [...scene.cases.map(({ key, title }) => [key, title]), ["all", "Everything"]], shownCase);
+    hosts.hidden = summaries.length < 2;
+    cases.hidden = scene.cases.length < 2;
+    showAll.hidden = cases.hidden || shownCase === "all";
+    showAll.textContent = `Show all ${scene.cases.length}`;
     map.setAttribute("viewBox", `0 0 940 ${height}`);
     placeParts(map, parts, placements);
     for (const group of map.children) {
@@ -328,7 +367,7 @@ function render({ model, el }) {
     const answer = model.get("verdict") || {};
     const isForGroup = answer.group === group.id;
     const question =
-      group.kind !== "container"
+      group.kind === "box" || model.get("state").host.is_node
         ? null
         : [
             h(
@@ -426,7 +465,7 @@ function render({ model, el }) {
           "div",
           { class: "lkn-name" },
           h("b", {}, group.name),
-          h("span", {}, group.kind),
+          h("span", {}, group.pod ? `container of pod ${group.pod}` : group.kind),
           h("span", { class: "r", title: group.image }, group.image),
         ),
         h(

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
-from labkit.notebook.widgets.common.frames import WIDTH, ShapePool
+from labkit.notebook.widgets.common.frames import WIDTH, Placed, ShapePool
 from labkit.notebook.widgets.common.svg import Drawing, fit
 from labkit.notebook.widgets.namespaces.comparison import comparison_lines, draw_comparison
 from labkit.notebook.widgets.namespaces.confinement import (
@@ -18,7 +18,8 @@ from labkit.notebook.widgets.namespaces.confinement import (
     confinement_lines,
     draw_confinement,
 )
-from labkit.notebook.widgets.namespaces.regions import draw_map
+from labkit.notebook.widgets.namespaces.regions import draw_map, title_of
+from labkit.notebook.widgets.namespaces.selection import ALL, cases_of, is_named, locate
 from labkit.notebook.widgets.namespaces.state import namespaces_state
 
 if TYPE_CHECKING:
@@ -39,6 +40,7 @@ def describe(state: Mapping[str, Any]) -> str:
     lines += _text_table(state["host"]["processes"], inside=False)
     for group in groups:
         image = f" ({group['image']})" if group["image"] else ""
+        image += f" of pod {group['pod']}" if group["pod"] else ""
         lines += ["", f"{group['kind']} {group['name']}{image}: {_sharing_sentence(group)}"]
         lines += _text_table(group["processes"], inside=True)
         main = next(process for process in group["processes"] if process["pid"] == group["main"])
@@ -54,7 +56,7 @@ def describe(state: Mapping[str, Any]) -> str:
 def _counts(groups: Iterable[Mapping[str, Any]]) -> str:
     kinds = [group["kind"] for group in groups]
     parts = []
-    for kind, plural in (("box", "boxes"), ("container", "containers")):
+    for kind, plural in (("box", "boxes"), ("container", "containers"), ("task", "tasks")):
         if count := kinds.count(kind):
             parts.append(f"{count} {kind if count == 1 else plural}")
     return " and ".join(parts) or "no container and no box"
@@ -102,8 +104,12 @@ _PAD = 14
 _CARD = (WIDTH - _PAD) / 2
 
 
-def scene(state: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the map's parts, a comparison for each process on it, and the one to show first."""
+def scene(state: Mapping[str, Any], wanted: str = "") -> dict[str, Any]:
+    """Return the whole map, a comparison for each process on it, and the one to show first.
+
+    `cases` has a smaller map for each container, pod or task. The view opens on `opening`: the case
+    that is named `wanted`, or the simplest.
+    """
     pool = ShapePool()
     placements, height = draw_map(state, pool)
     keys = {placed.key for placed in placements}
@@ -118,19 +124,44 @@ def scene(state: Mapping[str, Any]) -> dict[str, Any]:
                     "height": panel_height,
                     "label": " ".join([label, *comparison_lines(state, process)]),
                 }
-    # The most isolated process differs most from the host; of equals, the topmost is in sight.
-    isolation = {f"pid:{group['main']}": group["own"] for group in state["groups"]}
-    chips = sorted(
-        (placed for placed in placements if placed.key in comparisons),
-        key=lambda placed: (-isolation.get(placed.key, -1), placed.y),
-    )
+    cases = [_case(state, groups, pool) for groups in cases_of(state)]
+    named = [case for case in cases if wanted in case["names"]]
+    named += [case for case in cases if any(is_named(name, wanted) for name in case["names"])]
     return {
         "parts": pool.parts,
         "map": placements,
         "height": height,
         "comparisons": comparisons,
-        "first": chips[0].key if chips else "",
+        "first": _first(state["groups"], placements),
+        "cases": cases,
+        "opening": (named or cases)[0]["key"] if cases and wanted != ALL else ALL,
     }
+
+
+def _case(
+    state: Mapping[str, Any], groups: list[Mapping[str, Any]], pool: ShapePool
+) -> dict[str, Any]:
+    placements, height = draw_map({**state, "groups": groups}, pool)
+    return {
+        "key": groups[0]["pod"] or groups[0]["id"],
+        "title": title_of(groups),
+        "names": [group["pod"] or group["name"] for group in groups],
+        "map": placements,
+        "height": height,
+        "first": _first(groups, placements),
+    }
+
+
+def _first(groups: Iterable[Mapping[str, Any]], placements: list[Placed]) -> str:
+    """Return the key of the most isolated process; of equals, the topmost is in sight."""
+    isolation = {
+        f"pid:{group['main']}": group["own"]
+        for group in groups
+        if not (group["pod"] and group["name"] == "pause")
+    }
+    chips = [placed for placed in placements if placed.key.startswith("pid:")]
+    chips.sort(key=lambda placed: (-isolation.get(placed.key, -1), placed.y))
+    return chips[0].key if chips else ""
 
 
 def draw(state: Mapping[str, Any]) -> str:
@@ -155,7 +186,7 @@ def draw(state: Mapping[str, Any]) -> str:
     return drawing.document(y + (len(confined) + 1) // 2 * (HEIGHT + 30) + 4)
 
 
-def picture(client: LabClient, _words: list[str]) -> tuple[str, str]:
-    """Return the SVG and text of the current state."""
-    state = namespaces_state(client.json("GET", "/v1/views/namespaces"))
+def picture(client: LabClient, words: list[str]) -> tuple[str, str]:
+    """Return the SVG and text of everything on the host that `words` selects."""
+    state = namespaces_state(locate(client, "".join(words)))
     return draw(state), describe(state)

@@ -16,7 +16,7 @@ from labkit.notebook.widgets.common.frames import WIDTH, Placed, ShapePool
 from labkit.notebook.widgets.common.svg import Shapes, fit
 from labkit.notebook.widgets.namespaces.state import KINDS
 
-__all__ = ["KIND_COLOURS", "Region", "draw_map", "nest"]
+__all__ = ["KIND_COLOURS", "Region", "draw_map", "nest", "title_of"]
 
 KIND_COLOURS = {
     "pid": diagram.WORK,
@@ -66,7 +66,7 @@ def nest(state: Mapping[str, Any]) -> Region:
                 for pid, process in processes.items()
                 if pid in inside
             }
-            title = _title(list(owners.values()))
+            title = title_of(list(owners.values()))
             child = Region(
                 f"{common[0][0]}:{common[0][1]}:{min(inside)}",
                 "" if title == parent.title else title,
@@ -81,11 +81,16 @@ def nest(state: Mapping[str, Any]) -> Region:
         parent.children.sort(key=lambda child: child.title)
         return parent
 
-    host = Region("host", f"Host {state['host']['name']}", list(state["host"]["namespaces"]))
+    kind = "Node" if state["host"]["is_node"] else "Host"
+    host = Region("host", f"{kind} {state['host']['name']}", list(state["host"]["namespaces"]))
     return fill(host, set(processes), list(members))
 
 
-def _title(owners: Sequence[Mapping[str, Any]]) -> str:
+def title_of(owners: Sequence[Mapping[str, Any]]) -> str:
+    """Return the title of the region that holds these groups."""
+    pods = {owner["pod"] for owner in owners}
+    if len(owners) > 1 and len(pods) == 1 and all(pods):
+        return f"Pod {owners[0]['pod']}"
     if len(owners) == 1:
         return f"{owners[0]['kind'].capitalize()} {owners[0]['name']}"
     return f"Shared by {', '.join(owner['name'] for owner in owners)}"
@@ -118,11 +123,12 @@ def draw_map(state: Mapping[str, Any], pool: ShapePool) -> tuple[list[Placed], f
     shapes.text(WIDTH - _PAD - 2, 22, fit(note, WIDTH - x, 12), classes="s", anchor="end")
     diagram.box(shapes, _PAD + 2, 36, _HOST_W, 58, diagram.PLAIN)
     count = len(state["host"]["processes"]) + state["others"]
+    whose = "of the machine" if state["host"]["is_node"] else "of the host itself"
     middle = _PAD + 2 + _HOST_W / 2
     shapes.text(middle, 61, f"{count} processes", size=13, classes="b", anchor="middle")
-    shapes.text(middle, 78, "of the host itself", classes="s", anchor="middle")
+    shapes.text(middle, 78, whose, classes="s", anchor="middle")
     if not state["groups"]:
-        message = "No container and no box: every process is in the host’s namespaces."
+        message = "No container and no box runs here."
         shapes.text(left + 8, 70, message, size=13, classes="s")
     return [Placed("host", pool.add(shapes), 0, 0), *content.at(left, 36)], height + 2
 

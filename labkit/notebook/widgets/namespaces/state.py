@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Mapping
 from typing import Any
 
@@ -38,8 +39,10 @@ def namespaces_state(
     by_owner: dict[tuple[str, str], list[Mapping[str, Any]]] = {}
     for process in data["processes"]:
         by_owner.setdefault(_owner_key(process["owner"]), []).append(process)
+    workloads = data.get("workloads", {})
+    by_id = {entry["id"]: entry for entries in workloads.values() for entry in entries}
     groups = [
-        _group(key, owned, host)
+        _group(key, owned, host, by_id.get(key[1], {}))
         for key, owned in sorted(by_owner.items(), key=lambda item: _order(item[0], item[1]))
         if key[0] != "host"
     ]
@@ -57,15 +60,24 @@ def namespaces_state(
     return {
         "host": {
             "name": data["host"].get("name", "host"),
+            "is_node": data["host"].get("is_node", False),
             "namespaces": host,
             "processes": _as_tree(processes),
         },
+        "hosts": [[name, _summary(entries)] for name, entries in workloads.items()],
         "groups": groups,
         "kinds": KINDS,
         "contents": data.get("contents", {}),
         "others": int(data.get("others", 0)),
         "error": "",
     }
+
+
+def _summary(workloads: list[Mapping[str, Any]]) -> str:
+    """Count a host's pods, tasks and other containers."""
+    distinct = {(entry["kind"], entry.get("namespace"), entry["name"]) for entry in workloads}
+    counts = sorted(Counter(kind for kind, *_ in distinct).items())
+    return ", ".join(f"{count} {kind}{'s' * (count > 1)}" for kind, count in counts)
 
 
 def _free_colour(memory: Mapping[str, str]) -> str:
@@ -86,14 +98,25 @@ def _order(key: tuple[str, str], processes: list[Mapping[str, Any]]) -> tuple[in
 
 
 def _group(
-    key: tuple[str, str], processes: list[Mapping[str, Any]], host: Mapping[str, int]
+    key: tuple[str, str],
+    processes: list[Mapping[str, Any]],
+    host: Mapping[str, int],
+    workload: Mapping[str, str],
 ) -> dict[str, Any]:
     main = _main(processes, host)
     owner = next((p["owner"] for p in processes if p["owner"]["kind"] != "exec"), main["owner"])
+    kind, name, pod = key[0], str(owner.get("name") or key[1][:12]), ""
+    if workload.get("kind") == "task":
+        kind, name = "task", workload["name"]
+    elif workload.get("kind") == "pod":
+        pod, name = workload["name"], workload["container"]
+        name = "pause" if name == "POD" else name
     return {
         "id": f"{key[0]}:{key[1]}",
-        "kind": key[0],
-        "name": str(owner.get("name") or key[1][:12]),
+        "kind": kind,
+        "name": name,
+        "pod": pod,
+        "is_system": workload.get("namespace") == "kube-system",
         "image": str(owner.get("image") or ""),
         "namespaces": dict(main["namespaces"]),
         "main": int(main["pid"]),

@@ -11,6 +11,7 @@ from labkit.base.errors import LabkitError
 from labkit.client.seccomp import query_seccomp_verdict
 from labkit.notebook.widgets.common.base import LiveView, view_module
 from labkit.notebook.widgets.namespaces.picture import describe, draw, scene
+from labkit.notebook.widgets.namespaces.selection import fetch_host, locate
 from labkit.notebook.widgets.namespaces.state import namespaces_state
 
 if TYPE_CHECKING:
@@ -31,17 +32,29 @@ class NamespacesView(LiveView):
     verdict = traitlets.Dict().tag(sync=True)
     """The result of the last seccomp query: group, call, allowed, text."""
 
-    def __init__(self, client: LabClient, **kwargs: Any) -> None:
+    def __init__(self, client: LabClient, wanted: str = "", **kwargs: Any) -> None:
+        """Show the node, pod, task, container or box `wanted`, or the simplest of them."""
         self._client = client
+        self._node: str | None = None
+        """The node that is shown, or "" for the lab host. None until something runs."""
 
         def fetch() -> dict[str, Any]:
-            response = client.json("GET", "/v1/views/namespaces")
+            node = self._node
+            response = locate(client, wanted) if node is None else fetch_host(client, node)
             with _colours_lock:
                 state = namespaces_state(response, _colours)
-            return {**state, "scene": scene(state)}
+            if self._node is None and (state["groups"] or wanted):
+                self._node = state["host"]["name"] if state["host"]["is_node"] else ""
+            return {**state, "scene": scene(state, wanted)}
 
         super().__init__(fetch, **kwargs)
         self.on_msg(self._handle_verdict_request)
+        self.on_msg(self._handle_host_request)
+
+    def _handle_host_request(self, _: object, content: object, __: object) -> None:
+        if isinstance(content, dict) and content.get("type") == "host":
+            self._node = str(content.get("name", ""))
+            self.refresh()
 
     def _handle_verdict_request(self, _: object, content: object, __: object) -> None:
         """Handle a browser's query of how a container's seccomp filter treats a system call."""
@@ -62,6 +75,6 @@ class NamespacesView(LiveView):
         return draw(self.state), describe(self.state)
 
 
-def make(client: LabClient, _words: list[str]) -> NamespacesView:
+def make(client: LabClient, words: list[str]) -> NamespacesView:
     """Return the live widget."""
-    return NamespacesView(client)
+    return NamespacesView(client, "".join(words))

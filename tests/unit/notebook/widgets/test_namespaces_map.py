@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
 from typing import Any
 
+import pytest
+
+from labkit.base.errors import NotFound
 from labkit.notebook.widgets.namespaces.comparison import aspects_of
 from labkit.notebook.widgets.namespaces.picture import scene
 from labkit.notebook.widgets.namespaces.regions import Region, nest
+from labkit.notebook.widgets.namespaces.selection import locate
 from labkit.notebook.widgets.namespaces.state import namespaces_state
 from tests.unit.notebook.widgets.view_examples import OWN, SIDE_OWN, namespaces_example
 
@@ -61,6 +66,58 @@ def test_a_namespace_of_the_host_has_no_second_listing() -> None:
     assert box["net"].inside is None
     assert box["net"].host.entries[0].name == "docker0"
     assert box["uts"].inside.entries == []  # its own, but the daemon could not read it
+
+
+def test_the_view_opens_on_the_simplest_case_or_the_named_one() -> None:
+    state = namespaces_state(namespaces_example())
+    titles = {case["key"]: case["title"] for case in scene(state)["cases"]}
+    assert titles[scene(state)["opening"]] == "Box mine"
+    assert titles[scene(state, "web")["opening"]] == "Shared by sidecar, web"
+    assert scene(state, "all")["opening"] == "all"
+
+
+def test_the_containers_of_a_pod_have_their_names_from_the_manifest() -> None:
+    data = namespaces_example()
+    ids = {process["owner"]["name"]: process["owner"]["id"] for process in data["processes"]}
+    pod = {"kind": "pod", "name": "shop", "namespace": "default"}
+    containers = {"web": "app", "sidecar": "POD"}
+    data["workloads"] = {
+        "default": [{**pod, "id": ids[a], "container": b} for a, b in containers.items()]
+    }
+    state = namespaces_state(data)
+    region = nest(state).children[1]
+    assert [each.title for each in (region, *region.children)] == [
+        "Pod shop",
+        "Container app",
+        "Container pause",
+    ]
+    assert scene(state)["cases"][1]["first"] == "pid:905"
+    assert state["hosts"] == [["default", "1 pod"]]
+
+
+def test_a_name_selects_the_host_that_runs_it() -> None:
+    workloads = {
+        "default": [],
+        "node-1": [{"name": "coredns-1", "namespace": "kube-system"}],
+        "node-2": [{"name": "web-5d4f-x7", "namespace": "default"}],
+        "node-3": [{"name": "web"}, {"name": "db.1"}],
+    }
+
+    def respond(_method: str, _path: str, query: Any = None) -> dict[str, Any]:
+        host = {"name": query["node"] if query else "default"}
+        return {"host": host, "processes": [], "workloads": workloads}
+
+    client = SimpleNamespace(json=respond)
+    expected = {
+        "": "node-2",
+        "node-1": "node-1",
+        "web": "node-3",
+        "web-5d4f": "node-2",
+        "db": "node-3",
+    }
+    assert {name: locate(client, name)["host"]["name"] for name in expected} == expected
+    with pytest.raises(NotFound, match="named 'shop'"):
+        locate(client, "shop")
 
 
 def test_a_crowded_container_keeps_the_map_small() -> None:

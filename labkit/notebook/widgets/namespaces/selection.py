@@ -1,0 +1,84 @@
+"""What the namespaces view shows: which host, and which of its containers, pods and tasks."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING, Any
+
+from labkit.base.errors import NotFound
+from labkit.base.types import JsonDict
+
+if TYPE_CHECKING:
+    from labkit.client import LabClient
+
+__all__ = ["ALL", "cases_of", "fetch_host", "is_named", "locate"]
+
+ALL = "all"
+
+Group = Mapping[str, Any]
+
+
+def fetch_host(client: LabClient, node: str = "") -> JsonDict:
+    """Return the processes of a node, or of the lab host. Raises NotFound for an unknown node."""
+    options: dict[str, Any] = {"query": {"node": node}} if node else {}
+    return dict(client.json("GET", "/v1/views/namespaces", **options))
+
+
+def is_named(name: str, wanted: str) -> bool:
+    """Return whether `wanted` is this name, or the Deployment or service that it begins with."""
+    return name == wanted or name.startswith((f"{wanted}-", f"{wanted}."))
+
+
+def locate(client: LabClient, wanted: str) -> JsonDict:
+    """Return the processes of the host that is or runs `wanted`.
+
+    Without a name, that is the first host that runs something of the learner's.
+    Raises NotFound for an unknown name.
+    """
+    data = fetch_host(client)
+    owners = [process["owner"] for process in data["processes"]]
+    boxes = [owner["name"] for owner in owners if owner["kind"] == "box"]
+    lab_host, workloads = data["host"]["name"], data.get("workloads", {})
+    running = [(lab_host, {"name": name}) for name in boxes]
+    running += [(host, entry) for host, entries in workloads.items() for entry in entries]
+    if wanted in ("", ALL):
+        hosts = [host for host, entry in running if entry.get("namespace") != "kube-system"]
+        hosts.append(lab_host)
+    else:
+        hosts = [wanted] if wanted in workloads else []
+        hosts += [host for host, entry in running if entry["name"] == wanted]
+        hosts += [host for host, entry in running if is_named(entry["name"], wanted)]
+    if not hosts:
+        names = list(dict.fromkeys([*workloads, *(entry["name"] for _, entry in running)]))
+        raise NotFound(
+            f"view namespaces: no node, pod, task, container or box named '{wanted}' is running",
+            hint=f"try one of: {', '.join(names[:12])}",
+        )
+    return data if hosts[0] == lab_host else fetch_host(client, hosts[0])
+
+
+def cases_of(state: Mapping[str, Any]) -> list[list[Group]]:
+    """Return the sets of groups that share namespaces, such as a pod's containers.
+
+    The simplest comes first: it has the fewest groups, and the most namespaces of its own.
+    """
+    host = set(state["host"]["namespaces"].items())
+    cases: list[tuple[set[tuple[str, int]], list[Group]]] = []
+    for group in state["groups"]:
+        # With user namespace remapping, unrelated containers may be in one user namespace.
+        namespaces = {
+            entry
+            for process in group["processes"]
+            for entry in process["namespaces"].items()
+            if entry not in host and entry[0] != "user"
+        }
+        joined = [case for case in cases if case[0] & namespaces]
+        cases = [case for case in cases if not case[0] & namespaces]
+        groups = [*(other for _, others in joined for other in others), group]
+        cases.append((namespaces.union(*(shared for shared, _ in joined)), groups))
+    return sorted((groups for _, groups in cases), key=_complexity)
+
+
+def _complexity(groups: Sequence[Group]) -> tuple[bool, int, int, int]:
+    first = groups[0]
+    return first["is_system"], len(groups), -first["own"], len(first["processes"])
