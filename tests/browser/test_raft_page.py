@@ -5,6 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+SMALLEST_TEXT_PX = """view => Math.min(...[...view.querySelectorAll('svg text')]
+    .filter(text => text.checkVisibility())
+    .map(text => parseFloat(getComputedStyle(text).fontSize) * text.getScreenCTM().a))"""
+
 
 def test_a_story_is_stepped_in_both_directions(notebook: Callable[..., Any]) -> None:
     page = notebook("raft.ipynb", ["%load_ext labkit", "%lab view raft split-vote at=155"])
@@ -96,6 +100,31 @@ def test_the_tour_is_changed_at_a_step_and_docked(notebook: Callable[..., Any]) 
     ).click()
     page.page.locator(".jp-Notebook .lkrt").wait_for()
     assert page.page.locator(".lk-dock").count() == 0
+    assert page.errors() == []
+    assert page.problems == []
+
+
+def test_the_live_view_is_readable_on_half_a_laptop_screen(notebook: Callable[..., Any]) -> None:
+    start = "%load_ext labkit\n%swarm up --managers 3 --clock fast --hollow"
+    page = notebook("docked.ipynb", [start, "%lab view raft --dock"])
+    page.page.set_viewport_size({"width": 1366, "height": 768})
+    try:
+        page.run_all()
+        dock = page.page.locator(".lk-dock")
+        dock.locator(".lkr-node[aria-label*=': leader']").wait_for()
+        labels = dock.locator(".lkr-node").evaluate_all(
+            "all => all.map(n => [n.ariaLabel.split(':')[0], n.querySelector('text').textContent])"
+        )
+        assert labels == [[f"manager-{number}"] * 2 for number in (1, 2, 3)]
+        for theme in ("Light", "Dark"):
+            page.theme(f"JupyterLab {theme}")
+            page.shoot("body", f"raft-docked-{theme.lower()}.png")
+        assert dock.evaluate(SMALLEST_TEXT_PX) >= 11.9
+        assert dock.evaluate(
+            "d => [d.scrollWidth - d.clientWidth, d.scrollHeight - d.clientHeight]"
+        ) == [0, 0]
+    finally:
+        page.execute("%swarm down")
     assert page.errors() == []
     assert page.problems == []
 

@@ -46,6 +46,10 @@ class View(anywidget.AnyWidget):
         """Return the SVG and text of the current state."""
         raise AssertionError(f"{type(self).__name__} draws nothing")
 
+    def saved_traits(self) -> dict[str, Any]:
+        """Return what a page needs to show the view without a kernel."""
+        return {key: value for key, value in self.get_state().items() if not key.startswith("_")}
+
     def _repr_mimebundle_(self, **kwargs: Any) -> Any:
         """Return the widget's MIME bundle, with a static fallback."""
         svg, text = self.static()

@@ -138,7 +138,7 @@ def _server(
     if up and not leads and state["timeout"]:
         drawing.raw(_arc(x, y, radius + 6, 1 - state["elapsed"] / state["timeout"]))
     mark = "✕" if not up else "❚❚" if state["paused"] else ROLE_MARKS.get(state["role"], "")
-    short = trace.name(node) if len(trace.name(node)) < 4 else str(node)
+    short = fit(trace.name(node).replace("manager-", "m"), 1.5 * radius, 13)
     name_label = f"{mark} {short}".strip()
     drawing.text(x, y - 9, name_label, size=13, classes="b", anchor="middle", fill=ink)
     drawing.text(x, y + 7, f"term {term}", size=11, anchor="middle", fill=ink)

@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from labkit.client import LabClient
 
 __all__ = [
+    "PAGE_EVENTS",
     "describe",
     "draw",
     "fetch_live",
@@ -28,6 +29,7 @@ __all__ = [
 ]
 
 _TERMS = 14
+PAGE_EVENTS = 2000
 
 # -- arguments and traces --------------------------------------------------------------------------
 
@@ -85,7 +87,7 @@ def fetch_tour(client: LabClient, seed: int, interventions: Sequence[str] = ()) 
 
 def fetch_live(client: LabClient, after: int) -> dict[str, Any]:
     """Return the managers' events after step `after`. Raises Conflict without a swarm."""
-    query = {"after": str(after), "limit": "2000"}
+    query = {"after": str(after), "limit": str(PAGE_EVENTS)}
     answer: dict[str, Any] = client.json("GET", "/v1/raft/trace", query=query)
     return answer
 

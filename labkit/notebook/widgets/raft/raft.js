@@ -14,7 +14,9 @@ function render({ model, el }) {
     clock = 0,
     drawnAt = -1,
     lamportDrawn = 0;
-  let picked = new Set();
+  let picked = new Set(),
+    ringWidth = 520,
+    logsWidth = 400;
   const nodeGroups = new Map();
 
   const root = h("section", { class: "lkr", "aria-label": "Raft view" });
@@ -45,10 +47,9 @@ function render({ model, el }) {
   const note = h("div", { class: "lkr-note" });
   const say = h("div", { class: "lkr-say" });
   const spoken = h("div", { class: "lkr-sr", "aria-live": "polite" });
-  const ring = svg(`0 0 ${RING} ${RING}`, "Servers");
-  ring.innerHTML = '<g class="cuts"></g><g class="fly"></g><g class="nodes"></g>';
+  const ring = svg(`0 0 ${ringWidth} ${RING_HEIGHT}`, "Servers");
+  ring.innerHTML = '<g class="links"></g><g class="nodes"></g><g class="fly"></g>';
   const logs = svg("0 0 460 240", "Logs");
-  logs.setAttribute("class", "lkr-logs");
   const lamport = svg("0 0 900 200", "Lamport diagram: click to go there");
   lamport.setAttribute("class", "lkr-lam");
   const edge = h("button", { type: "button", title: "L: follow the live state", onclick: () => toEdge() }, "● Now");
@@ -116,7 +117,7 @@ function render({ model, el }) {
     ],
   });
 
-  const who = h("b", {});
+  const who = h("b", { title: "Shift: several servers. Keys: Tab and Enter" });
   const valueInput = h("input", {
     type: "text",
     value: "hello",
@@ -140,7 +141,7 @@ function render({ model, el }) {
   const done = h("span", { class: "lkr-done", role: "status" });
   const actions = h(
     "div",
-    { class: "lkr-act", role: "group", "aria-label": "Faults and requests" },
+    { class: "lkr-act lk-needs-kernel", role: "group", "aria-label": "Faults and requests" },
     who,
     acts,
     heal,
@@ -169,7 +170,13 @@ function render({ model, el }) {
     },
     "Back to the tour",
   );
-  const history = h("details", { ontoggle: () => draw(true) }, h("summary", {}, "Messages over time"), lamport);
+  const history = h(
+    "details",
+    { ontoggle: () => draw(true) },
+    h("summary", {}, "Messages over time"),
+    h("div", { class: "lkr-history" }, lamport),
+  );
+  const sizesLabel = h("label", {}, "servers ", sizes);
   const explorer = h(
     "div",
     { onkeydown: keys },
@@ -178,9 +185,7 @@ function render({ model, el }) {
       { class: "lkr-head" },
       h("div", { class: "lkr-title" }, dot, title),
       toTour,
-      h("label", {}, "scenario ", chooser),
-      h("label", {}, "servers ", sizes),
-      rerunButton,
+      h("span", { class: "lkr-head lk-needs-kernel" }, chooser, sizesLabel, rerunButton),
     ),
     warn,
     note,
@@ -330,28 +335,47 @@ function render({ model, el }) {
   function chosen() {
     const live = isLive();
     const names = trace ? [...picked].sort((a, b) => a - b).map((node) => trace.name(node)) : [];
-    who.textContent = names.length ? `${names.join(", ")}:` : live ? "Choose a server:" : "";
+    who.textContent = names.length ? `${names.join(", ")}:` : live ? "Click a server to" : "";
     for (const control of acts) control.disabled = !names.length;
     for (const control of [...acts, heal, valueInput, submit]) control.hidden = !live;
-    why.textContent = live
-      ? names.length
-        ? ""
-        : "Click a server of the ring (shift: several; keys: Tab and Enter), or its power button."
-      : state().tour
-        ? ""
-        : state().why;
+    why.textContent = live || state().tour ? "" : state().why;
   }
 
   // -- drawing ----------------------------------------------------------------------------------
+  // The pictures are drawn for the available width, not scaled to it, so their text keeps its size in a docked panel.
+  function layOut() {
+    const width = (root.clientWidth || 944) - 5,
+      isStacked = width < 570;
+    ringWidth = isStacked ? Math.max(width, 320) : Math.min(500, width - 250, Math.round(width * 0.6));
+    logsWidth = isStacked ? ringWidth : width - ringWidth - 10;
+    ring.setAttribute("viewBox", `0 0 ${ringWidth} ${RING_HEIGHT}`);
+    ring.style.width = `${ringWidth}px`;
+    logs.parentNode.style.width = `${logsWidth}px`;
+    draw(true);
+  }
+
+  const serverRadius = (count) => (count <= 5 ? 46 : count <= 7 ? 38 : 33);
+
+  // Returns the servers' positions: a polygon, stretched to fill the picture.
   function places() {
     const nodes = trace.nodes,
-      radius = RING / 2 - 62,
-      positions = new Map();
-    nodes.forEach((node, number) => {
-      const angle = (2 * Math.PI * number) / nodes.length - Math.PI / 2;
-      positions.set(node, [RING / 2 + radius * Math.cos(angle), RING / 2 - 6 + radius * Math.sin(angle)]);
-    });
-    return positions;
+      radius = serverRadius(nodes.length),
+      [marginX, marginY] = nodes.length <= 5 ? [68, radius + 26] : [radius + 12, radius + 12];
+    const angles = nodes.map((_, number) => (2 * Math.PI * number) / nodes.length);
+    const spread = (values, size, margin) => {
+      const low = Math.min(...values),
+        extent = Math.max(...values) - low;
+      return values.map((value) =>
+        extent < 0.01 ? size / 2 : margin + ((value - low) / extent) * (size - 2 * margin),
+      );
+    };
+    const xs = spread(angles.map(Math.sin), ringWidth, marginX),
+      ys = spread(
+        angles.map((angle) => -Math.cos(angle)),
+        RING_HEIGHT,
+        marginY,
+      );
+    return new Map(nodes.map((node, number) => [node, [xs[number], ys[number]]]));
   }
 
   const role = (s) => (!s.up ? "down" : s.paused ? "paused" : s.role.replace("_", "-"));
@@ -359,36 +383,47 @@ function render({ model, el }) {
 
   function server(node, s, [x, y], radius) {
     const leads = s.up && s.role === "leader",
-      short = trace.name(node).length < 4;
-    const sign = !s.up ? "✕" : s.paused ? "❚❚" : leads ? "★" : s.role.endsWith("candidate") ? "?" : "";
-    const text = (dy, size, content, soft, cls) =>
-      `<text x="${n1(x)}" y="${n1(y + dy)}" font-size="${size}" text-anchor="middle" class="${cls ?? ""}"${leads ? ` style="fill:${ink(s.term)}"` : soft ? ' style="fill:var(--soft)"' : ""}>${esc(content)}</text>`;
-    const below =
-      s.up && s.role.endsWith("candidate")
-        ? `${s.votes.length} of ${needed(s)} votes`
-        : s.vote
-          ? `→ ${trace.name(s.vote).replace("manager-", "m")}`
-          : "no vote";
+      isCandidate = s.up && s.role.endsWith("candidate"),
+      isLarge = radius > 40;
+    const tint = state().role_colours[!s.up ? "down" : isCandidate ? "candidate" : s.role];
+    const text = (dy, size, content, classes = "") =>
+      `<text x="${n1(x)}" y="${n1(y + dy)}" font-size="${size}" text-anchor="middle" class="${classes}">${esc(content)}</text>`;
+    const circle = (r, attributes) => `<circle cx="${n1(x)}" cy="${n1(y)}" r="${r}" ${attributes}/>`;
+    const r = radius + 5;
     let markup =
-      `<circle class="ring" cx="${n1(x)}" cy="${n1(y)}" r="${radius + 12}"/>` +
-      `<circle cx="${n1(x)}" cy="${n1(y)}" r="${radius}" fill="${leads ? colour(s.term) : "var(--panel)"}" stroke="${s.up ? colour(s.term) : "var(--soft)"}" stroke-width="${s.up && s.role !== "follower" ? 4 : 2}"${s.up ? "" : ' stroke-dasharray="4 4"'}/>`;
+      circle(radius + 10, 'class="ring"') +
+      circle(r + 2, 'fill="var(--back)"') +
+      circle(
+        leads ? r : radius,
+        `fill="${s.up ? `${tint}33` : "none"}" stroke="${tint}" stroke-width="${leads ? 4 : 1.5}"${s.up ? "" : ' stroke-dasharray="5 5"'}`,
+      );
     if (s.up && !leads && s.timeout) {
-      const share = Math.min(0.997, 1 - s.elapsed / s.timeout),
-        angle = 2 * Math.PI * share - Math.PI / 2,
-        r = radius + 6;
-      markup += `<circle cx="${n1(x)}" cy="${n1(y)}" r="${r}" fill="none" stroke="var(--line)" stroke-width="3"/>`;
-      if (share > 0)
-        markup += `<path d="M${n1(x)} ${n1(y - r)}A${r} ${r} 0 ${share > 0.5 ? 1 : 0} 1 ${n1(x + r * Math.cos(angle))} ${n1(y + r * Math.sin(angle))}" fill="none" stroke="var(--fg)" stroke-width="3"/>`;
-    }
-    markup +=
-      text(-9, 13, `${sign} ${short ? trace.name(node) : node}`.trim(), false, "b") +
-      text(7, 11, `term ${s.term}`) +
-      text(20, 9.5, below, true);
-    markup += `<text x="${n1(x)}" y="${n1(y + radius + 21)}" font-size="11.5" text-anchor="middle" class="h ${leads ? "b" : ""}">${esc(short ? role(s) : `${trace.name(node)} · ${role(s)}`)}</text>`;
-    if (isLive()) {
+      const remaining = 2 * Math.PI * r * Math.max(0, 1 - s.elapsed / s.timeout);
       markup +=
-        `<g class="lkr-off" data-off="${s.up ? "kill" : "restart"}"><title>${s.up ? "stop" : "restart"} ${esc(trace.name(node))}</title><circle cx="${n1(x + radius * 0.82)}" cy="${n1(y - radius * 0.82)}" r="10" fill="var(--back)" stroke="var(--fg)"/>` +
-        `<path d="M${n1(x + radius * 0.82)} ${n1(y - radius * 0.82 - 6)}v5m3 -3.6a4.6 4.6 0 1 1 -6 0" fill="none" stroke="var(--fg)" stroke-width="1.6" stroke-linecap="round"/></g>`;
+        circle(r, 'fill="none" stroke="var(--line)" stroke-width="4"') +
+        circle(
+          r,
+          `fill="none" stroke="var(--fg)" stroke-opacity=".75" stroke-width="4" stroke-dasharray="${n1(remaining)} 999" transform="rotate(-90 ${n1(x)} ${n1(y)})"`,
+        );
+    }
+    const name = isLarge ? trace.name(node) : trace.name(node).replace("manager-", "m");
+    const sign = !s.up ? "✕ " : leads && !s.paused ? "★ " : "";
+    const label = role(s).replace("pre-candidate", "pre-vote");
+    markup +=
+      text(-10, name.length < 4 ? 17 : 13, name, "b") +
+      text(7, isLarge ? 13 : 12, sign + label[0].toUpperCase() + label.slice(1), isLarge ? "b" : "") +
+      text(isLarge ? 24 : 21, isLarge ? 13 : 12, `term ${s.term}`);
+    const vote = isCandidate
+      ? `${s.votes.length} of ${needed(s)} votes`
+      : s.up && !leads && s.vote && isLarge
+        ? `voted for ${trace.name(s.vote)}`
+        : "";
+    if (vote) markup += text(isLarge && y < RING_HEIGHT / 4 ? -r - 8 : r + 16, 12, vote, "h");
+    if (isLive()) {
+      const [px, py] = [x + radius * 0.86, y - radius * 0.86];
+      markup +=
+        `<g class="lkr-off" data-off="${s.up ? "kill" : "restart"}"><title>${s.up ? "stop" : "restart"} ${esc(trace.name(node))}</title><circle cx="${n1(px)}" cy="${n1(py)}" r="11" fill="var(--back)" stroke="var(--fg)"/>` +
+        `<path d="M${n1(px)} ${n1(py - 6)}v5m3 -3.6a4.6 4.6 0 1 1 -6 0" fill="none" stroke="var(--fg)" stroke-width="1.6" stroke-linecap="round"/></g>`;
     }
     return markup;
   }
@@ -446,43 +481,57 @@ function render({ model, el }) {
       let share = length === Infinity ? 1 - 1 / (1 + (t - f.sent) / 2e8) : (t - f.sent) / length;
       if (!(share >= 0)) share = 0;
       if (struck) share = Math.min(share, 0.5) || 0.3;
-      const room = (where.size <= 5 ? 50 : 44) / Math.hypot(b[0] - a[0], b[1] - a[1]);
+      const room = Math.min(0.5, (serverRadius(where.size) + 16) / Math.hypot(b[0] - a[0], b[1] - a[1]));
       share = room + (1 - 2 * room) * Math.min(1, share);
       const x = a[0] + share * (b[0] - a[0]),
         y = a[1] + share * (b[1] - a[1]);
       const isLost = f.lost && (struck || share > 0.8);
       const isRoutine = ["heartbeat", "success"].includes(messageName(f.message));
       const isLabelled =
-        !(isRoutine && playing) && labels.every(([lx, ly]) => Math.abs(lx - x) > 80 || Math.abs(ly - y) > 24);
+        !(isRoutine && (playing || where.size > 5)) &&
+        labels.every(([lx, ly]) => Math.abs(lx - x) > 108 || Math.abs(ly - y) > 24);
       if (isLabelled) labels.push([x, y]);
+      const fill = isLost ? "#888888" : messageColour(f.message),
+        name = isLost ? "lost" : messageName(f.message),
+        half = 4 * name.length + 7,
+        degrees = (Math.atan2(b[1] - a[1], b[0] - a[0]) * 180) / Math.PI;
+      // A label lies above its arrowhead, or below it where a server is in the way.
+      const clearance = (dy) =>
+        Math.min(
+          ...[...where.values()].map(([sx, sy]) => Math.hypot(Math.max(0, Math.abs(sx - x) - half), sy - y - dy)),
+        );
+      const top = y + (clearance(-20) >= clearance(20) ? -30 : 10);
       parts.push(
-        `<path d="M${n1(a[0])} ${n1(a[1])}L${n1(x)} ${n1(y)}" stroke="var(--line)"${f.lost ? ' stroke-dasharray="4 3"' : ""}/>`,
-        `<circle cx="${n1(x)}" cy="${n1(y)}" r="7" fill="${isLost ? "var(--soft)" : messageColour(f.message)}"/>`,
+        `<path d="M9 0L-7 8V-8z" fill="${fill}" stroke="var(--back)" transform="translate(${n1(x)} ${n1(y)}) rotate(${n1(degrees)})"/>`,
         !isLabelled
           ? ""
-          : `<text x="${n1(x)}" y="${n1(y - 11)}" font-size="10.5" text-anchor="middle" class="h b">${isLost ? "lost" : esc(messageName(f.message))}</text>`,
+          : `<rect x="${n1(x - half)}" y="${n1(top)}" width="${2 * half}" height="20" rx="7" fill="${fill}"/>` +
+              `<text x="${n1(x)}" y="${n1(top + 14)}" font-size="12" text-anchor="middle" class="b" style="fill:${LIGHT_TEXT.has(fill) ? "#fff" : "#111"}">${esc(name)}</text>`,
       );
     }
     const layer = ring.querySelector(".fly");
     layer.innerHTML = parts.join("");
   }
 
-  function drawCuts(where) {
-    const parts = [];
-    for (const pair of trace.cutAt(at)) {
-      const [first, other] = pair.split(":").map(Number),
-        a = where.get(first),
-        b = where.get(other);
-      if (a && b && (first < other || !trace.cutAt(at).has(`${other}:${first}`)))
-        parts.push(
-          `<path d="M${n1(a[0])} ${n1(a[1])}L${n1(b[0])} ${n1(b[1])}" stroke="#D55E00" stroke-width="1.5" stroke-dasharray="2 6" opacity=".7"/>`,
-        );
-    }
-    ring.querySelector(".cuts").innerHTML = parts.join("");
+  function drawLinks(where) {
+    const parts = [],
+      cuts = trace.cutAt(at);
+    for (const [first, a] of where)
+      for (const [other, b] of where) {
+        if (first >= other) continue;
+        const line = `M${n1(a[0])} ${n1(a[1])}L${n1(b[0])} ${n1(b[1])}`;
+        if (cuts.has(`${first}:${other}`) || cuts.has(`${other}:${first}`))
+          parts.push(
+            `<path d="${line}" stroke="#D55E00" stroke-width="2" stroke-dasharray="3 7"/>`,
+            `<path d="M${n1((a[0] + b[0]) / 2 - 6)} ${n1((a[1] + b[1]) / 2 - 6)}l12 12m0 -12l-12 12" stroke="#D55E00" stroke-width="3.5" stroke-linecap="round"/>`,
+          );
+        else parts.push(`<path d="${line}" stroke="var(--line)" stroke-width="${where.size <= 5 ? 2 : 0.7}"/>`);
+      }
+    ring.querySelector(".links").innerHTML = parts.join("");
   }
 
   function drawLogs() {
-    const { box, markup } = logsAt(trace, at, colour, ink);
+    const { box, markup } = logsAt(trace, at, { width: logsWidth, colour, ink });
     logs.setAttribute("viewBox", box);
     logs.innerHTML = markup;
   }
@@ -515,11 +564,11 @@ function render({ model, el }) {
   function draw(fullRedraw) {
     if (!trace?.events.length) return;
     const where = places(),
-      radius = where.size <= 5 ? 36 : where.size <= 7 ? 31 : 27,
+      radius = serverRadius(where.size),
       now = performance.now();
-    drawCuts(where);
     drawFlights(where);
     if (fullRedraw || at !== drawnAt) {
+      drawLinks(where);
       drawServers(where, radius);
       drawLogs();
       note.textContent = trace.caption(at);
@@ -561,7 +610,7 @@ function render({ model, el }) {
     const s = state(),
       live = isLive();
     dot.classList.toggle("off", !live || Boolean(s.error));
-    title.textContent = live ? "Raft: the swarm’s managers, live" : `Raft: ${s.meta.title}`;
+    title.textContent = live ? "Raft: the managers, live" : `Raft: ${s.meta.title}`;
     warn.hidden = !s.error;
     warn.textContent = s.error ? `Not live: ${s.error}` : "";
     options(
@@ -579,7 +628,7 @@ function render({ model, el }) {
       sized.map((n) => [n, n]),
       s.servers,
     );
-    sizes.disabled = rerunButton.disabled = live;
+    sizesLabel.hidden = rerunButton.hidden = live;
     edge.hidden = !live;
     toTour.hidden = !s.tour;
     legend.replaceChildren(
@@ -643,11 +692,15 @@ function render({ model, el }) {
   model.on("change:state", changed);
   model.on("msg:custom", onMessage);
   pace.value = "0.25";
+  layOut();
   changed();
+  const resizes = new ResizeObserver(() => requestAnimationFrame(layOut));
+  resizes.observe(el);
   const gone = heartbeat(model, view);
   return () => {
     steps.play(false);
     tour.stop();
+    resizes.disconnect();
     model.off("change:state", changed);
     model.off("msg:custom", onMessage);
     gone();

@@ -1,11 +1,11 @@
 // The Raft view's styles, and the SVG markup of the server logs and the Lamport diagram.
 
 const CSS = `
-.lkr{${THEME};padding:4px 2px 8px;container-type:inline-size}
+.lkr{${THEME};padding:4px 2px;max-width:944px}
 .lkr *{box-sizing:border-box}.lkr [hidden]{display:none}
 .lkr summary{cursor:pointer;width:fit-content;padding:3px 0}
 .lkr-head,.lkr-bar,.lkr-act{display:flex;flex-wrap:wrap;align-items:center;gap:6px 8px}
-.lkr-head{margin:2px 0 6px;gap:6px 14px}
+.lkr-head{margin:0 0 2px;gap:4px 12px}
 .lkr-title{font-size:16px;font-weight:650;margin-right:auto;display:flex;align-items:center;gap:9px}
 .lkr-live{width:9px;height:9px;border-radius:50%;background:#009E73;flex:none}
 .lkr-live.off{background:transparent;border:2px solid var(--soft)}
@@ -14,13 +14,11 @@ const CSS = `
 .lkr button{cursor:pointer}.lkr button.main{background:var(--fg);color:var(--back);min-width:5.6em}
 .lkr button:disabled,.lkr input:disabled{opacity:.45;cursor:not-allowed}
 .lkr :is(button,select,input):focus-visible,.lkr svg:focus-visible{outline:2px solid var(--focus);outline-offset:2px}
-.lkr-note{font-weight:600;min-height:1.5em;margin:2px 0 2px}
-.lkr-say{min-height:1.6em;font-size:13.5px}
-.lkr-main{display:grid;grid-template-columns:minmax(300px,380px) minmax(0,1fr);gap:4px 18px;align-items:start}
-@container (max-width:860px){.lkr-main{grid-template-columns:9fr 11fr}}
-@container (max-width:600px){.lkr-main{grid-template-columns:1fr}}
-.lkr svg{display:block;width:100%;height:auto}
-.lkr .lkr-logs{max-width:540px;max-height:340px}
+.lkr-note{font-size:14.5px;font-weight:600;min-height:1.45em}
+.lkr-say{min-height:2.9em;font-size:14px}
+.lkr-main{display:flex;flex-wrap:wrap;justify-content:center;align-items:start;gap:4px 10px}
+.lkr-main>*{flex:none;max-width:100%}
+.lkr svg{display:block;height:auto}.lkr .fly{pointer-events:none}
 .lkr svg text{fill:var(--fg);font-family:inherit}
 .lkr svg .s{fill:var(--soft)}.lkr svg .b{font-weight:650}.lkr svg .h{paint-order:stroke;stroke:var(--back);stroke-width:4px;stroke-linejoin:round}
 .lkr-node{cursor:pointer;outline:none}
@@ -28,20 +26,20 @@ const CSS = `
 .lkr-node[aria-pressed=true] .ring{stroke:var(--fg);stroke-width:2;opacity:1}
 .lkr-node .ring{fill:none;opacity:0;stroke:var(--fg);stroke-dasharray:3 3}
 .lkr-off{cursor:pointer}
-.lkr-bar{margin:6px 0 2px}.lkr-bar input[type=range]{flex:1 1 180px;min-width:120px;accent-color:var(--fg)}
+.lkr-bar{margin:2px 0}.lkr-bar input[type=range]{flex:1 1 120px;min-width:100px;accent-color:var(--fg)}
 .lkr-when{font-variant-numeric:tabular-nums;color:var(--soft);font-size:12px;min-width:13em;text-align:right}
 .lkr-act{border-top:1px solid var(--line);padding-top:7px;margin-top:7px}
 .lkr-act .why{font-size:12.5px}
 .lkr-done{font-size:12.5px}
-.lkr-lam{cursor:crosshair;touch-action:none}
+.lkr-history{overflow-x:auto}.lkr-lam{width:100%;min-width:900px;cursor:crosshair;touch-action:none}
 .lkr-warn{${WARNING}}
-.lkr-legend{display:flex;flex-wrap:wrap;gap:2px 14px;color:var(--soft);font-size:11.5px;margin:2px 0}
+.lkr-legend{display:flex;flex-wrap:wrap;gap:2px 14px;color:var(--soft);font-size:12px;margin:2px 0}
 .lkr-legend span{display:inline-flex;align-items:center;gap:5px}.lkr-legend i{width:11px;height:11px;border-radius:50%}
 .lkr-sr{${UNSEEN}}
 `;
 
-const CELLS = 14,
-  RING = 400,
+const CELL = 27,
+  RING_HEIGHT = 350,
   EVENTS_MAX = 30_000;
 const SPEEDS = [
   [0.02, "1/50"],
@@ -58,48 +56,67 @@ const n1 = (x) => x.toFixed(1);
 const LEFT = 84,
   RIGHT = 888;
 
-// Draws the logs of all servers, one per row.
-function logsAt(trace, at, colour, ink) {
+// Draws the logs of all servers in a panel `width` pixels wide: as many of the last entries as fit.
+function logsAt(trace, at, { width, colour, ink }) {
   const rows = trace.nodes.map((node) => [node, trace.state(node, at)]).filter(([, s]) => s);
   const leader = rows
     .map(([, s]) => s)
     .filter((s) => s.up && s.role === "leader" && !s.paused)
     .sort((a, b) => b.term - a.term)[0];
+  const isCrowded = rows.length > 5; // one line per server
+  const names = Math.max(...rows.map(([node]) => 9 * trace.name(node).length)) + 8;
+  const left = 12 + (isCrowded ? names : 0),
+    row = isCrowded ? 29 : 50,
+    cells = Math.floor((width - left - 10) / CELL);
   const last = Math.max(0, ...rows.map(([, s]) => s.first + s.log.length - 1)),
-    start = Math.max(1, last - CELLS + 1);
-  const left = rows.some(([node]) => trace.name(node).length > 3) ? 84 : 32,
-    cell = 26,
-    row = rows.length <= 6 ? 42 : 37;
+    start = Math.max(1, last - cells + 1),
+    bottom = 52 + rows.length * row;
+  const box = (x, y, w, height, term, isCommitted) =>
+    `<rect x="${x}" y="${y}" width="${w}" height="${height}" rx="4" fill="${isCommitted ? colour(term) : "none"}" stroke="${colour(term)}" stroke-width="2"${isCommitted ? "" : ' stroke-dasharray="3 2"'}/>`;
   const parts = [
-    '<text x="0" y="12" font-size="11" class="s">log: the number in a cell is the term of its entry; filled: committed</text>',
+    `<rect x="1" y="2" width="${width - 2}" height="${bottom + 24}" rx="10" fill="var(--panel)" stroke="var(--soft)" stroke-dasharray="5 4"/>`,
+    '<text x="12" y="23" font-size="14" class="b">Log <tspan font-size="12" font-weight="400">(the term of each entry)</tspan></text>',
+    `${box(12, bottom + 4, 16, 14, 0, true)}<text x="33" y="${bottom + 16}" font-size="12">committed</text>`,
+    `${box(112, bottom + 4, 16, 14, 0, false)}<text x="133" y="${bottom + 16}" font-size="12">not committed</text>`,
   ];
-  for (let index = start; index <= Math.max(last, start + 3); index++)
+  for (let index = start; index < start + cells; index++)
     parts.push(
-      `<text x="${left + (index - start) * cell + cell / 2}" y="29" font-size="10" text-anchor="middle" class="s">${index}</text>`,
+      `<text x="${left + (index - start + 0.5) * CELL - 1.5}" y="44" font-size="12" text-anchor="middle" class="s">${last > 999 && index % 2 ? "" : index}</text>`,
     );
   rows.forEach(([node, s], number) => {
-    const top = 35 + number * row;
-    parts.push(`<text x="0" y="${top + 16}" font-size="12" class="b">${esc(trace.name(node))}</text>`);
+    const top = 52 + number * row + (isCrowded ? 0 : 19),
+      baseline = isCrowded ? top + 16 : top - 7,
+      peer = leader?.peers[node];
+    const progress = peer ? ` · matchIndex ${peer[1]}, nextIndex ${peer[0]}` : "";
+    const facts = [
+      `committed ${s.commit}, applied ${s.applied}${progress}`,
+      `committed ${s.commit}${progress}`,
+      `committed ${s.commit}`,
+    ];
+    parts.push(
+      `<g><title>${esc(facts[0])}</title><text x="12" y="${baseline}" font-size="13" class="b">${esc(trace.name(node))}</text>`,
+    );
+    if (!isCrowded)
+      parts.push(
+        `<text x="${12 + names}" y="${baseline}" font-size="12" class="s">${esc(facts.find((text) => 6.5 * text.length < width - names - 20) ?? "")}</text>`,
+      );
     s.log.forEach((term, offset) => {
       const index = s.first + offset,
-        x = left + (index - start) * cell + 1;
+        x = left + (index - start) * CELL;
       if (index < start) return;
       const isCommitted = index <= s.commit;
       parts.push(
-        `<rect x="${x}" y="${top}" width="${cell - 2}" height="22" rx="4" fill="${isCommitted ? colour(term) : "none"}" stroke="${colour(term)}" stroke-width="2"${isCommitted ? "" : ' stroke-dasharray="3 2"'}/>`,
-        `<text x="${x + cell / 2 - 1}" y="${top + 15.5}" font-size="11.5" text-anchor="middle"${isCommitted ? ` style="fill:${ink(term)}"` : ""}>${esc(term)}</text>`,
+        box(x, top, CELL - 3, 22, term, isCommitted),
+        `<text x="${x + CELL / 2 - 1.5}" y="${top + 15.5}" font-size="13" text-anchor="middle"${isCommitted ? ` style="fill:${ink(term)}"` : ""}>${esc(term)}</text>`,
       );
     });
-    const peer = leader?.peers[node];
-    parts.push(
-      `<text x="${left}" y="${top + 33}" font-size="10" class="s">${esc(`committed ${s.commit}, applied ${s.applied}${peer ? ` · matchIndex ${peer[1]}, nextIndex ${peer[0]}` : ""}`)}</text>`,
-    );
     if (peer && peer[1] >= start)
       parts.push(
-        `<path d="M${left + (peer[1] - start + 1) * cell - 11} ${top - 2}l5 6l5 -6z" fill="var(--fg)" stroke="var(--back)"><title>matchIndex: the log matches the leader’s up to here</title></path>`,
+        `<path d="M${left + (peer[1] - start + 1) * CELL - 12} ${top - 3}l5 6l5 -6z" fill="var(--fg)" stroke="var(--back)"><title>matchIndex: the log matches the leader’s up to here</title></path>`,
       );
+    parts.push("</g>");
   });
-  return { box: `0 0 460 ${35 + rows.length * row}`, markup: parts.join("") };
+  return { box: `0 0 ${width} ${bottom + 28}`, markup: parts.join("") };
 }
 
 // Draws the messages exchanged around time `t`. `span` is the time from LEFT to RIGHT; events after `horizon` are not

@@ -87,7 +87,7 @@ function makeTour({ intervene, explore }) {
     controls.bar,
     h(
       "div",
-      { class: "lkrt-try", role: "group", "aria-label": "Change the run at this step" },
+      { class: "lkrt-try lk-needs-kernel", role: "group", "aria-label": "Change the run at this step" },
       h("b", {}, "What if…"),
       actions,
       status,

@@ -1,5 +1,7 @@
 // Trace lookups and message names for the Raft view.
 
+const BY_NAME = new Intl.Collator("en", { numeric: true });
+
 // Returns the last index in an ascending list whose value is at most `target`, or -1.
 function upTo(list, target, of = (x) => x) {
   let low = 0,
@@ -31,6 +33,7 @@ class Trace {
   }
 
   add(piece) {
+    this.meta = { ...this.meta, names: { ...this.meta.names, ...piece.meta.names } }; // managers may have joined
     for (const event of piece.events) {
       if (event.step !== this.first + this.events.length) {
         if (event.step < this.first + this.events.length) continue;
@@ -100,7 +103,8 @@ class Trace {
   }
 
   get nodes() {
-    return [...this.states.keys()].sort((a, b) => a - b);
+    // A manager's Raft ID depends on the order of joining, so it is neither shown nor sorted by.
+    return [...this.states.keys()].sort((a, b) => BY_NAME.compare(this.name(a), this.name(b)));
   }
   get tick() {
     return this.meta.tick_ns ?? 1e8;

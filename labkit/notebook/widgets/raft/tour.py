@@ -19,13 +19,13 @@ from labkit.notebook.widgets.common.svg import Drawing, Shapes, text_on
 from labkit.notebook.widgets.raft.messages import message_colour, message_name
 from labkit.notebook.widgets.raft.trace import RaftTrace, role_of
 
-__all__ = ["describe_tour", "draw_tour", "is_tour", "tour_state"]
+__all__ = ["ROLE_COLOURS", "describe_tour", "draw_tour", "is_tour", "tour_state"]
 
 _WIDTH, _HEIGHT = 920, 392
 _POSITIONS = {1: (290, 70), 2: (76, 296), 3: (504, 296)}
 _RADIUS, _RING_RADIUS = 48, 57
 _TINT = "33"
-_ROLE_COLOURS = {"leader": CONTROL, "candidate": DATA}
+ROLE_COLOURS = {"leader": CONTROL, "candidate": DATA, "follower": PLAIN, "down": BAD}
 _LOGS_X, _LOGS_WIDTH, _CELL, _CELLS_MAX = 604, 312, 62, 4
 _LOST_MS = 7
 """How long a message that was sent into a cut link stays visible."""
@@ -146,7 +146,7 @@ def _links(cuts: set[tuple[int, int]]) -> Shapes:
 
 def _server(node: int, state: Mapping[str, Any]) -> Shapes:
     shapes, role = Shapes(), role_of(state)
-    colour = _ROLE_COLOURS.get(role, PLAIN) if state["up"] else BAD
+    colour = ROLE_COLOURS.get(role, PLAIN)
     action, verb = ("stop", "Stop") if state["up"] else ("start", "Restart")
     look = f'fill="{colour}{_TINT}"' if state["up"] else 'fill="none" stroke-dasharray="5 5"'
     radius = _RING_RADIUS if role == "leader" else _RADIUS

@@ -52,9 +52,14 @@ class TraceNarrator:
     def __init__(
         self, meta: Mapping[str, Any], states: Mapping[int, JsonDict] | None = None
     ) -> None:
-        self._names = {int(number): name for number, name in (meta.get("names") or {}).items()}
+        self._names: dict[int, str] = {}
+        self.learn_names(meta)
         self._states: dict[int, JsonDict] = dict(states or {})
         self._messages: OrderedDict[tuple[int, int], list[Any]] = OrderedDict()
+
+    def learn_names(self, meta: Mapping[str, Any]) -> None:
+        """Add the names of a piece, which include the managers that have joined since the last."""
+        self._names |= {int(number): name for number, name in (meta.get("names") or {}).items()}
 
     def name(self, node: int) -> str:
         """Return a server's display name: S3, or a manager's name."""
@@ -244,8 +249,8 @@ class RaftTrace:
 
     @property
     def nodes(self) -> list[int]:
-        """The servers, in order."""
-        return sorted(self._states)
+        """The servers, by name: a manager's Raft ID depends on the order of joining."""
+        return sorted(self._states, key=lambda node: (len(self.name(node)), self.name(node)))
 
     def name(self, node: int) -> str:
         """Return a server's display name."""

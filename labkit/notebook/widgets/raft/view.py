@@ -13,13 +13,14 @@ from labkit.notebook.widgets.common.base import LiveView, view_module
 from labkit.notebook.widgets.raft.drawing import TERM_COLOURS
 from labkit.notebook.widgets.raft.messages import MESSAGE_COLOURS
 from labkit.notebook.widgets.raft.picture import (
+    PAGE_EVENTS,
     fetch_live,
     fetch_piece,
     fetch_tour,
     parse_raft_args,
     still,
 )
-from labkit.notebook.widgets.raft.tour import is_tour, tour_state
+from labkit.notebook.widgets.raft.tour import ROLE_COLOURS, is_tour, tour_state
 from labkit.notebook.widgets.raft.trace import RaftTrace, TraceNarrator, is_significant
 
 if TYPE_CHECKING:
@@ -36,6 +37,7 @@ _ACTIONS = frozenset({"kill", "restart", "pause", "resume", "partition", "heal"}
 
 def with_narration(piece: Mapping[str, Any], narrator: TraceNarrator) -> dict[str, Any]:
     """Return a trace piece whose events have a sentence (`say`) and a step flag (`stop`)."""
+    narrator.learn_names(piece["meta"])
     events = [
         {**event, "say": narrator.narrate(event), "stop": is_significant(event)}
         for event in piece["events"]
@@ -81,6 +83,7 @@ class RaftView(LiveView):
             "tour": tour_state(self._trace) if is_tour(self._trace) else None,
             "tour_step": max((self._at or 0) - 1, 0),
             "message_colours": MESSAGE_COLOURS,
+            "role_colours": ROLE_COLOURS,
             "mode": "live" if live else "recorded",
             "name": "" if live else meta["scenario"],
             "meta": meta,
@@ -124,6 +127,13 @@ class RaftView(LiveView):
         if self.state["mode"] == "live":
             super().end(reason)
 
+    def saved_traits(self) -> dict[str, Any]:
+        """Return the run as a recording. A live view would ask the kernel for its events."""
+        state = {**self.state, "mode": "recorded", "why": ""}
+        if self.state["mode"] == "live":
+            state |= {"meta": {"title": "the managers"}, "at": len(self._trace.events) - 1}
+        return {"state": state, "piece": self._narrated_piece}
+
     def _send_full_trace(self, view: str) -> None:
         """Send all retained events to one rendering, or to all if `view` is empty."""
         piece = fetch_live(self._client, -1)
@@ -135,6 +145,8 @@ class RaftView(LiveView):
                 {"type": "piece", "view": view, "fresh": first, **with_narration(piece, narrator)}
             )
             after, first = int(piece["next"]), False
+            if len(piece["events"]) < PAGE_EVENTS:
+                break  # a running swarm always has newer events, which `refresh` sends
             piece = fetch_live(self._client, after)
         if not view or piece["meta"].get("swarm") != self._swarm:
             self._narrator, self._after = narrator, after
