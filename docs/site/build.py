@@ -9,6 +9,7 @@ import argparse
 import base64
 import re
 import shutil
+import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator
@@ -32,17 +33,46 @@ from labkit.notebook.grading.nbgrader import temporary_lab
 
 ROOT = Path(__file__).resolve().parents[2]
 PAGES = ("*.md", "docs/*.md", "notebooks/*.md")
-ASSETS = ("docs/img/*", "docs/site/*.css", "notebooks/diagrams/*")
+ASSETS = ("docs/img/*", "docs/site/*.css", "docs/site/*.js", "notebooks/diagrams/*")
 NEEDS_UPSTREAM_PROGRAMS = {"24"}
 NOT_EXECUTED = '!!! note "This chapter was not executed for this site, so it has no outputs."'
+RECORDED_VIEW = re.compile(
+    r"^%lab view ((?:raft|packets|overlay|layers|namespaces)\b[\w =:.-]*?)"
+    r"(?: --dock| --still)*\s*\Z",
+    re.MULTILINE,
+)
+"""A cell's last line, if it shows a view that the reader can step through without a kernel."""
 
 
-def execute(notebook: NotebookNode, environment: dict[str, str]) -> None:
-    """Run a notebook in an empty directory, and store the outputs in it."""
+def record_view(cell: NotebookNode, page: Path, environment: dict[str, str]) -> None:
+    """Save the view that a cell has just drawn as `page`, and show that instead of the drawing."""
+    match = RECORDED_VIEW.search(cell.source)
+    drawings = [output for output in cell.outputs if "image/svg+xml" in output.get("data", {})]
+    if not match or not drawings:
+        return
+    page.parent.mkdir(parents=True, exist_ok=True)
+    command = [sys.executable, "-m", "labkit.cli", "view", *match[1].split(), "-o", str(page)]
+    subprocess.run(command, env=environment, stdout=subprocess.DEVNULL, check=True)
+    drawings[-1].data = {
+        "text/html": f'<iframe class="view" src="views/{page.name}" sandbox="allow-scripts" '
+        f'title="The {escape(match[1])} view"></iframe>'
+    }
+
+
+def execute(notebook: NotebookNode, environment: dict[str, str], views: Path) -> None:
+    """Run a notebook in an empty directory, and store the outputs in it.
+
+    The names of its recorded views begin with `views`.
+    """
+
+    def after_cell(cell: NotebookNode, cell_index: int, **_: object) -> None:
+        record_view(cell, Path(f"{views}-{cell_index}.html"), environment)
+
     with tempfile.TemporaryDirectory() as directory:
         # Unix sockets keep other users of the machine away from the kernel.
         config = Config(KernelManager={"transport": "ipc", "ip": f"{directory}/.kernel"})
         client = NotebookClient(notebook, timeout=600, coalesce_streams=True, config=config)
+        client.on_cell_executed = after_cell
         client.execute(cwd=directory, env=environment)
 
 
@@ -126,7 +156,7 @@ def write_chapter(chapter: Chapter, environment: dict[str, str] | None, director
     if environment:
         print(f"Running {chapter.notebook.name}", flush=True)
         try:
-            execute(notebook, environment)
+            execute(notebook, environment, directory / "notebooks/views" / chapter.number)
         except CellExecutionError as error:
             sys.exit(f"{chapter.notebook.name} failed: {strip_ansi(str(error))}")
     blocks = list(chapter_blocks(chapter.number, notebook))

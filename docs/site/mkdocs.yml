@@ -18,6 +18,7 @@ theme:
     - {media: "(prefers-color-scheme: light)", scheme: default, primary: teal}
     - {media: "(prefers-color-scheme: dark)", scheme: slate, primary: teal}
 extra_css: [docs/site/course.css]
+extra_javascript: [docs/site/views.js]
 markdown_extensions:
   - admonition
   - md_in_html

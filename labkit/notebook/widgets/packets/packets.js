@@ -349,6 +349,7 @@ function render({ model, el }) {
           "button",
           {
             type: "button",
+            class: "lk-needs-kernel",
             "data-key": "record",
             onclick: () => model.send({ type: state.running ? "stop" : "record" }),
           },
