@@ -8,6 +8,7 @@
 
 const CSS = `
 .lkd{${THEME};${STRONG_LINE}}
+.lkd-scroll{max-width:956px;max-height:600px;overflow:auto}
 .lkd svg{--fg:inherit;display:block;width:100%;max-width:940px;height:auto}
 .lkd [data-id]{cursor:default;transition:opacity .15s}
 .lkd [data-id]:focus{outline:none}
@@ -42,6 +43,7 @@ function render({ model, el }) {
   let picked = null; // the hovered or focused group
   let selected = null; // the group whose details are open
   const more = h("div");
+  const scroll = h("div", { class: "lkd-scroll", tabindex: 0 });
 
   function pick(id) {
     picked = id;
@@ -111,10 +113,15 @@ function render({ model, el }) {
     const active = root.getRootNode().activeElement;
     const focused = active && root.contains(active) ? active.dataset.id : null;
     root.setAttribute("aria-label", `${state.name} view`);
+    const { scrollTop } = scroll;
     root.replaceChildren();
     if (state.error) root.append(h("div", { class: "lkd-warn", role: "status" }, `Not live: ${state.error}`));
     const drawn = themed(svg || "", root);
-    if (drawn) root.append(drawn);
+    if (drawn) {
+      scroll.replaceChildren(drawn);
+      root.append(scroll);
+      scroll.scrollTop = scrollTop;
+    }
     root.append(more, h("div", { class: "lkd-sr" }, state.text || ""));
     for (const group of root.querySelectorAll("[data-id]")) {
       group.setAttribute("tabindex", "0");

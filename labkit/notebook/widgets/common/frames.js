@@ -6,7 +6,7 @@ const CSS = `
 .lkfr-head{display:flex;flex-wrap:wrap;align-items:center;gap:4px 12px;margin:2px 0 8px}
 .lkfr-title{font-size:16px;font-weight:650;overflow-wrap:anywhere}
 .lkfr-facts{color:var(--soft);font-size:12.5px;margin-left:auto}
-.lkfr-scroll{overflow-x:auto;padding:3px}
+.lkfr-scroll{max-height:530px;overflow:auto;padding:3px}.lkfr:fullscreen .lkfr-scroll{max-height:none}
 .lkfr svg{display:block;width:100%;min-width:600px;height:auto;outline:none;border-radius:9px}
 .lkfr svg:focus-visible{outline:2px solid var(--focus);outline-offset:3px}
 .lkfr svg text{fill:var(--fg);font-family:var(--jp-ui-font-family,system-ui,sans-serif)}

@@ -26,7 +26,7 @@ const CSS = `
 .lke-warn{${WARNING}}
 `;
 
-const [WIDTH, LEFT, RIGHT, LANE, TOP] = [960, 190, 30, 40, 22];
+const [WIDTH, LEFT, RIGHT, LANE, TOP] = [960, 190, 30, 34, 22];
 
 const short = (text, room) => (text.length <= room ? text : `${text.slice(0, room - 1)}…`);
 const clock = (seconds) => new Date(seconds * 1000).toTimeString().slice(0, 8);

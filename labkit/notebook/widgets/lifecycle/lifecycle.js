@@ -2,7 +2,7 @@
 // selected container's history. A state change highlights its arrow.
 
 const CSS = `
-.lkl{${THEME};${STRONG_LINE};padding:4px 2px 8px}
+.lkl{${THEME};${STRONG_LINE};padding:4px 4px 8px;max-height:630px;overflow:auto}
 .lkl *{box-sizing:border-box}
 .lkl-head{display:flex;align-items:center;gap:9px;font-size:16px;font-weight:650;margin:2px 0 6px}
 .lkl-live{width:9px;height:9px;border-radius:50%;background:#009E73}
