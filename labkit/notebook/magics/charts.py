@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from itertools import pairwise
 from statistics import fmean, median
 from typing import TYPE_CHECKING, Any
 
@@ -20,9 +21,12 @@ _BLUE, _GREEN, _ORANGE, _RED = (OKABE_ITO[c] for c in ("blue", "green", "orange"
 _QUANTITY = re.compile(r"(\d+(?:\.\d+)?) ?(%|ms|m|[kKMGT]i?B?|B|)(?:$| / | \()")
 _LABEL_COLUMNS = ("CREATED BY", "NAME", "NAMES", "REPOSITORY", "IMAGE")
 _LABEL_MAX = 40
+_BARS_MAX = 20
+"""As many as are readable in a chart that fits a laptop's screen."""
 _SHELL_PREFIX = re.compile(r"^(?:RUN )?/bin/sh -c (#\(nop\) +)?")
 _ROOT_FILESYSTEM = re.compile(r"^ADD (?:file:\w+(?:…| in / ?)|\S*rootfs\S* /)$")
 _MIB = 1 << 20
+_FORECAST_MAX_S = 600
 
 
 def plot_rows(
@@ -80,7 +84,7 @@ def _cpu(rows: Sequence[Json], axes: Axes) -> Axes:
         title += (
             f", and was {'throttled at' if any(throttled) else 'below'} its limit of {limit:g} %"
         )
-    return _finish(axes, title, "%")
+    return _finish(axes, title, "% of a CPU; % of periods" if limit else "% of a CPU")
 
 
 def _memory(rows: Sequence[Json], axes: Axes) -> Axes:
@@ -91,20 +95,37 @@ def _memory(rows: Sequence[Json], axes: Axes) -> Axes:
     if limit := rows[0]["memory_limit_bytes"]:
         axes.axhline(limit / _MIB, color=_RED, linestyle="--", label="limit")
         finding += f", {max(used) * _MIB / limit:.0%} of its limit".replace("%", " %")
-    return _finish(axes, f"{rows[0]['Name']} {finding}", "MiB")
+        if len(used) > 2 and all(a < b for a, b in pairwise(used)) and used[-1] * _MIB < limit:
+            rate = (used[-1] - used[0]) / (seconds[-1] - seconds[0])
+            if (remaining_s := (limit / _MIB - used[-1]) / rate) < _FORECAST_MAX_S:
+                finding += f"\nAt this rate, it reaches the limit in {remaining_s:.0f} s"
+    return _finish(axes, f"{rows[0]['Name']} {finding}", "memory (MiB)")
 
 
 def _load(load: Json, axes: Axes) -> Axes:
     buckets = load["buckets"]
     seconds = [bucket["at"] - load["started_at"] for bucket in buckets]
     answered = [bucket["answered"] for bucket in buckets]
-    totals = [bucket["answered"] + bucket["failed"] for bucket in buckets]
-    axes.fill_between(seconds, answered, step="post", color=_GREEN, alpha=0.35, label="answered")
-    axes.fill_between(seconds, answered, totals, step="post", color=_RED, lw=0, label="failed")
+    failed = [bucket["failed"] for bucket in buckets]
+    width = 0.9 * min((b - a for a, b in pairwise(seconds)), default=0.25)
+    axes.bar(seconds, answered, width, color=_GREEN, alpha=0.35, label="answered")
+    # The hatching tells the failures apart without their colour.
+    axes.bar(
+        seconds,
+        failed,
+        width,
+        answered,
+        color=f"{_RED}80",
+        hatch="//",
+        edgecolor=_RED,
+        lw=0,
+        label="failed",
+    )
+    axes.locator_params(axis="y", integer=True)
     latency: Any = axes.twinx()
     slowest = [bucket.get("slowest_ms") or float("nan") for bucket in buckets]
-    latency.plot(seconds, slowest, ".-", color=_BLUE, linewidth=1, label="highest latency")
-    latency.set(ylabel="ms", ylim=(0, latency.get_ylim()[1] * 1.3))
+    latency.plot(seconds, slowest, "o-", color="black", lw=1, ms=3, label="highest latency")
+    latency.set(ylabel="latency (ms)", ylim=(0, latency.get_ylim()[1] * 1.3))
     latency.spines["top"].set_visible(False)
     total = load["answered"] + load["failed"]
     title = f"{load['service']}: {load['failed'] or 'none'} of {total} requests failed"
@@ -167,18 +188,26 @@ def _bars(
         # Most steps of an image's history change only its configuration.
         rows = [row for row, (value, _) in zip(rows, quantities, strict=True) if value]
         quantities = [quantity for quantity in quantities if quantity[0]]
+    count, total = len(rows), sum(value for value, _ in quantities)
+    shown = sorted(sorted(range(count), key=lambda index: -quantities[index][0])[:_BARS_MAX])
+    rows, quantities = [rows[index] for index in shown], [quantities[index] for index in shown]
     labels = [_plain(_label(row, label_column)) for row in rows]
-    axes = ax or _new_axes(min(1.2 + 0.32 * len(rows), 12))
+    axes = ax or _new_axes(min(1.2 + 0.32 * len(rows), 5.8))
     bars = axes.barh(range(len(rows)), [value for value, _ in quantities], color=_BLUE)
     axes.bar_label(bars, [_plain(row[matching]) for row in rows], padding=3)
     axes.set_yticks(range(len(rows)), labels)
     axes.invert_yaxis()  # the same order as the table
     axes.margins(x=0.15)
     unit = quantities[0][1]
-    axes.set_xlabel(f"{matching} ({unit})" if unit and unit not in matching else matching)
+    quantity_label = f"{matching} ({unit})" if unit and unit not in matching else matching
+    omitted = f", the largest {len(rows)} of {count} rows" if count > len(rows) else ""
+    axes.set_xlabel(quantity_label + omitted)
     largest = max(range(len(rows)), key=lambda index: quantities[index][0])
     title = f"Largest {matching.lower()}: {labels[largest]} ({_plain(rows[largest][matching])})"
-    axes.set_title(title, loc="right")  # long labels leave little room above the bars
+    if label_column == "CREATED BY" and total:
+        share = 100 * quantities[largest][0] / total
+        title = f"{share:.0f} % of the image's {total:.3g} {unit} is one layer: {labels[largest]}"
+    axes.set_title(title, loc="right", fontsize=11)  # long labels leave little room above the bars
     return axes
 
 

@@ -19,7 +19,7 @@ from labkit.notebook.magics.tables import table_html
 __all__ = ["StatsChart"]
 
 SAMPLES = 60
-_WIDTH, _HEIGHT, _PLOT, _LEFT = 440, 150, 280, 54
+_WIDTH, _HEIGHT, _PLOT, _LEFT = 440, 150, 250, 68
 _TOP, _BOTTOM = 26, 128
 _LINES_MAX = 8
 _COLOURS = [OKABE_ITO[name] for name in ("blue", "orange", "green", "vermillion", "purple", "sky")]
@@ -89,9 +89,15 @@ def _chart(
         f"{name} {label(values[-1]) if values and values[-1] is not None else 'ended'}"
         for name, values in series.items()
     )
+    current = {name: values[-1] for name, values in series.items() if values and values[-1]}
+    finding = title
+    if current:
+        busiest = max(current, key=lambda name: current[name] or 0)
+        finding = f"{_short(busiest)} uses {label(current[busiest] or 0)} {title.rstrip(' %')}"
+        finding += ", the most" if len(series) > 1 else ""
     top = escape(label(highest))
     parts = [
-        f"<text x='{_LEFT}' y='14' class='t'>{escape(title)}</text>",
+        f"<text x='{_LEFT}' y='14' class='t'>{escape(finding)}</text>",
         f"<text x='{_LEFT - 5}' y='{_TOP + 4}' class='s' text-anchor='end'>{top}</text>",
         f"<text x='{_LEFT - 5}' y='{_BOTTOM}' class='s' text-anchor='end'>0</text>",
         f"<path d='M{_LEFT},{_TOP}V{_BOTTOM}H{_LEFT + _PLOT}' class='a'/>",
@@ -108,16 +114,20 @@ def _chart(
         while any(abs(y - other) < 12 for other in ends):
             y -= 12
         ends.append(y)
-        short_name = name if len(name) <= 14 else f"{name[:13]}…"
         parts.append(
             f"<line x1='{_LEFT + _PLOT + 4}' x2='{_LEFT + _PLOT + 18}' y1='{y:.1f}' y2='{y:.1f}' "
             f"stroke='{colour}' stroke-width='2.5' stroke-dasharray='{dash}'/>"
-            f"<text x='{_LEFT + _PLOT + 22}' y='{y + 4:.1f}' class='n'>{escape(short_name)}</text>"
+            f"<text x='{_LEFT + _PLOT + 22}' y='{y + 4:.1f}' class='n'>"
+            f"{escape(_short(name))}</text>"
         )
     return (
         f"<svg viewBox='0 0 {_WIDTH} {_HEIGHT}' role='img' aria-label="
         f"'{escape(f'{title}: {summary}', quote=True)}'>{''.join(parts)}</svg>"
     )
+
+
+def _short(name: str) -> str:
+    return name if len(name) <= 14 else f"{name[:13]}…"
 
 
 def _path(values: list[float | None], highest: float) -> tuple[str, float | None]:

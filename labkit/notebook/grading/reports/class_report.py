@@ -108,7 +108,8 @@ def _histogram(scores: Sequence[float], maximum: float) -> Axes:
     counts: dict[float, int] = defaultdict(int)
     for score in scores:
         counts[int(score / step + 1e-6) * step] += 1
-    axes = _axes("Distribution of marks")
+    median = format_points(statistics.median(scores))
+    axes = _axes(f"The median mark is {median} of {format_points(maximum)}")
     axes.bar_label(axes.bar(list(counts), list(counts.values()), step * 0.85, color=_BLUE))
     axes.set(
         xlabel="points, rounded down", ylabel="students", xlim=(-0.7 * step, maximum + 0.7 * step)
@@ -119,7 +120,7 @@ def _histogram(scores: Sequence[float], maximum: float) -> Axes:
 
 
 def _loss_chart(checks: Sequence[_CheckStatistics]) -> Axes:
-    axes = _axes("Hardest checks")
+    axes = _axes(f"The hardest check lost {100 * checks[0].lost:.0f} % of its points")
     bars = axes.barh(range(len(checks)), [100 * check.lost for check in checks], color=_VERMILION)
     axes.bar_label(bars, fmt="%.0f%%", padding=3)
     titles = [_shortened(check.title, 32) for check in checks]
@@ -133,7 +134,7 @@ def _axes(title: str) -> Axes:
     from matplotlib.figure import Figure
 
     axes = Figure(figsize=(5.4, 3.1), layout="constrained").add_subplot()
-    axes.set_title(title, loc="left")
+    axes.figure.suptitle(title)  # above the labels too, which may be long
     axes.spines[["top", "right"]].set_visible(False)
     return axes
 

@@ -43,6 +43,18 @@ def test_a_measurement_shows_its_limit():
         assert axes.get_title() == title
 
 
+def test_steadily_growing_memory_says_when_it_reaches_the_limit():
+    def title(*used_mib):
+        sample = {"Name": "leaky", "throttled_percent": 0, "memory_limit_bytes": 64 << 20}
+        records = [
+            {**sample, "seconds": n, "memory_bytes": mib << 20} for n, mib in enumerate(used_mib)
+        ]
+        return plot(("SECONDS",), [("1",)] * len(records), records, "memory").get_title()
+
+    assert title(2, 4, 6).endswith("At this rate, it reaches the limit in 29 s")
+    assert "rate" not in title(2, 8, 6)
+
+
 def test_a_history_is_labelled_as_a_dockerfile_and_names_its_largest_layer():
     cells = [
         ('/bin/sh -c #(nop)  CMD ["sh"]', "0B"),
@@ -53,7 +65,13 @@ def test_a_history_is_labelled_as_a_dockerfile_and_names_its_largest_layer():
     axes = plot(("CREATED BY", "SIZE"), cells)
     labels = [label.get_text() for label in axes.get_yticklabels()]
     assert labels == ["RUN apk add bash", "RUN make", "base image"]
-    assert axes.get_title("right") == "Largest size: base image (9MB)"
+    assert axes.get_title("right") == "64 % of the image's 14 MB is one layer: base image"
+
+
+def test_a_long_listing_keeps_its_largest_rows_and_says_so():
+    axes = plot(("NAME", "PIDS"), [(f"web-{n}", str(n)) for n in range(50)])
+    assert [bar.get_width() for bar in axes.patches] == list(range(30, 50))
+    assert axes.get_xlabel() == "PIDS, the largest 20 of 50 rows"
 
 
 def test_a_load_shows_failures_and_latency():
@@ -64,6 +82,7 @@ def test_a_load_shows_failures_and_latency():
     axes = plot(("SERVICE",), [("web",)], [load])
     assert axes.get_title() == "web: 3 of 15 requests failed"
     assert list(axes.figure.axes[1].lines[0].get_ydata()) == [3, 4, 5]
+    assert [bar.get_height() for bar in axes.patches] == [5, 4, 3, 0, 1, 2]
 
 
 def test_a_column_without_numbers_is_refused_with_the_alternatives():

@@ -32,6 +32,7 @@ def test_both_charts_say_the_newest_values_in_words() -> None:
     chart.feed(_table(web=("12.50%", "1.5MiB"), hog=("200.10%", "1GiB")))
     cpu, memory = _charts(chart.html())
     assert cpu.get("aria-label") == "CPU %: web 12.5%; hog 200.1%"
+    assert next(cpu.itertext()) == "hog uses 200.1% CPU, the most"
     assert memory.get("aria-label") == "memory: web 1.5MiB; hog 1GiB"
     assert chart.text == "the client's text\n"
 
