@@ -63,6 +63,9 @@ def test_a_pod_is_one_region_on_its_node(notebook: Callable[..., Any]) -> None:
 def test_a_swarm_task_is_found_on_its_node(notebook: Callable[..., Any]) -> None:
     start = """%load_ext labkit
 %swarm up --managers 1 --workers 1 --clock fast
+nodes = %lab nodes
+sockets = {node["NAME"]: node["DOCKER SOCKET"] for node in nodes}
+%env DOCKER_HOST={sockets["manager-1"]}
 %docker service create -q --name web --constraint node.role==worker busybox httpd -f"""
     page = notebook("task.ipynb", [start, "%lab view namespaces web"])
     try:
@@ -73,6 +76,6 @@ def test_a_swarm_task_is_found_on_its_node(notebook: Callable[..., Any]) -> None
         page.theme("JupyterLab Dark")
         page.shoot(".lkn", "namespaces-task.png")
     finally:
-        page.execute("%swarm down")
+        page.execute("%env DOCKER_HOST=\n%swarm down")
     assert page.errors() == []
     assert page.problems == []

@@ -118,7 +118,7 @@ def test_the_live_view_is_readable_on_half_a_laptop_screen(notebook: Callable[..
         assert labels == [[f"manager-{number}"] * 2 for number in (1, 2, 3)]
         for theme in ("Light", "Dark"):
             page.theme(f"JupyterLab {theme}")
-            page.shoot("body", f"raft-docked-{theme.lower()}.png")
+            page.shoot("#main", f"raft-docked-{theme.lower()}.png")
         assert dock.evaluate(SMALLEST_TEXT_PX) >= 11.9
         assert dock.evaluate(
             "d => [d.scrollWidth - d.clientWidth, d.scrollHeight - d.clientHeight]"
