@@ -5,6 +5,7 @@ pytest collects this file only when it is named, so a test run never changes the
 
 from __future__ import annotations
 
+import random
 import re
 import sys
 from collections.abc import Callable
@@ -13,6 +14,10 @@ from typing import Any
 
 import pytest
 from PIL import Image
+
+from labkit.notebook.grading.reports.class_report import render_class_report
+from labkit.notebook.grading.reports.result import Result
+from labkit.notebook.grading.reports.term import GradedExercise
 
 ROOT = Path(__file__).parents[2]
 README_CELL = re.search(r"```ipython\n(.*?)\n```", (ROOT / "README.md").read_text(), re.DOTALL)[1]
@@ -55,7 +60,59 @@ def test_take_screenshot(name: str, notebook: Callable[..., Any]) -> None:
     page.page.wait_for_timeout(2000)  # for the transitions
     # The first image of the README shows the code too.
     selector = ".jp-Cell" if name == "namespaces" else ".jp-OutputArea section"
-    with Image.open(page.shoot(selector, f"{name}.png")) as image:
-        small = image.convert("RGB").quantize(256, Image.Quantize.MEDIANCUT)
+    screenshot = page.shoot(selector, f"{name}.png")
     assert page.errors() == []
+    save(screenshot, name)
+
+
+def save(screenshot: Path, name: str) -> None:
+    with Image.open(screenshot) as image:
+        small = image.convert("RGB").quantize(256, Image.Quantize.MEDIANCUT)
     small.save(ROOT / f"docs/img/{name}.png", optimize=True)
+
+
+# An invented exercise: each check's title, how often it fails, and its wrong results.
+CHECKS = [
+    ("A code change uses the cache", 0.5, ["pip install ran again", "no step was cached"]),
+    ("The image has no compiler", 0.3, ["/usr/bin/gcc exists"]),
+    ("The server is not root", 0.2, ["uid 0", "no such user: app"]),
+    ("The server answers", 0.1, ["connection refused"]),
+]
+
+
+def invented_result(number: int, chance: random.Random) -> Result:
+    checks = []
+    for title, rate, wrong in CHECKS:
+        losses = [{"found": chance.choice(wrong)}] if chance.random() < rate else []
+        score = 0 if losses else 2
+        check = {"name": title, "title": title, "state": "failed" if losses else "passed"}
+        checks.append({**check, "score": score, "max": 2, "losses": losses})
+    total = sum(check["score"] for check in checks)
+    return Result(
+        f"student-{number:02}",
+        "images",
+        "graded",
+        "",
+        total,
+        8,
+        "",
+        0,
+        "",
+        report={"checks": checks},
+    )
+
+
+def test_take_screenshot_of_the_class_report(browser: Any, tmp_path: Path) -> None:
+    chance = random.Random(1)
+    results = [invented_result(number, chance) for number in range(1, 41)]
+    page = browser.new_page(viewport={"width": 1000, "height": 900})
+    page.set_content(render_class_report([GradedExercise("Building images", results)]))
+    clip = {
+        "x": 0,
+        "y": 16,
+        "width": 1000,
+        "height": page.locator("#term").bounding_box()["y"] - 32,
+    }
+    page.screenshot(path=tmp_path / "report.png", clip=clip)
+    page.close()
+    save(tmp_path / "report.png", "class-report")
