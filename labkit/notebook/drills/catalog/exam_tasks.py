@@ -203,7 +203,8 @@ def _permissions(title: str, answer: str, *requests: str) -> Requirement:
         app.world.object("serviceaccounts", app["api"], app["app"])
         for request in requests:
             line = fill(
-                f"auth can-i -n <app> {request} --as system:serviceaccount:<app>:<api>", app.values
+                f"auth can-i {request}{' -n <app>' * (' -n ' not in request)} --as system:serviceaccount:<app>:<api>",
+                app.values,
             )
             if not _kubectl(app, *line.split()).stdout.startswith(answer):
                 return f"it may {'not ' * (answer == 'yes')}{request}"
