@@ -54,7 +54,7 @@ def test_the_main_views_fit_and_are_accessible(notebook: Callable[..., Any]) -> 
                 )
                 cell = page.page.locator(f".jp-Cell[data-windowed-list-index='{index}']")
                 view = cell.locator(".jp-OutputArea section").first
-                view.locator("svg, button").first.wait_for()
+                view.locator("svg:visible, button:visible").first.wait_for()
                 problems += [f"{name}, {theme}: {finding}" for finding in view.evaluate(FINDINGS)]
                 height, overflows = view.evaluate(MEASURE)
                 if height > NOTEBOOK_AREA_PX or overflows:

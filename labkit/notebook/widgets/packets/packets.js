@@ -300,7 +300,7 @@ function render({ model, el }) {
           h(
             "tr",
             {},
-            h("th", {}, ""),
+            h("th", {}, "step"),
             h("th", {}, "where"),
             FIELDS.map(([, title]) => h("th", { scope: "col" }, title)),
           ),
