@@ -25,9 +25,14 @@ class LogFiles:
         self._older: list[BinaryIO] = []
         self._file: BinaryIO | None = None
         self._partial_line = b""
+        self._lines_left: int | None = None
 
-    def open(self, tail: int | None) -> None:
-        """Open the log at its beginning, or at its last `tail` lines."""
+    def open(self, tail: int | None, *, follow: bool = True) -> None:
+        """Open the log at its beginning, or at its last `tail` lines.
+
+        Without `follow`, `read` returns at most `tail` lines, even if the log grows meanwhile.
+        """
+        self._lines_left = None if follow else tail
         files = list(_open_existing(self._path))
         if tail is not None:
             needed: list[BinaryIO] = []
@@ -65,6 +70,15 @@ class LogFiles:
 
     def read(self) -> bytes:
         """Return the next complete lines with their newlines, or b"" if there are none yet."""
+        lines = self._read_next()
+        if self._lines_left is not None:
+            count = lines.count(b"\n")
+            if count > self._lines_left:
+                lines = lines.removesuffix(lines.split(b"\n", self._lines_left)[-1])
+            self._lines_left = max(0, self._lines_left - count)
+        return lines
+
+    def _read_next(self) -> bytes:
         while self._older:
             lines = self._read_lines(self._older[0])
             if lines:
@@ -81,7 +95,7 @@ class LogFiles:
         if os.fstat(self._file.fileno()).st_size < self._file.tell():
             self._file.seek(0)  # truncated, as older versions and `: > FILE` do
             self._partial_line = b""
-            return self.read()
+            return self._read_next()
         if self._was_rotated():
             # Read what was written between the last read and the rename; the shim has closed the
             # file.
@@ -92,7 +106,7 @@ class LogFiles:
             self._file.close()
             self._partial_line = b""
             self.open_at(inode, offset)
-            return self.read()
+            return self._read_next()
         return b""
 
     def _read_lines(self, file: BinaryIO) -> bytes:

@@ -130,7 +130,7 @@ class Logs:
             unwatch = self._directory_watcher.watch(path.parent, log_changed.set)
         reader = LogFiles(path)
         try:
-            await asyncio.to_thread(reader.open, options.tail)
+            await asyncio.to_thread(reader.open, options.tail, follow=follow)
             while not render.ended:
                 has_exited = not container.state.is_live
                 log_changed.clear()
