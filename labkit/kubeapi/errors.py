@@ -61,6 +61,7 @@ class StatusError(LabkitError):
         self.reason = reason
         self.http_status = code or _CODES[reason]
         self.details = dict(details or {})
+        self.list_metadata: dict[str, str] = {}
 
 
 class ConcurrentUpdateError(StatusError):
@@ -83,7 +84,7 @@ def status_of(error: StatusError) -> dict[str, Any]:
     status: dict[str, Any] = {
         "kind": "Status",
         "apiVersion": "v1",
-        "metadata": {},
+        "metadata": error.list_metadata,
         "status": "Failure",
         "message": error.message,
     }

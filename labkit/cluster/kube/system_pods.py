@@ -98,8 +98,13 @@ def system_pod(component: str, node: Json, *, is_ready: bool, since: str) -> Jso
         "status": {
             "phase": "Running",
             "conditions": [
-                {"type": type_, "status": str(is_ready), "lastTransitionTime": since}
-                for type_ in ("Ready", "ContainersReady")
+                {"type": type_, "status": str(is_true), "lastTransitionTime": time}
+                for type_, is_true, time in (
+                    ("Initialized", True, started_at),
+                    ("Ready", is_ready, since),
+                    ("ContainersReady", is_ready, since),
+                    ("PodScheduled", True, started_at),
+                )
             ],
             "containerStatuses": [
                 {

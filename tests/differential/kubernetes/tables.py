@@ -43,7 +43,9 @@ def wire_fields(source: Path) -> Iterator[str]:
     messages = {}
     for file in (
         *staging.glob("api/*/v?/generated.proto"),
+        *staging.glob("apiextensions-apiserver/pkg/apis/*/v1/generated.proto"),
         *staging.glob("apimachinery/pkg/apis/meta/v1/generated.proto"),
+        *staging.glob("kube-aggregator/pkg/apis/*/v1/generated.proto"),
     ):
         package = ".".join(file.parts[-3:-1])
         for name, body in re.findall(
@@ -55,7 +57,7 @@ def wire_fields(source: Path) -> Iterator[str]:
     lines = {}
     while pending:
         name, json_names = pending.pop()
-        by_lower_case = {json_name.lower(): json_name for json_name in json_names}
+        by_lower_case = {re.sub(r"\W", "", name.lower()): name for name in json_names}
         tokens, expected = [], 1
         for type_name, field, number in sorted(messages[name], key=lambda entry: int(entry[2])):
             token = by_lower_case.get(field.lower())

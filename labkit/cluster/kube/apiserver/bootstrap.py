@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from labkit.cluster.control import View, Write
+from labkit.cluster.kube.apiserver.admission.services import SERVICE_CIDR
 from labkit.cluster.kube.apiserver.rbac.bootstrap_policy import aggregation_upgrade, standard_roles
 from labkit.cluster.kube.ingress.routes import INGRESS_CLASS
 from labkit.cluster.kube.system_pods import CLUSTER_DNS_IP, COREFILE, COREFILE_KEY, DNS_LABELS
@@ -24,6 +25,8 @@ def bootstrap_objects() -> Iterator[Write]:
     for name in NAMESPACES:
         labels = {"kubernetes.io/metadata.name": name}
         yield _create(f"namespaces/{name}", {"metadata": {"labels": labels}})
+    service_cidr = {"spec": {"cidrs": [str(SERVICE_CIDR)]}}
+    yield _create("servicecidrs.networking.k8s.io/kubernetes", service_cidr)
     https = {"name": "https", "port": 443, "protocol": "TCP", "targetPort": 6443}
     labels = {"component": "apiserver", "provider": "kubernetes"}
     yield _service("services/default/kubernetes", "10.96.0.1", labels, [https])

@@ -21,7 +21,7 @@ ObjectFilter: TypeAlias = Callable[[Json], bool]
 
 def _field_value(value: Json, path: str) -> str:
     if path == "source":
-        return str((value.get("source") or {}).get("component", ""))
+        return _field_value(value, "source.component") or _field_value(value, "reportingComponent")
     current: Any = value
     for segment in path.split("."):
         current = (current or {}).get(segment) if isinstance(current, Mapping) else None

@@ -10,7 +10,8 @@ from typing import Any
 
 import orjson
 
-from labkit.base.types import JsonDict
+from labkit.base.types import Json, JsonDict
+from labkit.cluster.kube.apiserver.openapi_v3 import standard_fields
 from labkit.cluster.kube.apiserver.resources import Resource
 from labkit.cluster.kube.apiserver.schema.objects import type_of_resource
 from labkit.kubeapi.schema_types import definition_name
@@ -45,7 +46,8 @@ def document(resources: Iterable[Resource], definitions: Mapping[str, Any]) -> J
             kind = {"group": resource.group, "version": version, "kind": resource.kind}
             if resource.custom is not None:
                 title = ".".join([*reversed(resource.group.split(".")), version, resource.kind])
-                types[title] = _custom_schema(resource.custom.schemas.get(version) or {}, kind)
+                schema = resource.custom.schemas.get(version) or {}
+                types[title] = _custom_schema(schema, kind, definitions)
             else:
                 title = names[type_of_resource(resource, version).name]
             root = f"/apis/{resource.group}/{version}" if resource.group else f"/api/{version}"
@@ -70,16 +72,31 @@ def _operations(resource: Resource, kind: JsonDict, title: str) -> JsonDict:
     return operations
 
 
-def _custom_schema(schema: Mapping[str, Any], kind: JsonDict) -> JsonDict:
-    string_schema = {"type": "string"}
-    standard_fields = {
-        "apiVersion": string_schema,
-        "kind": string_schema,
-        "metadata": {"$ref": _REF + _META},
-    }
-    converted = _to_openapi_v2({**schema, "type": "object"})
-    converted["properties"] = {**(converted.get("properties") or {}), **standard_fields}
-    return {**converted, "x-kubernetes-group-version-kind": [kind]}
+def _custom_schema(schema: Json, kind: JsonDict, definitions: Json) -> JsonDict:
+    converted: JsonDict = {}
+    if not schema.get("x-kubernetes-preserve-unknown-fields"):
+        converted = _structural_to_v2(schema)
+        standard = standard_fields(definitions, {"$ref": _REF + _META})
+        converted["properties"] = {**converted.get("properties", {}), **standard}
+    return {**converted, "type": "object", "x-kubernetes-group-version-kind": [kind]}
+
+
+def _structural_to_v2(schema: Json) -> JsonDict:
+    """Convert a CRD's schema. Clients validate with it, so it must not be stricter."""
+    dropped = ["allOf", "anyOf", "default", "not", "nullable", "oneOf"]
+    if schema.get("nullable") or schema.get("x-kubernetes-preserve-unknown-fields"):
+        dropped += ["items", "properties", "type"]
+    converted = {name: value for name, value in schema.items() if name not in dropped}
+    for name in ("additionalProperties", "items"):
+        if isinstance(converted.get(name), Mapping):
+            converted[name] = _structural_to_v2(converted[name])
+    if fields := converted.get("properties"):
+        converted["properties"] = {name: _structural_to_v2(child) for name, child in fields.items()}
+        if required := converted.get("required"):
+            converted["required"] = [
+                name for name in required if not fields.get(name, {}).get("nullable")
+            ]
+    return converted
 
 
 def _to_openapi_v2(node: Any) -> Any:

@@ -12,7 +12,7 @@ from labkit.cluster.kube.apiserver.schema.objects import type_of_resource
 from labkit.kubeapi.schema_types import definition_name
 from labkit.kubeapi.version import VERSION
 
-__all__ = ["document"]
+__all__ = ["document", "standard_fields"]
 
 _REF = "#/components/schemas/"
 _META = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
@@ -32,7 +32,7 @@ def document(
         if resource.custom is not None:
             name = _custom_name(resource, version)
             paths |= _paths(resource, version, name)
-            custom_schemas[name] = _custom_schema(resource, version)
+            custom_schemas[name] = _custom_schema(resource, version, definitions)
             pending.append(_META)
             continue
         name = full_names[type_of_resource(resource, version).name]
@@ -73,20 +73,33 @@ def _custom_name(resource: Resource, version: str) -> str:
     return ".".join([*reversed(resource.group.split(".")), version, resource.kind])
 
 
-def _custom_schema(resource: Resource, version: str) -> dict[str, Any]:
+def standard_fields(
+    definitions: Mapping[str, Any], metadata_schema: dict[str, Any]
+) -> dict[str, Any]:
+    """Return the schemas of a custom resource's apiVersion, kind and metadata."""
+    fields = definitions["io.k8s.api.core.v1.ConfigMap"]["properties"]
+    string = {"type": "string"}
+    return {
+        name: {**schema, "description": fields[name]["description"]}
+        for name, schema in (
+            ("apiVersion", string),
+            ("kind", string),
+            ("metadata", metadata_schema),
+        )
+    }
+
+
+def _custom_schema(
+    resource: Resource, version: str, definitions: Mapping[str, Any]
+) -> dict[str, Any]:
     assert resource.custom is not None
     schema = resource.custom.schemas.get(version) or {}
-    string_schema = {"type": "string"}
-    standard_fields = {
-        "apiVersion": string_schema,
-        "kind": string_schema,
-        "metadata": {"allOf": [{"$ref": _REF + _META}]},
-    }
+    standard = standard_fields(definitions, {"allOf": [{"$ref": _REF + _META}]})
     kind = {"group": resource.group, "version": version, "kind": resource.kind}
     return {
         **schema,
         "type": "object",
-        "properties": {**(schema.get("properties") or {}), **standard_fields},
+        "properties": {**(schema.get("properties") or {}), **standard},
         "x-kubernetes-group-version-kind": [kind],
     }
 

@@ -38,7 +38,6 @@ UNIMPLEMENTED_KINDS = frozenset(
         "ResourceClaim",
         "ResourceClaimTemplate",
         "ResourceSlice",
-        "RuntimeClass",
         "ServiceCIDR",
         "ValidatingAdmissionPolicy",
         "ValidatingAdmissionPolicyBinding",
@@ -76,13 +75,8 @@ UNIMPLEMENTED_FIELDS: Mapping[str, tuple[str, ...]] = {
         "fsGroupChangePolicy",
         "seLinuxChangePolicy",
     ),
-    "core.v1.PodSpec": (
-        "os",
-        "resourceClaims",
-        "runtimeClassName",
-    ),
+    "core.v1.PodSpec": ("os", "resourceClaims"),
     "core.v1.ResourceRequirements": ("claims",),
-    "core.v1.SeccompProfile": ("localhostProfile",),
     "core.v1.SecurityContext": (*_SECURITY, "procMount"),
     "core.v1.ServiceAccountTokenProjection": ("expirationSeconds",),
     "core.v1.ServiceSpec": (
@@ -98,6 +92,7 @@ UNIMPLEMENTED_FIELDS: Mapping[str, tuple[str, ...]] = {
     "discovery.v1.Endpoint": ("hints",),
     "networking.v1.IngressBackend": ("resource",),
     "networking.v1.IngressClassSpec": ("parameters",),
+    "node.v1.RuntimeClass": ("handler",),
     "storage.v1.StorageClass": ("allowedTopologies", "mountOptions", "parameters"),
 }
 """The fields without effect, by the type that has them."""
@@ -164,7 +159,9 @@ def unimplemented_warnings(resource: Resource, obj: Json) -> Iterator[str]:
 def unimplemented_on_node(pod: Json) -> list[str]:
     """Return the paths of the fields that a pod sets and the lab's kubelet does not implement."""
     paths = _unimplemented_fields(type_of("core.v1.Pod"), pod, "")
-    return [path for path in paths if not path.startswith(_SCHEDULER_PATHS)]
+    # The API server applies the rest of a RuntimeClass, but a node has one runtime.
+    runtime = ["spec.runtimeClassName"] if pod["spec"].get("runtimeClassName") else []
+    return [path for path in paths if not path.startswith(_SCHEDULER_PATHS)] + runtime
 
 
 def _unimplemented_parts(resource: Resource, obj: Json) -> Iterator[str]:

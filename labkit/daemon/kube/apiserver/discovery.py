@@ -38,7 +38,7 @@ class DiscoveryHandler:
         if path == "/":
             return api_response({"paths": ["/api", "/apis", "/healthz", "/openapi/v3", "/version"]})
         if path == "/openapi/v2":
-            return self._v2(as_messages="protobuf" in accept)
+            return self._v2(request.headers.get("If-None-Match"), as_messages="protobuf" in accept)
         if path.startswith("/openapi/v3"):
             return self._v3(path.removeprefix("/openapi/v3").strip("/"))
         parts = path.strip("/").split("/")
@@ -71,23 +71,28 @@ class DiscoveryHandler:
             raise unknown_path()
         return api_response(resource_list)
 
-    def _v2(self, *, as_messages: bool) -> web.Response:
+    def _v2(self, cached_tag: str | None, *, as_messages: bool) -> web.Response:
         """Return the OpenAPI v2 document.
 
         Its protobuf encoding is cached, because kubectl fetches it before it reports an unknown
         kind.
         """
         digest = "".join(map(self._hash, discovery.group_versions(self._catalog)))
-        if as_messages and self._v2_protobuf[0] == digest:
-            return web.Response(body=self._v2_protobuf[1], headers={"Content-Type": _V2_TYPE})
-        document = openapi_v2.document(self._catalog, definitions())
         content_type = _V2_TYPE if as_messages else "application/json"
+        identity = orjson.dumps([discovery.VERSION, content_type, digest])
+        tag = f'"{hashlib.sha256(identity).hexdigest()}"'
+        headers = {"Content-Type": content_type, "ETag": tag}
+        if cached_tag == tag:
+            return web.Response(status=304, headers=headers)
+        if as_messages and self._v2_protobuf[0] == digest:
+            return web.Response(body=self._v2_protobuf[1], headers=headers)
+        document = openapi_v2.document(self._catalog, definitions())
         body = openapi_v2.encode_protobuf(document) if as_messages else orjson.dumps(document)
         if as_messages:
             self._v2_protobuf = digest, body
         del document
         gc.collect()  # the definitions take 10 MB
-        return web.Response(body=body, headers={"Content-Type": content_type})
+        return web.Response(body=body, headers=headers)
 
     def _v3(self, name: str) -> web.Response:
         group_versions = {

@@ -39,6 +39,9 @@ _CONTINUE_EXPIRED = (
     "retrieve the remainder of the results."
 )
 
+_CONTINUE_S = 300.0
+"""How long a paginated list can take. Kubernetes compacts etcd at this interval."""
+
 _REASONS = {
     400: "BadRequest",
     401: "Unauthorized",
@@ -132,7 +135,7 @@ class ReadHandler:
     ) -> web.Response:
         """Respond to a LIST of a resource, in one namespace or in all."""
         selector, prefix = request_selector(asked, query), asked.prefix
-        revision, after = self._position(query)
+        revision, after, began_at = self._position(query)
         limit = int(seconds_of(query.get("limit", "")))
         view, name = self._cluster.view, asked.resource.name
         snapshot: Sequence[Object] | None = None
@@ -146,7 +149,7 @@ class ReadHandler:
         elif revision == view.revision:
             objects = view.every(name, prefix, after)
         else:
-            snapshot = self._as_of(name, revision, prefix)
+            snapshot = self._as_of(name, revision, prefix, after)
             objects = islice(snapshot, bisect_right(snapshot, after, key=_key), None)
         if selector is not None:
             objects = (obj for obj in objects if selector(obj.value))
@@ -154,9 +157,7 @@ class ReadHandler:
         list_metadata: dict[str, Any] = {"resourceVersion": str(revision)}
         if limit and len(page) > limit:
             last = page[limit - 1].key
-            list_metadata["continue"] = base64.urlsafe_b64encode(
-                orjson.dumps([revision, last])
-            ).decode()
+            list_metadata["continue"] = _continue_token(revision, last, began_at)
             if selector is None:
                 list_metadata["remainingItemCount"] = (
                     view.behind(name, prefix, last)
@@ -168,30 +169,36 @@ class ReadHandler:
             self._snapshot = ("", 0, ""), ()  # the last page was served
         return self._list_response(asked, form, query, page, list_metadata)
 
-    def _position(self, query: Mapping[str, str]) -> tuple[int, str]:
-        """Return the revision of a list and the key after which it continues."""
+    def _position(self, query: Mapping[str, str]) -> tuple[int, str, float]:
+        """Return the revision of a list, the key after which it continues, and when it began."""
+        now = self._cluster.now()
         if query.get("continue"):
             try:
-                revision, after = orjson.loads(base64.urlsafe_b64decode(query["continue"]))
-                return int(revision), str(after)
-            except (ValueError, TypeError):
+                fields = orjson.loads(base64.urlsafe_b64decode(query["continue"]))
+                revision, after, began_at = int(fields[0]), str(fields[1]), float(fields[2])
+            except (ValueError, TypeError, LookupError):
                 raise bad_request("continue key is not valid") from None
+            if not revision:
+                return self._cluster.view.revision, after, now
+            if now - began_at > _CONTINUE_S and revision != self._cluster.view.revision:
+                raise _continue_expired(after)
+            return revision, after, began_at
         current, requested = (
             self._cluster.view.revision,
             int(seconds_of(query.get("resourceVersion", ""))),
         )
         if requested > current:
             raise resource_version_too_large(requested, current)
-        return (requested if query.get("resourceVersionMatch") == "Exact" else current), ""
+        return (requested if query.get("resourceVersionMatch") == "Exact" else current), "", now
 
-    def _as_of(self, name: str, revision: int, prefix: str) -> Sequence[Object]:
+    def _as_of(self, name: str, revision: int, prefix: str, after: str) -> Sequence[Object]:
         """Return the objects at an earlier revision, cached for the following pages."""
         cache_key = name, revision, prefix
         if self._snapshot[0] != cache_key:
             registry = self._cluster.registry
             objects = registry.history.as_of(name, revision, registry.view.every(name))
             if objects is None:
-                raise expired(_CONTINUE_EXPIRED)
+                raise _continue_expired(after)
             self._snapshot = cache_key, [obj for obj in objects if obj.key.startswith(prefix)]
         return self._snapshot[1]
 
@@ -225,6 +232,17 @@ class ReadHandler:
             200,
             form,
         )
+
+
+def _continue_token(revision: int, after: str, began_at: float) -> str:
+    return base64.urlsafe_b64encode(orjson.dumps([revision, after, int(began_at)])).decode()
+
+
+def _continue_expired(after: str) -> StatusError:
+    """Return the error for an old revision, with a token that continues at the current one."""
+    error = expired(_CONTINUE_EXPIRED)
+    error.list_metadata = {"continue": _continue_token(0, after, 0)}
+    return error
 
 
 def _key(obj: Object) -> str:

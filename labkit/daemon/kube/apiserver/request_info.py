@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import json
+from collections import Counter
+from collections.abc import Iterator
 from functools import lru_cache
 from math import isfinite
 from typing import Any, NamedTuple
@@ -23,6 +26,7 @@ __all__ = [
     "ResponseFormat",
     "body_of",
     "delete_options_of",
+    "duplicate_keys",
     "negotiate_response_format",
     "options_of",
     "seconds_of",
@@ -98,7 +102,7 @@ def parse_request_info(catalog: Catalog, path: str) -> RequestInfo:
 
 
 @lru_cache(maxsize=32)
-def negotiate_response_format(accept: str) -> ResponseFormat:
+def negotiate_response_format(accept: str, *, has_metadata: bool = True) -> ResponseFormat:
     """Return the first supported format in an Accept header. Raises NotAcceptable."""
     for media_range in accept.split(",") if accept else ("*/*",):
         media_type, *pairs = (field.strip() for field in media_range.split(";"))
@@ -106,7 +110,7 @@ def negotiate_response_format(accept: str) -> ResponseFormat:
         if media_type not in ("application/json", "application/yaml", "*/*", "application/*"):
             continue
         kind = params.get("as", "")
-        if kind and params.get("v") != "v1":
+        if kind and (params.get("v") != "v1" or not has_metadata):
             continue  # clients that offer v1beta1 offer v1 too
         if kind in ("", "Table", "PartialObjectMetadata", "PartialObjectMetadataList"):
             return ResponseFormat(kind.removesuffix("List"), media_type == "application/yaml")
@@ -146,6 +150,50 @@ def _from_yaml(text: bytes) -> Any:
         return yaml.load(text, Loader)  # noqa: S506  a safe loader, see there
     except yaml.YAMLError as error:
         raise bad_request(f"error decoding YAML: {error}") from None
+
+
+async def duplicate_keys(request: web.Request) -> tuple[str, ...]:
+    """Return an error for each key that a body repeats. `body_of` has accepted the body."""
+    text = await request.read()
+    if text.lstrip().startswith(b"{"):
+        try:
+            return tuple(_duplicates_in_json(json.loads(text, object_pairs_hook=tuple), ""))
+        except (RecursionError, ValueError) as error:
+            raise bad_request(f"json parse error: {error}") from None
+    if not request.content_type.endswith("yaml"):
+        return ()
+    import yaml
+
+    from labkit.base.yaml_loader import Loader
+
+    return tuple(dict.fromkeys(_duplicates_in_yaml(yaml.compose(text, Loader))))
+
+
+def _duplicates_in_json(value: Any, path: str) -> Iterator[str]:
+    """Yield the repeated keys of a value whose objects are tuples of pairs."""
+    if isinstance(value, list):
+        for index, item in enumerate(value):
+            yield from _duplicates_in_json(item, f"{path}[{index}]")
+    elif isinstance(value, tuple):
+        counts: Counter[str] = Counter()
+        for key, item in value:
+            counts[key] += 1
+            child_path = f"{path}.{key}" if path else key
+            if counts[key] == 2:
+                yield f'duplicate field "{child_path}"'
+            yield from _duplicates_in_json(item, child_path)
+
+
+def _duplicates_in_yaml(node: Any) -> Iterator[str]:
+    if node is None or node.id == "scalar":
+        return
+    keys = set()
+    for key, child in node.value if node.id == "mapping" else ((None, item) for item in node.value):
+        if key is not None:
+            if key.value in keys:
+                yield f'line {key.start_mark.line + 1}: key "{key.value}" already set in map'
+            keys.add(key.value)
+        yield from _duplicates_in_yaml(child)
 
 
 def delete_options_of(request: web.Request, body: Any) -> dict[str, Any]:

@@ -33,6 +33,7 @@ from labkit.daemon.kube.apiserver.request_info import (
     ResponseFormat,
     body_of,
     delete_options_of,
+    duplicate_keys,
     negotiate_response_format,
     options_of,
     parse_request_info,
@@ -94,7 +95,10 @@ class KubeApi:
     async def _dispatch(self, request: web.Request) -> web.StreamResponse:
         path = request.path
         view, user = self.cluster.view, self.identity.user(request)
-        if (document := self.documents.answer(request)) is not None or is_health_path(path):
+        document = self.documents.answer(request)
+        if self._tokens is not None and (issuer_document := self._tokens.issuer_document(path)):
+            document = api_response(issuer_document)
+        if document is not None or is_health_path(path):
             verb = "get" if request.method == "HEAD" else request.method.lower()
             check(view, user, AccessAttributes(verb, path=path))
             if verb != "get":
@@ -120,6 +124,7 @@ class KubeApi:
         if info.resource.name == "bindings":
             return await self.parts.answer(request, info)
         if info.resource.verbs == ("create",):
+            negotiate_response_format(request.headers.get("Accept", ""), has_metadata=False)
             body = await body_of(request, self.cluster.registry.catalog)
             return api_response(evaluate_review(view, self._tokens, info, body, user), 201)
         if info.part not in _WHOLE_OBJECT:
@@ -148,6 +153,8 @@ class KubeApi:
         if info.version == EVENTS_API:
             body = to_core_event(body)
         options = options_of(request)._replace(asked_at=received_at, admit=admit)
+        if options.checking == "Strict":
+            options = options._replace(duplicates=await duplicate_keys(request))
         resource = info.resource
         if resource.custom is not None:  # each version has its own schema
             resource = resource._replace(version=info.version)

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import base64
 import binascii
+import hashlib
+import uuid
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
@@ -22,6 +24,7 @@ from labkit.cluster.kube.apiserver.rbac.users import User, account_user
 __all__ = ["AUDIENCE", "Tokens"]
 
 AUDIENCE = "https://kubernetes.default.svc.cluster.local"
+_KEY_SET_PATH = "/openid/v1/jwks"
 _LEGACY_ISSUER = "kubernetes/serviceaccount"
 _LEGACY_CLAIM = "kubernetes.io/serviceaccount/"
 _SIZE = 32
@@ -38,6 +41,30 @@ class Tokens:
         self._key = private_key
         self._view = view
         self._clock = clock
+        public_key = private_key.public_key().public_bytes(
+            serialization.Encoding.DER, serialization.PublicFormat.SubjectPublicKeyInfo
+        )
+        self._key_id = _base64url_encode(hashlib.sha256(public_key).digest())
+
+    def issuer_document(self, path: str) -> dict[str, Any] | None:
+        """Return the OpenID discovery document or key set at this path, or None.
+
+        With them, a service outside the cluster can verify a token.
+        """
+        if path == "/.well-known/openid-configuration":
+            return {
+                "issuer": AUDIENCE,
+                "jwks_uri": AUDIENCE + _KEY_SET_PATH,
+                "response_types_supported": ["id_token"],
+                "subject_types_supported": ["public"],
+                "id_token_signing_alg_values_supported": ["ES256"],
+            }
+        if path != _KEY_SET_PATH:
+            return None
+        point = self._key.public_key().public_numbers()
+        x, y = (_base64url_encode(number.to_bytes(_SIZE, "big")) for number in (point.x, point.y))
+        key = {"use": "sig", "kty": "EC", "kid": self._key_id, "crv": "P-256", "alg": "ES256"}
+        return {"keys": [{**key, "x": x, "y": y}]}
 
     def issue(
         self,
@@ -55,11 +82,14 @@ class Tokens:
         }
         if pod is not None:
             private_claims["pod"] = {"name": pod["metadata"]["name"], "uid": pod["metadata"]["uid"]}
+            if node := self._view.value(f"nodes/{pod['spec'].get('nodeName')}"):
+                private_claims["node"] = {name: node["metadata"][name] for name in ("name", "uid")}
         claims = {
             "aud": list(audiences),
             "exp": expires_at,
             "iat": now,
             "iss": AUDIENCE,
+            "jti": str(uuid.uuid4()),
             "kubernetes.io": private_claims,
             "nbf": now,
             "sub": f"system:serviceaccount:{metadata['namespace']}:{metadata['name']}",
@@ -82,7 +112,7 @@ class Tokens:
 
     def _sign(self, claims: Mapping[str, Any]) -> str:
         text = (
-            _base64url_encode(orjson.dumps({"alg": "ES256", "typ": "JWT"}))
+            _base64url_encode(orjson.dumps({"alg": "ES256", "kid": self._key_id, "typ": "JWT"}))
             + "."
             + _base64url_encode(orjson.dumps(claims))
         )
@@ -123,7 +153,12 @@ class Tokens:
         pod = private_claims.get("pod")
         if pod and not self._exists(f"pods/{namespace}/{pod['name']}", pod["uid"]):
             return None, []
-        return account_user(namespace, account["name"], account["uid"]), matching
+        extra = [("credential-id", f"JTI={claims['jti']}")] if "jti" in claims else []
+        for kind in ("node", "pod"):
+            extra += [(f"{kind}-{key}", text) for key, text in private_claims.get(kind, {}).items()]
+        user = account_user(namespace, account["name"], account["uid"])
+        prefixed = tuple((f"authentication.kubernetes.io/{key}", text) for key, text in extra)
+        return user._replace(extra=prefixed), matching
 
     def _user_of_secret(self, token: str, claims: Mapping[str, Any]) -> User | None:
         namespace, secret_name, name, uid = (

@@ -1,17 +1,22 @@
 """The API over HTTP: pages, selectors, watches and their end, versions that clash."""
 
 import asyncio
+import base64
 import json
 import random
 
 import pytest
 from aiohttp.test_utils import TestClient, TestServer
+from cryptography.hazmat.primitives import hashes
+from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.asymmetric.utils import encode_dss_signature
 
 from labkit.cluster.control import Write
 from labkit.cluster.kube.apiserver.registry.watch_history import WatchHistory
 from labkit.daemon.controlplane.memory_store import MemoryStore
 from labkit.daemon.kube.apiserver.cluster import Cluster
 from labkit.daemon.kube.apiserver.server import KubeApi
+from tests.unit.cluster.kube.control_plane import CONTAINERS, ControlPlane, template
 
 MAPS = "/api/v1/namespaces/default/configmaps"
 TABLE = {"Accept": "application/json;as=Table;v=v1;g=meta.k8s.io,application/json"}
@@ -203,3 +208,108 @@ async def test_evictions_at_once_keep_to_the_budget(cluster, api):
     assert sorted(answer.status for answer in answers) == [201, 429, 429]
     # With that header kubectl would ask again by itself and say nothing.
     assert not any("Retry-After" in answer.headers for answer in answers)
+
+
+async def test_a_list_continues_at_the_current_revision_after_five_minutes():
+    async with ControlPlane.open() as plane:
+        api = plane.client
+        await make(api, "a", "b", "c")
+        token = (await get(api, MAPS, limit=1))["metadata"]["continue"]
+        await make(api, "bb")
+        await plane.settle(302)
+        refused = await get(api, MAPS, 410, limit=3, **{"continue": token})
+        rest = await get(api, MAPS, limit=3, **refused["metadata"])
+    assert names(rest) == ["b", "bb", "c"]
+
+
+@pytest.mark.parametrize(
+    ("body", "content_type", "message"),
+    [
+        ('{"data": {"k": "1", "k": "2"}}', "merge-patch+json", 'duplicate field "data.k"'),
+        ("data:\n  k: a\n  k: b", "apply-patch+yaml", 'line 3: key "k" already set in map'),
+        ("datum: {}", "apply-patch+yaml", ".datum: field not declared in schema"),
+    ],
+)
+async def test_strict_validation_refuses_repeated_and_unknown_keys(
+    api, body, content_type, message
+):
+    await make(api, "a")
+    type_meta = "\napiVersion: v1\nkind: ConfigMap" if content_type.endswith("yaml") else ""
+    response = await api.patch(
+        f"{MAPS}/a?fieldValidation=Strict&fieldManager=m",
+        data=body + type_meta,
+        headers={"Content-Type": f"application/{content_type}"},
+    )
+    assert message in (await response.json())["message"]
+    assert (await get(api, f"{MAPS}/a"))["data"] == {"k": "a"}
+
+
+async def test_a_review_has_no_table(api):
+    accept = {"Accept": "application/json;as=Table;v=v1;g=meta.k8s.io"}
+    path = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
+    assert (await api.post(path, json={}, headers=accept)).status == 406
+    assert (await api.post(path, json={}, headers=TABLE)).status == 201
+
+
+async def test_the_source_of_an_event_is_also_its_reporting_controller(api):
+    event = {"metadata": {"name": "e"}, "reportingController": "mine"}
+    event["regarding"] = {"namespace": "default"}
+    await api.post("/apis/events.k8s.io/v1/namespaces/default/events", json=event)
+    assert names(await get(api, "/api/v1/events", fieldSelector="source=mine")) == ["e"]
+
+
+async def test_a_status_update_may_annotate_but_not_relabel_a_deployment():
+    async with ControlPlane.open() as plane:
+        key = "deployments.apps/default/web"
+        await plane.create(key, f"spec: {{selector: {{matchLabels: {{app: a}}}}, {template()}}}")
+        await plane.patch(key, "metadata: {annotations: {a: b}, labels: {c: d}}", "status")
+        metadata = plane.view.value(key)["metadata"]
+    assert metadata["annotations"]["a"] == "b"
+    assert "c" not in metadata.get("labels", {})
+
+
+async def test_a_pods_token_names_it_and_verifies_with_the_published_key():
+    async with ControlPlane.open() as plane:
+        await plane.create("nodes/n")
+        await plane.create("pods/default/p", f"spec: {{nodeName: n, {CONTAINERS}}}")
+        account = plane.view.value("serviceaccounts/default/default")
+        token, _ = plane.tokens.issue(account, pod=plane.view.value("pods/default/p"))
+        extra = {key.partition("/")[2]: value for key, value in plane.tokens.read(token).extra}
+        async with TestClient(TestServer(KubeApi(plane.cluster, None, plane.tokens).app())) as api:
+            issuer = await get(api, "/.well-known/openid-configuration")
+            [key] = (await get(api, issuer["jwks_uri"].removeprefix(issuer["issuer"])))["keys"]
+    assert (extra["pod-name"], extra["node-name"], extra["credential-id"][:4]) == ("p", "n", "JTI=")
+
+    def decode(text):
+        return base64.urlsafe_b64decode(text + "==")
+
+    signed, _, signature = token.rpartition(".")
+    x, y = (int.from_bytes(decode(key[name])) for name in "xy")
+    r, s = int.from_bytes(decode(signature)[:32]), int.from_bytes(decode(signature)[32:])
+    public_key = ec.EllipticCurvePublicNumbers(x, y, ec.SECP256R1()).public_key()
+    public_key.verify(encode_dss_signature(r, s), signed.encode(), ec.ECDSA(hashes.SHA256()))
+    assert json.loads(decode(signed.partition(".")[0]))["kid"] == key["kid"]
+
+
+async def test_managed_fields_are_in_the_order_in_which_go_writes_them(api):
+    await make(api, "a", z="1", b="2")
+    [entry] = (await get(api, f"{MAPS}/a"))["metadata"]["managedFields"]
+    assert json.dumps(entry["fieldsV1"]) == json.dumps(entry["fieldsV1"], sort_keys=True)
+
+
+async def test_the_openapi_documents_publish_a_definitions_schema():
+    size = {"type": "string", "enum": ["S", "L"]}
+    fields = {"size": size, "note": {"type": "string", "nullable": True}}
+    schema = {"type": "object", "properties": fields, "required": ["note", "size"]}
+    version = {"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": schema}}
+    spec = {"group": "a.test", "scope": "Cluster", "names": {"plural": "hats", "kind": "Hat"}}
+    async with ControlPlane.open() as plane:
+        key = "customresourcedefinitions.apiextensions.k8s.io/hats.a.test"
+        await plane.create(key, f"spec: {json.dumps({**spec, 'versions': [version]})}")
+        response = await plane.client.get("/openapi/v2")
+        v2 = (await response.json())["definitions"]["test.a.v1.Hat"]
+        cached = {"If-None-Match": response.headers["ETag"]}
+        assert (await plane.client.get("/openapi/v2", headers=cached)).status == 304
+        v3 = (await get(plane.client, "/openapi/v3/apis/a.test/v1"))["components"]["schemas"]
+    assert (v2["properties"]["size"], v2["required"]) == (size, ["size"])
+    assert v3["test.a.v1.Hat"]["properties"]["kind"]["description"].startswith("Kind is")

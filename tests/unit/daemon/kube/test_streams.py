@@ -1,5 +1,7 @@
 """The WebSocket protocols of exec and logs, and the proxy subresources."""
 
+import re
+
 import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
@@ -10,6 +12,7 @@ from labkit.daemon.kube.apiserver.cluster import Cluster
 from labkit.daemon.kube.apiserver.server import KubeApi
 
 POD = "/api/v1/namespaces/default/pods/proxy"
+PAGE = b"""<a href="/a">/b</a><img src=c><a href='//far/'><script src=/e>"<a href=/f>"</script>"""
 
 
 class FakePod:
@@ -23,6 +26,8 @@ class FakePod:
 
     async def write(self, data):
         self.chunks = [b"HTTP/1.0 302 Found\r\nLocation: %s/next\r\n\r\n" % data.split()[1]]
+        if b"/page" in data:
+            self.chunks = [PAGE, b"HTTP/1.0 200 OK\r\nContent-Type: text/html\r\n\r\n"]
 
     async def read(self):
         return (1, self.chunks.pop()) if self.chunks else None
@@ -74,6 +79,13 @@ async def test_logs_over_a_websocket(client):
 async def test_redirects_lead_through_the_proxy(client, path, status, location):
     async with client.get(f"{POD}/proxy{path}", allow_redirects=False) as response:
         assert (response.status, response.headers["Location"]) == (status, f"{POD}/proxy{location}")
+
+
+async def test_links_to_the_pod_lead_through_the_proxy(client):
+    async with client.get(f"{POD}/proxy/page") as response:
+        page = await response.text()
+    assert page.replace(f"{POD}/proxy", "").encode() == PAGE
+    assert re.findall(r"proxy(/\w)\b", page) == ["/a", "/e"]
 
 
 async def test_a_node_serves_its_summary(client):

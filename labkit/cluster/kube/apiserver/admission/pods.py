@@ -1,4 +1,4 @@
-"""Admission of pods: the ServiceAccount, Priority and DefaultTolerationSeconds plugins."""
+"""Admission of pods: ServiceAccount, Priority, RuntimeClass and DefaultTolerationSeconds."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from labkit.cluster.kube.apiserver.name_generator import SUFFIX_LETTERS
 from labkit.cluster.kube.kubelet.qos import qos_class
 from labkit.kubeapi.errors import forbidden
 
-__all__ = ["TOKEN_MOUNT_PATH", "admit_pod"]
+__all__ = ["TOKEN_MOUNT_PATH", "add_default_tolerations", "admit_pod"]
 
 
 GetLatest: TypeAlias = Callable[[str], Mapping[str, Any] | None]
@@ -33,7 +33,8 @@ def admit_pod(
             spec["priorityClassName"] = lowest["metadata"]["name"]
     _resolve_priority(newest, value, spec)
     _apply_service_account(newest, value, spec)
-    _add_default_tolerations(spec)
+    add_default_tolerations(spec)
+    _apply_runtime_class(newest, value["metadata"].get("name", ""), spec)
     status: JsonDict = {"phase": "Pending", "qosClass": qos_class({"spec": spec})}
     if spec.get("schedulingGates"):
         status["conditions"] = [
@@ -47,7 +48,8 @@ def admit_pod(
     return {**value, "spec": spec, "status": {**status, **(value.get("status") or {})}}
 
 
-def _add_default_tolerations(spec: JsonDict) -> None:
+def add_default_tolerations(spec: JsonDict) -> None:
+    """Let a pod stay on a failed node for five minutes, unless it says how long."""
     tolerations = list(spec.get("tolerations") or ())
     for taint in _NODE_FAILURE_TAINTS:
         if not any(
@@ -64,6 +66,36 @@ def _add_default_tolerations(spec: JsonDict) -> None:
                 }
             )
     spec["tolerations"] = tolerations
+
+
+def _apply_runtime_class(get_latest: GetLatest, pod_name: str, spec: JsonDict) -> None:
+    """Give a pod the overhead, node selector and tolerations of its RuntimeClass."""
+    name = spec.get("runtimeClassName")
+    runtime_class = get_latest(f"runtimeclasses.node.k8s.io/{name}") if name else {}
+    if runtime_class is None:
+        raise forbidden("pods", pod_name, f'pod rejected: RuntimeClass "{name}" not found')
+    overhead = (runtime_class.get("overhead") or {}).get("podFixed")
+    if spec.get("overhead") and spec["overhead"] != overhead:
+        reason = (
+            "Pod's Overhead doesn't match RuntimeClass's defined Overhead"
+            if overhead
+            else "Pod Overhead set without corresponding RuntimeClass defined Overhead"
+        )
+        raise forbidden("pods", pod_name, f"pod rejected: {reason}")
+    if overhead:
+        spec["overhead"] = overhead
+    scheduling = runtime_class.get("scheduling") or {}
+    for key, required in (scheduling.get("nodeSelector") or {}).items():
+        spec["nodeSelector"] = {key: required, **spec.get("nodeSelector", {})}
+        if spec["nodeSelector"][key] != required:
+            reason = (
+                f"conflict: runtimeClass.scheduling.nodeSelector[{key}] = {required}; "
+                f"pod.spec.nodeSelector[{key}] = {spec['nodeSelector'][key]}"
+            )
+            raise forbidden("pods", pod_name, reason)
+    for toleration in scheduling.get("tolerations") or ():
+        if toleration not in spec["tolerations"]:
+            spec["tolerations"].append(toleration)
 
 
 def _resolve_priority(get_latest: GetLatest, value: JsonDict, spec: JsonDict) -> None:

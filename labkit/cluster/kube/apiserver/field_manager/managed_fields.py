@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, NamedTuple, TypeAlias
 
+import orjson
+
 from labkit.cluster.kube.apiserver.field_manager.field_sets import (
     FieldSet,
     changed_fields,
@@ -48,7 +50,8 @@ def entry_for(
         "apiVersion": api_version,
         "time": now,
         "fieldsType": "FieldsV1",
-        "fieldsV1": fields,
+        # Go's clients hold this as raw bytes, and compare them.
+        "fieldsV1": orjson.loads(orjson.dumps(fields, option=orjson.OPT_SORT_KEYS)),
     }
     return entry | ({"subresource": manager.subresource} if manager.subresource else {})
 

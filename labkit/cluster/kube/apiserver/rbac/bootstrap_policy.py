@@ -128,6 +128,12 @@ def standard_roles() -> Iterator[tuple[str, JsonDict]]:
             {"nonResourceURLs": sorted({*_PATHS, *_PUBLIC}), "verbs": ["get"]},
         ],
         "system:public-info-viewer": [{"nonResourceURLs": list(_PUBLIC), "verbs": ["get"]}],
+        "system:service-account-issuer-discovery": [
+            {
+                "nonResourceURLs": ["/.well-known/openid-configuration", "/openid/v1/jwks"],
+                "verbs": ["get"],
+            }
+        ],
     }
     metadata = {"labels": _LABELS}
     for name, rules in roles.items():
@@ -138,6 +144,7 @@ def standard_roles() -> Iterator[tuple[str, JsonDict]]:
         ("system:basic-user", ("system:authenticated",)),
         ("system:discovery", ("system:authenticated",)),
         ("system:public-info-viewer", ("system:authenticated", "system:unauthenticated")),
+        ("system:service-account-issuer-discovery", ("system:serviceaccounts",)),
     ):
         subjects = [{"kind": "Group", "apiGroup": _GROUP, "name": group} for group in groups]
         role = {"apiGroup": _GROUP, "kind": "ClusterRole", "name": name}

@@ -14,6 +14,7 @@ from labkit.base.types import JsonDict
 from labkit.cluster.control import merged
 from labkit.cluster.kube.apiserver.admission import admit, drop_stale_node_ports
 from labkit.cluster.kube.apiserver.admission.pod_security import pod_security_warnings
+from labkit.cluster.kube.apiserver.admission.pods import add_default_tolerations
 from labkit.cluster.kube.apiserver.field_manager import apply
 from labkit.cluster.kube.apiserver.field_manager.managed_fields import FieldManager, track_update
 from labkit.cluster.kube.apiserver.name_generator import suffix
@@ -44,8 +45,13 @@ _PATCHES = {
     "application/strategic-merge-patch+json": "strategic",
     "application/apply-patch+yaml": "apply",
 }
-_STATUS_UPDATES_METADATA = frozenset({"nodes", "pods"})
-"""The resources whose status updates may also change labels and annotations."""
+_STATUS_KEEPS_METADATA = frozenset(
+    {
+        *("APIService", "FlowSchema", "PriorityLevelConfiguration", "ResourceClaim"),
+        *("ServiceCIDR", "ValidatingAdmissionPolicy", "VolumeAttachment"),
+    }
+)
+"""The built-in kinds whose status updates cannot change labels and annotations."""
 
 
 class RequestOptions(NamedTuple):
@@ -60,6 +66,8 @@ class RequestOptions(NamedTuple):
     """The time at which the request arrived."""
     admit: Admit | None = None
     """The admission steps that depend on the requesting user."""
+    duplicates: tuple[str, ...] = ()
+    """The errors for the keys that the body repeats, which strict validation refuses."""
 
 
 class RequestResult(NamedTuple):
@@ -97,7 +105,7 @@ class Requests:
         self, resource: Resource, namespace: str, body: Any, options: RequestOptions
     ) -> RequestResult:
         """Handle a POST. Raises StatusError if the object is rejected."""
-        value, warnings = self._decode(resource, body, options, "handled")
+        value, warnings = self._decode(resource, body, options)
         object_metadata = value["metadata"] = dict(value.get("metadata") or {})
         self._set_namespace(resource, object_metadata, namespace)
         if not object_metadata.get("name") and object_metadata.get("generateName"):
@@ -208,7 +216,7 @@ class Requests:
         self, resource: Resource, key: str, body: Any, options: RequestOptions, part: str = ""
     ) -> RequestResult:
         """Handle a PUT of an object or of a subresource."""
-        value, warnings = self._decode(resource, body, options, "handled")
+        value, warnings = self._decode(resource, body, options)
         object_metadata = value.get("metadata") or {}
         name = key.rpartition("/")[2]
         if object_metadata.get("name", name) != name:
@@ -262,7 +270,7 @@ class Requests:
             result = merged(served, body)
         else:
             result = strategic_merge.patched(current, body, type_of_resource(resource))
-        value, warnings = self._decode(resource, result, options, "patched")
+        value, warnings = self._decode(resource, result, options)
         if not _has_resource_version(body, kind):
             value.get("metadata", {}).pop("resourceVersion", None)
         return self._update(resource, key, current, value, options, part, tuple(warnings))
@@ -276,7 +284,7 @@ class Requests:
         if (body.get("metadata") or {}).get("managedFields"):
             raise errors.bad_request("metadata.managedFields must be nil")
         # The manager owns only what it specifies, so defaults are applied after the merge.
-        _, warnings = self._decode(resource, body, options, "handled")
+        _, warnings = self._decode(resource, body, options, is_apply=True)
         config = _without_nulls(body)
         parts = key.split("/")
         object_metadata = config["metadata"] = dict(config.get("metadata") or {})
@@ -292,7 +300,7 @@ class Requests:
         type_ = type_of_resource(resource)
         served = current and _in_request_version(resource, current)
         result = apply.server_side_apply(served, config, type_, manager, now, force=options.force)
-        value, _ = self._decode(resource, result, options, "patched")
+        value, _ = self._decode(resource, result, options)
         if current is None:
             return self._create(resource, value, options, tuple(warnings), manager)
         value["metadata"].pop("resourceVersion", None)
@@ -325,6 +333,10 @@ class Requests:
         registry, name = self._registry, key.rpartition("/")[2]
         self._check_version(resource, key, name, current, value)
         value = _restrict_to_subresource(resource, current, value, subresource)
+        if resource.name == "pods" and not subresource:
+            value = {**value, "spec": dict(value.get("spec") or {})}
+            if value["spec"].get("tolerations") != current["spec"].get("tolerations"):
+                add_default_tolerations(value["spec"])
         type_ = type_of_resource(resource)
         after = metadata.prepare_for_update(
             resource, current, _with_deletion_of(resource, current, value)
@@ -392,7 +404,7 @@ class Requests:
     # -- reading --------------------------------------------------
 
     def _decode(
-        self, resource: Resource, body: Any, options: RequestOptions, verb: str
+        self, resource: Resource, body: Any, options: RequestOptions, *, is_apply: bool = False
     ) -> tuple[JsonDict, list[str]]:
         """Return the decoded object with its defaults, and any warnings. Raises BadRequest."""
         _check_type_meta(body)
@@ -410,14 +422,20 @@ class Requests:
                 f"{resource.kind}: the API version in the data ({api}) does not match the expected "
                 f"API version ({resource.api_version})"
             )
-        prefix = f'{resource.kind} in version "{api.rpartition("/")[2]}" cannot be {verb} as a '
-        prefix = prefix.replace("patched", "handled") + f"{resource.kind}: "
+        prefix = f'{kind} in version "{api.rpartition("/")[2]}" cannot be handled as a {kind}: '
         try:
             value, unknown = read(resource, as_stored(resource, body))
         except DecodeError as error:
             raise errors.bad_request(prefix + str(error)) from None
+        if unknown and is_apply:
+            raise errors.StatusError(
+                "",
+                f"failed to create typed patch object ({api}, Kind={kind}): "
+                + "; ".join(f".{field}: field not declared in schema" for field in unknown),
+                code=500,
+            )
         problems = [f'unknown field "{field}"' for field in unknown]
-        if problems and options.checking == "Strict":
+        if options.checking == "Strict" and (problems := [*problems, *options.duplicates]):
             raise errors.bad_request(f"{prefix}strict decoding error: {', '.join(problems)}")
         value["apiVersion"], value["kind"] = resource.api_version, resource.kind
         value["metadata"] = dict(value.get("metadata") or {})
@@ -506,16 +524,14 @@ def _restrict_to_subresource(
     if subresource == "resize":
         return {**current, "spec": resized_spec(current["spec"], value.get("spec") or {})}
     if subresource in ("status", "approval"):
-        result = {**current, "status": value.get("status") or {}}
-        object_metadata = value["metadata"]
-        if resource.name in _STATUS_UPDATES_METADATA:
-            updated = {
-                field: object_metadata[field]
-                for field in ("labels", "annotations")
-                if field in object_metadata
-            }
-            result["metadata"] = {**current["metadata"], **updated}
-        return result
+        object_metadata = dict(current["metadata"])
+        if resource.custom is None and resource.kind not in _STATUS_KEEPS_METADATA:
+            for field in ("annotations", *(() if resource.kind == "Deployment" else ("labels",))):
+                if field in value["metadata"]:
+                    object_metadata[field] = value["metadata"][field]
+                else:
+                    object_metadata.pop(field, None)
+        return {**current, "metadata": object_metadata, "status": value.get("status") or {}}
     if resource.kind == "CertificateSigningRequest":  # an approval holds for this request only
         value = {**value, "spec": current.get("spec") or {}}
     if not resource.status:

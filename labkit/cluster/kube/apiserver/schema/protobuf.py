@@ -14,6 +14,8 @@ from functools import cache
 from pathlib import Path
 from typing import Any, TypeAlias
 
+import orjson
+
 from labkit.cluster.kube.apiserver.resources import Catalog
 from labkit.cluster.kube.apiserver.schema.objects import type_of_resource
 from labkit.kubeapi.errors import bad_request
@@ -43,10 +45,15 @@ _ZERO_IS_UNSET = frozenset(
             "periodSeconds",
             "publishNotReadyAddresses",
         ),
+        *("deprecated", "exclusiveMaximum", "exclusiveMinimum", "nullable", "uniqueItems"),
+        *("preserveUnknownFields", "x-kubernetes-embedded-resource", "x-kubernetes-int-or-string"),
         *("readOnly", "stdin", "stdinOnce", "successThreshold", "timeoutSeconds", "tty"),
     }
 )
 """Go's non-pointer numbers and booleans, which protobuf always encodes but JSON omits if zero."""
+_SCHEMA = "apiextensions.v1.JSONSchemaProps"
+_SCHEMA_UNIONS = ("additionalItems", "additionalProperties", "items")
+"""The fields of a schema that hold a schema, or else a boolean or a list."""
 WireField: TypeAlias = tuple[int, int | bytes]
 
 
@@ -80,7 +87,7 @@ def decode_protobuf(catalog: Catalog, body: bytes) -> dict[str, Any]:
         raw = _bytes(envelope.get(2, b""))
         type_ = _type_of(catalog, api, kind)
         value = _message(type_.name, type_, raw)
-    except (KeyError, IndexError, ValueError, TypeError, struct.error) as error:
+    except (KeyError, IndexError, ValueError, TypeError, RecursionError, struct.error) as error:
         raise bad_request(f"the protobuf message cannot be read: {error}") from None
     return {"apiVersion": api, "kind": kind, **value}
 
@@ -149,9 +156,20 @@ def _message(name: str, type_: SchemaType, data: bytes) -> dict[str, Any]:
             obj |= _message(field_name, type_, _bytes(value))
             continue
         field = type_.fields.get(field_name)
-        if field is not None:
+        if name == _SCHEMA and field_name in _SCHEMA_UNIONS:
+            obj[field_name] = _schema_union(field_name, _bytes(value))
+        elif field is not None:
             _put(obj, field_name, field, value)
     return obj
+
+
+def _schema_union(name: str, data: bytes) -> Any:
+    """Decode a JSONSchemaPropsOrArray, for `items`, or a JSONSchemaPropsOrBool."""
+    fields = list(_wire_fields(data))
+    schemas = [_value(type_of(_SCHEMA), value) for _, value in fields if isinstance(value, bytes)]
+    if name == "items":
+        return schemas[0] if 1 in dict(fields) else schemas
+    return schemas[0] if schemas else bool(dict(fields).get(1))
 
 
 def _put(obj: dict[str, Any], name: str, field: SchemaField, value: int | bytes) -> None:
@@ -166,12 +184,16 @@ def _put(obj: dict[str, Any], name: str, field: SchemaField, value: int | bytes)
         obj.setdefault(name, {})[_bytes(entry.get(1, b"")).decode()] = item
     else:
         field_value = _value(field.type, value)
-        if (
+        if kind == "any" or (
             field_value is not None
             and field_value != ""
             and (field_value or name not in _ZERO_IS_UNSET)
         ):
             obj[name] = field_value
+
+
+def _number(number: float) -> float:
+    return int(number) if number.is_integer() and abs(number) < 2**63 else number
 
 
 def _value(type_: SchemaType, value: int | bytes) -> Any:
@@ -185,6 +207,10 @@ def _value(type_: SchemaType, value: int | bytes) -> Any:
             return value - (1 << 64) if value >> 63 else value
         case "bool":
             return bool(value)
+        case "number":
+            return _number(struct.unpack("<d", struct.pack("<Q", value))[0])
+        case "any":  # a RawExtension, or the JSON of a CRD's schema; `status: {}` has no fields
+            return orjson.loads(_bytes(dict(_wire_fields(_bytes(value))).get(1, b"{}")))
         case "bytes":
             return base64.b64encode(_bytes(value)).decode()
         case "quantity":

@@ -92,6 +92,8 @@ def _profile(name: str, noun: str) -> Rule:
         elif type_ != "Localhost" and "localhostProfile" in profile:
             reason = f"can only be set when {noun} type is Localhost"
             errors.invalid("localhostProfile", profile, reason)
+        elif noun == "seccomp" and (path := profile.get("localhostProfile")):
+            errors.check_format("localhostProfile", path, names.relative_path)
 
     return rule
 

@@ -14,6 +14,7 @@ __all__ = ["check_labels", "check_metadata", "check_requirement", "check_selecto
 
 _ANNOTATIONS_BYTES_MAX = 256 * 1024
 _NAMES: Mapping[str, names.FormatCheck] = {
+    "ipaddresses.networking.k8s.io": names.ip,
     "namespaces": names.dns_label,
     "services": names.dns_label,
     "poddisruptionbudgets.policy": names.path_segment,

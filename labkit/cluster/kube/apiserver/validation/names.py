@@ -21,6 +21,7 @@ __all__ = [
     "path_segment",
     "port_name",
     "qualified",
+    "relative_path",
     "routable_ip",
     "search_domain",
 ]
@@ -216,3 +217,12 @@ def cidr(text: str) -> list[str]:
     if ip(address) or not is_number or int(prefix_length) > ip_address(address).max_prefixlen:
         return ["must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)"]
     return []
+
+
+def relative_path(path: str) -> list[str]:
+    """Check a path that must stay within a directory."""
+    if path.startswith("/"):
+        return ["must be a relative path"]
+    if ".." in path.split("/"):
+        return ["must not contain '..'"]
+    return ["must not start with '..'"] if path.startswith("..") else []

@@ -168,7 +168,7 @@ def _check_volumes(faults: FieldErrors, spec: Json) -> set[str]:
                 _check_files(source_at.at(kind), projection)
                 if kind == "serviceAccountToken":
                     at.check_required_format(
-                        "projected.path", projection.get("path"), _relative_path
+                        "projected.path", projection.get("path"), names.relative_path
                     )
         check_field_rules(at, type_of("core.v1.Volume"), volume)
         if len(at.found) == error_count:
@@ -182,19 +182,11 @@ def _check_files(faults: FieldErrors, source: Json) -> None:
     for at, item in faults.each("items", source):
         # Kubernetes leaves the index out of the field path of a downward API file.
         path_at = faults if faults.path.endswith(".downwardAPI") else at
-        path_at.check_required_format("path", item.get("path"), _relative_path)
+        path_at.check_required_format("path", item.get("path"), names.relative_path)
         modes.append((at.at("mode"), item.get("mode", 0)))
     for at, mode in modes:
         if not 0 <= mode <= 0o777:
             at.invalid("", mode, "must be a number between 0 and 0777 (octal), both inclusive")
-
-
-def _relative_path(path: str) -> list[str]:
-    if path.startswith("/"):
-        return ["must be a relative path"]
-    if ".." in path.split("/"):
-        return ["must not contain '..'"]
-    return ["must not start with '..'"] if path.startswith("..") else []
 
 
 def check_pod_status(faults: FieldErrors, status: Json) -> None:
@@ -227,10 +219,11 @@ def check_pod_update(faults: FieldErrors, after: Json, before: Json) -> None:
         for shape in (shape_after, shape_before):
             shape["nodeSelector"] = None
             shape["affinity"] = {**shape.get("affinity", {}), "nodeAffinity": None}
-    tolerations = after.get("tolerations") or ()
-    removes_toleration = any(
-        toleration not in tolerations for toleration in before.get("tolerations") or ()
+    tolerations, old_tolerations = (
+        [{**toleration, "tolerationSeconds": None} for toleration in spec.get("tolerations") or ()]
+        for spec in (after, before)
     )
+    removes_toleration = any(toleration not in tolerations for toleration in old_tolerations)
     if shape_after != shape_before or removes_toleration:
         changes = "\n".join(_differences(before, after, "spec"))
         faults.forbidden("spec", _UPDATE + changes + "\n")

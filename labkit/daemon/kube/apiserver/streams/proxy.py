@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
+import re
+from collections.abc import Callable
+from functools import partial
 from typing import Any, NamedTuple
 from urllib.parse import urlsplit
 
@@ -21,8 +25,15 @@ __all__ = ["proxy_request"]
 
 
 _HEAD_MAX = 1 << 16
+_PAGE_BYTES_MAX = 4 << 20
+"""Links are rewritten in this much of a page. The rest passes unchanged."""
+_TAG = re.compile(r"(?is)(<script[^<>]*>)(.*?(?:</script|\Z))|<[a-z][^<>]*")
+_LINK = re.compile(
+    r"""(?i)(\s(?:action|background|cite|data|formaction|href|poster|src)=["']?)([^\s"'>]+)"""
+)
 _STRIPPED_HEADERS = frozenset(
     {
+        "accept-encoding",  # links cannot be rewritten in a compressed page
         "authorization",
         "connection",
         "content-length",
@@ -133,7 +144,7 @@ def _query(request: web.Request) -> str:
 
 
 def _proxied_location(request: web.Request, location: str, port: int) -> str:
-    """Rewrite a redirect to the pod itself so that it leads through the proxy."""
+    """Rewrite a redirect or a link to the pod itself so that it leads through the proxy."""
     try:
         url = urlsplit(location)
     except ValueError:
@@ -142,6 +153,15 @@ def _proxied_location(request: web.Request, location: str, port: int) -> str:
         return location
     prefix = _split_path(request)[0]
     return url._replace(scheme="", netloc="", path=prefix + url.path.removeprefix(prefix)).geturl()
+
+
+def _rewrite_links(page: bytes, rewrite: Callable[[str], str]) -> bytes:
+    """Apply `rewrite` to the URLs in the tags of an HTML page, but not within scripts."""
+
+    def rewrite_tag(tag: re.Match[str]) -> str:
+        return _LINK.sub(lambda link: link[1] + rewrite(link[2]), tag[1] or tag[0]) + (tag[2] or "")
+
+    return _TAG.sub(rewrite_tag, page.decode("latin-1")).encode("latin-1")
 
 
 def _head(request: web.Request, body: bytes, port: int) -> bytes:
@@ -173,6 +193,12 @@ async def _send_back(request: web.Request, stream: Stream, port: int) -> web.Str
             value = _proxied_location(request, value.strip(), port)
         if name.strip().lower() not in _STRIPPED_HEADERS:
             response.headers.add(name.strip(), value.strip())
+    if response.content_type == "text/html" and "Content-Encoding" not in response.headers:
+        page = bytearray(rest)
+        while len(page) < _PAGE_BYTES_MAX and (chunk := await stream.read()) is not None:
+            page += chunk[1]
+        rewrite = partial(_proxied_location, request, port=port)
+        rest = await asyncio.to_thread(_rewrite_links, bytes(page), rewrite)
     await response.prepare(request)
     if rest:
         await response.write(rest)

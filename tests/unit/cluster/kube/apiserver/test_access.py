@@ -62,7 +62,7 @@ async def test_a_token_is_good_for_its_account_and_its_time():
     tokens = Tokens(key, instance.view, lambda: now[0])
     account = await instance.create("serviceaccounts", {"metadata": {"name": "robot"}})
     token, ends = tokens.issue(account, 3600)
-    assert tokens.read(token) == ROBOT._replace(uid=account["metadata"]["uid"])
+    assert tokens.read(token)._replace(extra=()) == ROBOT._replace(uid=account["metadata"]["uid"])
     head, claims, signature = token.split(".")
     assert tokens.read(f"{head}.{claims}x.{signature}") is None
     assert Tokens(new_key(), instance.view, lambda: now[0]).read(token) is None

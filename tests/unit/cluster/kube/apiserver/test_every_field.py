@@ -50,7 +50,7 @@ READERS = {
     "ImageVolumeSource": "kubelet/images.py",
     "ObjectFieldSelector ResourceFieldSelector": "kubelet/environment.py kubelet/volume_files.py",
     "PodDisruptionBudget": "controllers/disruption.py apiserver/subresources.py",
-    "PriorityClass ServiceAccount": "apiserver/admission/pods.py",
+    "PriorityClass RuntimeClass ServiceAccount": "apiserver/admission/pods.py",
     "ReplicaSet ReplicationController": "controllers/replicaset.py selectors.py",
     "ResourceQuota": "apiserver/admission/resource_quota.py",
     "Service": "proxy/* service_pods.py controllers/load_balancer.py "

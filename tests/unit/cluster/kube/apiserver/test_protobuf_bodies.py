@@ -1,5 +1,7 @@
 """What clients from 1.32 on send instead of JSON."""
 
+import struct
+
 import pytest
 
 from labkit.cluster.kube.apiserver.resources import Catalog
@@ -27,7 +29,6 @@ def test_an_approval_is_read_whole():
 
 
 def test_every_field_of_every_kind_has_its_number():
-    """But those of extensions, which clients send as JSON."""
     numbers, observed, unknown = _field_numbers(), set(), set()
 
     def names(message):
@@ -50,9 +51,8 @@ def test_every_field_of_every_kind_has_its_number():
             look(type_.of)
 
     for resource in Catalog():
-        if resource.group not in ("apiextensions.k8s.io", "apiregistration.k8s.io"):
-            for version in (resource.version, *resource.served):
-                look(type_of_resource(resource, version))
+        for version in (resource.version, *resource.served):
+            look(type_of_resource(resource, version))
     assert len(observed) > 300
     assert not {name for name in unknown if not name.startswith("meta.v1.ManagedFieldsEntry")}
 
@@ -79,3 +79,20 @@ def test_times_before_1970_and_out_of_range():
     assert decode(-62_135_596_799) == "0001-01-01T00:00:01.000000Z"
     with pytest.raises(StatusError):
         decode(2**62)
+
+
+def test_the_schema_of_a_definition_keeps_its_unions_numbers_and_defaults():
+    string = part(5, "string") + part(8, part(1, '""'))
+    numbers = bytes([9 << 3 | 1]) + struct.pack("<d", 10)
+    items = b"\xc2\x01" + part(1, part(1, string))[1:]
+    additional = b"\xf2\x01" + part(1, b"\x08\x01")[1:]
+    version = part(4, part(1, numbers + items + additional)) + part(5, part(1, ""))
+    kind = part(1, "apiextensions.k8s.io/v1") + part(2, "CustomResourceDefinition")
+    body = b"k8s\0" + part(1, kind) + part(2, part(2, part(7, version)))
+    [decoded] = decode_protobuf(Catalog(), body)["spec"]["versions"]
+    assert decoded["subresources"] == {"status": {}}
+    assert decoded["schema"]["openAPIV3Schema"] == {
+        "maximum": 10,
+        "items": {"type": "string", "default": ""},
+        "additionalProperties": True,
+    }

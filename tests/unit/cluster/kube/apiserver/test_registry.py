@@ -78,7 +78,8 @@ async def test_a_namespace_outlives_what_is_in_it_and_says_what_holds_it_back():
     ends = NamespaceController("a certificate")
     await instance.commit(ends.reconcile(instance.view, "namespaces/shop", instance.now()).writes)
     conditions = instance.view.value("namespaces/shop")["status"]["conditions"]
-    assert [event["message"].partition(": ")[2] for event in conditions] == [
+    holding = [condition for condition in conditions if condition["status"] == "True"]
+    assert [condition["message"].partition(": ")[2] for condition in holding] == [
         "configmaps. has 1 resource instances",
         "example.org/never in 1 resource instances",
     ]

@@ -117,7 +117,7 @@ async def test_a_stored_version_cannot_be_removed(api):
     ("base", "path", "value", "subjects"),
     [
         ("webhook", "webhooks", [], ["ValidatingWebhookConfiguration"]),
-        ("pod", "spec.runtimeClassName", "gvisor", ["spec.runtimeClassName"]),
+        ("pod", "spec.os", {"name": "windows"}, ["spec.os"]),
         ("pod", "spec.containers.0.securityContext.procMount", "Default", []),
         (
             "pod",
@@ -179,7 +179,7 @@ async def test_a_field_without_effect_draws_a_warning(api, base, path, value, su
 
 
 async def test_an_update_repeats_warnings_only_if_it_changes_the_spec(api):
-    await create(api, manifest_of("deployment", "spec.template.spec.runtimeClassName", "gvisor"))
+    await create(api, manifest_of("deployment", "spec.template.spec.os", {"name": "windows"}))
     path = "/apis/apps/v1/namespaces/default/deployments/a"
     assert await patch(api, path, {"metadata": {"labels": {"a": "b"}}}) == []
     assert len(await patch(api, path, {"spec": {"replicas": 2}})) == 1
