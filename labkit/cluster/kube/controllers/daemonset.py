@@ -187,11 +187,13 @@ def _should_run_on(owner: Json, node: Json) -> bool:
 
 
 def _pod_for(owner: Object, node: str, revision: str) -> dict[str, Any]:
-    """Build the daemon pod for a node. Its name is derived from the node, so it is never
-    duplicated.
+    """Build the daemon pod for a node.
+
+    A repeated reconciliation gives the same name. A replacement gets another one, because the
+    DaemonSet's status has changed by then.
     """
     uid = owner.value["metadata"].get("uid")
-    name = f"{owner.value['metadata']['name']}-{text_hash(f'{uid} {node} {revision}', 5)}"
+    name = f"{owner.value['metadata']['name']}-{text_hash(f'{uid} {node} {owner.revision}', 5)}"
     labels = {
         REVISION_HASH_LABEL: revision,
         "pod-template-generation": str(owner.value["metadata"]["generation"]),

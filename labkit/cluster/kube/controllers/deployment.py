@@ -566,7 +566,9 @@ class _Rollout:
 
     def _size_of(self, replica_set: Object) -> ReplicaSetSize:
         """Return a ReplicaSet's size. A pod counts as available only if the set's status agrees."""
-        min_ready_s = int(self.value["spec"].get("minReadySeconds") or 0)
+        # An old set keeps its own minReadySeconds: a larger one would make its pods look unhealthy.
+        owner = self.value if replica_set is self.current else replica_set.value
+        min_ready_s = int(owner["spec"].get("minReadySeconds") or 0)
         pods = self.view.by("pods", "controller", replica_set.value["metadata"].get("uid", ""))
         serving = sum(
             is_active(pod.value) and is_available(pod.value, min_ready_s, self.now) for pod in pods

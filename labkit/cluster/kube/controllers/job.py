@@ -24,8 +24,10 @@ from labkit.cluster.kube.controllers.job_policies import failure_action, success
 from labkit.cluster.kube.controllers.owners import (
     affected_owners,
     child_names,
+    claim_children,
     controller_key,
     delete_gracefully,
+    orphan_in,
     owned_by,
 )
 from labkit.cluster.kube.controllers.replicaset import pod_from
@@ -41,6 +43,8 @@ _INDEX = "batch.kubernetes.io/job-completion-index"
 _INDEX_FAILURES = "batch.kubernetes.io/job-index-failure-count"
 """The annotation with the number of counted failures of a pod's index before that pod."""
 _RESOURCE = "jobs.batch"
+_NO_JOB = f"{_RESOURCE}//"
+"""The key under which tracked pods without a controller are reconciled."""
 _BACKOFF_S, _BACKOFF_S_MAX = 10.0, 600.0
 
 
@@ -48,14 +52,20 @@ class JobController:
     """The controller that reconciles each Job."""
 
     indexes: ClassVar[Mapping[str, Mapping[str, IndexOf]]] = {
-        "pods": {"controller": owned_by, "job": lambda value: _tracked_for(value)}
+        "pods": {
+            "controller": owned_by,
+            "orphan": orphan_in,
+            "job": lambda value: _tracked_for(value),
+        }
     }
 
     def keys(self, view: View, update: Update) -> Iterable[str]:
         if update.key.startswith(f"{_RESOURCE}/"):
             return (update.key,)
         if update.key.startswith("pods/"):
-            return affected_owners(view, update, _RESOURCE)
+            owners = affected_owners(view, update, _RESOURCE)
+            is_orphan = update.now is not None and _NO_JOB in _tracked_for(update.now.value)
+            return (*owners, _NO_JOB) if is_orphan else owners
         return ()
 
     def reconcile(self, view: View, key: str, now: float) -> Outcome:
@@ -65,6 +75,8 @@ class JobController:
         orphans = [pod for pod in view.by("pods", "job", key) if uid not in owned_by(pod.value)]
         if orphans or job is None:
             return Outcome([_remove_tracking_finalizer(pod) for pod in orphans])
+        if claims := claim_children(view, job, "pods")[1]:
+            return Outcome([_with_tracking(claim) for claim in claims])
         return _JobSync(view, job, now).outcome()
 
 
@@ -391,7 +403,16 @@ class _JobSync:
 def _tracked_for(pod: Json) -> Iterable[str]:
     """Return the key of the Job that still has to count this pod, for the index."""
     is_tracked = JOB_TRACKING_FINALIZER in (pod["metadata"].get("finalizers") or ())
-    return (controller_key(pod),) if is_tracked else ()
+    return (controller_key(pod) or _NO_JOB,) if is_tracked else ()
+
+
+def _with_tracking(claim: Write) -> Write:
+    """Add the tracking finalizer to the adoption of a pod, or remove it from a release."""
+    assert claim.value is not None
+    finalizers = claim.value["metadata"].get("finalizers") or ()
+    names = [name for name in finalizers if name != JOB_TRACKING_FINALIZER]
+    names += [JOB_TRACKING_FINALIZER] if controller_key(claim.value) else []
+    return claim._replace(value=merged(claim.value, {"metadata": {"finalizers": names or None}}))
 
 
 def _remove_tracking_finalizer(pod: Object) -> Write:

@@ -57,7 +57,8 @@ class LoadBalancerController:
         for service in services:
             address = load_balancer_ip(service.value)
             if not _is_managed(service.value):
-                if address:
+                # The status of another class belongs to that class's controller.
+                if service.value["spec"].get("type") != "LoadBalancer" or _is_in_pool(address):
                     writes.append(_status_write(service, ""))
                 continue
             requested = str(service.value["spec"].get("loadBalancerIP") or "")

@@ -21,6 +21,24 @@ __all__ = ["NamespaceController"]
 
 _REQUEUE_S = 0.2
 _ROOT_CA_CONFIGMAP = "kube-root-ca.crt"
+_WITHOUT_FAILURES = (
+    (
+        "NamespaceDeletionDiscoveryFailure",
+        "ResourcesDiscovered",
+        "All resources successfully discovered",
+    ),
+    (
+        "NamespaceDeletionGroupVersionParsingFailure",
+        "ParsedGroupVersions",
+        "All legacy kube types successfully parsed",
+    ),
+    (
+        "NamespaceDeletionContentFailure",
+        "ContentDeleted",
+        "All content successfully deleted, may be waiting on finalization",
+    ),
+)
+"""The conditions for failures of API requests. This controller reads the cache, and makes none."""
 
 
 class NamespaceController:
@@ -36,15 +54,14 @@ class NamespaceController:
         if update.key.startswith("namespaces/"):
             return (update.key,)
         namespace = namespace_of(update.key)
+        if update.key == f"configmaps/{namespace}/{_ROOT_CA_CONFIGMAP}":
+            return (f"namespaces/{namespace}",)
         if namespace and update.now is None:
             # A default object was deleted, or a terminating namespace has one object fewer.
             namespace_object = view.value(f"namespaces/{namespace}") or {
                 "metadata": {"deletionTimestamp": ""}
             }
-            is_default_object = update.key in (
-                f"configmaps/{namespace}/{_ROOT_CA_CONFIGMAP}",
-                _default_account_key(namespace),
-            )
+            is_default_object = update.key == _default_account_key(namespace)
             if is_default_object or namespace_object["metadata"].get("deletionTimestamp"):
                 return (f"namespaces/{namespace}",)
         return ()
@@ -57,15 +74,19 @@ class NamespaceController:
         if namespace.value["metadata"].get("deletionTimestamp"):
             return self._finalize(view, namespace, name, now)
         writes = []
-        if view.get(f"configmaps/{name}/{_ROOT_CA_CONFIGMAP}") is None:
+        root_ca = view.get(f"configmaps/{name}/{_ROOT_CA_CONFIGMAP}")
+        data = {"ca.crt": self._authority}
+        if root_ca is None or root_ca.value.get("data") != data:
             annotations = {
                 "kubernetes.io/description": "Contains a CA bundle that can be used to verify the "
                 "kube-apiserver when using internal endpoints such as the internal service IP or "
                 "kubernetes.default.svc. No other usage is guaranteed across distributions of "
                 "Kubernetes clusters."
             }
-            value = {"metadata": {"annotations": annotations}, "data": {"ca.crt": self._authority}}
-            writes.append(Write(f"configmaps/{name}/{_ROOT_CA_CONFIGMAP}", value, NEW))
+            value = merged(root_ca and root_ca.value, {"metadata": {"annotations": annotations}})
+            revision = NEW if root_ca is None else root_ca.revision
+            key = f"configmaps/{name}/{_ROOT_CA_CONFIGMAP}"
+            writes.append(Write(key, {**value, "data": data}, revision))
         if view.get(_default_account_key(name)) is None:
             writes.append(Write(_default_account_key(name), {"metadata": {}}, NEW))
         return Outcome(writes)
@@ -78,7 +99,8 @@ class NamespaceController:
             for obj in view.every(kind, f"{kind}/{name}/")
         ]
         writes: list[Write] = []
-        for obj in remaining:
+        # Pods go first, so that none runs without its NetworkPolicies or its configuration.
+        for obj in [obj for obj in remaining if obj.key.startswith("pods/")] or remaining:
             writes += delete_gracefully(obj, now)
         if remaining:
             if not writes:
@@ -104,6 +126,8 @@ def _deletion_conditions(namespace: Object, remaining: Sequence[Object], now: fl
     words them.
     """
     conditions = (namespace.value.get("status") or {}).get("conditions") or []
+    for type_, reason, message in _WITHOUT_FAILURES:
+        conditions = with_condition(conditions, type_, "False", now, reason=reason, message=message)
     kinds = Counter(obj.key.partition("/")[0] for obj in remaining)
     counts = []
     for kind, number in sorted(kinds.items()):

@@ -194,7 +194,9 @@ def child_names(owner: Object, children: Sequence[Object], prefix: str) -> Itera
     reused, because that child still exists when its replacement is named.
     """
     taken = {child.key.rpartition("/")[2] for child in children}
-    last = max((child.created for child in children), default=owner.created)
+    # Once all children are gone, only the owner's revision tells their successors from them.
+    fallback = owner.revision if owner.value.get("status") else owner.created
+    last = max((child.created for child in children), default=fallback)
     uid = owner.value["metadata"].get("uid", "")
     number = 0
     while True:

@@ -3,9 +3,6 @@
 The claim retention policy uses ownerReferences: `whenDeleted: Delete` makes the set an owner of its
 claims, and `whenScaled: Delete` makes the surplus pod their owner. The garbage collector deletes
 them once that owner is gone.
-
-`whenDeleted: Delete` makes the set an owner of its claims, and `whenScaled: Delete` makes the
-surplus pod their owner. The garbage collector deletes them once that owner is gone.
 """
 
 from __future__ import annotations
@@ -143,7 +140,10 @@ class _StatefulSetSync:
         self.owner = owner
         self.spec: Json = owner.value["spec"]
         self.pods = pods
-        self.revision = revision
+        self.revision = f"{owner.value['metadata']['name']}-{revision}"
+        """The name of the ControllerRevision that has the current template."""
+        rolling_update = (self.spec.get("updateStrategy") or {}).get("rollingUpdate") or {}
+        self.partition = int(rolling_update.get("partition") or 0)
         self.now = now
         self.min_ready_s = int(self.spec.get("minReadySeconds") or 0)
         self.writes: list[Write] = []
@@ -170,7 +170,10 @@ class _StatefulSetSync:
             if not parallel and not self._is_healthy(pod):
                 return
         surplus = sorted((n for n in self.pods if n not in self.ordinals), reverse=True)
+        unhealthy = [ordinal for ordinal in surplus if not self._is_healthy(self.pods[ordinal])]
         for ordinal in surplus:
+            if not parallel and ordinal in unhealthy[:-1]:
+                return  # an unhealthy pod waits for those below it to be healthy
             self._delete_pod(self.pods[ordinal])
             if not parallel:
                 return
@@ -181,22 +184,36 @@ class _StatefulSetSync:
         strategy = self.spec.get("updateStrategy") or {}
         if strategy.get("type") == "OnDelete":
             return
-        partition = int((strategy.get("rollingUpdate") or {}).get("partition") or 0)
         for ordinal in reversed(self.ordinals):
             pod = self.pods.get(ordinal)
-            if ordinal < partition or pod is None:
+            if ordinal < self.partition or pod is None:
                 return
-            if pod.value["metadata"]["labels"].get(REVISION_HASH_LABEL) != self.revision:
+            if not _is_at_revision(pod.value, self.revision):
                 self._delete_pod(pod)
                 return
             if not self._is_healthy(pod):
                 return
 
+    def _revision_for(self, view: View, ordinal: int) -> tuple[str, Json]:
+        """Return a new pod's revision, and the set with that template: below the partition, the
+        one from before the update.
+        """
+        owner = self.owner.value
+        name = (owner.get("status") or {}).get("currentRevision", "")
+        stored = view.value(f"controllerrevisions.apps/{owner['metadata']['namespace']}/{name}")
+        template = (((stored or {}).get("data") or {}).get("spec") or {}).get("template")
+        if ordinal >= self.partition or not template:
+            return self.revision, owner
+        return name, {**owner, "spec": {**self.spec, "template": template}}
+
     def _create_pod(self, view: View, ordinal: int) -> None:
         metadata = self.owner.value["metadata"]
         name = f"{metadata['name']}-{ordinal}"
-        labels = {REVISION_HASH_LABEL: self.revision, _POD_NAME: name, _INDEX: str(ordinal)}
-        pod = pod_from(self.owner.value, name, labels=labels)
+        revision, owner = self._revision_for(view, ordinal)
+        # A label has at most 63 characters, and the hash is at the end.
+        label = revision[-63:].lstrip("-")
+        labels = {REVISION_HASH_LABEL: label, _POD_NAME: name, _INDEX: str(ordinal)}
+        pod = pod_from(owner, name, labels=labels)
         claims = self.spec.get("volumeClaimTemplates") or ()
         volumes = [
             volume
@@ -248,15 +265,11 @@ class _StatefulSetSync:
     def status(self) -> dict[str, Any]:
         """Compute the status: replica counts, and the current and the update revision."""
         pods = [pod.value for pod in self.pods.values()]
-        updated = [
-            pod
-            for pod in pods
-            if pod["metadata"]["labels"].get(REVISION_HASH_LABEL) == self.revision
-        ]
+        updated = [pod for pod in pods if _is_at_revision(pod, self.revision)]
         old_status = self.owner.value.get("status") or {}
-        name = f"{self.owner.value['metadata']['name']}-{self.revision}"
-        is_done = len(updated) == len(pods) == len(self.ordinals) and not any(
-            map(is_terminating, pods)
+        name = self.revision
+        is_done = len(updated) == len(pods) == len(self.ordinals) and all(
+            is_ready(pod) and not is_terminating(pod) for pod in pods
         )
         current = name if is_done else old_status.get("currentRevision") or name
         available = sum(is_available(pod, self.min_ready_s, self.now) for pod in pods)
@@ -264,7 +277,7 @@ class _StatefulSetSync:
             "replicas": len(pods),
             "readyReplicas": sum(map(is_ready, pods)) or None,
             "availableReplicas": available,
-            "currentReplicas": _count_at_revision(pods, current) or None,
+            "currentReplicas": sum(_is_at_revision(pod, current) for pod in pods) or None,
             "updatedReplicas": len(updated) or None,
             "currentRevision": current,
             "updateRevision": name,
@@ -273,7 +286,7 @@ class _StatefulSetSync:
         }
 
 
-def _count_at_revision(pods: Sequence[Json], revision: str) -> int:
-    return sum(
-        revision.endswith(f"-{pod['metadata']['labels'].get(REVISION_HASH_LABEL)}") for pod in pods
-    )
+def _is_at_revision(pod: Json, revision: str) -> bool:
+    """Compare the hashes, because earlier releases labelled a pod with the hash alone."""
+    label = str(pod["metadata"]["labels"].get(REVISION_HASH_LABEL))
+    return label.rpartition("-")[2] == revision.rpartition("-")[2]

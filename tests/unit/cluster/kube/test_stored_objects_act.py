@@ -271,3 +271,47 @@ def test_a_read_only_claim_is_mounted_read_only(source, mode):
 def test_the_kubelet_names_a_volume_type_that_it_lacks(source):
     with pytest.raises(Unsupported, match=f"does not support {source} volumes"):
         Volumes(Mock()).source({"metadata": {"uid": "u"}}, {"name": "v", source: {}})
+
+
+async def test_a_runtime_class_gives_its_pods_overhead_and_placement(plane):
+    pod, fields = "pods/default/p", f"spec: {{runtimeClassName: kata, {CONTAINERS}}}"
+    assert 'RuntimeClass "kata" not found' in (await plane.create(pod, fields))[0]
+    [warning] = await plane.create(
+        "runtimeclasses.node.k8s.io/kata",
+        "handler: kata, overhead: {podFixed: {cpu: 250m}}, scheduling: {nodeSelector: {vm: fast}}",
+    )
+    assert warning.startswith("handler is stored but has no effect")
+    conflicting = fields.replace("runtime", "nodeSelector: {vm: slow}, runtime")
+    assert "conflict: runtimeClass.scheduling" in (await plane.create(pod, conflicting))[0]
+    await plane.create(pod, fields)
+    spec = plane.view.value(pod)["spec"]
+    assert (spec["overhead"], spec["nodeSelector"]) == ({"cpu": "250m"}, {"vm": "fast"})
+
+
+async def test_an_edited_root_ca_is_restored(plane):
+    key = "configmaps/default/kube-root-ca.crt"
+    await plane.patch(key, "data: {ca.crt: other, more: text}")
+    assert plane.view.value(key)["data"] == {"ca.crt": "CA"}
+
+
+async def test_a_load_balancer_of_another_class_keeps_its_address(plane):
+    key, status = "services/default/s", {"loadBalancer": {"ingress": [{"ip": "203.0.113.1"}]}}
+    await plane.create(
+        key, "spec: {type: LoadBalancer, loadBalancerClass: a.test/b, ports: [{port: 80}]}"
+    )
+    await plane.patch(key, f"status: {status}", "status")
+    assert plane.view.value(key)["status"]["loadBalancer"]["ingress"][0]["ip"] == "203.0.113.1"
+
+
+async def test_replacing_a_pods_tolerations_keeps_the_default_ones(plane):
+    key = "pods/default/p"
+    await plane.create(key, f"spec: {{{CONTAINERS}}}")
+    assert not await plane.patch(key, "spec: {tolerations: [{key: gpu, operator: Exists}]}")
+    assert len(plane.view.value(key)["spec"]["tolerations"]) == 3
+
+
+async def test_an_ip_address_is_named_by_its_address(plane):
+    parent = "spec: {parentRef: {resource: services, name: s}}"
+    await plane.create("ipaddresses.networking.k8s.io/fd00::1", parent)
+    await plane.create("ipaddresses.networking.k8s.io/web", parent)
+    assert plane.view.count("ipaddresses.networking.k8s.io") == 1
