@@ -163,6 +163,21 @@ def test_all_types_of_services_lead_to_the_same_pods(cluster, kubectl, home):
     )
 
 
+def test_a_service_without_endpoints_refuses_although_a_pod_has_that_host_port(kubectl, home):
+    web = deployment("other", WEB)
+    web["spec"]["template"]["spec"]["containers"][0]["ports"][0]["hostPort"] = 8099
+    apply(kubectl, home, web, service("web", ports=[{"port": 8099}]))
+    kubectl("-n", home, "rollout", "status", "deployment/other", "--timeout=60s")
+    node = kubectl("-n", home, "get", "pods", "-o", "jsonpath={.items[0].status.hostIP}")
+
+    def fetch(host):
+        script = f"wget -T 5 -qO- {host}:8099 2>&1 || true"
+        return kubectl("-n", home, "exec", "deploy/other", "--", "sh", "-c", script)
+
+    until(lambda: fetch(node).startswith("other-"))
+    assert "Connection refused" in fetch("web")
+
+
 def view(cluster, *args):
     """A view as text."""
     command = [sys.executable, "-m", "labkit.cli", "view", *args]

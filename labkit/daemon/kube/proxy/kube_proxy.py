@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any, TypeAlias
 
 from labkit.base.types import Json
+from labkit.cluster.kube.apiserver.admission.services import SERVICE_CIDR
 from labkit.cluster.kube.apiserver.bootstrap import CLUSTER_DNS_IP
 from labkit.cluster.kube.controllers.load_balancer import LOAD_BALANCER_POOL
 from labkit.cluster.kube.system_pods import COREFILE_KEY, logs_queries
@@ -35,7 +36,6 @@ __all__ = ["CLUSTER_DNS_IP", "KubeProxy", "Publish"]
 
 Publish: TypeAlias = Callable[[Sequence[PublishedPort]], Awaitable[None]]
 
-_SERVICES = "10.96.0.0/12"
 _LOCAL = 2
 _LOGGED_CHANGES_MAX = 5
 
@@ -60,7 +60,7 @@ class KubeProxy:
         self._publish = publish
         self._node_dir = node_dir
         self._worker = NamespaceWorker()
-        self._table = ServiceTable("kube")
+        self._table = ServiceTable("kube", (SERVICE_CIDR, LOAD_BALANCER_POOL))
         self._names = ClusterNames()
         self._server: ClusterDns | None = None
         self._lock = asyncio.Lock()
@@ -79,7 +79,7 @@ class KubeProxy:
 
         def set_up() -> Any:
             with NetlinkSocket() as sock:
-                sock.send([add_route(_SERVICES, index=index_of("lo"), route_type=_LOCAL)])
+                sock.send([add_route(str(SERVICE_CIDR), index=index_of("lo"), route_type=_LOCAL)])
             return make_sockets(CLUSTER_DNS_IP)
 
         sockets = await self._worker.run(self._netns, set_up)
@@ -87,7 +87,7 @@ class KubeProxy:
         self._log(
             "kube-dns", f"[INFO] serving cluster.local on {CLUSTER_DNS_IP}:53 for {self._node}"
         )
-        self._log("kube-proxy", f"Routing {_SERVICES} with nftables on {self._node}")
+        self._log("kube-proxy", f"Routing {SERVICE_CIDR} with nftables on {self._node}")
 
     def _log(self, component: str, message: str) -> None:
         if self._node_dir is not None:

@@ -119,7 +119,9 @@ _EMPTY_STATE = _TableState({}, {}, frozenset())
 class ServiceTable:
     """The service table of one cluster on one node. Use it in the node's network namespace."""
 
-    def __init__(self, cluster: str) -> None:
+    def __init__(self, cluster: str, virtual: Sequence[ipaddress.IPv4Network] = ()) -> None:
+        """`virtual` are the ranges of service addresses, at which the node's ports are not open."""
+        self._virtual = virtual
         self._table = _FAMILY, f"labkit-{cluster}"
         self._desired_state: _TableState | None = None
         """None means unknown: an earlier process may have left any contents."""
@@ -156,7 +158,7 @@ class ServiceTable:
             messages.append(add_set(*table, name, keys, [VERDICT], identifier=number))
         for hook in ("prerouting", "output"):
             messages.append(add_chain(*table, hook, kind="nat", hook=hook, priority=-101))
-            messages += [add_rule(*table, hook, rule) for rule in _lookups()]
+            messages += [add_rule(*table, hook, rule) for rule in _lookups(self._virtual)]
         messages.append(
             add_chain(*table, "postrouting", kind="nat", hook="postrouting", priority=99)
         )
@@ -276,7 +278,7 @@ def _load_client_slot() -> bytes:
     return expr.payload("network", 15, 1)
 
 
-def _lookups() -> Iterator[list[bytes]]:
+def _lookups(virtual: Sequence[ipaddress.IPv4Network]) -> Iterator[list[bytes]]:
     """Yield the lookup rules, most specific first. Register 0 is the verdict register."""
     v4 = [expr.meta("nfproto"), expr.cmp(_V4)]
     address = expr.payload("network", 16, 4)
@@ -285,8 +287,17 @@ def _lookups() -> Iterator[list[bytes]]:
         expr.lookup("frontends", into=0),
     ]  # fmt: skip
     yield [*v4, address, expr.lookup("addresses", into=0)]
+    outside_virtual = [
+        expression
+        for network in virtual
+        for expression in (
+            address,
+            expr.bits(network.netmask.packed),
+            expr.cmp(network.network_address.packed, differs=True),
+        )
+    ]
     yield [
-        *v4, expr.fib_daddr_type(), expr.cmp(_LOCAL), expr.meta("l4proto"),
+        *v4, *outside_virtual, expr.fib_daddr_type(), expr.cmp(_LOCAL), expr.meta("l4proto"),
         expr.payload("transport", 2, 2, 9), expr.lookup("ports", into=0),
     ]  # fmt: skip
 
