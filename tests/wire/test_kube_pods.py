@@ -387,3 +387,22 @@ def test_an_image_volume_is_read_only_and_the_kubelet_names_what_it_ignores(kube
     assert "Read-only file system" in output
     events = ("get", "events", "--field-selector=reason=NotImplemented")
     until(lambda: "spec.securityContext.fsGroupChangePolicy has no effect" in kubectl(*events))
+
+
+def test_a_non_root_pod_gets_a_private_token_and_the_nodes_seccomp_profile(kubectl):
+    rule = {"names": ["mkdir", "mkdirat"], "action": "SCMP_ACT_ERRNO"}
+    profile = json.dumps({"defaultAction": "SCMP_ACT_ALLOW", "syscalls": [rule]})
+    directory = {"path": "/var/lib/kubelet/seccomp", "type": "DirectoryOrCreate"}
+    mounts = {"volumeMounts": [{"name": "v", "mountPath": "/v"}]}
+    script = f"echo '{profile}' > /v/no-mkdir.json; exec sleep 1d"
+    volumes = [{"name": "v", "hostPath": directory}]
+    start(kubectl, pod("installer", script, mounts, nodeName="kube-2", volumes=volumes))
+    seccomp = {"type": "Localhost", "localhostProfile": "no-mkdir.json"}
+    security = {"runAsUser": 1234, "seccompProfile": seccomp}
+    start(kubectl, pod("confined", nodeName="kube-2", securityContext=security))
+    script = "stat -Lc '%u %a' /var/run/secrets/*/*/token; mkdir /tmp/x"
+    output = kubectl("exec", "confined", "--", "sh", "-c", script, rc=1)
+    assert output.startswith("1234 600\n")
+    assert "Operation not permitted" in output
+    summary = "/api/v1/nodes/kube-2/proxy/stats/summary"
+    until(lambda: '"name":"confined"' in kubectl("get", "--raw", summary))

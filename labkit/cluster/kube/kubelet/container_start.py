@@ -328,7 +328,8 @@ def _kill_container(
 ) -> None:
     sync.record_event("Killing", why, container.name)
     grace = float(grace_s(sync.run.pod)) if grace is None else grace
-    sync.put(container, stage=ContainerStage.STOPPING, is_ready=False, grace_s=grace)
+    stays_ready = container.is_ready and container.is_outdated  # until it has exited
+    sync.put(container, stage=ContainerStage.STOPPING, is_ready=stays_ready, grace_s=grace)
     sync.do(StopContainer(container.name, container.attempt, container.id, grace))
 
 

@@ -8,7 +8,7 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple, TypeAlias
 
-from labkit.base.errors import NotFound
+from labkit.base.errors import InvalidParameter, NotFound
 from labkit.base.types import Json
 from labkit.kubeapi.quantity import millis
 
@@ -189,12 +189,15 @@ def expand(text: str, known: Mapping[str, str]) -> str:
 
 
 def sub_path_of(mount: Json, known: Mapping[str, str]) -> str:
-    """Return a mount's subPath or its expanded subPathExpr. Raises NotFound."""
+    """Return a mount's subPath or its expanded subPathExpr. Raises LabkitError."""
     expression = mount.get("subPathExpr") or ""
     names = {match[1] for match in _REFERENCE.finditer(expression) if match[1] is not None}
     if missing := sorted(name for name in names if not known.get(name)):
         raise NotFound(f"missing value for {', '.join(missing)}")
-    return mount.get("subPath") or expand(expression, known)
+    path: str = mount.get("subPath") or expand(expression, known)
+    if path.startswith("/"):
+        raise InvalidParameter(f"error SubPath `{path}` must not be an absolute path")
+    return path
 
 
 def command_line(

@@ -38,6 +38,7 @@ class File(NamedTuple):
     path: str
     text: bytes
     mode: int
+    owner: int | None = None
 
 
 def files_of(
@@ -90,9 +91,23 @@ def _source_files(
             yield File(item["path"], text.encode(), int(item.get("mode", mode)))
     elif field == "serviceAccountToken":
         token = tokens[source.get("audience", "")]
-        yield File(source.get("path", "token"), token.encode(), 0o600 if mode == 0o600 else mode)
+        owner = _common_user(pod)
+        if owner is not None or "fsGroup" in (pod["spec"].get("securityContext") or {}):
+            mode = 0o600
+        yield File(source.get("path", "token"), token.encode(), mode, owner)
     elif field in _KINDS:
         yield from _entries(_KINDS[field], source, mode, lookup)
+
+
+def _common_user(pod: Json) -> int | None:
+    """Return the `runAsUser` that all of a pod's containers have, or None."""
+    default = (pod["spec"].get("securityContext") or {}).get("runAsUser")
+    users = {
+        (container.get("securityContext") or {}).get("runAsUser", default)
+        for field in ("containers", "initContainers", "ephemeralContainers")
+        for container in pod["spec"].get(field) or ()
+    }
+    return users.pop() if len(users) == 1 else None
 
 
 def _entries(kind: str, source: Json, mode: int, lookup: Lookup) -> Iterator[File]:

@@ -288,6 +288,7 @@ class PodRuntime:
             )
             user = await self._images.run_as(pod, container)
             binds = await asyncio.to_thread(self._mounts.binds, pod, container, attempt, env)
+            profile = await asyncio.to_thread(self._seccomp_profile, pod, container)
             notes = self._mounts.unshared_notes(pod, container)
         except LabkitError as error:
             return ActionFailure("CreateContainerConfigError", error.message)
@@ -318,6 +319,7 @@ class PodRuntime:
             node=self._node.node,
             names=self._node.names,
         )
+        body["HostConfig"]["SecurityOpt"] += [f"seccomp={profile}"] if profile else []
         body["HostConfig"]["UsernsMode"] = self._sandboxes.userns_mode(pod, self.address_of(uid))
         try:
             if target := container.get("targetContainerName"):  # `kubectl debug --target`
@@ -332,6 +334,14 @@ class PodRuntime:
             return ActionFailure(
                 "CreateContainerError", f"Error response from daemon: {error.message}"
             )
+
+    def _seccomp_profile(self, pod: Json, container: Json) -> str:
+        """Return the text of a container's Localhost profile, or "". Raises InvalidParameter."""
+        profile = container_config.security_setting(pod, container, "seccompProfile") or {}
+        is_privileged = (container.get("securityContext") or {}).get("privileged")
+        if profile.get("type") != "Localhost" or is_privileged:
+            return ""
+        return self._volumes.seccomp_profile(profile["localhostProfile"])
 
     async def _start(self, reference: str) -> ActionFailure | None:
         try:
@@ -369,6 +379,12 @@ class PodRuntime:
     async def _probe(self, uid: str, name: str, kind: str) -> str:
         container = container_config.container_of(self._pod_of(uid), name)
         probe = container[f"{kind}Probe"]
+
+        def warn(output: str) -> None:
+            message = f"{kind.capitalize()} probe warning: {output}"
+            event = actions.RecordEvent("ProbeWarning", message, True, name)
+            self._record_event(self._pod_of(uid), event)
+
         return await self._handlers.run(
             probe,
             container,
@@ -376,6 +392,7 @@ class PodRuntime:
             self._sandboxes.by_uid[uid].address,
             float(probe.get("timeoutSeconds") or 1),
             is_probe=True,
+            warn=warn,
         )
 
     async def _stop(self, uid: str, action: actions.StopContainer) -> ContainerExit:

@@ -274,11 +274,13 @@ class HandlerRunner:
         limit_s: float | None,
         *,
         is_probe: bool = False,
+        warn: Callable[[str], None] | None = None,
     ) -> str:
         """Run a handler. Return "" on success, or else the kubelet's failure message.
 
         A probe differs from a hook in two ways: its command expands the variables that have a
-        literal `value`, and an HTTP error status is a failure.
+        literal `value`, and an HTTP error status is a failure. `warn` gets the message for a
+        redirect that was not followed, which counts as a success.
         """
         limit = _DEFAULT_TIMEOUT_S if limit_s is None else limit_s
         if "exec" in wanted:
@@ -312,6 +314,8 @@ class HandlerRunner:
         response = await get_http(self._node.socket, host, port, handler, limit)
         if isinstance(response, str):
             return response
+        if 300 <= response.status < 400 and warn is not None:
+            warn(f"Probe terminated redirects, Response body: {response.body}")
         if 200 <= response.status < 400 or not is_probe:
             return ""
         return f"HTTP probe failed with statuscode: {response.status}"

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import json
 import os
 import shutil
 import stat
@@ -40,6 +41,8 @@ __all__ = ["Volumes", "host_path_problem"]
 
 _KUBELET_DIR = "/var/lib/docker/kubelet"
 _MEMORY = f"{_KUBELET_DIR}/memory"
+_SECCOMP_DIR = "/var/lib/kubelet/seccomp"
+_PROFILE_BYTES_MAX = 1 << 20
 
 
 class Volumes:
@@ -174,9 +177,16 @@ class Volumes:
             path = _inside(new_dir, file.path)
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_bytes(file.text)
+            mode = file.mode
             if group is not None:
                 os.chown(path, -1, int(group))
-            path.chmod(file.mode | (0o440 if group is not None else 0))
+                mode |= 0o440
+            if file.owner is not None:
+                try:
+                    os.chown(path, file.owner, -1)
+                except OSError:  # a rootless lab may lack this ID, and the pod needs its token
+                    mode |= 0o444
+            path.chmod(mode)
         new_dir.mkdir(exist_ok=True)
         old_target = os.readlink(data_link) if data_link.is_symlink() else ""
         link = directory / "..data_tmp"
@@ -232,6 +242,20 @@ class Volumes:
             return self._local_path("/etc/hosts").read_text(errors="replace")
         except OSError:
             return ""
+
+    def seccomp_profile(self, name: str) -> str:
+        """Return the text of a Localhost seccomp profile on the node. Raises InvalidParameter."""
+        source = f"{_SECCOMP_DIR}/{name}"
+        _inside(self._local_path(_SECCOMP_DIR), name)
+        path, reason = self._local_path(source), "no such file on this node"
+        try:
+            if path.is_file():
+                with path.open("rb") as file:
+                    data = file.read(_PROFILE_BYTES_MAX)
+                return json.dumps(dict(json.loads(data)))
+        except (OSError, TypeError, ValueError, RecursionError) as error:
+            reason = f"it must be a JSON object of at most 1 MiB: {error}"
+        raise InvalidParameter(f'cannot load seccomp profile "{source}": {reason}')
 
     def write_hosts(self, uid: str, text: str) -> str:
         """Write the /etc/hosts that a pod's containers share, and return its path."""

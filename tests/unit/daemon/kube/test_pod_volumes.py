@@ -4,8 +4,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from labkit.base.errors import NotFound
-from labkit.cluster.kube.kubelet.environment import PodPlacement
+from labkit.base.errors import InvalidParameter, NotFound
+from labkit.cluster.kube.kubelet.environment import PodPlacement, sub_path_of
 from labkit.cluster.kube.kubelet.volume_files import File, shows_changed_metadata
 from labkit.daemon.kube.kubelet import volumes as volumes_module
 from labkit.daemon.kube.kubelet.mounts import PodMounts
@@ -64,3 +64,20 @@ def test_a_downward_api_volume_follows_the_fields_that_it_shows(field, is_shown)
     before = pod(volumes=[{"projected": {"sources": [source]}}])
     after = {**before, "metadata": {**before["metadata"], field: {"stage": "two"}}}
     assert shows_changed_metadata(before, after) == is_shown
+
+
+def test_a_sub_path_expression_must_not_expand_to_an_absolute_path():
+    with pytest.raises(InvalidParameter, match="must not be an absolute path"):
+        sub_path_of({"subPathExpr": "$(DIR)"}, {"DIR": "/tmp"})
+
+
+def test_a_localhost_seccomp_profile_comes_from_the_nodes_directory(volumes, tmp_path):
+    directory = tmp_path / "var/lib/kubelet/seccomp"
+    directory.mkdir(parents=True)
+    (directory / "audit.json").write_text('{"defaultAction":\n"SCMP_ACT_LOG"}')
+    (directory / "word.json").write_text("unconfined")
+    (directory.parent / "outside.json").write_text("{}")
+    assert volumes.seccomp_profile("audit.json") == '{"defaultAction": "SCMP_ACT_LOG"}'
+    for name in ("missing.json", "word.json", "../outside.json"):
+        with pytest.raises(InvalidParameter):
+            volumes.seccomp_profile(name)

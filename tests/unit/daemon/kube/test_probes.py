@@ -97,7 +97,9 @@ async def test_an_http_probe_follows_redirects_on_its_own_host(path, failure):
         address, port = server.sockets[0].getsockname()
         runner = HandlerRunner(None, SimpleNamespace(socket=make))
         handler = {"httpGet": {"path": path, "port": port}}
-        assert await runner.run(handler, {}, "", address, 30, is_probe=True) == failure
+        warnings = []
+        result = await runner.run(handler, {}, "", address, 30, is_probe=True, warn=warnings.append)
+        assert (result, bool(warnings)) == (failure, path == "/to-other-host")
         if "404" in failure:
             assert await runner.run(handler, {}, "", address, 30) == ""  # as a hook
 
