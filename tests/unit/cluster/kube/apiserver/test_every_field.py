@@ -35,7 +35,8 @@ READERS = {
     "LimitRange": "apiserver/admission/limit_ranger.py",
     "Namespace": "controllers/namespace.py",
     "NetworkPolicy": "network_policy.py",
-    "Node": "scheduler/* taints.py controllers/node_lifecycle.py controlplane/kubelet_endpoints.py",
+    "Node": "scheduler/* taints.py controllers/node_lifecycle.py controlplane/kubelet_endpoints.py "
+    "../../kubeapi/temporary_node.py",
     "PersistentVolume PersistentVolumeClaimSpec StorageClass": "volumes.py "
     "controllers/persistent_volume.py kubelet/node_context.py apiserver/admission/volumes.py",
     "PersistentVolumeClaim PodTemplate PodTemplateSpec": "",
