@@ -113,6 +113,11 @@ class IgnoreRules:
     def __bool__(self) -> bool:
         return bool(self._rules)
 
+    @property
+    def has_exceptions(self) -> bool:
+        """Whether any rule begins with `!`."""
+        return bool(self._exceptions)
+
     def excludes(self, path: str) -> bool:
         """Return whether the file or directory at `path` (relative, no leading slash) is
         excluded.

@@ -27,12 +27,14 @@ from labkit.host.image.builder.dockerfile.checks import (
     CheckOptions,
     Finding,
     StageScope,
+    check_sources,
     check_stage,
     check_text,
 )
 from labkit.host.image.builder.dockerfile.instructions import Dockerfile, Stage, origins_of
 from labkit.host.image.builder.plan import BuildPlan, find_stage
 from labkit.host.image.model import Image
+from labkit.host.image.platforms import architecture
 
 __all__ = ["build_events", "raise_for_findings", "run_checks"]
 
@@ -117,8 +119,20 @@ def _stage_findings(work: BuildState, plan: BuildPlan) -> Iterator[Finding]:
             config = image.defaults if image is not None else {}
             variables = {"PATH", *image_config.environment_of(config)}
             scope = StageScope(variables, bool(config.get("Shell")))
+            # With a platform in FROM or --platform, another platform's image is an error instead.
+            if image is not None and not work.platform_of(stage):
+                yield from _check_platform(stage, name, image)
         scopes[stage.number] = scope
         yield from check_stage(stage, scope, work.escape)
+        yield from check_sources(stage, work.context.ignore_rules)
+
+
+def _check_platform(stage: Stage, name: str, image: Image) -> Iterator[Finding]:
+    expected = f"linux/{architecture()}"
+    actual = f"{image.config.get('os')}/{image.config.get('architecture') or architecture()}"
+    if actual != expected:
+        message = f'Base image {name} was pulled with platform "{actual}", expected "{expected}"'
+        yield Finding(stage.base.line, "InvalidBaseImagePlatform", f"{message} for current build")
 
 
 def run_checks(

@@ -118,6 +118,7 @@ class SpooledTree:
         self._end = 0
         self._nodes: dict[str, TreeNode] = {"": TreeNode("", Entry("", "dir", 0o755))}
         self._children: dict[str, set[str]] = {}
+        self.ignore_rules = IgnoreRules("")
 
     def close(self) -> None:
         self._spool_file.close()
@@ -191,6 +192,7 @@ class SpooledTree:
 
     def apply_ignore_rules(self, rules: IgnoreRules) -> None:
         """Apply a .dockerignore. A directory stays if something below it is re-included."""
+        self.ignore_rules = rules
         included: set[str] = {""}
         for path in self._nodes:
             if path and not rules.excludes(path):

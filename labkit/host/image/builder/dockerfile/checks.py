@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import difflib
 import json
+import posixpath
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
@@ -15,15 +16,17 @@ from itertools import islice
 
 from labkit.base.errors import InvalidParameter
 from labkit.base.image_reference import parse as parse_reference
+from labkit.dockerapi.dockerignore import IgnoreRules
 from labkit.host.image.builder.dockerfile import instructions as ins
 from labkit.host.image.builder.dockerfile.expand import expand, variable_names
 
-__all__ = ["CheckOptions", "Finding", "StageScope", "check_stage", "check_text"]
+__all__ = ["CheckOptions", "Finding", "StageScope", "check_sources", "check_stage", "check_text"]
 
 _SECRET = re.compile(
     r"(?i)(_|^)(apikey|auth|credentials?|key|passwd|password|pword|secret|token)(_|$)"
 )
 _MAX_CANDIDATES = 100
+_EXPERIMENTAL = frozenset({"InvalidDefinitionDescription"})
 _NOT_SECRET = re.compile(r"(?i)(_|^)(public|file|version)(_|$)")
 
 
@@ -42,6 +45,7 @@ class CheckOptions:
 
     skipped: frozenset[str] = frozenset()
     is_error: bool = False
+    experimental: frozenset[str] = frozenset()
 
     @classmethod
     def parse(cls, text: str) -> CheckOptions:
@@ -56,12 +60,21 @@ class CheckOptions:
                     hint="the form is # check=skip=RULE,RULE;error=true",
                 )
             values[key] = value
-        skipped = frozenset(name.strip() for name in values["skip"].split(","))
-        return cls(skipped, values["error"].lower() in ("true", "1", "t"))
+        skipped, experimental = (
+            frozenset(name.strip() for name in values[key].split(","))
+            for key in ("skip", "experimental")
+        )
+        return cls(skipped, values["error"].lower() in ("true", "1", "t"), experimental)
+
+    def is_enabled(self, rule: str) -> bool:
+        """Return whether a rule applies. An experimental rule must be asked for."""
+        if rule in _EXPERIMENTAL:
+            return not self.experimental.isdisjoint(("all", rule))
+        return self.skipped.isdisjoint(("all", rule))
 
     def select(self, findings: Iterable[Finding]) -> list[Finding]:
         """Return the findings that are not skipped, in the order of their lines."""
-        selected = (f for f in dict.fromkeys(findings) if self.skipped.isdisjoint(("all", f.rule)))
+        selected = (f for f in dict.fromkeys(findings) if self.is_enabled(f.rule))
         return sorted(selected, key=lambda finding: finding.line)
 
 
@@ -98,6 +111,7 @@ def check_text(dockerfile: ins.Dockerfile, defaults: Mapping[str, str]) -> Itera
         if isinstance(step, ins.Maintainer):
             message = "Maintainer instruction is deprecated in favor of using label"
             yield Finding(step.line, "MaintainerDeprecated", message)
+    yield from _check_descriptions([*dockerfile.arguments, *steps], dict(dockerfile.comments))
     declared = {*defaults, *(name for step in dockerfile.arguments for name, _ in step.pairs)}
     names: set[str] = set()
     for stage in dockerfile.stages:
@@ -107,6 +121,21 @@ def check_text(dockerfile: ins.Dockerfile, defaults: Mapping[str, str]) -> Itera
         )
         yield from (Finding(stage.base.line, *rule) for rule in rules)
         names.add(stage.base.name)
+
+
+def _check_descriptions(
+    steps: Iterable[ins.Instruction], comments: Mapping[int, str]
+) -> Iterator[Finding]:
+    for step in steps:
+        names = [step.name] if isinstance(step, ins.From) and step.name else []
+        if isinstance(step, ins.Arg):
+            names = [name for name, _ in step.pairs]
+        if names and step.line in comments and comments[step.line].split(" ")[0] not in names:
+            example = "<arg_key>" if names[1:] else names[0]
+            message = f"Comment for {_keyword(step).upper()} should follow the format"
+            yield Finding(
+                step.line, "InvalidDefinitionDescription", f"{message}: `# {example} <description>`"
+            )
 
 
 def _check_stage_name(base: ins.From, earlier: set[str]) -> Iterator[tuple[str, str]]:
@@ -161,6 +190,24 @@ def check_stage(stage: ins.Stage, scope: StageScope, escape: str) -> Iterator[Fi
             previous[type(step)] = step.line
         rules = (*_check_variables(step, scope, escape), *_check_step(step, scope))
         yield from (Finding(step.line, *rule) for rule in rules)
+
+
+def check_sources(stage: ins.Stage, ignored: IgnoreRules) -> Iterator[Finding]:
+    """Check that a stage copies nothing that .dockerignore excludes.
+
+    As in BuildKit, a file with `!` rules is not checked.
+    """
+    if ignored.has_exceptions:
+        return
+    for step in stage.steps:
+        if not isinstance(step, ins.Copy) or step.flags.origin:
+            continue
+        for source in step.sources:
+            path = posixpath.normpath(source)
+            is_literal_path = not re.search(r"\$|^<<|://|^git@", source)
+            if is_literal_path and path not in (".", "/") and ignored.excludes(path.lstrip("/")):
+                message = f'Attempting to {step.word.capitalize()} file "{path}" that is excluded'
+                yield Finding(step.line, "CopyIgnoredFile", f"{message} by .dockerignore")
 
 
 def _check_variables(

@@ -239,6 +239,8 @@ class Dockerfile:
     """The last line of each instruction that continues across an empty line."""
     spans: tuple[tuple[int, int], ...] = ()
     """The first and last line of each instruction."""
+    comments: tuple[tuple[int, str], ...] = ()
+    """The first line of each instruction that has a comment above it, and the comment."""
 
 
 def origins_of(step: Instruction) -> list[str]:

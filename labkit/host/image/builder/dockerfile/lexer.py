@@ -52,6 +52,8 @@ class LogicalLine:
     heredocs: tuple[Heredoc, ...] = ()
     has_blank: bool = False
     """True if a continuation contains an empty line, which Docker warns about."""
+    comment: str = ""
+    """The last comment line above it, which describes an ARG or a stage."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -128,10 +130,12 @@ def _directives(lines: _Lines) -> dict[str, str]:
 
 def _logical(lines: _Lines, escape: str) -> Iterator[LogicalLine]:
     continued = re.compile(rf"(?:(?<=[^{re.escape(escape)}])|\A){re.escape(escape)}[ \t]*\Z")
+    comment = ""
     while (line := lines.next()) is not None:
         start, has_blank = lines.number, False
         line = line.lstrip()
         if not line or line.startswith("#"):
+            comment = line[1:].strip() if line else comment
             continue
         pieces = []
         while True:
@@ -148,7 +152,8 @@ def _logical(lines: _Lines, escape: str) -> Iterator[LogicalLine]:
         if not text:
             continue
         heredocs = _heredocs(lines, text, start)
-        yield LogicalLine(start, lines.number, text, heredocs, has_blank)
+        yield LogicalLine(start, lines.number, text, heredocs, has_blank, comment)
+        comment = ""
 
 
 def _continuation(lines: _Lines) -> tuple[str, bool] | None:

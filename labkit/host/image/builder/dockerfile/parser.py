@@ -410,6 +410,7 @@ def parse(source: bytes | str) -> Dockerfile:
         lexed.check,
         tuple(line.end for line in lexed.lines if line.has_blank),
         tuple((line.number, line.end) for line in lexed.lines),
+        tuple((line.number, line.comment) for line in lexed.lines if line.comment),
     )
 
 
