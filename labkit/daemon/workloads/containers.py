@@ -20,6 +20,8 @@ __all__ = ["Containers", "ContainersPort", "EnginePort", "EventsPort", "Frames",
 
 _MAX_CONCURRENT_CREATES = 2
 """The event loop runs all ready creations back to back and serves no requests meanwhile."""
+_TURNS_BETWEEN_STEPS = 5
+"""A request needs about this many turns of the event loop, from its connection to its response."""
 
 
 class ContainersPort(Protocol):
@@ -115,6 +117,16 @@ class Containers:
         self._engine = engine
         self._start_limit = turns
         self._create_limit = asyncio.Semaphore(_MAX_CONCURRENT_CREATES)
+        self._pacing = asyncio.Lock()
+
+    async def _wait_for_gap(self) -> None:
+        """Space out creations and starts, which each occupy the event loop for a millisecond.
+
+        Otherwise a request would wait for several of them in each of its turns.
+        """
+        async with self._pacing:
+            for _ in range(_TURNS_BETWEEN_STEPS):
+                await asyncio.sleep(0)
 
     async def make(self, name: str, body: Json, *, is_confidential: bool = False) -> str:
         """Create a container and return its ID.
@@ -125,6 +137,7 @@ class Containers:
         """
         try:
             async with self._create_limit:
+                await self._wait_for_gap()
                 self.reserve.check()
                 created = await self._engine.containers.create(
                     body, name=name, is_confidential=is_confidential
@@ -139,6 +152,7 @@ class Containers:
     async def start(self, reference: str) -> None:
         """Start a container unless it is running. Raises LabkitError with the engine's reason."""
         async with self._start_limit:
+            await self._wait_for_gap()
             self.reserve.check()
             with contextlib.suppress(NotModified):
                 await self._engine.containers.start(reference)

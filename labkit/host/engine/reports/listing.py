@@ -109,7 +109,7 @@ class ContainerLister:
         for container in newest_first:
             if not include_stopped and not container.state.is_running:
                 continue
-            if not matches(container):
+            if list_filters and not matches(container):
                 continue
             selected.append(container)
             if limit and len(selected) == limit:
@@ -201,7 +201,8 @@ class _ContainerFilter:
         for value in filters.get("status", ()):
             if value not in STATES:
                 raise InvalidParameter(
-                    f"invalid filter 'status={value}'", hint=f"states are {', '.join(STATES)}"
+                    f"invalid filter 'status={value}': invalid value for state ({value}): "
+                    f"must be one of {', '.join(STATES)}"
                 )
         for value in filters.get("health", ()):
             if value not in ("starting", "healthy", "unhealthy", "none"):
