@@ -19,6 +19,7 @@ __all__ = [
     "parse_bytes",
     "parse_cpus",
     "parse_duration_ns",
+    "time_before_ns",
 ]
 
 _BYTES = r"(?i)(\d+(?:\.\d+)*) ?(?:([kmgtp])i?b?|b)?\Z"
@@ -163,3 +164,14 @@ def format_duration(nanoseconds: int) -> str:
     if minutes:
         return f"{sign}{minutes}m{tail}s"
     return f"{sign}{tail}s"
+
+
+def time_before_ns(text: str, now_ns: int) -> int:
+    """Return the time that lies a duration before now, for a filter that also takes times."""
+    try:
+        return now_ns - parse_duration_ns(text)
+    except InvalidParameter:
+        raise InvalidParameter(
+            f'failed to parse value as time or duration: "{text}"',
+            hint="give a duration such as 24h, a date such as 2026-01-31, or Unix seconds",
+        ) from None

@@ -23,7 +23,7 @@ def parse_signal(text: str) -> int:
             return number
         if number == 0:
             raise InvalidParameter(f"invalid signal: {text}")
-        raise InvalidParameter(f"The linux daemon does not support signal {number}")
+        raise InvalidParameter(f"the linux daemon does not support signal {number}")
     name = stripped.upper().removeprefix("SIG")
     base, sign, offset = name, 0, ""
     for operator, direction in (("+", 1), ("-", -1)):

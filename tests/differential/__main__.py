@@ -3,13 +3,14 @@
 The same command lines go to both engines through the real client, the same requests to both APIs.
 Compared are exit codes, output without what differs between any two runs (ids, times, sizes),
 sentences on stderr, and of JSON answers the keys and the types. A difference is a failure unless
-reasons.json explains it; a reason that begins with `open:` marks one that is still to be corrected.
+reasons.json explains it.
 """
 
 from __future__ import annotations
 
 import argparse
 import json
+import re
 import shlex
 import shutil
 import sys
@@ -36,10 +37,7 @@ class Difference:
 
 
 def command_words(engine: Engine, line: str) -> list[str]:
-    return [
-        str(engine.folder) + word[1:] if word.startswith("@") else word
-        for word in shlex.split(line)
-    ]
+    return [re.sub(r"(?<![^=])@", str(engine.folder), word) for word in shlex.split(line)]
 
 
 def _tidy(engine: Engine) -> None:
@@ -118,7 +116,7 @@ def _entry(key: str, reasons: dict[str, str]) -> str:
 def run(only: str, *, verbose: bool) -> int:
     """Compare everything whose name contains `only`; how many differences have no reason."""
     reasons: dict[str, str] = json.loads(REASONS.read_text()) if REASONS.exists() else {}
-    folder = Path(tempfile.mkdtemp(prefix="lkd", dir="/tmp"))
+    folder = Path(tempfile.mkdtemp(prefix="lkd"))
     tally: list[tuple[str, int, list[Difference]]] = []
     try:
         with engines(folder) as (theirs, ours):

@@ -21,12 +21,13 @@ _RULES: tuple[tuple[re.Pattern[str], str], ...] = tuple(
          "<age>"),
         (r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z| ?[+-]\d\d:?\d\d(?: \w+)?)", "<time>"),
         (r"\b\d+(?:\.\d+)?(?:B|kB|MB|GB|KiB|MiB|GiB)\b", "<size>"),
-        (r"/tmp/lkd\w+/(?:labkit|dockerd-files)", "<folder>"),
-        (r"/tmp/lkd\w+/dockerd\b", "/var/lib/docker"),
+        (r"/[\w/.-]*/lkd\w+/(?:labkit|dockerd-files)", "<folder>"),
+        (r"/[\w/.-]*/lkd\w+/dockerd\b", "/var/lib/docker"),
         (r"\b172\.\d+\.\d+\.\d+\b", "<address>"),
         (r"\b02:42(?::[0-9a-f]{2}){4}\b", "<mac>"),
         (r"^(\w+\s+)\d+\s+\d+\s+\d+\s+\d\d:\d\d", r"\1<pid>  <clock>"),
         (r"\b\d+\.\d+(?:/\d+\.\d+)* ms", "<took>"),
+        (r'(?<="execDuration":")\d+', "<took>"),
         (r"\s+$", ""),
     )
 )  # fmt: skip

@@ -1,5 +1,5 @@
-"""The command lines, as a student and a script type them. `@` at the beginning of a word is the
-engine's own folder. Each scenario begins without containers, volumes and networks of its own.
+"""The command lines, as a student and a script type them. `@` at the beginning of a word or value
+is the engine's own folder. Each scenario begins without containers, volumes and networks.
 """
 
 from __future__ import annotations
@@ -127,7 +127,7 @@ volume create -o type=tmpfs x1
 run --rm -v name:/ busybox true
 run --rm -v rel/path:/d busybox true
 run --rm -v x1:/d:frob busybox true
-run --rm -v /a:/d -v /b:/d busybox true
+run --rm -v @/a:/d -v @/b:/d busybox true
 run --rm --mount type=bind,src=/no/where,dst=/d busybox true
 run --rm --mount type=volume,src=x2,dst=/d busybox ls /d
 run --rm --tmpfs /d:frob busybox true
@@ -298,12 +298,13 @@ service create --mode global --replicas 2 busybox
 service create --mode sometimes busybox
 service create --restart-condition never busybox
 service create --limit-memory 1k busybox
-service create -d --mount type=volume busybox
+service create -d --name bare --mount type=volume busybox
 service create -p x:80 busybox
 service create
 service create -d --name job --mode replicated-job --replicas 2 busybox true
 service rm nobody
 service rm web job
+service rm bare
 service ls
 swarm leave --force
 """,

@@ -173,7 +173,7 @@ def test_a_tmpfs_has_its_size_mode_and_options(volumes: Lab) -> None:
     args = ("--mount", "type=tmpfs,destination=/t,tmpfs-size=128k,tmpfs-mode=1770")
     mode, mount = sh(volumes, *args, script=script).splitlines()
     assert (mode, "size=128k" in mount, "noexec" in mount) == ("1770", True, True)
-    assert 'invalid tmpfs option ["frob"]' in refusal(
+    assert 'invalid tmpfs option "frob"' in refusal(
         volumes, "run", "--rm", "--tmpfs", "/t:frob", "busybox", "true"
     )
 

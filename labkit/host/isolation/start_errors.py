@@ -96,7 +96,7 @@ def failure_from(
     # Docker's daemon appends this to the runtime's message.
     mismatch = f": {_MISMATCH}" if number == errno.ENOTDIR and step == "mount" else ""
     failure = ContainerStartFailure(
-        f"{prefix}{format_start_error(step, number, detail)}: unknown{mismatch}",
+        f"{prefix}{format_start_error(step, number, detail)}{mismatch}",
         hint=_HINTS.get(step),
     )
     failure.steps = steps

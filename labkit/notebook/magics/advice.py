@@ -96,7 +96,7 @@ ADVICE: tuple[tuple[str, str, str], ...] = (
     ),
     (r"invalid size: '([^']*)'", "a size is a number with b, k, m or g: --memory 64m", ""),
     (r"Minimum memory limit allowed is (\S+)", ("a plain number counts bytes; write --memory 64m"), ""),
-    (r"Range of CPUs is from", "--cpus counts whole CPUs; 0.5 is half of one", ""),
+    (r"[Rr]ange of CPUs is from", "--cpus counts whole CPUs; 0.5 is half of one", ""),
     (
         r'cannot remove container "/?(\S+?)": container is running',
         "stop it first (`%docker stop {0}`), or do both at once: `%docker rm -f {0}`",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from typing import Any, Protocol
 
@@ -184,9 +185,10 @@ def console_size(call: Call[object]) -> tuple[int, int]:
     Raises InvalidParameter if either is missing or out of range.
     """
     for name, dimension in (("h", "height"), ("w", "width")):
-        value = call.integer(name)
-        if value is None or not 0 <= value <= _CONSOLE_CELLS_MAX:
-            text = (call.text(name) or "")[:64]
+        text = (call.text(name) or "")[:64]
+        if not re.fullmatch(r"[-+]?[0-9]*", text):
+            raise InvalidParameter(f'invalid resize {dimension} "{text}": invalid syntax')
+        if not text.lstrip("+").isdecimal() or int(text) > _CONSOLE_CELLS_MAX:
             raise InvalidParameter(f'invalid resize {dimension} "{text}": value must be 0 to 65535')
     return call.integer("h") or 0, call.integer("w") or 0
 

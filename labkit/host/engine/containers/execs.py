@@ -32,6 +32,8 @@ from labkit.host.engine.model.go_json import read
 from labkit.host.engine.model.ports import ExitLike, ShimPort
 from labkit.host.engine.model.streams import Attachment
 from labkit.host.engine.process import specs
+from labkit.host.engine.process.users import is_user_cached, resolve_user
+from labkit.host.engine.storage.root_files import RootFiles
 from labkit.host.isolation.spec import IoSpec, Streams
 
 if TYPE_CHECKING:
@@ -268,6 +270,11 @@ class Execs:
         require_running(container, reference)
         if not config.cmd:
             raise InvalidParameter("no exec command specified")
+        if config.user:  # an unknown user is the request's error, not the process's
+            files = RootFiles(await root_of(self._snapshots, container))
+            if not is_user_cached(files, config.user):
+                await asyncio.to_thread(resolve_user, files, config.user)
+            require_running(container, reference)
         process = Exec(new_id(), container, config)
         container.execs[process.id] = process
         self._containers.execs[process.id] = process
@@ -393,8 +400,7 @@ class Execs:
         try:
             if config.working_dir and not config.working_dir.startswith("/"):
                 raise InvalidParameter(
-                    "OCI runtime exec failed: exec failed: unable to start container process: "
-                    "Cwd must be an absolute path"
+                    "OCI runtime exec failed: exec failed: Cwd must be an absolute path"
                 )
             root = await root_of(self._snapshots, container)
             spec = await self._specs.exec_process(container, root, request, directory)

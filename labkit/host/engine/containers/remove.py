@@ -64,7 +64,7 @@ class ContainerRemover:
             raise Conflict(f"removal of container {reference} is already in progress")
         if container.state.is_running and not force:
             raise Conflict(
-                f'cannot remove container "/{container.name}": {_refusal_reason(container)}',
+                f'cannot remove container "{container.name}": {_refusal_reason(container)}',
                 hint=f"run `docker stop {container.name}` first, or use `docker rm -f "
                 f"{container.name}`",
             )
@@ -79,7 +79,7 @@ class ContainerRemover:
                     raise NotFound(f"No such container: {reference}")
                 if container.state.is_running:
                     raise Conflict(
-                        f'cannot remove container "/{container.name}": {_refusal_reason(container)}'
+                        f'cannot remove container "{container.name}": {_refusal_reason(container)}'
                     )
                 await self._deleter.delete(container, volumes=volumes)
         except BaseException:

@@ -105,9 +105,9 @@ class ContainerStopper:
         try:
             signum = parse_signal(signal or "SIGKILL")
         except InvalidParameter as error:
-            if "support" not in error.message:
-                raise
-            raise InvalidParameter(f"cannot kill container: {reference}: {error.message}") from None
+            raise InvalidParameter(
+                f"cannot kill container: {reference}: {error.message}", hint=error.hint
+            ) from None
         container = self._containers.find(reference)
         async with container.lock:
             if not container.state.is_live:

@@ -151,7 +151,7 @@ def _check_cpu(host: HostConfig) -> None:
     cpus = os.cpu_count() or 1
     if host.nano_cpus < 0 or host.nano_cpus > cpus * 1_000_000_000:
         raise InvalidParameter(
-            f"Range of CPUs is from 0.01 to {cpus}.00, as there are only {cpus} CPUs available"
+            f"range of CPUs is from 0.01 to {cpus}.00, as there are only {cpus} CPUs available"
         )
     if host.cpu_period and not 1000 <= host.cpu_period <= 1_000_000:
         raise InvalidParameter(
@@ -292,7 +292,9 @@ def _check_unsupported(host: HostConfig) -> None:
             "--storage-opt is supported only for overlay over xfs with 'pquota' mount option"
         )
     if host.isolation not in ("", "default"):
-        raise InvalidParameter(f'invalid isolation "{host.isolation}" on linux')
+        raise InvalidParameter(
+            f"invalid isolation ({host.isolation}): linux only supports 'default'"
+        )
 
 
 def _runtime_name(requested: str) -> str:

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 __all__ = ["exit_code_of_failure", "root_of", "root_of_process"]
 
-_CANNOT_INVOKE_MESSAGES = ("unable to find user", "unable to find group", "cwd must be an absolute")
+_CANNOT_INVOKE_MESSAGES = ("unable to find user", "unable to find group")
 
 
 async def root_of(snapshots: Snapshotter, container: Container) -> RootSpec:

@@ -13,6 +13,7 @@ from labkit.base.types import JsonDict
 from labkit.host.image.builder import image_config as words
 from labkit.host.image.builder.dockerfile import instructions as kinds
 from labkit.host.image.builder.dockerfile.expand import expand, expand_words
+from labkit.host.image.builder.dockerfile.lexer import DockerfileError
 from labkit.host.image.builder.dockerfile.parser import parse_trigger
 
 __all__ = ["with_changes"]
@@ -36,7 +37,10 @@ def with_changes(config: Mapping[str, Any], changes: Sequence[str]) -> JsonDict:
             instruction = line.split(maxsplit=1)[0]
             if instruction.lower() not in _ALLOWED:
                 raise InvalidParameter(f"{instruction} is not a valid change command")
-            step = parse_trigger(line)
+            try:
+                step = parse_trigger(line)
+            except DockerfileError as error:  # there is no Dockerfile, and so no line to name
+                raise InvalidParameter(error.reason, hint=error.hint) from None
             updated = _apply_instruction(updated, step)
             has_cmd = has_cmd or isinstance(step, kinds.Cmd)
             if isinstance(step, kinds.Entrypoint) and updated["Entrypoint"] and not has_cmd:

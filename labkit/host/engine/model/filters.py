@@ -15,7 +15,7 @@ from functools import lru_cache
 
 from labkit.base.errors import InvalidParameter
 from labkit.base.go_regexp import PatternSet
-from labkit.base.quantities import parse_duration_ns
+from labkit.base.quantities import time_before_ns
 
 __all__ = [
     "Filters",
@@ -118,7 +118,7 @@ def parse_time_ns(text: str, now_ns: int) -> int:
         since_epoch = timestamp - datetime(1970, 1, 1, tzinfo=UTC)
         epoch_s = since_epoch.days * 86_400 + since_epoch.seconds
         return epoch_s * 1_000_000_000 + int((fraction or "0").ljust(9, "0"))
-    return now_ns - parse_duration_ns(text)
+    return time_before_ns(text, now_ns)
 
 
 def check_until(filters: Filters) -> None:

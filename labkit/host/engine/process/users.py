@@ -150,7 +150,7 @@ def _resolve(
             _find_group(
                 name,
                 groups,
-                message=f"Unable to find group {name}: no matching entries in group file",
+                message=f"unable to find group {name}: no matching entries in group file",
             )
         )
     home = entry.home if entry and entry.home else "/"

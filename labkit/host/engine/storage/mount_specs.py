@@ -231,7 +231,7 @@ def _check_tmpfs_option(option: Any) -> str:
     if not isinstance(option, str) or (
         option not in _TMPFS_FLAGS and option.partition("=")[0] not in _TMPFS_KEYS
     ):
-        raise InvalidParameter(f'invalid tmpfs option ["{option}"]')
+        raise InvalidParameter(f'invalid tmpfs option "{option}"')
     return option
 
 

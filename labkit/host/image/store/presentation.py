@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import InvalidParameter
 from labkit.base.go_regexp import PatternSet
-from labkit.base.quantities import parse_duration_ns
+from labkit.base.quantities import time_before_ns
 from labkit.dockerapi.digests import chain_ids
 from labkit.host.image.model import Image, format_time, parse_time
 
@@ -213,7 +213,7 @@ def parse_until(text: str, now_ns: int) -> int:
         if not re.search(r"([Zz]|[+-]\d\d:\d\d)$", text):
             text += "Z"
         return parse_time(text)
-    return now_ns - parse_duration_ns(text)
+    return time_before_ns(text, now_ns)
 
 
 def _go_pattern(pattern: str) -> str:

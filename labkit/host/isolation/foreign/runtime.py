@@ -158,7 +158,7 @@ class ForeignRuntime:
         message = message if message.startswith(prefix) else prefix + message
         docker_prefix = "failed to create task for container: failed to create shim task: "
         failure = type(error)(
-            f"{docker_prefix}OCI runtime create failed: {message}: unknown", hint=error.hint
+            f"{docker_prefix}OCI runtime create failed: {message}", hint=error.hint
         )
         if hasattr(error, "steps"):
             failure.steps = error.steps  # type: ignore[attr-defined]

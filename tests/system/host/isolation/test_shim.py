@@ -300,7 +300,7 @@ async def test_exec_of_nothing_is_dockers_sentence(host: Host) -> None:
         await host.exec(shim, "nosuch")
     assert caught.value.message == (
         "OCI runtime exec failed: exec failed: unable to start container process: "
-        'exec: "nosuch": executable file not found in $PATH: unknown'
+        'exec: "nosuch": executable file not found in $PATH'
     )
 
 

@@ -125,7 +125,7 @@ def test_environment_labels_ports_and_volumes_are_merged() -> None:
          "You should always set the Memory limit when using Memoryswap limit, see usage"),
         ({"Memory": 16 * MIB, "MemoryReservation": 32 * MIB},
          "Minimum memory limit can not be less than memory reservation limit, see usage"),
-        ({"NanoCpus": 10**15}, "Range of CPUs is from 0.01 to"),
+        ({"NanoCpus": 10**15}, "range of CPUs is from 0.01 to"),
         ({"NanoCpus": 10**9, "CpuQuota": 5000},
          "Conflicting options: Nano CPUs and CPU Quota cannot both be set"),
         ({"CpuPeriod": 5}, "CPU cfs period can not be less than 1ms"),

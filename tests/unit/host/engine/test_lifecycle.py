@@ -190,7 +190,7 @@ async def test_a_running_container_is_removed_only_by_force(world: World) -> Non
     with pytest.raises(Conflict) as caught:
         await world.engine.containers.remove("c1")
     assert caught.value.message == (
-        'cannot remove container "/c1": container is running: stop the container before removing '
+        'cannot remove container "c1": container is running: stop the container before removing '
         "or force remove"
     )
     await world.engine.containers.remove("c1", force=True)
