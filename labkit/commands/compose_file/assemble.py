@@ -107,7 +107,8 @@ class ProjectLoader:
         for path in paths:
             file_reader = replace(reader, file=path if path != "-" else "(stdin)")
             for document in self.documents(path):
-                tree = self.read(document, file_reader, values)
+                is_first = merged is None and not _inherits(document)
+                tree = self.read(document, replace(file_reader, is_first=is_first), values)
                 self.include(tree, file_reader, values, (*including, path))
                 self.extend_all(tree, file_reader, values)
                 merged = tree if merged is None else FILE.merge(merged, tree)
@@ -272,6 +273,13 @@ def _errors_at(node: Node) -> Iterator[None]:
         if error.mark is not None:
             raise
         raise ComposeFileError(error.reason, node.at(), error.advice) from None
+
+
+def _inherits(document: Node) -> bool:
+    """Return whether a file includes another or extends a service."""
+    services = document.get("services")
+    extends = (service.get("extends") for _, service in (services.items() if services else ()))
+    return "include" in document.value or any(extends)
 
 
 def _entries(node: Node | None) -> list[Node]:

@@ -23,7 +23,8 @@ Short = Callable[[Node, str, FileContext], Any]
 class Record(Kind):
     """A mapping with fixed keys, plus any `x-` keys. Fields are printed in the order given.
 
-    `defaults` are added after all merging. `short` expands a scalar to a mapping.
+    `defaults` are added after all merging. `short` expands a scalar to a mapping. A key of
+    `may_be_empty` that has no value counts as absent.
     """
 
     fields: Mapping[str, Kind]
@@ -32,6 +33,7 @@ class Record(Kind):
     nullable: bool = False
     advise: Callable[[str, Node], str] | None = None
     defaults: Mapping[str, Any] = field(default_factory=dict)
+    may_be_empty: tuple[str, ...] = ()
     kept = True
 
     def read(self, node: Node, path: str, reader: FileContext) -> Node:
@@ -54,6 +56,13 @@ class Record(Kind):
                 entries[name] = entry.with_value(None)
             elif entry.value is not None or _keeps_null(kind):
                 entries[name] = kind.read(entry, child_path(path, name), reader)
+            elif reader.is_first and name not in self.may_be_empty:
+                raise reader.fail(
+                    entry,
+                    child_path(path, name),
+                    f"must be {_type_name(kind)}",
+                    f"'{name}:' has no value: remove the line, or indent what belongs to it",
+                )
         for name in self.needs:
             if name not in entries:
                 raise reader.fail(node, path, f"missing property '{name}'")
@@ -72,6 +81,12 @@ class Record(Kind):
         if not (isinstance(old.value, dict) and isinstance(new.value, dict)):
             return old if new.value is None else new
         return merge_entries(old, new, lambda name: self.fields.get(name, _ANYTHING))
+
+
+def _type_name(kind: Kind) -> str:
+    if isinstance(kind, Record | MapOf):
+        return "a mapping"
+    return "a list" if isinstance(kind, ListOf) else "a string"
 
 
 def _keeps_null(kind: Kind) -> bool:

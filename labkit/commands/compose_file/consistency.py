@@ -10,6 +10,12 @@ from labkit.commands.compose_file.nodes import ComposeFileError, Mark, Node, nea
 __all__ = ["check_services", "find_cycle"]
 
 _ERROR_SUFFIX = ": invalid compose project"
+_RESOURCE_KEYS = (
+    ("cpus", "limits", "cpus"),
+    ("mem_limit", "limits", "memory"),
+    ("mem_reservation", "reservations", "memory"),
+    ("pids_limit", "limits", "pids"),
+)
 
 
 class _ServiceContext:
@@ -134,7 +140,7 @@ def _check_dependencies(
     for name, dependency in list(depends.items()):
         if name in services:
             continue
-        if not dependency.get("required", True):
+        if name in disabled and not dependency.get("required", True):
             del depends[name]
             continue
         advice = nearest(name, services) or f"services here: {', '.join([*services][:8])}"
@@ -151,6 +157,27 @@ def _check_conflicts(check: _ServiceContext, service: JsonDict) -> None:
             "network_mode replaces all networks: keep one of the two",
             "network_mode",
         )
+    build = service.get("build") or {}
+    if build.get("dockerfile") and build.get("dockerfile_inline"):
+        problem = "declares mutually exclusive dockerfile and dockerfile_inline"
+        raise check.fail(problem, "keep one of the two", "build", "dockerfile")
+    resources = (service.get("deploy") or {}).get("resources") or {}
+    for key, section, name in _RESOURCE_KEYS:
+        if (
+            service.get(key)
+            and section in resources
+            and resources[section].get(name) != service[key]
+        ):
+            raise check.fail(
+                f"can't set distinct values on '{key}' and 'deploy.resources.{section}.{name}'",
+                f"move '{key}' to deploy.resources.{section}, as '{name}'",
+                key,
+            )
+    targets = {mount["target"] for mount in service.get("volumes", ())}
+    for text in service.get("tmpfs", ()):
+        if (target := text.partition(":")[0]) in targets:
+            raise check.fail(f"mounts {target} twice", "keep one of the two mounts", "tmpfs", text)
+        targets.add(target)
     replicas = (service.get("deploy") or {}).get("replicas")
     scale = service.get("scale")
     if None not in (scale, replicas) and scale != replicas:

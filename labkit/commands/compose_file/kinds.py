@@ -41,6 +41,7 @@ class FileContext:
 
     `folder` is the base directory for relative paths. With `raw`, variables were not interpolated,
     so a string that contains `$` is accepted as any type. `warn` receives warnings for the user.
+    With `is_first`, there is no earlier value for a key without a value to leave unchanged.
     """
 
     file: str
@@ -48,6 +49,7 @@ class FileContext:
     home: str = ""
     raw: bool = False
     warn: Callable[[str], object] = str  # the default discards warnings
+    is_first: bool = False
 
     def fail(self, node: Node, path: str, problem: str, advice: str = "") -> ComposeFileError:
         """Return Compose's validation error for a value that violates the specification."""

@@ -43,7 +43,12 @@ def render(project: Project, format: Form = "yaml") -> str:  # noqa: A002
         entries: dict[str, JsonDict] = getattr(project, section)
         if entries or section == "services":
             model[section] = entries
-    return render_model(escaped(model | project.extensions), format)
+    model = escaped(model | project.extensions)
+    for service in model["services"].values():
+        for mount in service.get("volumes", ()):
+            if mount.get("bind", {}).get("create_host_path"):  # the default, which Compose omits
+                del mount["bind"]["create_host_path"]
+    return render_model(model, format)
 
 
 def render_model(model: JsonDict, format: Form) -> str:  # noqa: A002

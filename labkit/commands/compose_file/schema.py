@@ -1,6 +1,4 @@
 """The Compose Specification (compose-spec.json) as a table of every key and the kind of its value.
-Validation, long forms, merging, typo suggestions and the key order of `docker compose config` all
-come from this table.
 
 Validation, long forms, merging, typo suggestions and the key order of `docker compose config` all
 come from this table. Source: compose-spec.json of the Compose Specification.
@@ -372,7 +370,8 @@ SERVICE = Record(
         "pre_start": _INIT_CONTAINERS,
         "post_start": HOOKS,
         "pre_stop": HOOKS,
-    }
+    },
+    may_be_empty=("deploy", "pid"),
 )
 
 NETWORK = Record(
@@ -408,18 +407,21 @@ NETWORK = Record(
 )
 
 
+_BOUND = ("local", "bind")
+
+
 class _Volume(Record):
-    """A top-level volume. The `device` of a bind-backed volume is resolved as a path."""
+    """A top-level volume. With `driver: local` and `o: bind`, its `device` is a path."""
 
     def read(self, node: Node, path: str, reader: FileContext) -> Node:
         volume = Record.read(self, node, path, reader)
         options = volume.get("driver_opts") or Node({}, node.mark)
-        mount_options, device = options.get("o"), options.get("device")
-        if (
-            device is not None
-            and mount_options is not None
-            and "bind" in str(mount_options.value).split(",")
-        ):
+        driver, mount_options, device = (
+            volume.get("driver"),
+            options.get("o"),
+            options.get("device"),
+        )
+        if device and driver and mount_options and (driver.value, mount_options.value) == _BOUND:
             options.value["device"] = PATH.read(device, path, reader)
         return volume
 
