@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from labkit.base.go_strconv import go_quote, go_quote_rune, go_rune
-from labkit.base.gotemplate.values import go_format
+from labkit.base.gotemplate.values import GoBytes, go_format
 
 __all__ = ["sprintf"]
 
@@ -162,6 +162,8 @@ def _float(value: float, verb: str, flags: str, precision: int | None) -> str:
 def _verb(value: Any, verb: str, flags: str, precision: int | None) -> str:
     if verb == "T":
         return _type(value)
+    if isinstance(value, GoBytes):
+        value = value.decoded().decode(errors="replace") if verb in "sqxX" else str(value)
     if verb == "v" and not isinstance(value, str | float):
         return _plain(value)
     if isinstance(value, bool):

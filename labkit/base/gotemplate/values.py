@@ -2,12 +2,36 @@
 
 from __future__ import annotations
 
+import binascii
 import json
 import math
 from collections.abc import Mapping
 from typing import Any
 
-__all__ = ["GO_NIL", "NO_VALUE", "GoMap", "GoNil", "GoNilMap", "GoStruct", "go_format", "go_json"]
+__all__ = [
+    "GO_NIL",
+    "NO_VALUE",
+    "GoBytes",
+    "GoMap",
+    "GoNil",
+    "GoNilMap",
+    "GoStruct",
+    "go_format",
+    "go_json",
+]
+
+
+class GoBytes(str):
+    """A []byte, given as the base64 that it is in JSON. It prints as a list of numbers."""
+
+    __slots__ = ()
+
+    def decoded(self) -> bytes:
+        """Return the bytes."""
+        return binascii.a2b_base64(self)
+
+    def __str__(self) -> str:
+        return f"[{' '.join(map(str, self.decoded()))}]"
 
 
 class GoMap(dict[str, Any]):

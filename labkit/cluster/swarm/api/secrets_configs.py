@@ -54,7 +54,8 @@ def create_file(view: View, kind: FileKind, identifier: str, body: Json, now: fl
             f"{kind.word} data must be larger than 0 and less than {kind.bytes_max} bytes"
         )
     claim = Claim(f"{kind.word}:{name}", f"{kind.plural}/{identifier}")
-    if view.get(key_of(claim)) is not None:
+    # As in Docker, names that differ only in case are the same name.
+    if any(other.value.spec["Name"].lower() == name.lower() for other in view.every(kind.plural)):
         raise exists(kind.word, name)
     spec = {key: value for key, value in body.items() if key != "Data"}
     record = kind.record(

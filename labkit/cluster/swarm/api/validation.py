@@ -5,7 +5,10 @@ The caller has already checked that the fields have the types of Docker's API.
 
 from __future__ import annotations
 
+import re
+
 from labkit.base.errors import InvalidParameter
+from labkit.base.image_reference import parse as parse_reference
 from labkit.base.types import Json
 from labkit.cluster.control import View
 from labkit.cluster.swarm.constraints import parse
@@ -21,6 +24,7 @@ __all__ = ["check_service"]
 _CPU_LEAST = 10**6
 _MEMORY_LEAST = 4 << 20
 _PORT_MAX = 65535
+_MOUNT_TYPES = ("", "bind", "volume", "tmpfs", "npipe", "cluster", "image")
 
 
 def check_service(view: View, spec: Json) -> None:
@@ -44,6 +48,12 @@ def _check_container(view: View, container: Json) -> None:
         raise invalid("TaskSpec: missing runtime")
     if not container.get("Image"):
         raise invalid("ContainerSpec: image reference must be provided")
+    image = container["Image"]
+    try:
+        if not re.fullmatch(r"[0-9a-f]{64}", image):
+            parse_reference(image)
+    except InvalidParameter:
+        raise invalid(f'ContainerSpec: "{image}" is not a valid repository/tag') from None
     if container.get("StopGracePeriod", 0) < 0:
         raise invalid("ContainerSpec: stop-grace-period cannot be negative")
     targets: set[str] = set()
@@ -54,6 +64,14 @@ def _check_container(view: View, container: Json) -> None:
         if target in targets:
             raise invalid(f"ContainerSpec: duplicate mount point: {target}")
         targets.add(target)
+        if mount.get("Type", "").lower() not in _MOUNT_TYPES:
+            raise InvalidParameter(f'invalid MountType: "{mount["Type"]}"')
+    health = container.get("Healthcheck") or EMPTY
+    for name in ("Interval", "Timeout", "StartPeriod", "StartInterval"):
+        if health.get(name) and health[name] < 10**6:
+            raise invalid(f"ContainerSpec: {name} in HealthConfig cannot be less than 1ms")
+    if health.get("Retries", 0) < 0:
+        raise invalid("ContainerSpec: Retries in HealthConfig cannot be negative")
     for kind in ("Secret", "Config"):
         _check_files(view, kind, container.get(f"{kind}s") or ())
 
@@ -177,7 +195,7 @@ def _check_endpoint(endpoint: Json) -> None:
     mode = endpoint.get("Mode") or "vip"
     if mode not in ("vip", "dnsrr"):
         raise invalid(f'invalid endpoint mode: "{mode}"')
-    published: set[tuple[str, int, str]] = set()
+    published: set[tuple[str, int]] = set()
     for port in endpoint.get("Ports") or ():
         publish_mode, protocol = port.get("PublishMode") or "ingress", port.get("Protocol") or "tcp"
         if publish_mode not in ("ingress", "host") or protocol not in ("tcp", "udp", "sctp"):
@@ -189,6 +207,6 @@ def _check_endpoint(endpoint: Json) -> None:
         target, number = port.get("TargetPort") or 0, port.get("PublishedPort") or 0
         if not 0 < target <= _PORT_MAX or not 0 <= number <= _PORT_MAX:
             raise invalid(f"EndpointSpec: {number}:{target} is not a pair of ports")
-        if number and (protocol, number, publish_mode) in published:
+        if number and (protocol, number) in published:
             raise invalid("EndpointSpec: duplicate published ports provided")
-        published.add((protocol, number, publish_mode))
+        published.add((protocol, number))

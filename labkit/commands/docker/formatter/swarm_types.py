@@ -9,6 +9,7 @@ import re
 from typing import Any
 
 from labkit.base.gotemplate import GO_NIL, GoMap, GoNil, GoNilMap, GoStruct
+from labkit.base.gotemplate.values import GoBytes
 from labkit.base.quantities import format_duration
 
 __all__ = ["as_swarm_type", "swarm_type_of"]
@@ -73,7 +74,7 @@ _DECLARATIONS = {
     "NodeStatus": "State Message Addr",
     "ManagerStatus": "Leader:bool Reachability Addr",
     "Secret": f"{_META} Spec:SecretSpec",  # also a config
-    "SecretSpec": f"{_NAMED} Data:[]any Driver:*Driver Templating:*Driver",
+    "SecretSpec": f"{_NAMED} Data:[]byte Driver:*Driver Templating:*Driver",
 }
 _STRUCTS = {
     name: dict(field.partition(":")[::2] for field in text.split())
@@ -114,6 +115,8 @@ def as_swarm_type(value: Any, kind: str) -> Any:
     """Convert JSON to a type of the table above. An absent value becomes the type's zero value."""
     if value is None:
         return _zero(kind)
+    if kind == "[]byte":
+        return GoBytes(value)
     kind = kind.removeprefix("*")
     if isinstance(value, list):
         return [as_swarm_type(item, kind.removeprefix("[]")) for item in value]

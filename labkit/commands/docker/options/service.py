@@ -9,7 +9,7 @@ from typing import Any
 from labkit.base.go_strconv import parse_uint
 from labkit.base.types import JsonDict
 from labkit.commands.docker.options.mounts import parse_mount, parse_network
-from labkit.commands.docker.options.validators import parse_ulimit, validate_environment
+from labkit.commands.docker.options.validators import VALIDATORS as RUN_VALIDATORS
 
 __all__ = ["VALIDATORS", "parse_file", "parse_generic", "parse_port", "parse_preference"]
 
@@ -34,16 +34,19 @@ def parse_port(text: str) -> list[JsonDict]:
         raise ValueError(f"hostip is not supported: {text}")
     first, last = _span(target)
     begin, end = _span(published) if colon and published else (0, 0)
-    if begin and end - begin != last - first:
+    targets = [*range(first, last + 1)]
+    if first == last:  # a range of published ports may lead to one target
+        targets *= end - begin + 1
+    if begin and end - begin + 1 != len(targets):
         raise ValueError(f"invalid ranges specified for container and host Ports: {text}")
     return [
         {
             "Protocol": protocol or "tcp",
             "TargetPort": number,
-            **({"PublishedPort": begin + number - first} if begin else {}),
+            **({"PublishedPort": begin + index} if begin else {}),
             "PublishMode": "ingress",
         }
-        for number in range(first, last + 1)
+        for index, number in enumerate(targets)
     ]
 
 
@@ -86,7 +89,7 @@ def _long_port(text: str) -> JsonDict:
 def parse_file(text: str) -> JsonDict:
     """Parse a secret or config: `NAME` or `source=NAME,target=PATH,uid=,gid=,mode=0400`."""
     reference: JsonDict = {"source": "", "target": "", "UID": "0", "GID": "0", "Mode": 0o444}
-    if "=" not in text and "," not in text:
+    if text and "=" not in text and "," not in text:
         return {**reference, "source": text, "target": text}
     for key, value in _fields(text):
         if key in ("source", "src"):
@@ -97,7 +100,7 @@ def parse_file(text: str) -> JsonDict:
             reference[key.upper()] = value
         elif key == "mode":
             try:
-                reference["Mode"] = int(value, 8)
+                reference["Mode"] = parse_uint(value, 32)  # as in Docker, 400 is not 0400
             except ValueError:
                 raise ValueError(f"invalid mode specified: {value}") from None
         else:
@@ -142,8 +145,8 @@ _CONVERTERS: Mapping[str, Callable[[str], Any]] = {
     "config": parse_file,
     "placement-pref": parse_preference,
     "generic-resource": parse_generic,
-    "ulimit": parse_ulimit,
-    "env": validate_environment,
+    "host": RUN_VALIDATORS["add-host"],
+    **{name: RUN_VALIDATORS[name] for name in ("dns", "dns-search", "env", "label", "ulimit")},
 }
 VALIDATORS: Mapping[str, Callable[[str], Any]] = {
     **_CONVERTERS,

@@ -35,6 +35,8 @@ def _inspect(call: Call, kind: str, describe: Callable[[Json], Iterable[str]], *
 
     if not call.flags["pretty"]:
         return inspect_objects(call, fetch)
+    if call.flags["format"] and kind == "services":
+        raise CommandError("--format is incompatible with human friendly format")
     for reference in call.args:
         call.surface.out(for_terminal("\n".join(describe(fetch(reference)))) + "\n")
     return 0
@@ -71,7 +73,8 @@ def configs(call: Call) -> int:
 def _labels(labels: Mapping[str, str] | None, mark: str) -> Lines:
     if labels:
         yield "Labels:"
-        yield from (f"{mark}{key}={value}" for key, value in sorted(labels.items()))
+        for key, value in sorted(labels.items()):
+            yield f"{mark}{key}={value}" if value else f"{mark}{key}"
 
 
 # -- nodes, secrets, configs ---------------------------------------------------------------------

@@ -66,6 +66,12 @@ def update(call: Call) -> None:
     """Change a service and wait for its tasks."""
     service = get_object(call, "services", call.args[0])
     if call.flags["rollback"]:
+        allowed = ("rollback", "detach", "quiet")
+        if any(call.flags.given(f.long) for f in call.command.table if f.long not in allowed):
+            raise CommandError(
+                "other flags may not be combined with --rollback",
+                hint="roll back first, then update",
+            )
         _send(call, service, service["Spec"], rollback="previous")
     else:
         spec = changed_spec(service["Spec"], call.flags, id_resolver(call))

@@ -97,6 +97,13 @@ def apply_settings(spec: JsonDict, flags: Flags) -> None:
                  if flags.given(f"{operation}-{flag}")}  # fmt: skip
         if given:
             spec[name] = {**_ROLLOUT_DEFAULTS, **(spec.get(name) or {}), **given}
+    for resource in flags.get("generic-resource") or flags.get("generic-resource-add") or ():
+        if named := resource.get("NamedResourceSpec"):
+            raise CommandError(
+                f"invalid generic-resource request `{named['Kind']}={named['Value']}`, Named "
+                "Generic Resources is not supported for service create or update",
+                hint=f"a service asks for a number: {named['Kind']}=1",
+            )
     if flags.given("credential-spec"):
         raise CommandError(
             "--credential-spec is for Windows containers, which this client does not support",
@@ -190,13 +197,13 @@ def new_spec(flags: Flags, args: Sequence[str], cwd: Path, find: Find) -> JsonDi
     template = spec["TaskTemplate"]
     apply_settings(spec, flags)
     lists: Mapping[str, Any] = {
-        "Env": read_environment(flags["env-file"], flags["env"], cwd),
+        "Env": _last_by_name(read_environment(flags["env-file"], flags["env"], cwd)),
         "Labels": parse_key_values(flags["container-label"]),
         "Groups": flags["group"],
         "Hosts": [_hosts_line(text) for text in flags["host"]],
         "Mounts": flags["mount"],
         "Sysctls": parse_key_values(flags["sysctl"]),
-        "Ulimits": flags["ulimit"],
+        "Ulimits": [limit for _, limit in sorted({u["Name"]: u for u in flags["ulimit"]}.items())],
         "Secrets": file_references("Secret", flags["secret"], find),
         "Configs": file_references("Config", flags["config"], find),
         "DNSConfig": _resolver(flags),
@@ -226,6 +233,10 @@ def network_references(networks: Sequence[JsonDict], find: Find) -> list[JsonDic
     ]
 
 
+def _last_by_name(variables: Sequence[str]) -> list[str]:
+    return list({text.partition("=")[0]: text for text in variables}.values())
+
+
 def _resolver(flags: Flags) -> JsonDict:
     names = {"Nameservers": "dns", "Search": "dns-search", "Options": "dns-option"}
     return {name: flags[flag] for name, flag in names.items() if flags[flag]}
@@ -233,15 +244,15 @@ def _resolver(flags: Flags) -> JsonDict:
 
 def _hosts_line(text: str) -> str:
     """Convert `name:address` to the hosts(5) format that Swarm stores."""
-    name, colon, address = text.partition(":")
-    if not colon or not name:
-        raise CommandError(f'bad format for add-host: "{text}"')
+    name, _, address = text.partition(":")
     return f"{address} {name}"
 
 
 def _mode(flags: Flags) -> JsonDict:
     mode, replicas = flags["mode"], flags["replicas"]
     count = replicas if flags.given("replicas") else 1
+    if flags.given("max-concurrent") and mode != "replicated-job":
+        raise CommandError("max-concurrent can only be used with replicated-job mode")
     if mode in ("global", "global-job"):
         if flags.given("replicas"):
             raise CommandError("replicas can only be used with replicated or replicated-job mode")
@@ -253,8 +264,6 @@ def _mode(flags: Flags) -> JsonDict:
     if mode == "replicated-job":
         max_concurrent = flags["max-concurrent"] or count
         return {"ReplicatedJob": {"MaxConcurrent": max_concurrent, "TotalCompletions": count}}
-    if flags.given("max-concurrent"):
-        raise CommandError("max-concurrent can only be used with replicated-job mode")
     if mode != "replicated":
         raise CommandError(f"Unknown mode: {mode}, only replicated and global supported")
     return {"Replicated": {"Replicas": count}}

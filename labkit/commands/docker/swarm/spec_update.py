@@ -121,6 +121,9 @@ def _update_lists(template: JsonDict, container: JsonDict, flags: Flags) -> None
     def name_of(limit: JsonDict) -> Any:
         return limit["Name"]
 
+    targets = [mount.get("Target") for mount in flags["mount-add"]]
+    if len(set(targets)) < len(targets):
+        raise CommandError("duplicate mount target")
     resolver, reservations = ("DNSConfig",), ("Resources", "Reservations")
     rows = (
         _ListField(container, (), "Groups", "group", _identity, _identity),

@@ -70,6 +70,8 @@ def _filters(view: View) -> Mapping[str, FilterPredicate]:
 async def tasks(call: Call[Manager]) -> web.Response:
     """GET /tasks."""
     view, json_cache = call.state.view, call.state.texts
+    for node in call.filters().get("node", ()):
+        find(view, "nodes", node)
     if len(json_cache) > _TEXTS_MAX:
         json_cache.clear()
     rows = [
