@@ -165,7 +165,7 @@ format: $(VENV)/.dev ## let ruff, Biome and clang-format lay out the code
 	if command -v clang-format >/dev/null; then clang-format -i native/*.[ch]; fi
 
 bench: $(VENV)/.dev ## ratios against the peers that are installed; asserts nothing
-	@for script in tests/bench/bench_*.py; do echo "== $$script"; $(BIN)/python $$script; done
+	@for script in tests/bench/bench_*.py; do echo "== $$script"; $(BIN)/python -m tests.bench.$$(basename $$script .py); done
 
 clean: ## remove what the targets made
 	rm -rf $(VENV) build dist artifacts .mypy_cache .pytest_cache .ruff_cache .hypothesis

@@ -30,6 +30,7 @@ from pathlib import Path
 from tests.bench.bench_run import Api, dockerd, labkit
 from tests.bench.nobody import nobody
 from tests.bench.plainhttp import Wire
+from tests.differential.engines import missing
 
 LOG_BYTES = 100_000_000
 LINE = "x" * 99
@@ -250,15 +251,16 @@ def main() -> None:
     parser.add_argument("--no-dockerd", action="store_true")
     options = parser.parse_args()
     expected = options.only.split(",")
-    folder = Path(tempfile.mkdtemp(prefix="lkb", dir="/tmp"))
+    folder = Path(tempfile.mkdtemp(prefix="lkb"))
     try:
         with contextlib.ExitStack() as stack:
             stack.enter_context(labkit(folder))
             path = folder / "run" / "docker.sock"
             contestants = [Contestant("labkit", path, _process_of(path))]
-            if shutil.which("dockerd") and os.geteuid() == 0 and not options.no_dockerd:
-                stack.enter_context(dockerd(folder, networks=True))
-                path = folder / "dockerd.sock"
+            if reason := "--no-dockerd" if options.no_dockerd else missing():
+                print(f"dockerd: left out, {reason}")
+            else:
+                path = stack.enter_context(dockerd(folder)).path
                 contestants.append(Contestant("dockerd", path, _process_of(path)))
             if "memory" in expected:
                 bench_memory(contestants[0], 100)

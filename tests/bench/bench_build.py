@@ -1,29 +1,29 @@
-"""A Dockerfile of ten steps on busybox, cold and fully cached, at the API; beside buildah.
+"""A Dockerfile of ten steps on busybox, cold and fully cached, beside BuildKit and buildah.
 
     python -m tests.bench.bench_build [--rounds 10]
 
 One round builds cold and then cached with each contestant, so that noise of the machine falls on
-all alike; the table prints medians and quartiles in ms and asserts nothing. labkit and dockerd are
-driven over `POST /build`, with the same image and without a network; buildah (`buildah bud
---layers`, chroot isolation) as the program it is.
+all alike; the table prints medians and quartiles in ms and asserts nothing. labkit's client runs in
+this process, as in a notebook's kernel; `docker buildx build` and `buildah bud --layers` are
+programs. All have the same image and no network.
 """
 
 from __future__ import annotations
 
 import argparse
 import contextlib
-import io
 import json
 import shutil
 import statistics
 import subprocess
-import tarfile
 import tempfile
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from .peers import Engine, dockerd, labkit_engine
+from tests.differential.engines import own_client
+
+from .peers import dockerd, labkit_engine
 
 DOCKERFILE = """FROM {base}
 ENV ROUND={round}
@@ -48,20 +48,14 @@ def files(base: str, number: int) -> dict[str, bytes]:
     return {"Dockerfile": text.encode(), "a.txt": b"a" * 1000, **actual_files}
 
 
-def over_api(engine: Engine) -> Build:
-    """A build that sends a round's context and reads the stream to its end."""
+def with_client(run: Callable[..., int], context: Path) -> Build:
+    """A build that writes a round's context and runs a client on it."""
 
     def build(number: int) -> None:
-        data = io.BytesIO()
-        with tarfile.open(fileobj=data, mode="w") as archive:
-            for name, content in files("busybox", number).items():
-                member = tarfile.TarInfo(name)
-                member.size = len(content)
-                archive.addfile(member, io.BytesIO(content))
-        answer = engine.api.ask(
-            "POST", "/build?t=bench&version=1&networkmode=none", data.getvalue()
-        )
-        assert b"Successfully built" in answer
+        for name, content in files("busybox", number).items():
+            (context / name).parent.mkdir(exist_ok=True)
+            (context / name).write_bytes(content)
+        assert run("buildx", "build", "-t", "bench", "--network", "none", str(context)) == 0
 
     return build
 
@@ -70,13 +64,22 @@ def over_api(engine: Engine) -> Build:
 def engines() -> Iterator[dict[str, Build]]:
     """A lab with busybox, and dockerd with that same image where it is installed."""
     with contextlib.ExitStack() as stack:
+        context = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         lab = stack.enter_context(labkit_engine())
         lab.api.ask("POST", "/images/create?fromImage=busybox&tag=latest")
-        results = {"labkit": over_api(lab)}
+
+        def labkit(*args: str) -> int:
+            return own_client(lab.api.path, context, *args).code
+
+        def docker(*args: str) -> int:
+            argv = ["docker", "-H", f"unix://{other.api.path}", *args]
+            return subprocess.run(argv, capture_output=True, check=False).returncode
+
+        results = {"labkit": with_client(labkit, context)}
         try:
             other = stack.enter_context(dockerd())
             other.api.ask("POST", "/images/load?quiet=1", lab.api.ask("GET", "/images/busybox/get"))
-            results["dockerd"] = over_api(other)
+            results["dockerd"] = with_client(docker, context)
         except RuntimeError as error:
             print(f"left out: {error}")
         yield results
@@ -88,7 +91,7 @@ def buildah() -> Iterator[tuple[str, Build]]:
     busybox = shutil.which("busybox")
     if shutil.which("buildah") is None or busybox is None:
         raise RuntimeError("buildah or busybox is not installed")
-    folder = Path(tempfile.mkdtemp(prefix="lkb", dir="/tmp"))
+    folder = Path(tempfile.mkdtemp(prefix="lkb"))
     storage = ["--root", str(folder / "root"), "--runroot", str(folder / "run")]
 
     def run(*args: str) -> None:

@@ -1,4 +1,4 @@
-"""Compose up, up again and down of three chained services, beside docker-compose on dockerd.
+"""Compose up, up again and down of three chained services, beside Docker Compose on dockerd.
 
     python -m tests.bench.bench_compose [--rounds 7] [--steps]
 
@@ -29,7 +29,6 @@ sys.path.insert(0, str(ROOT))
 from tests.bench.bench_network import Api, dockerd, labkit  # noqa: E402 - the path comes first
 
 FILE = """
-version: "3.7"
 services:
   web: {image: busybox, command: sleep 1000, stop_signal: SIGKILL, depends_on: [api]}
   api: {image: busybox, command: sleep 1000, stop_signal: SIGKILL, depends_on: [db]}
@@ -41,13 +40,12 @@ Run = Callable[[str], None]
 
 
 def _peer(api: Api, folder: Path) -> Run:
-    """docker-compose on an engine."""
+    """Docker's Compose plugin on an engine."""
     environment = {**os.environ, "DOCKER_HOST": f"unix://{api.path}", "PYTHONPATH": ""}
-    environment["COMPOSE_API_VERSION"] = "1.41"
 
     def run(message: str) -> None:
         result = subprocess.run(
-            ["docker-compose", *message.split()],
+            ["docker", "compose", *message.split()],
             cwd=folder,
             env=environment,
             stdin=subprocess.DEVNULL,
@@ -127,15 +125,15 @@ def main() -> None:
     parser.add_argument("--steps", action="store_true")
     options = parser.parse_args()
     spent: dict[tuple[str, str], list[float]] = {}
-    folder = Path(tempfile.mkdtemp(prefix="lkc", dir="/tmp")) / "shop"
+    folder = Path(tempfile.mkdtemp(prefix="lkc")) / "shop"
     folder.mkdir()
     (folder / "docker-compose.yml").write_text(FILE)
     clock = _Clock()
     try:
         with labkit() as (lab, _), dockerd() as real, _magic(lab, folder) as ours:
             runners: dict[str, Run] = {"labkit": ours}
-            if real is not None and shutil.which("docker-compose"):
-                runners["docker-compose on dockerd"] = _peer(real, folder)
+            if real is not None:
+                runners["dockerd"] = _peer(real, folder)
             ours("up -d")  # the first one imports
             ours("down")
             if options.steps:
@@ -153,7 +151,7 @@ def main() -> None:
         shutil.rmtree(folder.parent, ignore_errors=True)
     print(f"three chained services, {options.rounds} rounds, medians")
     for scene, _ in SCENES:
-        base = spent.get((scene, "docker-compose on dockerd"))
+        base = spent.get((scene, "dockerd"))
         for name in reversed(runners):
             values = spent[scene, name]
             ratio = (

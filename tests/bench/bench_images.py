@@ -144,7 +144,7 @@ def rounds(count: int, files: int, size: int) -> Iterator[dict[str, float]]:
         flags = ("--dest-tls-verify=false", "--src-tls-verify=false")
         skopeo("copy", flags[0], f"oci:{folder}/oci", f"docker://{source}/bench:1")
         contestants = []
-        for enter in (labkit_engine, dockerd):
+        for enter in (labkit_engine, lambda: dockerd(own_network=False)):
             try:
                 contestants.append(Pulls(stack.enter_context(enter()), source, target))
             except RuntimeError as error:

@@ -34,7 +34,9 @@ ROOT = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT))
 
 from labkit.host.network.dns import wire  # noqa: E402 - the path comes first
+from tests.bench import peers  # noqa: E402
 from tests.bench.peers import daemon  # noqa: E402
+from tests.differential.engines import missing  # noqa: E402
 
 _NEWNET = 0x40000000
 
@@ -121,7 +123,7 @@ def _wait(api: Api) -> None:
 @contextlib.contextmanager
 def labkit() -> Iterator[tuple[Api, int]]:
     """A lab of its own, and its daemon's pid."""
-    folder = Path(tempfile.mkdtemp(prefix="lkb", dir="/tmp"))
+    folder = Path(tempfile.mkdtemp(prefix="lkb"))
     env = {
         **{key: value for key, value in os.environ.items() if not key.startswith("LABKIT_")},
         "LABKIT_HOME": str(folder / "home"),
@@ -145,28 +147,14 @@ def labkit() -> Iterator[tuple[Api, int]]:
 @contextlib.contextmanager
 def dockerd() -> Iterator[Api | None]:
     """Docker Engine with its bridges and rules, all in a network namespace that dies with it."""
-    if shutil.which("dockerd") is None:
+    if reason := missing():
+        print(f"dockerd: left out, {reason}")
         yield None
         return
-    folder = Path(tempfile.mkdtemp(prefix="lkd", dir="/tmp"))
-    args = [
-        *("unshare", "-n", "dockerd", "--feature=containerd-snapshotter"),
-        *("--data-root", str(folder / "data"), "--exec-root", str(folder / "exec")),
-        *("--pidfile", str(folder / "pid"), "-H", f"unix://{folder}/d.sock"),
-    ]
-    try:
-        with daemon(args, log=folder / "log"):
-            api = Api(folder / "d.sock")
-            try:
-                _wait(api)
-            except RuntimeError:
-                print("dockerd:", (folder / "log").read_text()[-400:])
-                yield None
-                return
-            api.ask("POST", "/images/create?fromSrc=-&repo=busybox&tag=latest", raw=_root_tar())
-            yield api
-    finally:
-        shutil.rmtree(folder, ignore_errors=True)
+    with peers.dockerd() as engine:
+        api = Api(engine.api.path)
+        api.ask("POST", "/images/create?fromSrc=-&repo=busybox&tag=latest", raw=_root_tar())
+        yield api
 
 
 def _scene(api: Api) -> float:

@@ -17,7 +17,6 @@ import http.client
 import json
 import os
 import shutil
-import signal
 import socket
 import statistics
 import subprocess
@@ -27,6 +26,9 @@ import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
+
+from tests.bench import peers
+from tests.differential.engines import missing
 
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT))
@@ -38,6 +40,7 @@ class Api:
     """A kept connection to an engine's socket, and a second one for the wait."""
 
     def __init__(self, path: Path) -> None:
+        self.path = path
         self._connections = [_Connection(path), _Connection(path)]
 
     def ask(self, method: str, path: str, body: Any = None) -> Any:
@@ -159,53 +162,15 @@ def low_level(folder: Path, runtime: str) -> Iterator[Run]:
 
 
 @contextlib.contextmanager
-def dockerd(folder: Path, *, networks: bool = False) -> Iterator[Run]:
-    """Docker Engine with everything of its own, put away afterwards.
-
-    With `networks` it has its bridge and its rules, in a network namespace made for it.
-    """
-    forward = Path("/proc/sys/net/ipv4/ip_forward")
-    was = forward.read_text()
-    groups = set(Path("/sys/fs/cgroup").glob("*/docker"))
-    path = folder / "dockerd.sock"
-    args = [
-        "dockerd", "--data-root", str(folder / "dockerd"), "--exec-root", str(folder / "exec"),
-        "--pidfile", str(folder / "dockerd.pid"), "-H", f"unix://{path}",
-        "--feature=containerd-snapshotter",
-    ]  # fmt: skip
-    if networks:
-        args = ["unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh", *args]
-    else:
-        args += ["--bridge", "none", "--iptables=false"]
-    with open(folder / "dockerd.log", "wb") as log:
-        process = subprocess.Popen(args, stdout=log, stderr=log)
-    try:
-        _await_socket(path, process)
-        root = folder / "root.tar"
-        bundle = _bundle_tree(folder)
-        subprocess.run(["tar", "-C", str(bundle), "-cf", str(root), "."], check=True)
-        connection = _Connection(path)
-        connection.request(
-            "POST",
-            "/images/create?fromSrc=-&repo=busybox&tag=latest",
-            root.read_bytes(),
-            {"Content-Type": "text/plain"},
+def dockerd(folder: Path) -> Iterator[Api]:
+    """Docker Engine with a busybox image."""
+    root = folder / "root.tar"
+    subprocess.run(["tar", "-C", str(_bundle_tree(folder)), "-cf", str(root), "."], check=True)
+    with peers.dockerd() as engine:
+        engine.api.ask(
+            "POST", "/images/create?fromSrc=-&repo=busybox&tag=latest", root.read_bytes()
         )
-        connection.getresponse().read()
-        yield Api(path).run_true
-    finally:
-        process.send_signal(signal.SIGTERM)
-        try:
-            process.wait(20)
-        except subprocess.TimeoutExpired:
-            process.kill()
-            process.wait()
-        forward.write_text(was)
-        # It leaves its empty control groups behind.
-        for group in set(Path("/sys/fs/cgroup").glob("*/docker")) - groups:
-            for child in [*sorted(group.glob("**/"), reverse=True), group]:
-                with contextlib.suppress(OSError):
-                    child.rmdir()
+        yield Api(engine.api.path)
 
 
 def _bundle_tree(folder: Path) -> Path:
@@ -226,12 +191,10 @@ def _contestants(folder: Path, stack: contextlib.ExitStack) -> dict[str, Run]:
             print(f"{runtime}: left out, busybox-static is not installed")
         else:
             runners[runtime] = stack.enter_context(low_level(folder, runtime))
-    if shutil.which("dockerd") is None:
-        print("dockerd: left out, package docker.io is not installed")
-    elif os.geteuid() != 0:
-        print("dockerd: left out, it needs root")
+    if reason := missing():
+        print(f"dockerd: left out, {reason}")
     else:
-        runners["dockerd"] = stack.enter_context(dockerd(folder))
+        runners["dockerd"] = stack.enter_context(dockerd(folder)).run_true
     return runners
 
 
@@ -241,7 +204,7 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=30)
     parser.add_argument("--gap-ms", type=float, default=120)
     options = parser.parse_args()
-    folder = Path(tempfile.mkdtemp(prefix="lkb", dir="/tmp"))
+    folder = Path(tempfile.mkdtemp(prefix="lkb"))
     times: dict[str, list[float]] = {}
     try:
         with contextlib.ExitStack() as stack:

@@ -5,9 +5,7 @@ Asked at the API, because the client waits five seconds more to see whether task
 `--ping` the engine is also asked for `_ping`, idle and all the while (in milliseconds), or
 for another PATH, such as `/containers/json`. Asserts nothing.
 
-    python tests/bench/bench_services.py [--rounds 3] [--ping [PATH]] [--only labkit]
-
-dockerd runs in a network of its own: its swarm makes bridges and rules.
+    python -m tests.bench.bench_services [--rounds 3] [--ping [PATH]] [--only labkit]
 """
 
 from __future__ import annotations
@@ -20,7 +18,7 @@ import threading
 import time
 from typing import Any
 
-from peers import Engine, dockerd, labkit_engine
+from tests.bench.peers import Engine, dockerd, labkit_engine
 
 _IDLE_S = 5.0
 TEMPLATE = {
@@ -151,8 +149,7 @@ def main() -> None:
         if selected.only != "dockerd":
             results["labkit"] = measure(lab, selected.rounds, ping=selected.ping)
     if selected.only != "labkit":
-        apart = ("unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "dockerd")
-        with dockerd(*apart) as peer:
+        with dockerd() as peer:
             peer.api.ask("POST", "/images/load", image)
             results["dockerd"] = measure(peer, selected.rounds, ping=selected.ping)
     for name in next(iter(results.values())):

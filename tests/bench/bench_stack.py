@@ -3,9 +3,7 @@
 The images and the compose file are the chapter's own. Each engine gets them from the real client,
 in turns: the time ends when every service has its task running. Asserts nothing about time.
 
-    python tests/bench/bench_stack.py [--rounds 5] [--only labkit]
-
-dockerd runs in a network of its own: its swarm makes bridges and rules.
+    python -m tests.bench.bench_stack [--rounds 5] [--only labkit]
 """
 
 from __future__ import annotations
@@ -20,9 +18,8 @@ import tempfile
 import time
 from pathlib import Path
 
-from peers import ROOT, Engine, dockerd, labkit_engine
-
 from labkit import free_port
+from tests.bench.peers import ROOT, Engine, dockerd, labkit_engine
 
 LIMIT_S = 300.0
 
@@ -104,8 +101,7 @@ def main() -> None:
             if selected.only != "dockerd":
                 results["labkit"] = statistics.median(measure(lab, folder, selected.rounds))
         if selected.only != "labkit":
-            apart = ("unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "dockerd")
-            with dockerd(*apart) as peer:
+            with dockerd() as peer:
                 docker(peer, "load", "-q", given=images)
                 results["dockerd"] = statistics.median(measure(peer, folder, selected.rounds))
     for engine, value in results.items():

@@ -15,6 +15,8 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
+from tests.differential.engines import docker_engine, missing
+
 __all__ = ["Api", "Engine", "daemon", "dockerd", "labkit_engine", "registry"]
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -103,7 +105,7 @@ def _wait(api: Api, process: subprocess.Popen[bytes]) -> None:
 @contextlib.contextmanager
 def labkit_engine() -> Iterator[Engine]:
     """A lab of its own."""
-    folder = Path(tempfile.mkdtemp(prefix="lkb", dir="/tmp"))
+    folder = Path(tempfile.mkdtemp(prefix="lkb"))
     env = {
         **{key: value for key, value in os.environ.items() if not key.startswith("LABKIT_")},
         "LABKIT_HOME": str(folder / "home"),
@@ -125,26 +127,15 @@ def labkit_engine() -> Iterator[Engine]:
 
 
 @contextlib.contextmanager
-def dockerd(*before: str) -> Iterator[Engine]:
-    """Docker's own daemon, without a bridge or rules that would outlive it; `before` are words that
-    run it, such as `unshare --net`."""
-    if shutil.which("dockerd") is None:
-        raise RuntimeError("dockerd is not installed")
-    folder = Path(tempfile.mkdtemp(prefix="lkd", dir="/tmp"))
-    args = [
-        *before,
-        *("dockerd", "--bridge=none", "--iptables=false", "--ip6tables=false"),
-        *("--ip-forward=false", "--ip-masq=false", "--feature=containerd-snapshotter"),
-        *("--data-root", str(folder / "data"), "--exec-root", str(folder / "exec")),
-        *("--pidfile", str(folder / "pid"), "-H", f"unix://{folder}/d.sock"),
-    ]
-    try:
-        with daemon(args, log=folder / "log") as process:
-            api = Api(folder / "d.sock")
-            _wait(api, process)
-            yield Engine("dockerd", api, process.pid)
-    finally:
-        shutil.rmtree(folder, ignore_errors=True)
+def dockerd(*, own_network: bool = True) -> Iterator[Engine]:
+    """The Docker Engine of the differential tests. Raises RuntimeError if it cannot run here."""
+    if reason := missing():
+        raise RuntimeError(reason)
+    with (
+        tempfile.TemporaryDirectory(prefix="lkd", ignore_cleanup_errors=True) as name,
+        docker_engine(Path(name), own_network=own_network) as engine,
+    ):
+        yield Engine("dockerd", Api(engine.socket), int(Path(name, "dockerd.pid").read_text()))
 
 
 @contextlib.contextmanager
@@ -153,7 +144,7 @@ def registry() -> Iterator[tuple[str, Path]]:
     program = shutil.which("docker-registry")
     if program is None:
         raise RuntimeError("docker-registry is not installed")
-    folder = Path(tempfile.mkdtemp(prefix="lkr", dir="/tmp"))
+    folder = Path(tempfile.mkdtemp(prefix="lkr"))
     with socket.socket() as probe:
         probe.bind(("127.0.0.1", 0))
         port = probe.getsockname()[1]

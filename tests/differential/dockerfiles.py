@@ -3,8 +3,8 @@
 An answer holds the verdict, the build checks, the steps, the image's configuration and history, and
 the files that differ from the base image, with their owners and modes.
 
-`python -m tests.differential.dockerfiles` records the answers of Docker Engine, and needs its
-buildx in DOCKER_CONFIG. tests/wire/test_buildkit.py compares labkit with that recording.
+`python -m tests.differential.dockerfiles` compares labkit with Docker Engine, and needs its
+buildx in DOCKER_CONFIG. tests/wire/test_buildkit.py compares labkit with the recording.
 """
 
 from __future__ import annotations
@@ -17,21 +17,22 @@ import random
 import re
 import shlex
 import subprocess
+import sys
 import tarfile
 import tempfile
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from tests.differential.engines import engines, missing
+from tests.differential import recording
+from tests.differential.engines import engines, missing, own_client
 
 __all__ = [
     "INTENDED",
     "Case",
     "all_cases",
     "answers",
-    "difference",
     "files_of",
     "recorded",
     "write_context",
@@ -44,6 +45,7 @@ INTENDED = {
 """The cases whose answers are meant to differ from the recorded ones, with the reason."""
 
 _RECORDED = Path(__file__).with_name("recorded_dockerfiles.json")
+_MUTATIONS = 60
 Docker = Callable[..., tuple[int, str]]
 """Runs a client in the context directory; returns its exit status, and stdout with stderr."""
 
@@ -76,6 +78,8 @@ class Case:
     name: str
     text: str
     flags: tuple[str, ...] = ()
+    context: Path | None = None
+    """A context other than the shared one."""
 
 
 def cases() -> list[Case]:
@@ -113,7 +117,7 @@ def mutations(seed: int, count: int) -> list[Case]:
 
 def all_cases() -> list[Case]:
     """Return the cases that are recorded."""
-    return [*cases(), *mutations(seed=1, count=60)]
+    return [*cases(), *mutations(seed=1, count=_MUTATIONS)]
 
 
 def write_context(directory: Path) -> None:
@@ -180,7 +184,8 @@ def answer(
 ) -> dict[str, Any]:
     """Build a case. `base` is `files_of` busybox, which differs from machine to machine."""
     (context / "Dockerfile").write_text(case.text)
-    status, output = docker("build", "--progress=plain", "-t", "case", *case.flags, ".")
+    source = ("-f", "Dockerfile", str(case.context)) if case.context else (".",)
+    status, output = docker("build", "--progress=plain", "-t", "case", *case.flags, *source)
     if status:
         return {"built": False, "error": output.strip().splitlines()[-1]}
     saved = context.with_name("case.tar")
@@ -212,41 +217,48 @@ def answer(
     }
 
 
-def answers(docker: Docker, context: Path) -> Iterator[tuple[Case, dict[str, Any]]]:
-    """Build every case on an engine that has busybox."""
+def answers(docker: Docker, context: Path, selected: list[Case]) -> recording.Answers:
+    """Build cases on an engine that has busybox."""
     saved = context.with_name("base.tar")
     docker("save", "-o", str(saved), "busybox")
     base = files_of(saved)
-    for case in all_cases():
-        yield case, answer(docker, context, case, base)
+    return {case.name: answer(docker, context, case, base) for case in selected}
 
 
-def difference(expected: dict[str, Any], actual: dict[str, Any]) -> dict[str, Any]:
-    """Return the aspects that differ, each as (expected, actual). Error texts may differ."""
-    keys = (expected.keys() | actual.keys()) - {"error"}
-    pairs = {key: (expected.get(key), actual.get(key)) for key in keys}
-    return {key: pair for key, pair in pairs.items() if pair[0] != pair[1]}
-
-
-def recorded() -> dict[str, dict[str, Any]]:
+def recorded() -> recording.Answers:
     """Return the recorded answers by the name of their case."""
-    return dict(json.loads(_RECORDED.read_text()))
+    return recording.read(_RECORDED)
 
 
-def write_recording(by_name: dict[str, dict[str, Any]]) -> None:
-    """Store answers, one case on each line, without the paths and IDs of this run."""
-    rows = (f"{json.dumps(name)}: {json.dumps(value)}" for name, value in by_name.items())
-    text = re.sub(r"/tmp/\S*/buildkit\d+|ref \w+::\w+", "…", ",\n".join(rows))
-    _RECORDED.write_text(f"{{\n{text}\n}}\n")
+def public_cases(root: Path) -> list[Case]:
+    """Return the Dockerfiles below `root`, on busybox and with their commands left out."""
+    result = []
+    for file in sorted(path for path in root.rglob("Dockerfile*") if path.is_file()):
+        text = re.sub(r"(?im)^#\s*syntax\s*=.*", "#", file.read_text(errors="replace"))
+        for name in re.findall(r"(?im)^FROM\s+(?:--\S+\s+)?(\S+)|--from=(\S+)", text):
+            image = "".join(name)
+            if not re.search(rf"(?i)\sAS\s+{re.escape(image)}\s", text) and not image.isdecimal():
+                pattern = rf"(?im)(^FROM\s+(?:--\S+\s+)?|--from=){re.escape(image)}(?!\S)"
+                text = re.sub(pattern, r"\1busybox", text)
+        text = re.sub(r"(?im)^(RUN(?:\s+--\S+)*)\s(?:.*\\\n)*.*", _without_command, text)
+        result.append(Case(str(file.relative_to(root)), text, context=file.parent))
+    return result
 
 
-def main() -> None:
+def _without_command(run: re.Match[str]) -> str:
+    heredoc = re.search(r"<<-?\S+", run[0])
+    return f"{run[1]} true {heredoc[0] if heredoc else ''}"
+
+
+def main() -> int:
+    options = recording.parse_options(__doc__, count=_MUTATIONS)
     if reason := missing():
         raise SystemExit(reason)
-    with (
-        tempfile.TemporaryDirectory(prefix="lkd", dir="/tmp") as directory,
-        engines(Path(directory)) as (reference, _),
-    ):
+    selected = [*(cases() if options.seed == 1 else ()), *mutations(options.seed, options.count)]
+    if options.public:
+        selected = public_cases(options.public.resolve())
+    with tempfile.TemporaryDirectory(prefix="lkd") as directory, engines(Path(directory)) as pair:
+        reference, lab = pair
         context = reference.folder / "context"
         context.mkdir()
         write_context(context)
@@ -261,10 +273,20 @@ def main() -> None:
                 text=True,
                 check=False,
             )
-            return result.returncode, result.stdout + result.stderr
+            output = result.stdout + result.stderr
+            return result.returncode, re.sub(r"/\S*/buildkit\d+|ref \w+::\w+", "…", output)
 
-        write_recording({case.name: result for case, result in answers(docker, context)})
+        def labkit(*args: str) -> tuple[int, str]:
+            result = own_client(lab.socket, context, *args)
+            return result.code, result.out + result.err
+
+        expected = answers(docker, context, selected)
+        if options.record:
+            recording.write(_RECORDED, expected)
+        actual = answers(labkit, context, selected)
+    unexplained = recording.report("builds", expected, actual, lambda n, _: INTENDED.get(n, ""))
+    return int(unexplained > 0)
 
 
 if __name__ == "__main__":
-    main()
+    sys.exit(main())

@@ -18,10 +18,15 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-__all__ = ["Answer", "Engine", "engines"]
+from labkit.client import Client
+from labkit.commands import compose
+from labkit.commands.docker import dispatch
+from labkit.commands.surface import BufferSurface
+
+__all__ = ["Answer", "Engine", "docker_engine", "engines", "missing", "own_client"]
 
 ROOT = Path(__file__).resolve().parents[2]
-_START_S = 40.0
+_START_S = 120.0
 
 
 @dataclass(frozen=True)
@@ -31,6 +36,15 @@ class Answer:
     code: int
     out: str
     err: str
+
+
+def own_client(engine_socket: Path, cwd: Path, *args: str) -> Answer:
+    """Run labkit's client in this process."""
+    surface = BufferSurface()
+    main, args = (compose.main, args[1:]) if args[0] == "compose" else (dispatch.main, args)
+    with contextlib.closing(Client(f"unix://{engine_socket}")) as client:
+        status = main(args, client=client, surface=surface, cwd=cwd)
+    return Answer(status, surface.stdout, surface.stderr)
 
 
 class _Connection(http.client.HTTPConnection):
@@ -62,6 +76,7 @@ class Engine:
         }
         result = subprocess.run(
             ["docker", *args],
+            cwd=self.folder,
             env=env,
             input=given,
             stdin=subprocess.DEVNULL if given is None else None,
@@ -127,18 +142,24 @@ def _labkit(folder: Path) -> Iterator[Engine]:
 
 
 @contextlib.contextmanager
-def _dockerd(folder: Path) -> Iterator[Engine]:
+def docker_engine(folder: Path, *, own_network: bool = True) -> Iterator[Engine]:
     """Docker Engine in mount and network namespaces of its own: its bridges, firewall rules and
-    mounts go with them. Its empty control groups do not, and are removed here."""
+    mounts go with them. Its empty control groups do not, and are removed here.
+
+    Without `own_network` it shares the machine's, and makes no bridge or rule there.
+    """
     parent = f"docker-{folder.name}"
     settings = {"features": {"containerd-snapshotter": True}, "cgroup-parent": f"/{parent}"}
+    if not own_network:
+        disabled = ("iptables", "ip6tables", "ip-forward", "ip-masq")
+        settings |= {"bridge": "none", **dict.fromkeys(disabled, False)}
     (folder / "daemon.json").write_text(json.dumps(settings))
     engine = Engine("dockerd", folder / "dockerd.sock", folder / "dockerd-files")
     engine.folder.mkdir()
     args = [
         # Published ports are bound on the loopback interface, which a new namespace has off.
         # An empty /run hides the machine's own containerd.
-        "unshare", "--mount", "--net", "sh", "-c",
+        "unshare", "--mount", *(["--net"] if own_network else []), "sh", "-c",
         'ip link set lo up && mount -t tmpfs none /run && mount -t tmpfs none /opt && exec "$@"',
         "sh", shutil.which("dockerd") or "dockerd", "--data-root", str(folder / "dockerd"),
         "--exec-root", str(folder / "exec"), "--pidfile", str(folder / "dockerd.pid"),
@@ -167,7 +188,7 @@ def _dockerd(folder: Path) -> Iterator[Engine]:
 @contextlib.contextmanager
 def engines(folder: Path) -> Iterator[tuple[Engine, Engine]]:
     """Docker Engine and labkit, both with the same busybox."""
-    with _dockerd(folder) as theirs, _labkit(folder) as ours:
+    with docker_engine(folder) as theirs, _labkit(folder) as ours:
         result = ours.docker("pull", "-q", "busybox")
         if result.code:
             raise RuntimeError(result.err)

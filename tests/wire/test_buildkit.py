@@ -14,7 +14,7 @@ import pytest
 from labkit.client import Client
 from labkit.commands.docker.dispatch import main
 from labkit.commands.surface import BufferSurface
-from tests.differential import dockerfiles
+from tests.differential import dockerfiles, recording
 
 from .conftest import Lab
 
@@ -63,12 +63,8 @@ def project(clean_lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
 
 def test_dockerfiles_build_as_docker_engine_was_recorded_building_them(project: Project) -> None:
     (project.path / "unique").unlink()
-    recorded = dockerfiles.recorded()
-    differences = {
-        case.name: difference
-        for case, answer in dockerfiles.answers(project.docker, project.path)
-        if (difference := dockerfiles.difference(recorded[case.name], answer))
-    }
+    answers = dockerfiles.answers(project.docker, project.path, dockerfiles.all_cases())
+    differences = recording.differences(dockerfiles.recorded(), answers)
     assert {k: v for k, v in differences.items() if k not in dockerfiles.INTENDED} == {}
     assert differences.keys() == dockerfiles.INTENDED.keys()
 
@@ -111,6 +107,16 @@ def test_check_reports_warnings_and_builds_nothing(project: Project) -> None:
     assert project.ok("images", "-q", "checked") == ""
     project.write("FROM busybox\nRUN false\n")
     assert "Check complete, no warnings found." in project.ok("build", "--check", ".")
+
+
+def test_check_names_an_ignored_source_and_a_base_image_of_another_platform(
+    project: Project,
+) -> None:
+    project.ok("import", "--platform", "linux/s390x", "pack.tar", "foreign")
+    project.write("FROM foreign\nCOPY key.pem /\n")
+    _, output = project.docker("build", "--check", ".")
+    assert 'Base image foreign was pulled with platform "linux/s390x", expected "linux/' in output
+    assert 'Attempting to Copy file "key.pem" that is excluded by .dockerignore' in output
 
 
 def test_output_writes_a_directory_a_tar_and_an_image_archive(project: Project) -> None:
