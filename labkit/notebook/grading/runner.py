@@ -131,7 +131,8 @@ class Grader:
             result.status, result.score = "blank", 0.0
             result.reason = "no code was written"
         else:
-            result = self._run_until_sure(submission, notebook)
+            trusted = self.exercise.notebook if self.exercise.files_only else notebook
+            result = self._run_until_sure(submission, trusted)
         compare_with_saved(result, saved_checks(notebook, self.exercise.name) if notebook else ())
         for path in submission.discarded:
             remark = f"the given file {path} was edited, and is graded as it was handed out"

@@ -19,6 +19,7 @@ from labkit.notebook.course.learner_copy import refresh_start_page
 from labkit.notebook.course.progress import milestones_done, record_milestone
 from labkit.notebook.drills.session import program, say
 from labkit.notebook.project import files
+from labkit.notebook.project.assignment import write_exercise
 from labkit.notebook.project.check import check_milestone
 from labkit.notebook.project.milestones import MILESTONES, Milestone
 
@@ -28,6 +29,7 @@ if TYPE_CHECKING:
 
 __all__ = [
     "TABLE",
+    "assign",
     "catch_up",
     "check",
     "list_milestones",
@@ -88,6 +90,13 @@ TABLE = Tree(
             flags=_DIRECTORY,
         ),
         Command("solution", "MILESTONE", "Show a reference solution", "cli:solution", (1, 1)),
+        Command(
+            "assign",
+            "MILESTONE DIRECTORY",
+            "Write an exercise that grades a milestone",
+            "cli:assign",
+            (2, 2),
+        ),
     ),
     groups=(),
 )
@@ -184,3 +193,15 @@ def solution(call: Call) -> None:
     """Run `project solution`."""
     for name, data in files.files_of(milestone_of(call).number).items():
         call.surface.out(f"# ---- {name}\n{data.decode()}\n")
+
+
+def assign(call: Call) -> None:
+    """Run `project assign`."""
+    name = quote(call.args[1])
+    write_exercise(milestone_of(call), call.cwd / call.args[1])
+    say(
+        call,
+        f"Wrote {name}. To hand it out, and to grade:",
+        f"    labkit exercise release {name}",
+        f"    labkit grade {name} --submissions handed-in --out grades",
+    )

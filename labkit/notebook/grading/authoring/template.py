@@ -9,7 +9,7 @@ from typing import Any
 
 from labkit.base.errors import Conflict, InvalidParameter
 
-__all__ = ["create_exercise"]
+__all__ = ["create_exercise", "notebook_cell", "notebook_text"]
 
 _SETTINGS = """\
 title = "{name}"
@@ -99,18 +99,25 @@ def _notebook(name: str, first_answer: str, second_answer: str) -> str:
         '`answer("pid", …)`'
     )
     cells = [
-        _cell("markdown", "intro", intro),
-        _cell("code", "parameters", "seed = 0  # Change this only if your instructor asks you to."),
-        _cell(
+        notebook_cell("markdown", "intro", intro),
+        notebook_cell(
+            "code", "parameters", "seed = 0  # Change this only if your instructor asks you to."
+        ),
+        notebook_cell(
             "code", "setup", "%load_ext labkit\nfrom labkit import answer\n\nticket = 1000 + seed"
         ),
-        _cell("markdown", "level-1-text", first_task),
-        _cell("code", "level-1", first_answer, is_solution=True),
-        _cell("markdown", "level-2-text", second_task),
-        _cell("code", "level-2", second_answer, is_solution=True),
-        _cell("code", "check", "%check"),
-        _cell("code", "rehearse", "%rehearse"),
+        notebook_cell("markdown", "level-1-text", first_task),
+        notebook_cell("code", "level-1", first_answer, is_solution=True),
+        notebook_cell("markdown", "level-2-text", second_task),
+        notebook_cell("code", "level-2", second_answer, is_solution=True),
+        notebook_cell("code", "check", "%check"),
+        notebook_cell("code", "rehearse", "%rehearse"),
     ]
+    return notebook_text(cells)
+
+
+def notebook_text(cells: list[dict[str, Any]]) -> str:
+    """Return the file of a notebook with these cells."""
     kernel = {"name": "python3", "language": "python", "display_name": "Python 3"}
     document = {
         "cells": cells,
@@ -121,7 +128,10 @@ def _notebook(name: str, first_answer: str, second_answer: str) -> str:
     return json.dumps(document, indent=1, ensure_ascii=False) + "\n"
 
 
-def _cell(kind: str, grade_id: str, source: str, *, is_solution: bool = False) -> dict[str, Any]:
+def notebook_cell(
+    kind: str, grade_id: str, source: str, *, is_solution: bool = False
+) -> dict[str, Any]:
+    """Return a cell with nbgrader's metadata. Unless it is a solution, it is given."""
     nbgrader = {
         "grade": False,
         "grade_id": grade_id,

@@ -267,7 +267,7 @@ def _mark_twins(submissions: list[Submission], exercise: Exercise) -> list[Submi
     notebooks = {s.student: s.notebook for s in submissions if s.notebook is not None}
     seeds = _twins({name: notebook_seed(book) for name, book in notebooks.items()})
     code = _twins(
-        {name: _code_of(book) for name, book in notebooks.items() if not exercise.is_blank(book)}
+        {name: _code_of(book) for name, book in notebooks.items() if exercise.own_code(book)}
     )
     return [
         replace(s, twins=code.get(s.student, ()), seed_twins=seeds.get(s.student, ()))

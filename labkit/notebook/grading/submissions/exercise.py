@@ -8,6 +8,7 @@ exercise.toml:
     needs = ["memory", "pids"]   # what the machine must offer, or the exercise is not gradable
     lab = true                   # whether submissions get a lab (false: only answers are checked)
     editable = ["Dockerfile"]    # given files of which the student's version is graded
+    files_only = false           # whether only those files count, and not the student's cells
     [limits]                     # of one submission while it is graded
     cell_s = 60
     total_s = 300
@@ -74,6 +75,7 @@ _KEYS: dict[str, tuple[Any, str]] = {
     "setup": _NAMES,
     "names": (dict, "a table, such as { cluster = true }"),
     "editable": _NAMES,
+    "files_only": (bool, "true or false, without quotes"),
 }
 
 
@@ -148,6 +150,8 @@ class Exercise:
     checks: tuple[Check, ...] = field(repr=False)
     editable: tuple[str, ...] = ()
     """Patterns for the given files and directories that students may edit."""
+    files_only: bool = False
+    """Whether the grader runs its own notebook, with nothing of the student's but `editable`."""
 
     @classmethod
     def load(cls, folder: Path) -> Exercise:
@@ -187,6 +191,7 @@ class Exercise:
             limits=Limits.from_table(table.get("limits", {}), f"{folder.name}/exercise.toml"),
             checks=load_checks(folder),
             editable=tuple(PurePosixPath(name).as_posix() for name in table.get("editable", ())),
+            files_only=table.get("files_only", False),
         )
 
     @property
@@ -242,6 +247,8 @@ class Exercise:
 
     def provides(self, path: str) -> bool:
         """Return whether a relative path is the exercise's, which no student may replace."""
+        if self.files_only and not self.is_editable(path):
+            return True  # a module beside the notebook could replace one that the notebook imports
         target = self.folder / path
         # A given link is copied as a link, and a file copied over it would be written elsewhere.
         top = self.folder / path.partition("/")[0]
@@ -295,8 +302,8 @@ class Exercise:
         )
 
     def is_blank(self, submitted: Notebook) -> bool:
-        """Return whether the student wrote no code."""
-        return not self.own_code(submitted)
+        """Return whether the student wrote no code, although the exercise asks for some."""
+        return not self.files_only and not self.own_code(submitted)
 
     def is_solution(self, submitted: Notebook) -> bool:
         """Return whether the code is a published solution, apart from comments and names."""

@@ -79,6 +79,14 @@ def run(exercise: Path, submissions: Path, out: Path, *more: str) -> int:
     return main([str(exercise), "--submissions", str(submissions), "--out", str(out), *more])
 
 
+def test_cells_earn_nothing_if_only_files_are_graded(exercise: Path, tmp_path: Path) -> None:
+    settings = exercise / "exercise.toml"
+    settings.write_text("files_only = true\n" + settings.read_text())
+    hand_in(tmp_path / "in", "ann", json.dumps(tiny.notebook(tiny.SUM, tiny.WORDS)).encode())
+    assert run(exercise, tmp_path / "in", tmp_path / "out") == 0
+    assert table(tmp_path / "out" / "grades.csv")["ann"]["score"] == "0"
+
+
 def test_a_class_is_graded(
     exercise: Path, class_of_six: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -1,0 +1,57 @@
+"""A milestone as an exercise: what reaches the grader, and how findings become points."""
+
+from __future__ import annotations
+
+import shutil
+from pathlib import Path
+from typing import Any
+from unittest.mock import Mock
+
+import pytest
+
+from labkit.notebook.grading.authoring.release import release_exercise
+from labkit.notebook.grading.checks import evaluate
+from labkit.notebook.grading.state.world import World
+from labkit.notebook.grading.submissions.discovery import find_submissions
+from labkit.notebook.grading.submissions.exercise import Exercise
+from labkit.notebook.project.assignment import write_exercise
+from labkit.notebook.project.milestones import MILESTONES
+
+ROLLOUT = MILESTONES[7]
+
+
+@pytest.fixture
+def exercise(tmp_path: Path) -> Exercise:
+    write_exercise(ROLLOUT, tmp_path / "rollout")
+    return Exercise.load(tmp_path / "rollout")
+
+
+def test_only_the_project_is_taken_from_a_submission(exercise: Exercise, tmp_path: Path) -> None:
+    release = release_exercise(exercise, tmp_path / "release")
+    for student in ("ada", "bob"):
+        folder = shutil.copytree(release, tmp_path / "in" / student / "rollout")
+        for name in ("project/Dockerfile", "project/.dockerignore", "yaml.py"):
+            (folder / name).write_text(student)
+    ada, _ = find_submissions(tmp_path / "in", exercise)
+    names = {attachment.path for attachment in ada.attachments}
+    assert names == {"project/Dockerfile", "project/.dockerignore", "project/README.md"}
+    assert (ada.twins, ada.doubts) == ((), ())
+
+
+@pytest.mark.parametrize(
+    ("problems", "state", "score"),
+    [
+        (["", "", "", "", "", "", ""], "passed", 10),
+        (["", "", "", "", "no", "", "no"], "partial", 10 / 3),
+        (["", "", "", "", "no", "no", "no"], "failed", 0),
+        (["no", None, None, None, None, None, None], "failed", 0),
+        (None, "ungradable", 0),
+    ],
+)
+def test_only_the_new_requirements_earn_points(
+    exercise: Exercise, problems: Any, state: str, score: float
+) -> None:
+    titles = [requirement.title for requirement in ROLLOUT.requirements]
+    findings = problems and dict(zip(titles, problems, strict=True))
+    result = evaluate(exercise.checks[0], World(Mock(), answers={"findings": findings}))
+    assert (result.state, result.score) == (state, pytest.approx(score))
