@@ -10,19 +10,23 @@ import re
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import Any
 
-from labkit.notebook.grading.state.inventory import Item
+from labkit.notebook.grading.state.inventory import LAB_HOST, Item
 
 __all__ = ["RecordedIds", "describe_pasted"]
 
 _WORD = re.compile(r"\w(?:[\w-]*\w)?")
 _TAKES_IDS = re.compile(r"\bdocker\b(?!.* (?:run|create|build) )")
+_TAKES_NODES = re.compile(r"\bdocker +node\b|\bnode\.hostname\b")
 _FIELDS = ("text", "id", "kind", "name", "group")
 _MAX_RECORDS = 200
 _UNMISTAKABLE = 8
 
 
-def _words(source: str) -> Iterator[re.Match[str]]:
-    """Yield the words that may be IDs. A short one is an ID only as an argument of Docker's."""
+def _words(source: str, host_names: Collection[str]) -> Iterator[re.Match[str]]:
+    """Yield the words that may be IDs. A short one is an ID only as an argument of Docker's.
+
+    The machine's name, such as `ubuntu`, counts only in a line about nodes.
+    """
     offset = 0
     for line in source.splitlines(keepends=True):
         takes_ids = _TAKES_IDS.search(line) is not None
@@ -32,7 +36,10 @@ def _words(source: str) -> Iterator[re.Match[str]]:
                 source[match.start() - 1 : match.start()] + source[match.end() : match.end() + 1]
             )
             is_argument = takes_ids and not around.strip() and len(word) >= 3 + word.isdecimal()
-            if is_argument or len(word) >= _UNMISTAKABLE or "-" in word or "_" in word:
+            if word in host_names:
+                if _TAKES_NODES.search(line):
+                    yield match
+            elif is_argument or len(word) >= _UNMISTAKABLE or "-" in word or "_" in word:
                 yield match
         offset += len(line)
 
@@ -43,7 +50,8 @@ def describe_pasted(
     """Return a record for each ID, prefix of one, and generated name in `source`."""
     by_name = {item.name: item for item in items}
     records = []
-    for word in dict.fromkeys(match[0] for match in _words(source)):
+    host_names = {item.name for item in items if item.group == LAB_HOST}
+    for word in dict.fromkeys(match[0] for match in _words(source, host_names)):
         if word in by_name:
             is_chosen = word in chosen_names or re.search(rf"--name[= ]{word}\b", source)
             matches = [by_name[word]] if by_name[word].group and not is_chosen else []
@@ -86,7 +94,8 @@ class RecordedIds:
         if source in self._given or not self._records:
             return source
         pieces, position = [], 0
-        for match in _words(source):
+        host_names = {r["name"] for r in self._records.values() if r["group"] == LAB_HOST}
+        for match in _words(source, host_names):
             if (record := self._records.get(match[0])) and (item := self._find(record, live)):
                 word = match[0]
                 replacement = item.name if word == record["name"] else item.id[: len(word)]

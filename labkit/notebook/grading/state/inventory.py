@@ -13,7 +13,10 @@ from typing import Any, NamedTuple
 from labkit.base.errors import LabkitError
 from labkit.notebook.grading.state.bounded_http import BoundedHttpClient
 
-__all__ = ["Inventory", "Item", "take_inventory"]
+__all__ = ["LAB_HOST", "Inventory", "Item", "take_inventory"]
+
+LAB_HOST = "lab host"
+"""The group of the lab host's node in a swarm, which has the name of the student's machine."""
 
 _GENERATED_NAME = re.compile(r"[a-z]+_[a-z]+\d?")
 _CONTROLLED = {"com.docker.swarm.task.id", "io.kubernetes.pod.uid"}
@@ -83,7 +86,7 @@ def _items(docker: BoundedHttpClient, lab: BoundedHttpClient) -> Iterator[Item]:
             yield from (_kube_item(resource, v) for v in lab.get(f"/v1/kube/objects/{resource}"))
     for engine in engines.values() if activity["has_swarm"] else ():
         if engine.get("/info")["Swarm"].get("ControlAvailable"):
-            yield from _swarm_items(engine)
+            yield from _swarm_items(engine, docker.get("/info")["Swarm"].get("NodeID"))
             break
 
 
@@ -122,15 +125,16 @@ def _engine_items(engine: BoundedHttpClient, *, is_host: bool) -> Iterator[Item]
             yield Item("image", identifier, tags[0], version=_digest(tags), is_managed=is_pulled)
 
 
-def _swarm_items(manager: BoundedHttpClient) -> Iterator[Item]:
+def _swarm_items(manager: BoundedHttpClient, host_id: str | None) -> Iterator[Item]:
     for role, token in manager.get("/swarm")["JoinTokens"].items():
         yield Item("token", token, role, is_managed=True)
     names = {}
     for kind in ("node", "service", "secret", "config"):
         for value in manager.get(f"/{kind}s"):
             name = value.get("Description", {}).get("Hostname") or value["Spec"].get("Name", "")
-            names[value["ID"]] = name
-            yield Item(kind, value["ID"], name, version=_digest(value["Spec"]))
+            group = LAB_HOST if value["ID"] == host_id else ""
+            names[value["ID"]] = group or name
+            yield Item(kind, value["ID"], name, group, version=_digest(value["Spec"]))
     for task in manager.get("/tasks"):
         slot = task.get("Slot") or names.get(task.get("NodeID"))
         group = f"{names.get(task['ServiceID'])}.{slot}"

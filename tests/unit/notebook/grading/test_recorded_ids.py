@@ -5,22 +5,23 @@ from __future__ import annotations
 import pytest
 
 from labkit.notebook.grading.replay.recorded_ids import RecordedIds, describe_pasted
-from labkit.notebook.grading.state.inventory import Item
+from labkit.notebook.grading.state.inventory import LAB_HOST, Item
 
 POD = "pod in default"
 
 
-def lab(digit: str, suffixes: tuple[str, str], generated: str) -> list[Item]:
+def lab(digit: str, suffixes: tuple[str, str], generated: str, machine: str) -> list[Item]:
     return [
         Item("container", f"{digit}600".ljust(64, digit), "elm"),
         Item("container", f"c{digit}".ljust(64, "c"), generated, "busybox sleep"),
         Item("node", f"n{digit}".ljust(25, "x"), "east"),
+        Item("node", f"h{digit}".ljust(25, "y"), machine, LAB_HOST),
         *(Item(POD, f"{s}-uid", f"web-{s}", "web-", rank=n) for n, s in enumerate(suffixes)),
     ]
 
 
-STUDENT = lab("3", ("x7k2p", "b9qzt"), "brave_curie")
-REPLAY = {item.id: item for item in lab("5", ("m4vwd", "h2rrc"), "calm_noether")}
+STUDENT = lab("3", ("x7k2p", "b9qzt"), "brave_curie", "ubuntu")
+REPLAY = {item.id: item for item in lab("5", ("m4vwd", "h2rrc"), "calm_noether", "lab")}
 
 
 @pytest.mark.parametrize(
@@ -33,6 +34,9 @@ REPLAY = {item.id: item for item in lab("5", ("m4vwd", "h2rrc"), "calm_noether")
         ("%docker rm brave_curie elm", "%docker rm calm_noether elm"),
         ("%docker run --name brave_curie busybox", "%docker run --name brave_curie busybox"),
         (f"%docker node promote n3{'x' * 23}", f"%docker node promote n5{'x' * 23}"),
+        ("%docker node inspect h3yy", "%docker node inspect h5yyyyyyyyyy"),
+        ("%docker pull ubuntu\n%docker node ps ubuntu", "%docker pull ubuntu\n%docker node ps lab"),
+        ("--constraint node.hostname==ubuntu", "--constraint node.hostname==lab"),
         ("%kubectl delete pod/web-b9qzt web-x7k2p", "%kubectl delete pod/web-h2rrc web-m4vwd"),
     ],
 )
