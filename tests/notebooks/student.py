@@ -114,12 +114,10 @@ class Student:
         rows = (_LISTED_POD if kind == "pod" else _LISTED_ID).findall(text)
         return {name: identifier for identifier, name in rows}
 
-    def value_of(self, word):
-        """Return a command's word with a `{variable}` expanded, without running a cell."""
-        if not re.fullmatch(r"\{\w+\}", word):
-            return word
+    def value_of(self, expression):
+        """Return the text of a Python expression in the kernel, without running a cell."""
         reply = self.kernel.client.execute(
-            "", silent=True, user_expressions={"value": f"str({word[1:-1]})"}, reply=True
+            "", silent=True, user_expressions={"value": f"str({expression})"}, reply=True
         )
         return ast.literal_eval(reply["content"]["user_expressions"]["value"]["data"]["text/plain"])
 
@@ -136,7 +134,8 @@ class Student:
             for kind in kinds.get(verb.split()[0], default):
                 ids = self.list_ids(cell := self.add_cell(cell), program, kind)
                 for index, word in enumerate(words):
-                    name = re.sub(r"^(deployment/|-l app=)", "", self.value_of(word))
+                    text = self.value_of(word[1:-1]) if re.fullmatch(r"\{\w+\}", word) else word
+                    name = re.sub(r"^(deployment/|-l app=)", "", text)
                     by_id = (full for full in ids.values() if full[:12] == name)
                     if identifier := ids.get(name) or next(by_id, None):
                         length = None if kind == "pod" else self.random.choice((4, 12, None))
@@ -168,13 +167,23 @@ class Student:
             self.pasted += [(kind, text, cell) for kind, text in pasted]
 
     def terminal(self, cell, answer):
-        """Type the first commands in a terminal."""
+        """Type the first commands in a terminal, for the same node as the notebook's."""
+        host = self.value_of("__import__('os').environ.get('DOCKER_HOST', '')")
+        environment = {**os.environ, "DOCKER_HOST": host} if host else None
         lines = answer.split("\n")
         typed = []
         while lines and _PLAIN_COMMAND.fullmatch(lines[0]) and len(typed) < 2:
             typed.append(lines.pop(0))
             command = [sys.executable, "-m", "labkit.cli", *shlex.split(typed[-1][1:])]
-            subprocess.run(command, cwd=self.folder, capture_output=True, check=False, input=b"")
+            result = subprocess.run(
+                command,
+                cwd=self.folder,
+                env=environment,
+                capture_output=True,
+                check=False,
+                input=b"",
+            )
+            self.log(f"$ {typed[-1][1:]}\n{(result.stdout + result.stderr).decode()}")
         self.run(cell, "\n".join(lines))
         self.lose(cell, [f"%{shlex.join(shlex.split(line[1:]))}" for line in typed], lines)
 

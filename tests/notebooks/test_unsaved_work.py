@@ -80,6 +80,13 @@ def test_an_object_of_another_program_is_named(kernel, private_lab):
     assert warnings(kernel) == ["network foreign was created between two cells, by no cell"]
 
 
+@pytest.mark.slow
+def test_the_sandbox_image_of_a_first_pod_is_nobodys_work(kernel):
+    kernel.run("%kubectl create deployment first --image busybox -- sleep 1d", "task")
+    terminal("kubectl rollout status deployment/first --timeout=120s")
+    assert warnings(kernel) == []
+
+
 def test_kubectl_edit_is_offered_as_a_patch_and_a_corrected_manifest_is_not(kernel):
     kernel.run(MANIFEST.replace("KIND", "leak"), "task")
     kernel.run(MANIFEST.replace("KIND", "leek"), "task")

@@ -29,6 +29,8 @@ _BUILT_IN = (
     "kubernetes",
     "kube-root-ca.crt",
 )
+_SANDBOX_IMAGE = "registry.k8s.io/pause:"
+"""A kubelet builds it for its first pod, which may start between two cells."""
 _RESOURCES = ("pods", "deployments.apps", "statefulsets.apps", "services", "configmaps")
 
 
@@ -80,7 +82,7 @@ def _items(docker: BoundedHttpClient, lab: BoundedHttpClient) -> Iterator[Item]:
     running = [name for name, status in activity["nodes"].items() if status == "running"]
     engines = {name: lab.behind(f"/v1/engines/{name}") for name in running} | {"default": docker}
     for name, engine in reversed(engines.items()):
-        yield from _engine_items(engine, is_host=name == "default")
+        yield from _engine_items(engine, "" if name == "default" else f" on {name}")
     if activity["has_kubernetes"]:
         for resource in _RESOURCES:
             yield from (_kube_item(resource, v) for v in lab.get(f"/v1/kube/objects/{resource}"))
@@ -90,14 +92,16 @@ def _items(docker: BoundedHttpClient, lab: BoundedHttpClient) -> Iterator[Item]:
             break
 
 
-def _engine_items(engine: BoundedHttpClient, *, is_host: bool) -> Iterator[Item]:
+def _engine_items(engine: BoundedHttpClient, place: str) -> Iterator[Item]:
+    """Yield an engine's objects. A node's `place` is part of the kind: an ID works only there."""
     mounted: dict[str, str] = {}
     for container in engine.get("/containers/json", {"all": "1"}):
         name, labels = container["Names"][0].lstrip("/"), container.get("Labels") or {}
         is_managed = not _CONTROLLED.isdisjoint(labels)
         group = ""
-        if is_managed:  # the name holds the task's or the pod's random ID
-            service, part = name.rpartition(".")[0], labels.get("io.kubernetes.container.name", "")
+        if is_managed:  # the name holds a random ID, and a task's slot may be on another node
+            part = labels.get("io.kubernetes.container.name", "")
+            service = labels.get("com.docker.swarm.service.name", "")
             group = f"{part} {container['Image']}" if part else service
         elif _GENERATED_NAME.fullmatch(name):
             group = f"{container['Image']} {container['Command']}"
@@ -106,23 +110,25 @@ def _engine_items(engine: BoundedHttpClient, *, is_host: bool) -> Iterator[Item]
         networks = sorted((container.get("NetworkSettings") or {}).get("Networks") or ())
         volumes = tuple(mount["Name"] for mount in mounts)
         created, version = str(container["Created"]), _digest(name, networks)
-        yield Item("container", container["Id"], name, group, created, version, is_managed, volumes)
+        kind = f"container{place}"
+        yield Item(kind, container["Id"], name, group, created, version, is_managed, volumes)
     for volume in engine.get("/volumes")["Volumes"] or ():
         name, created = volume["Name"], volume.get("CreatedAt", "")
         if re.fullmatch(r"[0-9a-f]{64}", name):
-            yield Item("volume", name, "", mounted.get(name, "unused"), created, is_managed=True)
+            group = mounted.get(name, "unused")
+            yield Item(f"volume{place}", name, "", group, created, is_managed=True)
         else:
-            yield Item("volume", f"volume {name} {created}", name, is_managed=not is_host)
-    if not is_host:
-        return
+            yield Item("volume", f"volume {name} {created}", name, is_managed=bool(place))
     for network in engine.get("/networks"):
-        name = network["Name"]
-        yield Item("network", network["Id"], name, is_managed=name in _BUILT_IN)
+        name, kind = network["Name"], "network" + place * (network.get("Scope") != "swarm")
+        yield Item(kind, network["Id"], name, is_managed=bool(place) or name in _BUILT_IN)
     for image in engine.get("/images/json"):
         tags = sorted(tag for tag in image.get("RepoTags") or () if tag != "<none>:<none>")
-        identifier, is_pulled = image["Id"].removeprefix("sha256:"), bool(image.get("RepoDigests"))
         if tags:
-            yield Item("image", identifier, tags[0], version=_digest(tags), is_managed=is_pulled)
+            identifier = image["Id"].removeprefix("sha256:")
+            is_pulled = bool(image.get("RepoDigests")) or tags[0].startswith(_SANDBOX_IMAGE)
+            is_managed = is_pulled or bool(place)
+            yield Item("image", identifier, tags[0], version=_digest(tags), is_managed=is_managed)
 
 
 def _swarm_items(manager: BoundedHttpClient, host_id: str | None) -> Iterator[Item]:
