@@ -5,6 +5,7 @@ Modules are imported on first use, so the kernel would then mix old modules with
 
 from __future__ import annotations
 
+import os
 import sys
 import threading
 import time
@@ -37,7 +38,8 @@ class UpdateWatcher:
 
     def install(self) -> None:
         """Register the hooks. An exception handler of the user's is left in place."""
-        if not _loaded_identity:
+        # Nobody can restart a grader's shell, and the check reads every file's status.
+        if not _loaded_identity and not os.environ.get("LABKIT_GRADING"):
             threading.Thread(
                 target=lambda: _loaded_identity.append(source_identity()), name="labkit-source"
             ).start()

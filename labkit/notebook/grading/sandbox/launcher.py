@@ -72,7 +72,6 @@ class Zygote:
             **os.environ,
             "OPENBLAS_NUM_THREADS": "1",  # a threaded process cannot unshare a user namespace
             "PYTHONPATH": os.pathsep.join(filter(None, python_path)),
-            "PYTHONDONTWRITEBYTECODE": "1",
         }
         # IPython would put the packages of another activated environment before our own.
         environment.pop("VIRTUAL_ENV", None)

@@ -178,6 +178,7 @@ def main(argv: list[str]) -> int:
         shell = prepare()
     del os.environ["IPYTHONDIR"]
     tempfile.tempdir = None  # each fork looks up its own TMPDIR
+    sys.dont_write_bytecode = True  # only now, or a checkout is compiled again in every run
     gc.collect()
     gc.freeze()  # keeps the collector from touching, and so copying, what the forks share
     _send(requests, {"ready": os.getpid()})
