@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import subprocess
 import sys
 import warnings
@@ -148,6 +149,37 @@ def test_the_engine_can_be_imported_before_papermill_and_named_on_its_command_li
     )
     assert result.returncode == 0, result.stderr
     assert "7\\n" in (tmp_path / "out.ipynb").read_text()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("source", "kernel", "status"),
+    [
+        ("import os; assert os.environ['CHOSEN']", "other", 0),
+        ("import os; assert os.environ['CHOSEN']", "python3", 1),
+        ("pass", "absent", 1),
+        ("import sys; sys.exit(0)", "python3", 0),
+        ("import os; os._exit(3)", "python3", 138),
+    ],
+)
+def test_the_command_line_selects_a_kernel_and_exits_as_papermill_does(
+    tmp_path: Path, source: str, kernel: str, status: int
+) -> None:
+    argv = [sys.executable, "-m", "ipykernel_launcher", "-f", "{connection_file}"]
+    spec = {"argv": argv, "display_name": "Other", "language": "python", "env": {"CHOSEN": "1"}}
+    (tmp_path / "kernels/other").mkdir(parents=True)
+    (tmp_path / "kernels/other/kernel.json").write_text(json.dumps(spec))
+    path = notebook(tmp_path / "in.ipynb", source, labkit={})
+    command = [sys.executable, "-m", "papermill", path, tmp_path / "out.ipynb", "-k", kernel]
+    environment = {**os.environ, "JUPYTER_PATH": str(tmp_path)}
+    result = subprocess.run(
+        [*command, "--engine", "labkit"],
+        env=environment,
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    assert result.returncode == status, result.stderr
 
 
 @pytest.mark.parametrize("engine", ["shell", "kernel"])
