@@ -166,7 +166,7 @@ class Page:
 
     def open(self, name: str) -> None:
         """Open a notebook of the lab's folder and wait for its kernel."""
-        url = f"{self.lab.url}/lab/workspaces/{name.partition('.')[0]}/tree/{name}?token={TOKEN}"
+        url = f"{self.lab.url}/lab/workspaces/{Path(name).stem}/tree/{name}?token={TOKEN}"
         self.page.goto(url)
         self.page.wait_for_selector(".jp-Notebook .jp-Cell", timeout=120_000)
         self.page.wait_for_function(
