@@ -172,7 +172,7 @@ WRONG_REPAIRS: dict[str, tuple[str | tuple[str, ...], str]] = {
     "no-restart-policy": ("docker update --restart unless-stopped <web>", "would stay down"),
     "harden-container": (add_flags("web", "--cap-drop NET_RAW --read-only --tmpfs /tmp"), "keeps capabilities"),
     "rotate-logs": (add_flags("api", "--log-opt max-size=1m"), "without limit"),
-    "not-executable": (both_tiers("--entrypoint sh <image> /app/server"), "overrides the image's entrypoint"),
+    "not-executable": (("--chmod=644", "--chmod=744", "USER <uid>\n", ""), "a server runs as root"),
     "entrypoint-path": (both_tiers("--entrypoint /app/server <image>"), "overrides the image's entrypoint"),
     "shell-form-entrypoint": (both_tiers("--entrypoint /app/server <image>"), "overrides the image's entrypoint"),
     "cmd-replaced": (both_tiers("<image> /app/server"), "has no entrypoint"),
