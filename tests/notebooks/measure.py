@@ -26,6 +26,8 @@ from .learner import Learner
 WAITING_S_MAX = 60
 LINES_MAX = 36
 """JupyterLab shows 17 px per line of text, and 620 px of a notebook on a 768 px screen."""
+VIEW = "application/vnd.jupyter.widget-view+json"
+"""A browser draws a view and not its text, so the browser tests measure those."""
 
 
 class TimedLearner(Learner):
@@ -43,7 +45,8 @@ class TimedLearner(Learner):
         started = time.monotonic()
         shown = super().run(source, cell_id, action, **options)
         self.waiting_s += time.monotonic() - started
-        self.lines[cell_id] = shown.text.count("\n") - self.explanation_lines(cell_id)
+        if not any(VIEW in output.get("data", {}) for output in shown.outputs):
+            self.lines[cell_id] = shown.text.count("\n") - self.explanation_lines(cell_id)
         return shown
 
     def explanation_lines(self, cell_id):
