@@ -10,6 +10,7 @@ from pathlib import Path
 
 from labkit.base.errors import Conflict, NotFound
 from labkit.base.paths import LabPaths
+from labkit.base.polling import wait_until
 from labkit.client import ensure_daemon, ownership
 from labkit.notebook.common.requirements import Finding, Report, check_requirements
 from labkit.notebook.grading.state.errors import NotGradableHere
@@ -17,6 +18,8 @@ from labkit.notebook.project.milestones import Milestone
 from labkit.notebook.project.trial import OWNER, Trial
 
 __all__ = ["check_milestone"]
+
+_RELEASE_S = 20.0
 
 
 def check_milestone(milestone: Milestone, directory: Path, notify: Callable[[str], None]) -> Report:
@@ -65,6 +68,13 @@ def _trial(milestone: Milestone, directory: Path, notify: Callable[[str], None])
         try:
             yield milestone.trial(directory, Path(scratch), notify)
         finally:
-            removal = ownership.remove(OWNER)
-            for sentence in (*removal.kept, *removal.failed):
-                notify(f"Cleanup: {sentence}")
+            # A kubelet removes its containers, which hold the image, a moment after their Pods.
+            if not wait_until(lambda: not _remove_trial(), _RELEASE_S, every_s=1.0):
+                for sentence in _remove_trial():
+                    notify(f"Cleanup: {sentence}")
+
+
+def _remove_trial() -> list[str]:
+    """Remove what the trial has created, and return sentences on what remains."""
+    removal = ownership.remove(OWNER)
+    return [*removal.kept, *removal.failed]

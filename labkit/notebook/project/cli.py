@@ -125,8 +125,8 @@ def milestone_of(call: Call) -> Milestone:
 
 
 def _directory(call: Call) -> Path:
-    given = call.flags["dir"]
-    return call.cwd / Path(given).expanduser() if given else files.default_directory(call.cwd)
+    given, cwd = call.flags["dir"], call.cwd.absolute()
+    return (cwd / Path(given).expanduser()).resolve() if given else files.default_directory(cwd)
 
 
 def start(call: Call) -> None:

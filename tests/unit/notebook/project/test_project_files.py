@@ -67,6 +67,18 @@ def test_an_update_of_the_course_leaves_the_project_alone(tmp_path: Path) -> Non
     assert re.search(r"notebooks/project\.md.*done: 1\n", (copy / "start.md").read_text())
 
 
+@pytest.mark.parametrize("place", [".", "notebooks", "project", "project/k8s"])
+def test_the_project_is_found_from_anywhere_in_the_copy(
+    tmp_path: Path, place: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    copy = tmp_path / "course"
+    (copy / place).mkdir(parents=True)
+    (copy / MARK).touch()
+    monkeypatch.chdir(copy / place)
+    assert cli.main(["project", "catch-up", "2"]) == 0
+    assert contents(copy / "project") == files_after(1)
+
+
 def test_the_finished_project_names_nothing_of_the_lab() -> None:
     for name, data in files_after(len(MILESTONES)).items():
         assert not re.search(rb"(?i)labkit|%lab|198\.19\.|kube-\d", data), name
