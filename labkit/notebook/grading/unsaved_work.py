@@ -16,8 +16,8 @@ from labkit.notebook.grading.reports.report import Unsaved
 
 __all__ = ["SavedNotebook", "current_cells", "find_unsaved"]
 
-_TERMINAL = "ran outside the notebook"
-_EDITED = "is no longer in the notebook"
+_TERMINAL = "this command ran outside the notebook"
+_EDITED = "this code is no longer in the notebook"
 _TYPED = "what you typed in this terminal is in no cell"
 _DECLARATIVE = re.compile(r"\b(?:apply|up|deploy|build|scale|upgrade)\b")
 _BINDING = re.compile(
