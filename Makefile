@@ -30,11 +30,11 @@ CHECK_PYTHON := $(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' 
 SETUP := $(PYTHON) -B -m labkit.cli setup
 
 .DEFAULT_GOAL := help
-.PHONY: setup test-rootless dist site screenshots test-platforms
+.PHONY: setup test-rootless test-rootless-uml dist site screenshots test-platforms
 .PHONY: help lab test test-long test-all diff-docker test-unit test-host test-browser test-vm sim check format bench lock packages packages-test packages-long packages-browser packages-vm packages-kernel kernel kernel-wheel clean
 
 help: ## list the targets
-	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-17s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 packages: ## the OS packages: as root installs them, otherwise prints the one line to run
 	@$(CHECK_PYTHON)
@@ -109,6 +109,9 @@ test-all: packages-long packages-browser check ## every test, the slow ones and 
 test-rootless: packages-long ## chapters, solutions, rehearsals and drills as an ordinary user; ITEMS="chapter:03 rehearsal:07" selects
 	$(if $(filter 0,$(shell id -u)),$(PYTHON) tests/rootless/as_user.py --downloads python,$(MAKE) $(VENV)/.dev && $(BIN)/python) -m tests.rootless.course $(ITEMS)
 	$(if $(filter 0,$(shell id -u)),$(PYTHON) tests/rootless/as_user.py --mock-network python -m tests.rootless.outbound)
+
+test-rootless-uml: packages-long ## the same on cgroup v2, in User-Mode Linux, as root; items with DNS or a cluster need `make kernel`
+	$(if $(wildcard $(KERNEL)),LABKIT_LINUX=$(abspath $(KERNEL))) $(PYTHON) tests/rootless/as_user.py --cgroup-v2 --downloads python -m tests.rootless.course $(ITEMS)
 
 test-unit: $(VENV)/.dev ## the tests that need no privilege and no daemon
 	$(PYTEST) -n $(WORKERS) tests/unit

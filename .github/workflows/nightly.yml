@@ -35,3 +35,22 @@ jobs:
         with:
           init-shell: none
       - run: .ci/slow ${{ matrix.paths }}
+
+  # .ci/run has only a sample, on Debian's User-Mode Linux: DNS and clusters need labkit's kernel,
+  # whose build takes 15 minutes.
+  rootless:
+    name: the course as an ordinary user on cgroup v2
+    runs-on: ubuntu-24.04
+    timeout-minutes: 350
+    container:
+      image: debian:12
+      options: --privileged --init --cgroupns=host --volume /tmp
+    env:
+      LABKIT_OFFLINE: images
+    steps:
+      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git make python3
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: git config --global --add safe.directory "$PWD"
+      - run: make packages kernel test-rootless-uml

@@ -1,6 +1,6 @@
 """Run a command in a copy of this tree, as an ordinary user with subordinate IDs.
 
-    as_user.py [--one-id] [--downloads | --mock-network] [--directory DIR] COMMAND...
+    as_user.py [--one-id] [--cgroup-v2] [--downloads | --mock-network] [--directory DIR] COMMAND...
 
 Root starts it. The machine's accounts do not change: the user is `nobody`, and /etc/subuid and
 /etc/subgid are replaced in a private mount namespace. The network namespace has only loopback.
@@ -8,11 +8,14 @@ With --downloads it is the machine's, because the daemon builds some stand-in im
 packages; pasta and slirp4netns are then left off PATH, so that containers stay without a way out.
 That user may be unable to read this clone or root's Python, so the copy is installed with the
 system's Python in DIR, where it is kept for the next run.
+With --cgroup-v2, all of this happens on a test machine (uml.py), under systemd's user manager.
 """
 
 import argparse
+import compileall
 import hashlib
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -23,6 +26,9 @@ ROOT = Path(__file__).resolve().parents[2]
 USER = 65534
 SYSTEM_PATH = "/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin"
 PASSED_ON = ("LABKIT_OFFLINE", "LABKIT_KUBE_BINARIES")
+UNUSED_MODULES = re.compile(
+    r"site-packages/(.*/tests?|babel|debugpy/_vendored|mypyc?|pip|playwright)/"
+)
 MOCK_ADDRESS, MOCK_RESOLVER = "192.0.2.1", "127.0.0.53"
 ENTER = """
 mount --bind "$0/ranges" /etc/subuid
@@ -45,6 +51,25 @@ cp "$0/resolv.conf" /run/systemd/resolve/stub-resolv.conf
 mount --bind "$0/resolv.conf" /etc/resolv.conf
 mount -t tmpfs -o mode=755 tmpfs /dev/net
 mknod -m 666 /dev/net/tun c 10 200
+"""
+# What systemd does for user@.service at a login, with the controllers that `labkit setup` adds.
+DELEGATE = f"""
+cgroup=/sys/fs/cgroup
+for child in user.slice user-{USER}.slice user@{USER}.service; do
+    sed 's/[a-z]\\+/+&/g' $cgroup/cgroup.controllers > $cgroup/cgroup.subtree_control
+    cgroup=$cgroup/$child
+    mkdir $cgroup
+done
+chown {USER}:{USER} $cgroup $cgroup/cgroup.procs $cgroup/cgroup.subtree_control
+echo $$ > $cgroup/cgroup.procs
+mkdir -p /run/systemd/system
+install -d -o {USER} -g {USER} -m 700 "$HOME" "$XDG_RUNTIME_DIR"
+"""
+# Like a desktop's terminal, the command runs in a scope that is not delegated.
+SESSION = """
+/lib/systemd/systemd --user --unit=dbus.socket --log-level=err &
+until [ -S "$XDG_RUNTIME_DIR/bus" ]; do kill -0 $!; sleep 0.1; done
+exec systemd-run --user --scope --quiet "$@"
 """
 
 
@@ -71,15 +96,19 @@ def install(tree):
             ["/usr/bin/python3", "binder/install.py", ".venv", "dev"], cwd=tree, check=True
         )
         stamp.write_text(digest.hexdigest())
+    # The user cannot write bytecode here, and every process would compile its modules again.
+    packages = [path.parent for path in tree.glob(".venv/lib/*/site-packages/*/__init__.py")]
+    for directory in (tree / "labkit", tree / "tests", *packages):
+        compileall.compile_dir(directory, quiet=2, rx=UNUSED_MODULES)
 
 
-def link_programs(directory):
-    """Link the system's programs into `directory`, except those that connect containers."""
+def link_programs(directory, without=("pasta", "slirp4netns")):
+    """Link the system's programs into `directory`, except those in `without`."""
     directory.mkdir()
     for source in SYSTEM_PATH.split(":"):
         for program in Path(source).glob("*"):
             link = directory / program.name
-            if program.name not in ("pasta", "slirp4netns") and not link.is_symlink():
+            if program.name not in without and not link.is_symlink():
                 link.symlink_to(program)
     return directory
 
@@ -87,6 +116,7 @@ def link_programs(directory):
 def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--one-id", action="store_true", help="grant no subordinate IDs")
+    parser.add_argument("--cgroup-v2", action="store_true", help="in User-Mode Linux")
     network = parser.add_mutually_exclusive_group()
     network.add_argument("--downloads", action="store_true", help="let the daemon fetch packages")
     network.add_argument("--mock-network", action="store_true", help="for outbound.py")
@@ -99,14 +129,13 @@ def main():
     tree = args.directory / "tree"
     tree.mkdir(parents=True, exist_ok=True)
     install(tree)
-    bytecode = args.directory / "bytecode"  # the user cannot write beside the sources
-    bytecode.mkdir(exist_ok=True)
-    os.chown(bytecode, USER, USER)
     with tempfile.TemporaryDirectory(dir=args.directory) as directory:
         os.chmod(directory, 0o755)
         home, ranges = Path(directory, "home"), Path(directory, "ranges")
         home.mkdir()
         os.chown(home, USER, USER)
+        if args.cgroup_v2:
+            home = Path("/tmp/home")  # on the test machine's disk
         ranges.write_text("" if args.one_id else f"{USER}:500000:65536\n")
         path = link_programs(Path(directory, "bin")) if args.downloads else SYSTEM_PATH
         environment = {name: os.environ[name] for name in PASSED_ON if name in os.environ} | {
@@ -115,16 +144,22 @@ def main():
             "LABKIT_RUN": str(home / "run"),
             "LANG": "C.UTF-8",
             "PATH": f"{tree}/.venv/bin:{path}",
-            "PYTHONPYCACHEPREFIX": str(bytecode),
         }
         script, namespaces = ENTER, ["--mount"]
         if not args.downloads:
             script += "ip link set lo up\n" + (MOCK_NETWORK if args.mock_network else "")
             namespaces.append("--net")
+        command, machine = args.command, []
+        if args.cgroup_v2:
+            environment["XDG_RUNTIME_DIR"] = f"/run/user/{USER}"
+            script, command = script + DELEGATE, ["sh", "-ec", SESSION, "sh", *command]
+            machine = [f"{tree}/.venv/bin/python", "-m", "tests.rootless.uml"]
+            machine += [f"--directory={args.directory}", *(["--network"] * args.downloads)]
+        env = ["env", "-i", *(f"{name}={value}" for name, value in environment.items())]
         unshare = ["unshare", *namespaces, "sh", "-ec", script + 'exec "$@"', directory]
         setpriv = ["setpriv", f"--reuid={USER}", f"--regid={USER}", "--clear-groups"]
-        argv = [*unshare, *setpriv, *args.command]
-        return subprocess.run(argv, cwd=tree, env=environment, check=False).returncode
+        argv = [*machine, *env, *unshare, *setpriv, *command]
+        return subprocess.run(argv, cwd=tree, check=False).returncode
 
 
 if __name__ == "__main__":

@@ -3,8 +3,9 @@
     python -m tests.rootless.course [ITEM...]
 
 An item is chapter:NN, solution:NN, rehearsal:NN, drill or containers. The last two may be followed
-by a colon and an expression of `pytest -k`. Without items, everything runs. An item may be skipped
-only for a stated reason; the exit status is 1 if any fails.
+by a colon and an expression of `pytest -k`. Without items, everything runs. Chapters and exercises
+share one lab, as a student's do. An item may be skipped only for a stated reason; the exit status
+is 1 if any fails.
 """
 
 import json
@@ -15,85 +16,129 @@ import subprocess
 import sys
 import tempfile
 import time
+import traceback
 from pathlib import Path
 
+from labkit.client import ensure_daemon
 from labkit.host.isolation.cgroups import find_layout
+from labkit.notebook.course.learner_copy import copy_course
+from labkit.notebook.course.lesson import source_of
+from labkit.notebook.grading.reports.report import MIME_TYPE
+from tests.notebooks.conftest import ROOT, remove_everything, temporary_lab
+from tests.notebooks.kernel import Kernel
+from tests.notebooks.learner import Learner
 
-ROOT = Path(__file__).resolve().parents[2]
+LABKIT = (sys.executable, "-m", "labkit.cli")
 PYTEST = (sys.executable, "-m", "pytest", "-q", "-rsf", "-p", "no:cacheprovider")
-SKIP = re.compile(r"→ Skipped: (.*)|^SKIPPED \S+ \S+ (.*)", re.MULTILINE)
+SKIPPED_TEST = re.compile(r"^SKIPPED \S+ \S+ (.*)", re.MULTILINE)
+SKIPPED_CELL = re.compile(r"^--- (?:run|answer) (\S+).*\n→ Skipped: (.*)", re.MULTILINE)
 
 
 def run(*argv, cwd=ROOT):
-    return subprocess.run(argv, cwd=cwd, capture_output=True, text=True, check=False)
+    process = subprocess.run(argv, cwd=cwd, capture_output=True, text=True, check=False)
+    assert process.returncode == 0, process.stdout + process.stderr
+    return process.stdout
 
 
-def outcome(process):
-    """Return whether a process succeeded, with the reasons for its skips or its last output."""
-    if process.returncode:
-        return False, (process.stdout + process.stderr)[-6000:]
-    reasons = dict.fromkeys("".join(groups) for groups in SKIP.findall(process.stdout))
-    return True, f"skips: {' '.join(reasons)}" if reasons else "whole"
+def summary(skips):
+    return f"skips {' '.join(dict.fromkeys(skips))}" if skips else "whole"
 
 
-def chapter(number):
-    return outcome(run(sys.executable, "-m", "tests.notebooks.learner", number, "--brief", "-v"))
+def chapter(number, paths, directory):
+    log = []
+    folder = copy_course(directory).folder / "notebooks"
+    learner = Learner(paths, folder, number, plain=True, thorough=False, log=log.append)
+    assert not learner.walk(), learner.report()
+    return summary([f"{cell}: {why}" for cell, why in SKIPPED_CELL.findall("\n".join(log))])
 
 
-def solution(number):
-    tests = "tests/notebooks/test_chapters_and_exercises.py"
-    return outcome(run(*PYTEST, tests, "-k", f"solution_runs_in_an_ordinary and {number}-"))
-
-
-def drill(expression):
-    return outcome(run(*PYTEST, "tests/wire/test_drills.py", "-k", expression))
-
-
-def containers(expression):
-    return outcome(run(*PYTEST, "tests/rootless/test_containers.py", "-k", expression))
-
-
-def rehearsal(number):
+def exercise_copy(number, directory):
+    """Copy an exercise's directory, with the reference solution as the student's notebook."""
     (source,) = ROOT.glob(f"exercises/{number}-*")
-    with tempfile.TemporaryDirectory() as directory:
-        folder = Path(directory, source.name)
-        folder.mkdir()
-        shutil.copyfile(source / "solution.ipynb", folder / f"{source.name}.ipynb")
-        process = run(sys.executable, "-m", "labkit.cli", "rehearse", "--json", cwd=folder)
-    if process.returncode:
-        return outcome(process)
-    report = json.loads(process.stdout)
+    folder = shutil.copytree(source, directory / source.name)
+    return (folder / "solution.ipynb").replace(folder / f"{source.name}.ipynb")
+
+
+def solution(number, _paths, directory):
+    notebook = exercise_copy(number, directory)
+    kernel, outputs = Kernel(notebook.parent), []
+    try:
+        for cell in json.loads(notebook.read_text())["cells"]:
+            if cell["cell_type"] == "code":
+                shown = kernel.run(source_of(cell), cell["id"])
+                assert not shown.errors, shown.text
+                outputs += [output.get("data", {}) for output in shown.outputs]
+    finally:
+        kernel.close()
+    report = [output[MIME_TYPE] for output in outputs if MIME_TYPE in output][-1]
+    others = [check for check in report["checks"] if check["state"] != "passed"]
+    assert all(check["state"] == "ungradable" for check in others), json.dumps(others, indent=1)
+    if others:
+        return summary([f"{check['title']} ({check['problem']})" for check in others])
+    return f"{report['score']:g} of {report['max']:g}"
+
+
+def rehearsal(number, _paths, directory):
+    (source,) = ROOT.glob(f"exercises/{number}-*")
+    folder = directory / source.name
+    folder.mkdir()
+    shutil.copyfile(source / "solution.ipynb", folder / f"{source.name}.ipynb")
+    report = json.loads(run(*LABKIT, "rehearse", "--json", cwd=folder))
     if report["score"] is None and report["reason"].startswith("this machine cannot enforce"):
-        return True, f"no mark: {report['reason']}"
-    if report["score"] != report["max"]:
-        return False, process.stdout[-6000:]
-    return True, f"{report['score']:g} of {report['max']:g}"
+        return f"no mark: {report['reason']}"
+    assert report["score"] == report["max"], json.dumps(report, indent=1)
+    return f"{report['score']:g} of {report['max']:g}"
 
 
-KINDS = {kind.__name__: kind for kind in (chapter, solution, rehearsal, drill, containers)}
+def pytest(path, expression):
+    return summary(SKIPPED_TEST.findall(run(*PYTEST, path, "-k", expression)))
+
+
+IN_THE_LAB = {kind.__name__: kind for kind in (chapter, solution, rehearsal)}
+TEST_FILES = {
+    "drill": "tests/wire/test_drills.py",
+    "containers": "tests/rootless/test_containers.py",
+}
 
 
 def all_items():
-    numbers = sorted(path.name[:2] for path in ROOT.glob("notebooks/[0-9]*.ipynb"))
-    kinds = ("chapter", "solution", "rehearsal")
-    return [*(f"{kind}:{n}" for n in numbers for kind in kinds), "drill", "containers"]
+    chapters = sorted(path.name[:2] for path in ROOT.glob("notebooks/[0-9]*.ipynb"))
+    exercises = sorted(path.name[:2] for path in ROOT.glob("exercises/[0-9]*"))
+    return [
+        *(f"chapter:{number}" for number in chapters),
+        *(f"{kind}:{number}" for number in exercises for kind in ("solution", "rehearsal")),
+        *TEST_FILES,
+    ]
+
+
+def run_item(item, paths):
+    """Return an item's entry in the table, or raise an exception if it fails."""
+    kind, _, argument = item.partition(":")
+    if kind in TEST_FILES:
+        return pytest(TEST_FILES[kind], argument)
+    ensure_daemon(paths)
+    with tempfile.TemporaryDirectory() as directory:
+        try:
+            return IN_THE_LAB[kind](argument, paths, Path(directory))
+        finally:
+            remove_everything(paths)
 
 
 def main(items):
     if os.geteuid() == 0:
         return "Run this as an ordinary user; as root, `make test-rootless` provides one."
-    print(f"uid {os.getuid()}, cgroups: {find_layout().kind}\n")
+    print(f"uid {os.getuid()}, Linux {os.uname().release}, cgroups: {find_layout().kind}\n")
     print("| item | result | seconds |\n|---|---|--:|", flush=True)
     failures = 0
-    for item in items or all_items():
-        kind, _, argument = item.partition(":")
-        start = time.monotonic()
-        passed, text = KINDS[kind](argument)
-        failures += not passed
-        seconds = time.monotonic() - start
-        print(f"| {item} | {text if passed else 'FAILED'} | {seconds:.0f} |", flush=True)
-        if not passed:
-            print(text, file=sys.stderr, flush=True)
+    with temporary_lab() as paths:
+        for item in items or all_items():
+            start = time.monotonic()
+            try:
+                result = run_item(item, paths)
+            except Exception:  # noqa: BLE001  # the other items still run
+                print(f"{item}: {traceback.format_exc()[-8000:]}", file=sys.stderr, flush=True)
+                result, failures = "FAILED", failures + 1
+            print(f"| {item} | {result} | {time.monotonic() - start:.0f} |", flush=True)
     return 1 if failures else 0
 
 

@@ -3,19 +3,23 @@
     as_user.py --mock-network python -m tests.rootless.outbound
 
 Both servers are mocks in a private network namespace. As on Ubuntu, /etc/resolv.conf names a stub
-resolver on loopback, which containers cannot reach.
+resolver on loopback, which containers cannot reach. pasta and slirp4netns are checked in turn.
 """
 
 import http.server
+import os
 import socket
 import subprocess
 import sys
+import tempfile
 import threading
+from pathlib import Path
 
 import dns.message
 import dns.rrset
 
-from tests.rootless.as_user import MOCK_ADDRESS
+from labkit.host.isolation.outbound import TOOLS
+from tests.rootless.as_user import MOCK_ADDRESS, link_programs
 
 
 class Mirror(http.server.BaseHTTPRequestHandler):
@@ -40,21 +44,29 @@ def labkit(*arguments):
     return subprocess.run(argv, stdout=subprocess.PIPE, text=True, check=False).stdout
 
 
+def check(tool, url):
+    try:
+        labkit("docker", "network", "create", tool)
+        for network in ("bridge", tool):
+            wget = ("busybox", "wget", "-T", "30", "-qO-", url)
+            page = labkit("docker", "run", "--rm", "--network", network, *wget)
+            assert page == "from the mirror", (network, page, labkit("doctor"))
+    finally:
+        labkit("down")
+
+
 def main():
     mirror = http.server.HTTPServer((MOCK_ADDRESS, 0), Mirror)  # fails on any other network
     resolver = socket.socket(type=socket.SOCK_DGRAM)
     resolver.bind((MOCK_ADDRESS, 53))
     threading.Thread(target=mirror.serve_forever, daemon=True).start()
     threading.Thread(target=serve_dns, args=(resolver,), daemon=True).start()
-    wget = ("busybox", "wget", "-T", "30", "-qO-", f"http://mirror.test:{mirror.server_port}/")
-    try:
-        labkit("docker", "network", "create", "custom")
-        for network in ("bridge", "custom"):
-            page = labkit("docker", "run", "--rm", "--network", network, *wget)
-            assert page == "from the mirror", (network, page, labkit("doctor"))
-    finally:
-        labkit("down")
-    print("containers reach the mirror")
+    for tool in TOOLS:
+        with tempfile.TemporaryDirectory() as directory:
+            others = set(TOOLS) - {tool}
+            os.environ["PATH"] = str(link_programs(Path(directory, "bin"), without=others))
+            check(tool, f"http://mirror.test:{mirror.server_port}/")
+        print(f"containers reach the mirror through {tool}")
 
 
 if __name__ == "__main__":
