@@ -58,7 +58,7 @@ def inventory(lab: Lab) -> list[list[str]]:
         "docker ps -a --format {{.ID}}:{{.State}}",
         "docker images -f reference=poll -f reference=check* --format {{.Repository}}:{{.ID}}",
         "docker volume ls -q",
-        "docker network ls -q -f type=custom",
+        "docker network ls -f name=poll -f name=check --format {{.ID}}",
         "docker info -f {{.Swarm.LocalNodeState}}",
         "nodes ls",
     )

@@ -35,6 +35,7 @@ def machine_notice(status: Mapping[str, Any], findings: Sequence[Mapping[str, An
             items += [_item(f"{f['name']}: {f['found']}", f) for f in others]
         if not items:
             return ""
+        items.insert(0, "You can begin anyway: the chapters are below. What is missing:\n")
     return "\n".join([f"# {title}", "", *items, "", _NEXT])
 
 

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import shutil
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 from shlex import quote
+from textwrap import fill
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import InvalidParameter
@@ -166,7 +168,7 @@ def check(call: Call) -> int:
         call,
         f"Checking milestone {milestone.number}, {milestone.title}. This can take a minute or two.",
     )
-    if check_milestone(milestone, directory, lambda text: say(call, text)).first_unmet:
+    if check_milestone(milestone, directory, lambda text: say(call, _wrapped(text))).first_unmet:
         say(call, "Not yet. Change your files, save them, and check again.")
         return 1
     record_milestone(milestone.number)
@@ -177,6 +179,13 @@ def check(call: Call) -> int:
             call, f"Next, after chapter {following.chapter}: {following.number}, {following.title}."
         )
     return 0
+
+
+def _wrapped(text: str) -> str:
+    """Return indented lines wrapped to the terminal, which may be a narrow pane."""
+    width = shutil.get_terminal_size((100, 24)).columns - 1
+    lines = text.split("\n")
+    return "\n".join(fill(line, width, subsequent_indent=" " * 6) for line in lines)
 
 
 def catch_up(call: Call) -> None:

@@ -91,8 +91,8 @@ def _require_in_all(trial: Trial, script: str, problem: str) -> None:
 
 BUILDS = _requirement(
     "The Dockerfile builds",
-    "`docker build -t poll:1 .` shows all of the output. RUN installs; only CMD starts the "
-    "application.",
+    "`touch Dockerfile` creates it. It holds instructions such as FROM, and no `%%docker` line. "
+    "`docker build -t poll:1 .` shows the whole output.",
     is_gate=True,
 )(Trial.build)
 
@@ -143,7 +143,7 @@ def _cached(trial: Trial) -> None:
 
 @_requirement(
     "A file .env with a password stays out of the image",
-    "Copy only what is needed, or list .env in .dockerignore. A later `rm` only hides it.",
+    "Copy only what is needed, or run `echo .env >> .dockerignore`. A later `rm` only hides it.",
 )
 def _no_secret(trial: Trial) -> None:
     password = secrets.token_hex(16)

@@ -219,6 +219,7 @@ def test_jupyterlabs_cookie_is_not_for_containers_pages(
     monkeypatch.setattr("os.execv", lambda program, args: became.append(args))
     open_lab(own_lab, [])
     assert "--ServerApp.ip=127.0.0.1" in became[0]
+    assert any("shell_command" in arg for arg in became[0])  # a login shell would reset PATH
     for args in (["--ip=10.0.0.7"], ["--ServerApp.ip=10.0.0.7"], ["--ip", "10.0.0.7"]):
         open_lab(own_lab, args)  # Jupyter takes the address but once
         assert "--ServerApp.ip=127.0.0.1" not in became.pop()
