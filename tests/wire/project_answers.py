@@ -120,6 +120,7 @@ WRONG = (
     Answer(3, "root-owns-it", (("Dockerfile", " && chown 1000 /data", ""),), ("is counted",)),
     Answer(3, "writes-elsewhere", (("Dockerfile", " DATA_DIR=/data", ""),), ("same volume",)),
     Answer(4, "redis-unused", (("compose.yaml", "REDIS_HOST", "REDIS"),), ("stored in Redis",)),
+    Answer(4, "localhost", (("compose.yaml", "HOST: redis", "HOST: localhost"),), ("answers",)),
     Answer(4, "bind-mount", (("compose.yaml", "votes:/data", "./votes:/data"),), ("describes",)),
     Answer(4, "anonymous-volume-and-open-port", (
         ("compose.yaml", 'volumes: ["votes:/data"]', 'ports: ["6379:6379"]'),

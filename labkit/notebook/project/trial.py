@@ -33,6 +33,7 @@ PORT = 5000
 START_S = 60.0
 """How long the application may take to answer."""
 _COMMAND_S = 180.0
+_MAX_REFUSALS = 20
 _TRAFFIC = """rm -f /tmp/stop /tmp/done
 (until [ -e /tmp/stop ]; do
     timeout 10 wget -qO /dev/null {url} && echo answered || echo failed; sleep 0.1
@@ -162,7 +163,7 @@ class Trial:
     def diagnosis(self) -> str:
         """Return the state and the last output of `web`."""
         return "".join(
-            f"web is {container.state}. {tail(self.world.logs(container.id), 4)}"
+            f"The container is {container.state}.\n{tail(self.world.logs(container.id), 4)}"
             for container in self.containers("web")[:1]
         )
 
@@ -182,11 +183,13 @@ class Trial:
 
     def page(self, path: str = "/") -> str:
         """Return a page, waiting for the application to start."""
-        responses = []
+        responses, refusals = [], []
 
         def is_settled() -> bool:
             responses.append(self.request(path))
-            return not responses[-1].exit_code or self.has_ended()
+            if " 503 " in responses[-1].stderr and self.shells("redis"):
+                refusals.append(responses[-1])  # both run, so more waiting is unlikely to help
+            return not responses[-1].exit_code or len(refusals) > _MAX_REFUSALS or self.has_ended()
 
         wait_until(is_settled, START_S, every_s=0.5)
         if responses[-1].exit_code:
