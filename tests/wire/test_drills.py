@@ -211,6 +211,23 @@ def test_a_plausible_wrong_repair_fails(name: str, tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize(
+    ("name", "api"),
+    [
+        ("localhost-url", "<api>"),
+        ("compose-override-file", "<api>-1"),
+    ],
+)
+def test_the_current_address_of_the_api_is_no_repair(name: str, api: str, tmp_path: Path) -> None:
+    with built(drill_with(name, "direct"), tmp_path) as runner:
+        template = "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}"
+        address = runner.run(f"docker inspect -f '{template}' {api}").strip()
+        attempt(runner, ("localhost", address))
+        assert_passes(runner)
+        assert "no longer true" in problems(runner)
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("name", WRONG_ANSWERS)
 def test_a_task_refuses_a_wrong_answer(name: str, tmp_path: Path) -> None:
     (old, new), reason = WRONG_ANSWERS[name]

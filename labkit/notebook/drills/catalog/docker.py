@@ -9,6 +9,7 @@ from functools import partial
 from typing import Any
 
 from labkit.notebook.drills.catalog.shop import (
+    AWAIT_API,
     CATALOG,
     GENUINE,
     KEEPS_ORDERS,
@@ -265,7 +266,8 @@ _FAULTS = (
           "The API's container is paused: its processes are frozen, and connections hang.",
           "Read the whole STATUS column.",
           "docker ps --filter name=<api>", "Paused",
-          after="docker pause <api>", repair="docker unpause <api>", alone=True,
+          after=f"{AWAIT_API}\ndocker pause <api>",
+          repair="docker unpause <api>", alone=True,
           in_state=True, spares_web=True,
           report="The till has been waiting for the shop since last night's backup."),
     Fault("never-started", "02", PAGE,

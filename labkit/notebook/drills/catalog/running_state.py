@@ -6,7 +6,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from labkit.notebook.drills.catalog import compose, docker
-from labkit.notebook.drills.catalog.shop import KEEPS_ORDERS, PAGE, SERVER_PIDS, unless
+from labkit.notebook.drills.catalog.shop import AWAIT_API, KEEPS_ORDERS, PAGE, SERVER_PIDS, unless
 from labkit.notebook.drills.model import App, Fault, Requirement
 
 __all__ = ["COMPOSE_FAULTS", "DOCKER_FAULTS"]
@@ -82,7 +82,7 @@ _DOCKER = (
           "The API's server got SIGSTOP. Its container runs and its port is open, but nothing answers.",
           "A running container is not a running server. Look at the state of its processes.",
           "docker exec <api> ps -o stat,args", r"(?m)^T.*httpd",
-          after=f"docker exec <api> sh -c 'for _ in $(seq 300); do kill -STOP {SERVER_PIDS} && break; sleep 0.1; done'",
+          after=f"{AWAIT_API}\ndocker exec <api> sh -c 'kill -STOP {SERVER_PIDS}'",
           repair="docker restart <api>", alone=True,
           report="A colleague attached a profiler for a moment. Every container is up, and no order gets through."),
     Fault("old-image", "06", PAGE,

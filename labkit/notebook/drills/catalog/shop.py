@@ -18,6 +18,7 @@ from labkit.notebook.grading.checks import Missing
 from labkit.notebook.grading.state.world import Container
 
 __all__ = [
+    "AWAIT_API",
     "CATALOG",
     "COMPANIONS_RUN",
     "GENUINE",
@@ -41,6 +42,11 @@ __all__ = [
 SERVER = Path(__file__).with_name("server.sh").read_text(encoding="utf-8")
 SERVER_PIDS = "$(for p in /proc/[0-9]*; do [ $p/cwd -ef /tmp/www ] && basename $p; done)"
 """A shell expression for the processes of the shop's HTTP server, in its container."""
+AWAIT_API = (
+    "docker exec <api> sh -c "
+    "'for _ in $(seq 300); do nc 127.0.0.1 <api_port> -e true && break; sleep 0.1; done'"
+)
+"""A script that returns once the server in the container of the API listens."""
 RECOVERY_S = 90.0
 """How long the tiers may take to run again after a disturbance."""
 CATALOG = "<item> <price>\n"
@@ -136,7 +142,13 @@ def unless(condition: object, problem: str) -> str:
 
 def container_shells(app: App, containers: Iterable[Container]) -> list[Shell]:
     """Return a shell for each of the containers that runs."""
-    return [partial(app.world.exec, c.id) for c in containers if c.state == "running"]
+    shells: list[Shell] = []
+    for container in containers:
+        if container.state == "paused":
+            raise Missing(f"{container.name} runs", found=f"{container.name} is paused")
+        if container.state == "running":
+            shells.append(partial(app.world.exec, container.id))
+    return shells
 
 
 def notices_outage(shell: Shell, command: Sequence[str]) -> bool:
@@ -154,6 +166,24 @@ def notices_outage(shell: Shell, command: Sequence[str]) -> bool:
         mv /tmp/www/healthz /tmp/healthz.off; check; status=$?
         mv /tmp/healthz.off /tmp/www/healthz; [ $status != 0 ]"""
     return not shell(["sh", "-c", script]).exit_code
+
+
+def _restart_with_new_addresses(
+    app: App, containers: Callable[[App, str], list[Container]]
+) -> None:
+    """Restart both tiers in an order in which the API gets another address, as a reboot may."""
+
+    def addresses() -> set[str]:
+        networks = (app.world.inspect(name)["NetworkSettings"]["Networks"] for name in api)
+        return {endpoint["IPAddress"] for network in networks for endpoint in network.values()}
+
+    with suppress(Missing):  # the next verdict says what is missing
+        web, api = ([container.id for container in containers(app, r)] for r in ("web", "api"))
+        before = addresses()
+        # The engine hands out the lowest free address, so the two orders give different ones.
+        app.world.disturber.restart(*web, *api)
+        if addresses() & before:
+            app.world.disturber.restart(*api, *web)
 
 
 def restart_of(
@@ -178,8 +208,7 @@ def restart_of(
             for role in ("api", "web"):
                 app.world.disturber.replace_tasks(app[role])
         else:
-            for container_id in before:
-                app.world.disturber.restart(container_id)
+            _restart_with_new_addresses(app, containers)
         wait_until(has_recovered, RECOVERY_S, every_s=0.3)
 
     event = "the tasks are replaced" if as_tasks else "the containers restart"

@@ -22,11 +22,15 @@ class Disturber:
         self._docker = docker
         self._lab = lab
 
-    def restart(self, container: str) -> None:
-        """Restart a container. Its state shows if it could not start again."""
-        with suppress(NotFound, SystemFailure):
-            query = {"t": str(_STOP_TIMEOUT_S)}
-            self._docker.read("POST", f"/containers/{container}/restart", query=query)
+    def restart(self, *containers: str) -> None:
+        """Stop all containers, then start them in this order, as after a reboot.
+
+        A container's state shows if it could not start again.
+        """
+        for action, query in (("stop", {"t": str(_STOP_TIMEOUT_S)}), ("start", {})):
+            for container in containers:
+                with suppress(NotFound, SystemFailure):
+                    self._docker.read("POST", f"/containers/{container}/{action}", query=query)
 
     def replace_tasks(self, service: str) -> None:
         """Start an update of a swarm service, like `docker service update --force`."""
