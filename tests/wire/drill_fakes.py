@@ -246,7 +246,7 @@ WRONG_REPAIRS: dict[str, tuple[str | tuple[str, ...], str]] = {
     "kube-init-container": (f"{K} rollout restart deployment/<web>", NO_ROLLOUT),
     "kube-storage-class": (FAKES["kube-claim-name"], "lost with the pod"),
     "kube-empty-dir": (patch_pod("api", "volumes: [{name: archive, persistentVolumeClaim: {claimName: orders}}], containers: [{name: server, volumeMounts: [{name: archive, mountPath: /archive}]}]"), "lost with the pod"),
-    "kube-failed-job": (changed_repair("kube-failed-job", "[cat, /input/catalog.txt]", "[ls, /input]"), "does not show the catalog"),
+    "kube-failed-job": (changed_repair("kube-failed-job", "[cat, /input/catalog.txt]", "[echo, <item> <price>]"), "does not read the catalog"),
     "kube-bad-release": (f"{K} rollout restart deployment/<web>", NO_ROLLOUT),
     "kube-scaled-to-zero": (f"{K} rollout restart deployment/<api>", NO_PAGE),
     "kube-blue-green": (f"{K} rollout status deployment/<web>\n{K} label pods -l app=<web> track=green --overwrite", "no longer true"),

@@ -227,10 +227,13 @@ def choose_drill(
         names = [name for name in names if "kind: Gateway" not in FAULTS[name][1].extra]
         # Not every student's lab enforces memory limits.
         names = [name for name in names if not FAULTS[name][1].needs_memory_limit]
-    topic = topic or random.choice(sorted({topic_of_fault(name) for name in names}))
+    topics = sorted({topic_of_fault(name) for name in names})
+    topic = topic or random.choice(topics)
     names = sorted(name for name in names if topic_of_fault(name) == topic)
     if not names:
-        raise InvalidParameter(f"the topic {topic} has no such drill", hint="choose another topic")
+        raise InvalidParameter(
+            f"the topic {topic} has no build-it task", hint=f"these have one: {', '.join(topics)}"
+        )
     random.shuffle(names)
     count = count or (1 if build else random.choice((1, 1, 1, 2, 2, 3)))
     if count > 1:

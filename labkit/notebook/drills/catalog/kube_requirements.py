@@ -352,8 +352,11 @@ def _pod_logs(app: App, pod: _Json, container: str = "") -> str:
 
 
 def _judge_job(app: App) -> str:
-    if not _get(app, "jobs.batch", "report")["status"].get("succeeded"):
+    job = _get(app, "jobs.batch", "report")
+    if not job["status"].get("succeeded"):
         return "it has not succeeded"
+    if app["price"] in json.dumps(job["spec"]["template"]["spec"]):
+        return "it has its own copy of the price, and does not read the catalog"
     logs = "".join(
         _pod_logs(app, pod)
         for pod in app.world.objects("pods", app["app"])
@@ -425,7 +428,7 @@ RELEASED = Requirement(
 NEW_NODE = Disturbance("All of this holds after a node joins the cluster", _add_node, _remove_node)
 NEW_PODS = Disturbance("All of this holds after the pods are replaced", _replace_pods)
 ON_CLAIM = Requirement(
-    "All orders, old and new, are on a persistent volume",
+    "The orders that were on a claim are kept, and new ones go to a claim too",
     "Whenever the API's pod is replaced, all orders are gone.",
     _judge_claim,
 )
@@ -440,7 +443,7 @@ CONFINED = Requirement(
     _judge_confinement,
 )
 HIDDEN_TOKEN = Requirement(
-    "The token is stored only in a Secret",
+    "No Deployment or ConfigMap holds the token",
     "Someone who may not read Secrets knows the API's token.",
     _judge_hidden_token,
 )
@@ -493,7 +496,7 @@ CANARY = Requirement(
     _judge_canary,
 )
 JOB = Requirement(
-    "The Job report succeeds and prints the catalog",
+    "The Job report succeeds, and prints the catalog that the shop uses",
     "The Job report should print the catalog once, but nobody has received its result.",
     _judge_job,
 )

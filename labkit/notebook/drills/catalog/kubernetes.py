@@ -532,7 +532,7 @@ spec:
                  repair=f"{_apply(_QUOTA)}\n{_RESTART_WEB}", alone=True, has_history=False,
                  report="We scaled the shop up for the sale, and it has become no faster."),
     _environment("kube-token-in-clear", "18", must.HIDDEN_TOKEN,
-                 "The token is a literal value in a Deployment, which many more people may read.",
+                 "The token is a literal value in a Deployment, which many more people may read. Its old ReplicaSets keep the value, so a real token must now be changed.",
                  "List the variables of each Deployment.",
                  f"{_K} get deployment <web> -o jsonpath='{{..env}}'", "<token>",
                  edit=("valueFrom: {secretKeyRef: {name: token, key: token}}", 'value: "<token>"'),

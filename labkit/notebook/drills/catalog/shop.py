@@ -287,7 +287,7 @@ READ_ONLY = Requirement(
     ),
 )
 KEEPS_ORDERS = Requirement(
-    "All orders, old and new, are in a volume",
+    "The orders that were in a volume are kept, and new ones go to a volume too",
     "Since the last deployment, accounting cannot find any of the earlier orders.",
     _judge_orders,
 )

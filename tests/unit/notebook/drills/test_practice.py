@@ -226,6 +226,7 @@ def test_damaged_progress_is_ignored(junk: object) -> None:
         ("drill volums", "neither a topic nor a command"),
         ("drill --faults 4", "1 to 3 faults"),
         ("drill --faults 0", "at least one fault"),
+        ("drill images --build", "these have one: compose, containers"),
         ("drill --seed x", "whole number"),
         ("drill --kind nothing", "no kind"),
         ("drill volumes --kind volume-name", "only with --seed"),
