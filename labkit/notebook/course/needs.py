@@ -21,6 +21,7 @@ _NEEDS = {
     "cpu-limit": f"CPU limits, which this engine does not enforce; {_DOCTOR} them",
     "pids-limit": f"process limits, which this engine does not enforce; {_DOCTOR} them",
     "pause": f"the cgroup freezer, which this engine cannot use; {_DOCTOR} cgroups",
+    "lab": "the lab's own engine, and another one is selected",
     "overlayfs": "OverlayFS, which this engine cannot mount",
     "user-ids": f"a range of user IDs, and this lab has only one ID; {_DOCTOR} a range",
     "wireguard": f"WireGuard {_OWN_KERNEL}",
@@ -71,6 +72,8 @@ def _is_available(session: Session, need: str) -> bool:
         return bool(session.docker().json("GET", "/info").get(_INFO_FIELDS[need]))
     if need == "pause":
         return bool(session.docker().json("GET", "/info").get("CgroupDriver") != "none")
+    if need == "lab":
+        return bool(session.docker().lab_node)
     if need == "overlayfs":
         return "overlay" in session.docker().json("GET", "/info")["Driver"]
     if need == "upstream":
