@@ -38,7 +38,10 @@ def _main(argv: Sequence[str], client: Client, surface: Surface, cwd: Path) -> i
         surface.out(_help(columns))
         return 0
     except FlagError as error:
-        raise CommandError(str(error), hint="docker compose --help lists the options") from None
+        hint = "docker compose --help lists the options"
+        if name := next((arg for arg in argv[1:] if arg in COMMANDS.index), None):
+            hint = f"an option of `{name}` comes after it: docker compose {name} --help lists them"
+        raise CommandError(str(error), hint=hint) from None
     if options["version"]:
         args = ["version"]
     if not args or args == ["help"]:

@@ -121,6 +121,7 @@ ADVICE: tuple[tuple[str, str, str], ...] = (
         ("each line of a Dockerfile begins with an instruction; if {0} belongs to the line above, end that one with a \\"),
         "",
     ),
+    (r"Invalid container name", ("a container’s name has two characters or more: letters, digits, and after the first also _ . -"), ""),
     (r"volume name is too short", ("a volume’s name has two letters or more (one letter looks like a Windows drive)"), ""),
     (
         r"""docker (?:buildx |builder |image )?build['"] requires (?:exactly )?1 argument""",

@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from labkit.commands.lab.shell import run_shell
 from labkit.notebook.magics.line import Notebook, docker_main
 from labkit.notebook.magics.remarks import remark
 from labkit.notebook.magics.results import Lines, Rows
 from labkit.notebook.magics.surface import NotebookSurface
+
+if TYPE_CHECKING:
+    from labkit.client import Client
 
 __all__ = ["run_docker", "start_job"]
 
@@ -38,7 +41,7 @@ def run_docker(notebook: Notebook, text: str, cell: str | None, *, keep: bool) -
 
                 return open_terminal(line.words, keys, surface)
         code = docker_main(line.words, client, surface)
-        if code == 0 and (hint := remark(line.words, surface.said)) is not None:
+        if code == 0 and (hint := _remark(line.words, surface.said, client)) is not None:
             surface.hint(hint)
         return code
 
@@ -51,6 +54,17 @@ def run_docker(notebook: Notebook, text: str, cell: str | None, *, keep: bool) -
     if job:
         return job[0] if keep else None
     return result
+
+
+def _remark(words: Sequence[str], output: str, client: Client) -> str | None:
+    hint = remark(words, output)
+    if hint is None and any(
+        word.startswith(("-v", "-p", "--volume", "--publish")) for word in words
+    ):
+        from labkit.notebook.magics.mistakes.docker import remark_on_run
+
+        return remark_on_run(words, lambda: client)
+    return hint
 
 
 def _may_type(words: Sequence[str]) -> bool:

@@ -1,10 +1,10 @@
-"""Advice after a failed `%docker` line."""
+"""Advice after a `%docker` line that failed, or that cannot have done what was meant."""
 
 from __future__ import annotations
 
 import contextlib
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from functools import cached_property
 from pathlib import Path
 from shlex import join, quote
@@ -22,7 +22,7 @@ from labkit.notebook.magics.mistakes.typed_line import (
 if TYPE_CHECKING:
     from labkit.client import Client
 
-__all__ = ["advise_on_docker"]
+__all__ = ["advise_on_docker", "remark_on_run"]
 
 _LIST = "`%docker ps` lists containers, and `%docker images` lists images"
 _REMOVE = "`%docker rm` removes containers, and `%docker rmi` removes images"
@@ -58,9 +58,12 @@ class _Engine:
         rows = self.get("/containers/json", all=True)
         return {name.lstrip("/"): row for row in rows for name in row["Names"]}
 
+    @cached_property
+    def tags(self) -> list[str]:
+        return sorted(tag for row in self.get("/images/json") for tag in row.get("RepoTags") or ())
+
     def has_image(self, name: str) -> bool:
-        tags = {tag for row in self.get("/images/json") for tag in row.get("RepoTags") or ()}
-        return name in tags or f"{name}:latest" in tags
+        return name in self.tags or f"{name}:latest" in self.tags
 
 
 def advise_on_docker(
@@ -70,9 +73,36 @@ def advise_on_docker(
     line, engine = read_line(COMMANDS, text, argv), _Engine(connect)
     if line.verb == "container kill" and (signal := re.search(r"(?<!\S)-(\d+|[A-Z]+)\b", text)):
         return f"the signal is the value of an option: `--signal {signal[1]}`"
-    rules = (_program, _image_or_container, _stopped_container, _operands, _template, _build_files)
+    rules = (
+        *(_program, _image_or_container, _stopped_container, _operands, _other_tag),
+        *(_unresolved_container, _template, _build_files),
+    )
     advice = (rule(line, error, engine) for rule in rules)
     return advise_on_syntax(line, error, _SYNONYMS) or next(filter(None, advice), None)
+
+
+def remark_on_run(argv: Sequence[str], connect: Callable[[], Client]) -> str | None:
+    """Return a remark on the volumes or ports of a container that was created, or None."""
+    line = read_line(COMMANDS, "", argv)
+    if line.verb not in _CREATE or not line.operands:
+        return None
+    for volume in line.flags["volume"]:
+        source, _, target = volume.partition(":")
+        if target and re.fullmatch(r"\w[\w.-]+", source) and Path(source).exists():
+            return (
+                f"without a path, “{source}” is the name of a volume, not the {source} in this "
+                f"directory: to mount that, write `-v {quote('./' + volume)}`"
+            )
+    pairs = [port.split(":") for port in line.flags["publish"] if port.count(":") == 1]
+    image = _Engine(connect).get(f"/images/{line.operands[0]}/json") if pairs else None
+    exposed = ((image or {}).get("Config") or {}).get("ExposedPorts") or ()
+    for host, container in pairs:
+        if f"{host}/tcp" in exposed and f"{container}/tcp" not in exposed:
+            return (
+                f"the image declares port {host}, not {container}, and the container’s port comes "
+                f"last: unless you changed it, write `-p {quote(container)}:{host}`"
+            )
+    return None
 
 
 def _program(line: TypedLine, error: str, _: _Engine) -> str | None:
@@ -173,6 +203,8 @@ def _operands(line: TypedLine, error: str, engine: _Engine) -> str | None:
     image, *command = line.operands
     if image.isdecimal() and line.flags.given("publish"):
         return f"{image} was read as the image: a colon joins the ports, as in `-p 8080:{image}`"
+    if image.startswith("=") or (line.flags.get("env") or [""])[-1].endswith("="):
+        return f"“{image}” was read as the image: `-e NAME=VALUE` has no spaces around the `=`"
     if "=" in image:
         return f"“{image}” was read as the image: each variable needs its own `-e`"
     if image.endswith(":"):
@@ -185,13 +217,34 @@ def _operands(line: TypedLine, error: str, engine: _Engine) -> str | None:
     return None
 
 
+def _other_tag(_: TypedLine, error: str, engine: _Engine) -> str | None:
+    missing = re.search(r"(?:No such image:|pull access denied for|cannot pull) ([\w./-]+)", error)
+    if missing is None or engine.has_image(name := missing[1]):
+        return None
+    if tags := [tag for tag in engine.tags if tag.rpartition(":")[0] == name]:
+        return f"a name without a tag means `:latest`; this engine has {', '.join(tags[:3])}"
+    return None
+
+
+def _unresolved_container(line: TypedLine, error: str, engine: _Engine) -> str | None:
+    """Explain why a new container on the default network cannot find another by name."""
+    name = re.search(r"(?:bad address '|ould not resolve host: |can't find )([\w.-]+)", error)
+    has_network = any(line.flags.get(flag) for flag in ("network", "net", "link"))
+    if line.verb not in _CREATE or has_network or not name or name[1] not in engine.containers:
+        return None
+    return (
+        "containers find each other by name only on a network that you create "
+        "(`%docker network create NAME`): start both with `--network NAME`"
+    )
+
+
 def _template(line: TypedLine, error: str, _: _Engine) -> str | None:
     if "template" not in error or not line.flags.get("format"):
         return None
     if name := re.search(r'function "([A-Z]\w*)" not defined', error):
         return f"a field begins with a dot: `{{{{.{name[1]}…}}}}`"
-    if re.search(r"no entry for key|can't evaluate field", error):
-        field = re.search(r"at <(\S*)\.(\w+)>", error)
+    if key := re.search(r"""(?:no entry for key "|can't evaluate field )(\w*)""", error):
+        field = re.search(rf"at <(\S*?)\.{key[1]}\b", error)
         parent = field[1] if field and field[1] else "."
         return (
             "there is no such field, and letter case counts: "

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Sequence
+from itertools import takewhile
 from shlex import join, quote
 
 from labkit.commands.kubectl.commands import GLOBAL, command_tree
@@ -39,12 +40,28 @@ def advise_on_kubectl(
     line = read_line(command_tree(), text, argv, GLOBAL)
     if line.verb == "get" and "unknown flag: --all\n" in error:
         return "`get` lists all objects of the namespace; `-A` includes the other namespaces"
-    if advice := advise_on_syntax(line, error, _SYNONYMS) or _operands(line, error):
+    syntax = _missing_word(line, error) or advise_on_syntax(line, error, _SYNONYMS)
+    if advice := syntax or _operands(line, error):
         return advice
     # The line's own target may be another cluster, about which this one says nothing.
     if re.search(r"--(kubeconfig|context|cluster|server|as)\b", text):
         return None
-    return _unknown_kind(line, error, kubectl) or _missing_object(line, error, kubectl)
+    rules = (_unknown_kind, _missing_object, _missing_container)
+    return next(filter(None, (rule(line, error, kubectl) for rule in rules)), None)
+
+
+def _missing_word(line: TypedLine, error: str) -> str | None:
+    """Explain a flag that is unknown only because a word before it is missing."""
+    if not re.search(r"unknown (shorthand )?flag", error):
+        return None
+    words = list(takewhile(lambda arg: not arg.startswith("-"), line.args))
+    if line.verb == "exec" and len(words) > 1 and "--" not in line.args:
+        return f"`--` comes before the command: `{join([words[0], '--', *line.args[1:]])}`"
+    if line.verb == "create" and words:
+        types = ", ".join(name for name, _ in line.tree.children(f"create {words[0]}"))
+        if types:
+            return f"the type comes between `{words[0]}` and the name: one of {types}"
+    return None
 
 
 def _operands(line: TypedLine, error: str) -> str | None:
@@ -53,6 +70,8 @@ def _operands(line: TypedLine, error: str) -> str | None:
         return (
             f"the image is an option: `%kubectl run {join([operands[0], '--image', operands[1]])}`"
         )
+    if line.verb == "run" and '"image" not set' in error and len(operands) == 1:
+        return f"{operands[0]} is the Pod’s name; the image is an option: `--image IMAGE`"
     if line.verb == "scale" and '"replicas" not set' in error and operands[-1:] != []:
         count = operands[-1] if operands[-1].isdecimal() else "N"
         return f"the number of Pods is an option: `--replicas {count}`"
@@ -104,3 +123,12 @@ def _missing_object(line: TypedLine, error: str, kubectl: _Kubectl) -> str | Non
     if similar := closest(name, names):
         return f"did you mean {similar}?"
     return None
+
+
+def _missing_container(line: TypedLine, error: str, kubectl: _Kubectl) -> str | None:
+    target = [operand for operand in line.operands if "=" not in operand]
+    if line.verb != "set image" or "unable to find container named" not in error or not target:
+        return None
+    namespace = ["-n", line.flags["namespace"]] if line.flags.get("namespace") else []
+    names = kubectl(["get", *target, *namespace, "-o", "jsonpath={..containers[*].name}"]).split()
+    return f"before the `=` stands a container’s name: {', '.join(names)}" if names else None

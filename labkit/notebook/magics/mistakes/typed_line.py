@@ -88,7 +88,7 @@ def advise_on_syntax(line: TypedLine, error: str, synonyms: Mapping[str, str]) -
         return None
     typed = line.operands[0]
     if not line.path and typed in (program, "sudo", "$"):
-        return f"%{program} already stands for the program, without sudo: leave out “{typed}”"
+        return f"%{program} already stands for the program: leave out “{typed}”"
     siblings = [name for name, _ in line.tree.children(line.path)]
     prefix = f"%{program} {line.path}".strip()
     if not line.path and typed in synonyms:

@@ -9,7 +9,7 @@ from IPython.core.error import UsageError
 from labkit.base.errors import CommandError
 from labkit.commands.terminal import IN_CELL_VARIABLE, TerminalSurface
 from labkit.notebook.magics.mistakes.cells import advise_on_cell
-from labkit.notebook.magics.mistakes.docker import advise_on_docker
+from labkit.notebook.magics.mistakes.docker import advise_on_docker, remark_on_run
 from labkit.notebook.magics.mistakes.kubectl import advise_on_kubectl
 from labkit.notebook.magics.remarks import remark
 
@@ -18,7 +18,8 @@ LISTINGS = {
         {"Names": ["/web"], "Image": "busybox", "State": "running", "Status": "Up"},
         {"Names": ["/brief"], "Image": "busybox", "State": "exited", "Status": "Exited (3)"},
     ],
-    "/images/json": [{"RepoTags": ["busybox:latest"]}],
+    "/images/json": [{"RepoTags": ["busybox:latest"]}, {"RepoTags": ["shop:1"]}],
+    "/images/shop:1/json": {"Config": {"ExposedPorts": {"80/tcp": {}}}},
 }
 ENGINE = SimpleNamespace(
     request=lambda _, path, query: SimpleNamespace(json=lambda: LISTINGS[path])
@@ -32,6 +33,8 @@ def docker_advice(line, error):
 
 def kubectl_advice(line, error):
     def kubectl(argv):
+        if "containers" in argv[-1]:
+            return "nginx"
         if argv[0] == "api-resources":
             return "pods\ndeployments.apps\n"
         if "--field-selector=metadata.name=web" in argv and "deployments" in argv[1]:
@@ -68,6 +71,14 @@ def kubectl_advice(line, error):
         ("run -p 8080 80 busybox", "cannot pull 80: offline", "-p 8080:80"),
         ("run --name my app busybox", "cannot pull app: offline", "“app” was read as the image"),
         ("network connect web back", "network web not found", "network comes first"),
+        ("run shop", "pull access denied for shop, repository", "has shop:1"),
+        ("run -e A = 1 busybox", "invalid reference format", "no spaces"),
+        ("run busybox ping web", "ping: bad address 'web'", "--network NAME"),
+        (
+            "inspect -f {{.state.x}} web",
+            'template: at <.state.x>: no entry for key "state"',
+            "json .}}",
+        ),
         ("kill -9 web", "unknown shorthand flag: '9' in -9", "--signal 9"),
         (
             "inspect -f {{.State.status}} web",
@@ -86,6 +97,7 @@ def test_docker_advice_names_the_mistake(line, error, advice):
         ("run busybox find / -name x", ""),
         ("run busybox echo '\u2013 <b>'", ""),
         ("run busybox ls nothing", "ls: nothing: No such file or directory"),
+        ("run busybox ping nothing", "ping: bad address 'nothing'"),
         ("logs nothing", "No such container: nothing"),
         ("run nothing", "pull access denied for nothing, repository"),
     ],
@@ -104,12 +116,33 @@ def test_an_unknown_mistake_gets_no_docker_advice(line, error):
         ("gte pods", 'unknown command "gte"', "`%kubectl get`"),
         ("get pods -namespace a", '(NotFound): pods "a" not found', "`--namespace`"),
         ("logs deployment web", '(NotFound): pods "deployment" not found', "`deployment/web`"),
+        ("run busybox", 'required flag(s) "image" not set', "`--image IMAGE`"),
+        ("exec web ls -l /", "unknown shorthand flag: 'l' in -l", "`web -- ls -l /`"),
+        ("create secret db --from-literal=a=b", "unknown flag: --from-literal", "generic"),
+        ("set image deploy/web web=x", 'unable to find container named "web"', "name: nginx"),
         ("apply web.yaml", "Unexpected args", "apply -f web.yaml"),
         ("run x busybox", 'required flag(s) "image" not set', "--image busybox"),
     ],
 )
 def test_kubectl_advice_names_the_mistake(line, error, advice):
     assert advice in kubectl_advice(line, error)
+
+
+@pytest.mark.parametrize(
+    ("flags", "expected"),
+    [
+        ("-p 80:8080", "`-p 8080:80`"),
+        ("-v site:/html", "`-v ./site:/html`"),
+        ("-p 8080:80 -p 80:80 -v ./site:/html -v data:/data", None),
+    ],
+)
+def test_swapped_ports_and_a_folder_taken_for_a_volume_get_a_remark(
+    flags, expected, tmp_path, monkeypatch
+):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "site").mkdir()
+    text = remark_on_run(["run", "-d", *flags.split(), "shop:1"], lambda: ENGINE)
+    assert expected in text if expected else text is None
 
 
 def test_objects_of_the_lab_are_not_suggested_for_another_cluster():
