@@ -51,6 +51,10 @@ _VALUES = (
 )
 _INTENDED = {
     r"^stack .*accepted.*neither an image": "Docker refuses it later, in `stack deploy`",
+    r"^compose .*accepted.*uses a provider": "the lab has no provider plugins",
+    r"^compose \{('[^']*\.depends_on\.[^']*': \([^,]*, None\),? ?)+\}$": (
+        "an optional dependency on a service of an inactive profile is not printed"
+    ),
 }
 """Why an answer may differ, by a pattern for the command and the difference."""
 
@@ -150,6 +154,8 @@ def _values(project: str) -> dict[str, Any]:
     for path, value in list(values.items()):
         if path.endswith(".mem_swappiness"):
             values[path] = str(value)
+        if path.endswith(".source") and value.startswith("/"):
+            values[path] = os.path.normpath(value)
         is_default_target = re.search(r"\.build\.secrets\.\d+\.target$", path) and "/" in value
         if is_default_target or path.endswith(".bind.selinux"):  # the lab has no SELinux labels
             del values[path]

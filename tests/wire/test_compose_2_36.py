@@ -303,3 +303,19 @@ def test_run_runs_post_start(compose):
     compose.write(f"{A}    post_start: [{{command: touch /ready}}]\n")
     script = "for i in $(seq 600); do test -e /ready && exec echo ready; sleep 0.1; done"
     assert compose("run", "--rm", "-T", "a", "sh", "-c", script).strip() == "ready"
+
+
+def test_a_service_that_is_a_build_context_is_built_first(compose):
+    compose.write(
+        """
+        services:
+          app:
+            build:
+              dockerfile_inline: "FROM base\\nCMD cat /mark"
+              additional_contexts: {base: "service:base"}
+          base:
+            profiles: [build]
+            build: {dockerfile_inline: "FROM busybox\\nRUN echo inherited > /mark"}
+        """
+    )
+    assert "inherited" in compose("run", "--rm", "app").splitlines()

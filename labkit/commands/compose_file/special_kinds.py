@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import posixpath
 import re
 from typing import Any
 
@@ -45,6 +46,7 @@ __all__ = [
     "TIME",
     "ULIMITS",
     "Command",
+    "ContainerName",
     "Context",
     "Count",
     "External",
@@ -101,6 +103,17 @@ class Command(Kind):
         if isinstance(node.value, str):
             return short_syntax.command(node, path, reader)
         return ListOf(LOOSE, replaces=True).read(node, path, reader).value
+
+
+class ContainerName(Kind):
+    """A `container_name`, which is empty if its variable is not set."""
+
+    def convert(self, node: Node, path: str, reader: FileContext) -> Any:
+        name, pattern = TEXT.read(node, path, reader).value, "[a-zA-Z0-9][a-zA-Z0-9_.-]+"
+        if not re.search(pattern, name):
+            problem = f"'{name}' does not match pattern '{pattern}'"
+            raise reader.fail(node, path, problem, "a name has at least two characters")
+        return name
 
 
 class Count(Kind):
@@ -174,11 +187,11 @@ class Logging(Record):
 
 
 class Context(Kind):
-    """A build context: a directory, made absolute, or a URL, left unchanged."""
+    """A build context: a directory, made absolute, or a URL or service, left unchanged."""
 
     def convert(self, node: Node, path: str, reader: FileContext) -> Any:
         text = TEXT.read(node, path, reader).value
-        if "://" in text or text.startswith(("git@", "github.com/")):
+        if "://" in text or text.startswith(("git@", "github.com/", "service:")):
             return text
         return reader.locate(text)
 
@@ -191,8 +204,11 @@ class Mount(Record):
         kind, source = mount.get("type"), mount.get("source")
         if kind is not None and kind.value == "bind" and source is not None:
             mount.value["source"] = PATH.read(source, path, reader)
-        if mount.get("target") is None:
+        target = mount.get("target")
+        if target is None:
             raise reader.fail(node, path, "missing a mount target", "add 'target: /path/inside'")
+        if target.value.startswith("/"):  # files are merged by target, however it is spelled
+            mount.value["target"] = target.with_value(posixpath.normpath(target.value))
         return mount
 
 

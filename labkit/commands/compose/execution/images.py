@@ -192,13 +192,15 @@ def build_service(
     *,
     arguments: Sequence[str] = (),
     flags: Sequence[str] = (),
+    needed_by: tuple[str, ...] = (),
 ) -> None:
-    """Build and tag the image of one service.
+    """Build and tag the image of one service, after those of its `service:` contexts.
 
     `arguments` are `NAME=VALUE` or `NAME`, and `flags` are passed to `docker build` unchanged.
     Raises CommandError if the build fails; its output has already been shown.
     """
-    definition = project.services[service]
+    services = {**project.disabled, **project.services}
+    definition = services[service]
     build: JsonDict = definition["build"]
     _check_buildkit_options(call, service, build)
     name = call.naming(project.name).image(definition, service)
@@ -226,7 +228,13 @@ def build_service(
     for stage in build.get("no_cache_filter") or ():
         args += ["--no-cache-filter", str(stage)]
     for key, source in (build.get("additional_contexts") or {}).items():
-        args += ["--build-context", f"{key}={_context_source(call, project, str(source))}"]
+        location, base = source, source.removeprefix("service:")
+        if base != source:
+            chain = (*needed_by, service)
+            _check_base(services, base, chain)
+            build_service(call, project, base, arguments=arguments, needed_by=chain)
+            location = f"docker-image://{call.naming(project.name).image(services[base], base)}"
+        args += ["--build-context", f"{key}={location}"]
     args += _platform(service, definition, build)
     for secret in build.get("secrets") or ():
         args += ["--secret", _secret(project, service, secret)]
@@ -252,14 +260,16 @@ _BUILD_FLAGS = {
 }
 
 
-def _context_source(call: ComposeCall, project: Project, source: str) -> str:
-    """Return a source for `--build-context`; `service:NAME` is that service's image."""
-    service = source.removeprefix("service:")
-    if service == source:
-        return source
-    if service not in project.services:
-        raise CommandError(f"additional context {source}: no such service is being built")
-    return f"docker-image://{call.naming(project.name).image(project.services[service], service)}"
+def _check_base(services: Mapping[str, JsonDict], base: str, chain: tuple[str, ...]) -> None:
+    """Check that the last service of `chain` can use the image of `base` as a build context."""
+    if base in chain:
+        raise CommandError(f"additional contexts form a cycle: {' -> '.join((*chain, base))}")
+    if not services.get(base, {}).get("build"):
+        raise CommandError(
+            f'service "{chain[-1]}" declares {base} as an additional context, but no service of '
+            "that name has a build section",
+            hint="an image that is not built here is written docker-image://NAME",
+        )
 
 
 def _platform(service: str, definition: JsonDict, build: JsonDict) -> list[str]:

@@ -235,7 +235,7 @@ def test_a_file_against_the_specification(
             "",
         ),
         (
-            "services:\n  web: {image: x, scale: 2, container_name: c}\n",
+            "services:\n  web: {image: x, scale: 2, container_name: cc}\n",
             "services.web: can't set container_name and scale as container name must be unique",
             "2:29",
             "remove container_name",
@@ -266,8 +266,8 @@ def test_a_project_that_does_not_hold_together(
             "2:24",
         ),
         (
-            "services: {b: {image: x, container_name: c}}",
-            'services.b: container name "c" is already in use by service web',
+            "services: {b: {image: x, container_name: cc}}",
+            'services.b: container name "cc" is already in use by service web',
             "2:26",
         ),
         (
@@ -285,7 +285,7 @@ def test_a_project_that_does_not_hold_together(
 def test_impossible_settings_are_refused(
     tmp_path: Path, section: str, sentence: str, location: str
 ) -> None:
-    first = "services: {web: {image: x, container_name: c}}\n"
+    first = "services: {web: {image: x, container_name: cc}}\n"
     (tmp_path / "first.yaml").write_text(first, encoding="utf-8")
     (tmp_path / "second.yaml").write_text(f"# second\n{section}\n", encoding="utf-8")
     error = refusal(tmp_path, files=["first.yaml", "second.yaml"])
