@@ -159,6 +159,11 @@ def test_a_pod_has_its_own_limit_and_users_and_is_resized(cluster):
     cluster.kubectl("delete", "pod", "own", "grows", "--now")
 
 
+def test_a_resource_that_never_changes_can_be_watched(cluster):
+    path = "/apis/node.k8s.io/v1/runtimeclasses?watch=1&timeoutSeconds=5"
+    assert "ERROR" not in cluster.kubectl("get", "--raw", path)
+
+
 def test_options_that_need_the_built_in_control_plane_are_refused(cluster):
     assert "cannot use --hollow" in cluster.labkit("kube", "start", "--hollow", "1", status=1)
     assert "one node" in cluster.labkit("kube", "start", "--control-planes", "3", status=1)

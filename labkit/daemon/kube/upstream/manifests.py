@@ -34,6 +34,10 @@ _CPU_REQUESTS = {
     "kube-scheduler": "100m",
 }
 """kubeadm's requests. Without them, any busy pod on the node would starve the control plane."""
+_WATCH_PROGRESS = {"name": "ETCD_EXPERIMENTAL_WATCH_PROGRESS_NOTIFY_INTERVAL", "value": "1s"}
+"""A watch without a resourceVersion fails unless the API server's cache learns etcd's revision
+within 3 s, and it cannot ask an old etcd. Newer ones lack this flag, but ignore a variable.
+"""
 _CONFIG = "/etc/kubernetes"
 _PKI = f"{_CONFIG}/pki"
 _LOOPBACK = "127.0.0.1"
@@ -75,6 +79,8 @@ def control_plane_pod(
             for name, (_, target, _, is_read_only) in zip(names, mounts, strict=True)
         ],
     }
+    if component == "etcd":
+        container["env"] = [_WATCH_PROGRESS]
     return {
         "apiVersion": "v1",
         "kind": "Pod",
