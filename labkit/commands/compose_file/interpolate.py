@@ -45,7 +45,8 @@ def substitute(
 ) -> str:
     """Return `text` with its variables substituted, calling `unset` for each unset name.
 
-    Without `nests`, a default value is literal text, as in a stack file.
+    Without `nests`, the rules are a stack file's: a default value is literal text, there is no
+    `${X:+…}`, and a `$` without a name is an error.
     Raises InvalidTemplate or MissingVariable.
     """
     parts: list[str] = []
@@ -69,7 +70,7 @@ def _expand_variable(
         return "$", start + 1
     braced = text.startswith("{", start)
     name = _NAME.match(text, start + braced)
-    if name is None and not braced:
+    if name is None and not braced and nests:
         return "$", start  # a `$` without a name is literal: awk '{print $1}'
     if name is None or depth > _NESTING_MAX:
         raise InvalidTemplate(text[start - 1 :])
@@ -89,7 +90,7 @@ def _expand_variable(
         return (value or "") if is_set else operand, end + 1
     if operator == "-":
         return (value or "") if is_set else substitute(operand, values, unset, depth + 1), end + 1
-    if operator == "+":
+    if operator == "+" and nests:
         return substitute(operand, values, unset, depth + 1) if is_set else "", end + 1
     if operator == "?":
         if is_set:

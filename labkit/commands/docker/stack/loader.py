@@ -86,6 +86,8 @@ def read(call: Call) -> Project:
     invalid.
     """
     project = load(request_of(call))
+    for error in project.unread.values():
+        raise error
     for warning in project.warnings:
         if "has no effect" not in warning and "`version` is obsolete" not in warning:
             call.surface.err(f"{warning}\n")

@@ -14,6 +14,7 @@ import pytest
 from labkit.commands.compose_file.document import parse
 from labkit.commands.compose_file.nodes import ComposeFileError, Source
 from labkit.commands.docker.stack.schema import validate
+from tests.differential.engines import own_client
 
 VERDICTS = json.loads(Path(__file__).with_name("stack_verdicts.json").read_text())
 LONG_PORT_IN_3_1 = "services.a.ports.0 must be a string or number"
@@ -55,3 +56,15 @@ def test_error_has_position_and_advice(setting: str, advice: str) -> None:
     assert error is not None
     assert advice in error.advice
     assert "stack.yml:3:" in error.message
+
+
+@pytest.mark.parametrize(
+    ("setting", "message"),
+    [("env_file: gone.env", "gone.env not found"), ("command: echo $(date)", "escape any $")],
+)
+def test_a_file_that_cannot_be_resolved_is_refused(
+    setting: str, message: str, tmp_path: Path
+) -> None:
+    (tmp_path / "s.yml").write_text(f"services:\n  a:\n    image: x\n    {setting}\n")
+    result = own_client(tmp_path / "no.sock", tmp_path, "stack", "config", "-c", "s.yml")
+    assert (result.code, message in result.err) == (1, True), result.err
