@@ -306,7 +306,7 @@ WRONG_REPAIRS: dict[str, tuple[str | tuple[str, ...], str]] = {
         "no longer true",
     ),
     "compose-secret-not-granted": (
-        ("USER <uid>", "COPY --chmod=644 token.txt /run/secrets/token\nUSER <uid>"),
+        ("USER <uid>", "COPY --chmod=755 token.txt /run/secrets/token\nUSER <uid>"),
         "read from the image",
     ),
     "swarm-health-gate": (
