@@ -370,7 +370,8 @@ WRONG_REPAIRS: dict[str, tuple[str | tuple[str, ...], str]] = {
 }
 # fmt: on
 # Right repairs that differ from the reference.
-OTHER_REPAIRS = {
+OTHER_REPAIRS: dict[str, str | tuple[str, ...]] = {
+    "not-executable": ("USER <uid>", "RUN chmod +x /app/server\nUSER <uid>"),
     "kube-liveness-port": probe(
         "api",
         "liveness",

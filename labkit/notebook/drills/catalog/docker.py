@@ -334,7 +334,8 @@ _FAULTS = (
           "The program is copied into the image without permission to execute it.",
           "A container that never started has no log, but its state has an error.",
           "docker inspect -f '{{.State.Error}}' <api>", "permission denied",
-          edit=("--chmod=755", "--chmod=644"),
+          # Without WORKDIR, COPY would give the new directory this mode too: a second fault.
+          edit=("COPY --chmod=755", "WORKDIR /app\nCOPY --chmod=644"),
           report="The first release from our new build server has taken the shop down."),
     Fault("entrypoint-path", "05", PAGE,
           "ENTRYPOINT names a path to which nothing was copied.",
