@@ -371,6 +371,8 @@ WRONG_REPAIRS: dict[str, tuple[str | tuple[str, ...], str]] = {
 # fmt: on
 # Right repairs that differ from the reference.
 OTHER_REPAIRS: dict[str, str | tuple[str, ...]] = {
+    "kube-pod-resources": changed_repair("kube-pod-resources", "16Mi", '"16777216"'),
+    "kube-resources": changed_repair("kube-resources", "64Mi", "67108864"),
     "not-executable": ("USER <uid>", "RUN chmod +x /app/server\nUSER <uid>"),
     "kube-liveness-port": probe(
         "api",
@@ -410,7 +412,13 @@ WRONG_ANSWERS = {
     "kube-init-volume": (("name: prepare", "name: init"), "name is init"),
     "kube-parallel-job": (("  parallelism: 2\n", ""), "parallelism is 1"),
     "kube-claim-pod": (("mountPath: <data>", "mountPath: /mnt"), "no such volume"),
-    "kube-helm-install": (("workers.count", "replicaCount"), "replicas is 1"),
+    "kube-helm-install": (
+        (
+            "workers.count=<replicas>",
+            f"replicaCount=<replicas>\n{K} scale deployment/<web> --replicas <replicas>",
+        ),
+        "in its manifest, replicas is 1",
+    ),
     "kube-kustomize": (("apply -k", "kustomize"), "builds something else"),
     "kube-roll-back": ((" --to-revision 1", ""), "it does not"),
     "kube-find-log-line": ((" | grep ERROR", ""), "it holds"),

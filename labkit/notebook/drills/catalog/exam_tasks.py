@@ -6,8 +6,11 @@ Each is a scenario of its own. `<files>` is its directory, quoted for a shell.
 
 from __future__ import annotations
 
+import gzip
+import json
 import re
 import shlex
+from base64 import b64decode
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from pathlib import Path
@@ -20,6 +23,7 @@ from labkit.base.paths import LabPaths
 from labkit.base.text_files import read_text
 from labkit.commands import kubectl
 from labkit.commands.surface import BufferSurface
+from labkit.kubeapi.quantity import exact
 from labkit.notebook.drills.catalog.kube_requirements import shells
 from labkit.notebook.drills.catalog.kubernetes import COUPONS, GATEWAY
 from labkit.notebook.drills.catalog.shop import unless
@@ -125,7 +129,12 @@ def _has(title: str, resource: str, name: str, fields: Mapping[str, str]) -> Req
         value = app.world.object(fill(resource, app.values), fill(name, app.values), namespace)
         for path, expected in fields.items():
             actual = [str(item) for item in _values_at(value, fill(path, app.values))]
-            if not actual or (expected != "*" and fill(expected, app.values) not in actual):
+            # 1Gi and 1073741824 are the same amount, and the API server keeps the spelling.
+            value_of = exact if re.search(r"\.(resources|hard)\.", path) else str
+            if not actual or (
+                expected != "*"
+                and value_of(fill(expected, app.values)) not in map(value_of, actual)
+            ):
                 return f"{path} is {', '.join(actual) or 'not set'}"
         return ""
 
@@ -259,19 +268,32 @@ def _judge_image(app: App) -> str:
 
 
 def _judge_release(app: App) -> str:
-    labels = (
-        secret["metadata"].get("labels", {}) for secret in app.world.objects("secrets", app["app"])
-    )
-    releases = [(entry.get("owner"), entry.get("name"), entry.get("status")) for entry in labels]
-    return unless(("helm", app["web"], "deployed") in releases, "Helm knows no such release")
+    labels = {"owner": "helm", "name": app["web"], "status": "deployed"}
+    for secret in app.world.objects("secrets", app["app"]):
+        if labels.items() <= secret["metadata"].get("labels", {}).items():
+            try:  # Helm encodes its record once more than the Secret does
+                release = json.loads(
+                    gzip.decompress(b64decode(b64decode(secret["data"]["release"])))
+                )
+            except (KeyError, ValueError, OSError, EOFError):
+                continue
+            objects = yaml.safe_load_all(release["manifest"])
+            counts = [str(n) for value in objects for n in _values_at(value, "spec.replicas")]
+            return unless(
+                counts == [app["replicas"]],
+                f"in its manifest, replicas is {', '.join(counts) or 'not set'}",
+            )
+    return "Helm knows no such release"
 
 
-def _unchanged(name: str) -> Requirement:
+def _unchanged(*names: str) -> Requirement:
     def judge(app: App) -> str:
-        original = fill(app.scenario.files[name], app.values)
-        return unless(_read(app, name).split() == original.split(), "it was changed")
+        for name in names:
+            if _read(app, name).split() != fill(app.scenario.files[name], app.values).split():
+                return f"{name} was changed"
+        return ""
 
-    return Requirement(f"{name} is unchanged", "", judge)
+    return Requirement(f"{' and '.join(names)} {'are' if names[1:] else 'is'} unchanged", "", judge)
 
 
 def _judge_kustomization(app: App) -> str:
@@ -417,8 +439,8 @@ EXAM_TASKS = (
     _scenario("kube-helm-install", "23", "deployment",
               "Install the Helm chart in this directory as the release <web>, with <replicas> pods. Do not change the chart.\n    <files>\n`labkit tools install helm` installs Helm. To point it at the lab:\n    helm --kubeconfig <kubeconfig>",
               "helm show values lists what a chart lets you set.",
-              Requirement("The release <web> is deployed", "", _judge_release),
-              _REPLICAS, _unchanged("values.yaml"),
+              Requirement("The release <web> is deployed, with <replicas> replicas", "", _judge_release),
+              _REPLICAS, _unchanged("values.yaml", "templates/deployment.yaml"),
               files={"Chart.yaml": "apiVersion: v2\nname: worker\nversion: 1.0.0\n", "values.yaml": "workers:\n  count: 1\n",
                      "templates/deployment.yaml": _deployment("{{ .Release.Name }}", replicas="{{ .Values.workers.count }}")},
               repair="helm --kubeconfig <kubeconfig> install <web> <files> -n <app> --set workers.count=<replicas>"),

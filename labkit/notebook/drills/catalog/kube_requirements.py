@@ -12,6 +12,7 @@ from typing import Any
 
 from labkit.base.polling import wait_until
 from labkit.kubeapi.gateway_api import GATEWAYS
+from labkit.kubeapi.quantity import exact
 from labkit.notebook.drills.catalog.shop import RECOVERY_S, notices_outage, unless
 from labkit.notebook.drills.model import App, Disturbance, Requirement, Shell
 from labkit.notebook.grading.checks import Missing
@@ -116,7 +117,10 @@ def _judge_rollout(app: App) -> str:
         counts = [status.get(key, 0) for key in ("updatedReplicas", "readyReplicas", "replicas")]
         is_observed = status.get("observedGeneration") == deployment["metadata"]["generation"]
         if counts != [desired] * 3 or not is_observed:
-            return f"<{role}> has {counts[0]} up-to-date and {counts[1]} ready pods of {desired}"
+            return (
+                f"<{role}> should have {desired} pods, and its status counts {counts[2]}: "
+                f"{counts[0]} up to date, {counts[1]} ready"
+            )
         if deployment["spec"].get("paused"):
             return f"<{role}> would not roll out its next change"
     return ""
@@ -298,7 +302,8 @@ def _judge_hardening(app: App) -> str:
 def _judge_resources(app: App) -> str:
     resources = _server(app, "web").get("resources") or {}
     actual = resources.get("requests", {}).get("cpu"), resources.get("limits", {}).get("memory")
-    return unless(actual == ("20m", "64Mi"), f"CPU request {actual[0]}, memory limit {actual[1]}")
+    amounts = [exact(quantity or "0") for quantity in (*actual, "20m", "64Mi")]
+    return unless(amounts[:2] == amounts[2:], f"CPU request {actual[0]}, memory limit {actual[1]}")
 
 
 def _judge_autoscaler(app: App) -> str:

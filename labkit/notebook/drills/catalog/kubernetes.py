@@ -529,7 +529,8 @@ spec:
                  edit=('pods: "20"', 'pods: "<min_pods>"', "replicas: <replicas>", "replicas: 1"),
                  after=f"{_K} rollout status deployment/<web> --timeout 60s\n"
                        f"{_K} scale deployment/<web> --replicas <replicas>",
-                 repair=f"{_apply(_QUOTA)}\n{_RESTART_WEB}", alone=True, has_history=False,
+                 repair=_patch("resourcequota budget", 'spec: {hard: {pods: "20"}}') + f"\n{_RESTART_WEB}",
+                 alone=True, has_history=False,
                  report="We scaled the shop up for the sale, and it has become no faster."),
     _environment("kube-token-in-clear", "18", must.HIDDEN_TOKEN,
                  "The token is a literal value in a Deployment, which many more people may read. Its old ReplicaSets keep the value, so a real token must now be changed.",
