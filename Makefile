@@ -6,6 +6,7 @@ BIN    := $(VENV)/bin
 # Student code and the tests of two workers share two cores; more workers only wait for each other.
 WORKERS ?= 2
 SEEDS ?= 1000
+TIERS ?= quick long
 # What an installation copies away from here, so that a change needs a new one.
 INSTALLED := $(shell find native labkit/notebook/jupyter/labextension -type f 2>/dev/null)
 # Many images set this variable. With it, every process that a test starts compiles labkit again.
@@ -30,7 +31,7 @@ CHECK_PYTHON := $(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' 
 SETUP := $(PYTHON) -B -m labkit.cli setup
 
 .DEFAULT_GOAL := help
-.PHONY: setup test-rootless test-rootless-uml dist site screenshots test-platforms
+.PHONY: coverage setup test-rootless test-rootless-uml dist site screenshots test-platforms
 .PHONY: help lab test test-long test-all diff-docker test-unit test-host test-browser test-vm sim check format bench lock packages packages-test packages-long packages-browser packages-vm packages-kernel kernel kernel-wheel clean
 
 help: ## list the targets
@@ -112,6 +113,16 @@ test-rootless: packages-long ## chapters, solutions, rehearsals and drills as an
 
 test-rootless-uml: packages-long ## the same on cgroup v2, in User-Mode Linux, as root; items with DNS or a cluster need `make kernel`
 	$(if $(wildcard $(KERNEL)),LABKIT_LINUX=$(abspath $(KERNEL))) $(PYTHON) tests/rootless/as_user.py --cgroup-v2 --downloads python -m tests.rootless.course $(ITEMS)
+
+# Tracing slows every process, so a test may fail on a deadline here; the report is made anyway.
+coverage: packages-long $(VENV)/.dev ## lines and branches that TIERS reach, in every process; pages in build/coverage/html
+	rm -rf build/coverage
+	-for tier in $(TIERS); do COVERAGE_PROCESS_START=$(abspath pyproject.toml) COVERAGE_DIRECTORY=$(abspath build/coverage) \
+		$(PARALLEL) --tier $$tier --ignore=tests/browser; done
+	$(BIN)/coverage combine --quiet
+	$(BIN)/coverage html --quiet --directory build/coverage/html
+	$(BIN)/coverage json --quiet -o build/coverage/report.json
+	$(BIN)/python -m tests.coverage_summary build/coverage/report.json
 
 test-unit: $(VENV)/.dev ## the tests that need no privilege and no daemon
 	$(PYTEST) -n $(WORKERS) tests/unit

@@ -8,6 +8,7 @@ Without `--tier` pytest selects tests as usual.
 
 from __future__ import annotations
 
+import os
 import re
 from collections import Counter
 from pathlib import Path
@@ -61,6 +62,18 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     if tier := config.getoption("tier"):
         config.hook.pytest_deselected(items=[item for item in items if tier_of(item) != tier])
         items[:] = [item for item in items if tier_of(item) == tier]
+
+
+def pytest_runtest_logstart(nodeid: str) -> None:
+    """Under `make coverage`, record which test file reaches a line; tests.mutations needs that."""
+    if "COVERAGE_PROCESS_START" not in os.environ:
+        return
+    import coverage
+
+    test_file = nodeid.partition("::")[0]
+    if os.environ.get("COVERAGE_TEST_FILE") != test_file:
+        os.environ["COVERAGE_TEST_FILE"] = test_file
+        coverage.Coverage.current().switch_context(test_file)
 
 
 class _Scheduling(LoadFileScheduling):
