@@ -33,6 +33,8 @@ __all__ = ["SelfCheck", "describe_losses", "format_duration", "prepare_images", 
 
 _LIMIT_NEEDS = frozenset({"memory", "pids", "cpu", "blkio", "cpuset", "freezer"})
 _USER_IDS_NEED = "user-ids"
+# Every sandbox can run a box; released exercises name it all the same.
+_KNOWN_NEEDS = _LIMIT_NEEDS | {_USER_IDS_NEED, UPSTREAM_NEED, "box"}
 _PULL_S = 300.0
 _STORED_IMAGE = (sys.executable, "-P", "-m", "labkit.daemon.docker_host.stored_image")
 
@@ -156,6 +158,11 @@ def run_self_check(
         ids = f"ids from {factory.id_base}"
     limits = ", ".join(sorted(factory.controllers & _LIMIT_NEEDS)) or "none enforced by the kernel"
     self_check.lines.append(f"sandbox: a user namespace with {ids}; limits: {limits}")
+    if unknown := sorted(set(exercise.needs) - _KNOWN_NEEDS):
+        self_check.lines.append(
+            f"warning: exercise.toml needs {', '.join(map(repr, unknown))}, which labkit cannot "
+            f"check; it knows {', '.join(sorted(_KNOWN_NEEDS))}"
+        )
     self_check.unmet = unmet_needs(exercise, factory)
     if UPSTREAM_NEED in self_check.unmet:
         self_check.problems.append(

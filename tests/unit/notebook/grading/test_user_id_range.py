@@ -8,7 +8,7 @@ import pytest
 from labkit.daemon.labkitd.status import one_id_warning
 from labkit.notebook.course.files import course_files
 from labkit.notebook.grading.checks import NotGradableHere
-from labkit.notebook.grading.self_check import unmet_needs
+from labkit.notebook.grading.self_check import run_self_check, unmet_needs
 from labkit.notebook.grading.state.world import World
 from labkit.notebook.grading.submissions.exercise import Exercise
 
@@ -27,3 +27,12 @@ def test_a_check_recognizes_the_warning_of_the_daemon(tmp_path: Path) -> None:
     uid_map.write_text("0 1000 1\n")
     with pytest.raises(NotGradableHere, match="labkit doctor"):
         world.require_user_ids()
+
+
+def test_a_need_that_labkit_does_not_know_is_named():
+    grader = Mock(
+        exercise=Mock(needs=("memory-limit", "user-ids")),
+        factory=Mock(has_user_ids=False, id_base=None, controllers=frozenset()),
+    )
+    lines = run_self_check(grader, count=1, jobs=1, say=print).lines
+    assert lines[-1].startswith("warning: exercise.toml needs 'memory-limit', which labkit cannot")
