@@ -140,6 +140,7 @@ WRONG = (
         (_WEB, "httpGet: {path: /healthz, port: 5000}", "tcpSocket: {port: 5000}"),
     ), ("reach Redis",)),
     Answer(9, "any-host", (("k8s/route.yaml", "  hostnames: [poll.test]\n", ""),), ("other host",)),
+    Answer(9, "pods-port", (("k8s/route.yaml", "web, port: 80", "web, port: 5000"),), ("Gateway",)),
     Answer(9, "untouched", unmet=("A Gateway",), base=8),
     Answer(10, "empty-dir", (
         (_REDIS, "persistentVolumeClaim: {claimName: votes}", "emptyDir: {}"),
@@ -148,6 +149,8 @@ WRONG = (
         (_REDIS, "persistentVolumeClaim: {claimName: votes}", "hostPath: {path: /votes}"),
     ), ("describe",)),
     Answer(11, "untouched", unmet=("read-only", "capabilities", "token", "Only web"), base=10),
+    Answer(11, "root-image", ((_REDIS, "        runAsUser: 999\n", ""),), ("answers on",)),
+    Answer(7, "defined-twice", (("k8s/old.yaml", "", _STATEFUL_SET),), ("describe",)),
     Answer(11, "policy-selects-nothing", (
         ("k8s/policy.yaml", "{app: redis}", "{app: db}"),
     ), ("Only web",)),

@@ -121,7 +121,9 @@ def _progress(surface: Surface, package: Package) -> Callable[[int], None]:
         if percent != percent_shown and (surface.interactive or percent % 25 == 0):
             percent_shown = percent
             end = "\r" if surface.interactive and percent < 100 else "\n"
-            surface.out(f"{package.file}: {percent}% of {package.size_bytes / 1e6:.0f} MB{end}")
+            # A line that wraps in a narrow terminal cannot be overwritten.
+            name = package.file[:28] if surface.interactive else package.file
+            surface.out(f"{name}: {percent}% of {package.size_bytes / 1e6:.0f} MB{end}")
 
     return show
 

@@ -34,16 +34,18 @@ def check_milestone(milestone: Milestone, directory: Path, notify: Callable[[str
         is_blocked = False
         for requirement in milestone.requirements:
             if is_blocked:
-                finding = Finding(requirement.title, requirement.symptom, None)
-            elif requirement.needs_user_ids and (reason := _lack_of_user_ids(trial)):
+                findings.append(Finding(requirement.title, requirement.symptom, None))
+                continue
+            if requirement.needs_user_ids and (reason := _lack_of_user_ids(trial)):
                 notify(f"  - {requirement.title}\n      left out: {reason}")
                 continue
-            else:
-                [finding] = check_requirements([requirement], lambda: trial).findings
-                is_blocked = requirement.is_gate and bool(finding.problem)
+            [finding] = check_requirements([requirement], lambda: trial).findings
+            is_blocked = requirement.is_gate and bool(finding.problem)
             findings.append(finding)
             hint = f"\n      Hint: {finding.symptom}" if finding.problem else ""
             notify(Report((finding,)).text + hint)
+        if unknown := sum(finding.problem is None for finding in findings):
+            notify(f"  · {unknown} more not checked yet")
     return Report(tuple(findings))
 
 

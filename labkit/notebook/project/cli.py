@@ -174,7 +174,14 @@ def check(call: Call) -> int:
     record_milestone(milestone.number)
     refresh_start_page(directory.parent)
     say(call, f"Milestone {milestone.number} is done.")
-    for following in MILESTONES[milestone.number :][:1]:
+    if milestone is MILESTONES[-1]:
+        say(
+            call,
+            "That was the last one. Your project's README.md says how to run it on real Docker and "
+            f"Kubernetes. `{program(call)} kube delete` removes your cluster here.",
+        )
+    else:
+        following = MILESTONES[milestone.number]
         say(
             call, f"Next, after chapter {following.chapter}: {following.number}, {following.title}."
         )
@@ -191,10 +198,10 @@ def _wrapped(text: str) -> str:
 def catch_up(call: Call) -> None:
     """Run `project catch-up`."""
     milestone, directory = milestone_of(call), _directory(call)
-    written, kept = files.catch_up(directory, milestone.number - 1)
+    written, kept = files.catch_up(directory, milestone.number - 1, milestones_done())
     say(call, f"Your project is in {directory}", f"Wrote {', '.join(written) or 'nothing'}.")
     for name in kept:
-        say(call, f"Kept your {name}. Compare it with {name}.reference.")
+        say(call, f"Kept your version of {name}. Compare it with {name}.reference.")
     say(call, f"Continue with milestone {milestone.number}, {milestone.title}.")
 
 

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from pathlib import Path
 
-from labkit.base.errors import SystemFailure
+from labkit.base.errors import LabkitError, SystemFailure
 from labkit.base.stored_file import replace_file
+from labkit.commands.kubectl.serialization import read_yaml
 from labkit.notebook.common.course_location import course_files
 from labkit.notebook.course.learner_copy import MARK
 
@@ -37,11 +39,14 @@ def files_after(number: int) -> dict[str, bytes]:
     return {name: data for step in range(number + 1) for name, data in files_of(step).items()}
 
 
-def catch_up(directory: Path, number: int) -> tuple[list[str], list[str]]:
+def catch_up(
+    directory: Path, number: int, passed: Collection[int] = ()
+) -> tuple[list[str], list[str]]:
     """Write the reference project after a milestone. Return the written and the kept files.
 
-    Only a file that equals an earlier reference version is replaced. Beside any other that differs,
-    the reference is written as NAME.reference. Starter files get none: editing them is expected.
+    Only a file that equals an earlier reference version is replaced. If the learner has another
+    version, under any name, the reference is written as NAME.reference, except for the starter
+    files and those of milestones that they have `passed`.
     """
     written, kept = [], []
     steps = [files_of(step) for step in range(number + 1)]
@@ -49,9 +54,10 @@ def catch_up(directory: Path, number: int) -> tuple[list[str], list[str]]:
         for name, data in files_after(number).items():
             versions = [step[name] for step in steps if name in step]
             path = directory / name
-            if _is_replaceable(path, versions):
+            latest = max(index for index, step in enumerate(steps) if name in step)
+            if _is_replaceable(path, versions) and not _has_counterpart(path, data):
                 written += [name] if _write(path, data) else []
-            elif name not in steps[0]:
+            elif latest and latest not in passed:
                 kept.append(name)
                 if _is_replaceable(beside := directory / f"{name}.reference", versions):
                     _write(beside, data)
@@ -61,6 +67,29 @@ def catch_up(directory: Path, number: int) -> tuple[list[str], list[str]]:
             hint="name a directory that you can write to, with --dir",
         ) from error
     return written, kept
+
+
+def _has_counterpart(path: Path, data: bytes) -> bool:
+    """Return whether a file of another name has the role that `data` would take from it."""
+    if path.name == "compose.yaml":
+        names = ("compose.yml", "docker-compose.yaml", "docker-compose.yml")
+        return any(path.with_name(name).exists() for name in names)
+    if path.parent.name != "k8s":
+        return False
+    others = (p for p in path.parent.glob("*") if p.suffix in (".yaml", ".yml", ".json"))
+    return any(_roles(data) & _roles(p.read_bytes()) for p in others if p != path and p.is_file())
+
+
+def _roles(manifests: bytes) -> set[str]:
+    """Return what a file defines. Only workloads and Services have prescribed names."""
+    named = {"Deployment": "workload", "StatefulSet": "workload", "Service": "service"}
+    try:
+        return {
+            f"{named[kind]}/{obj['metadata']['name']}" if (kind := obj["kind"]) in named else kind
+            for obj in read_yaml(manifests, "")
+        }
+    except (LabkitError, KeyError, TypeError):
+        return set()  # the check reports an invalid file
 
 
 def _is_replaceable(path: Path, versions: list[bytes]) -> bool:

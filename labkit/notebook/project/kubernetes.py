@@ -62,6 +62,9 @@ class KubeTrial(Trial):
         names = {(obj["kind"], obj["metadata"]["name"]) for obj in self.objects}
         require(("Deployment", "web") in names, "there is no Deployment named web")
         require(names & {(k, "redis") for k in _WORKLOADS}, "there is no Deployment named redis")
+        for kind, name in names:
+            count = sum((o["kind"], o["metadata"]["name"]) == (kind, name) for o in self.objects)
+            require(count == 1, f"the {kind} {name} is defined {count} times; the last would win")
         for name in ("web", "redis"):
             require(("Service", name) in names, f"there is no Service named {name}")
         require(self.image in json.dumps(self.objects), "web does not use the image poll:1")
@@ -142,9 +145,9 @@ class KubeTrial(Trial):
         return bool(self._stuck())
 
     def diagnosis(self) -> str:
-        lines = [tail(self.kubectl("get pods,endpointslices"), 12)]
         stuck = self._stuck()[:1]
-        lines += [f"{name}: {state.get('message', state['reason'])}" for name, state in stuck]
+        lines = [f"{name}: {state.get('message', state['reason'])}" for name, state in stuck]
+        lines = lines or [tail(self.kubectl("get pods -l run!=visitor"))]
         with suppress(Unmet):
             lines.append(tail(self.kubectl(f"logs {stuck[0][0] if stuck else 'deploy/web'}"), 3))
         return "\n".join(lines)

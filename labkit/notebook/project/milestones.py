@@ -244,7 +244,7 @@ def _redis_private(trial: ComposeTrial) -> None:
 
 
 @_requirement(
-    "The votes survive when Redis' container is replaced",
+    "The votes survive when Redis is replaced",
     "Redis writes to /data. Mount a named volume there, or in Kubernetes a PersistentVolumeClaim.",
 )
 def _redis_keeps_votes(trial: ComposeTrial | KubeTrial) -> None:
@@ -312,7 +312,8 @@ def _updates_stack(trial: StackTrial) -> None:
 
 @_requirement(
     "The cluster accepts them, and the Service web answers on port 80",
-    f"A Service's selector must match the Pods' labels, and web's targetPort is {PORT}.",
+    "If a Pod does not start, repair that first. If all run, check each Service's selector, and "
+    f"that web's targetPort is {PORT}.",
     is_gate=True,
 )
 def _service_answers(trial: KubeTrial) -> None:
@@ -391,8 +392,24 @@ def _through_gateway(trial: KubeTrial, host: str) -> tuple[bool, str]:
 def _routes(trial: KubeTrial) -> None:
     for kind in ("Gateway", "HTTPRoute"):
         require(any(obj["kind"] == kind for obj in trial.objects), f"there is no {kind}")
-    wait_until(lambda: _through_gateway(trial, _HOST)[0], START_S * 2, every_s=0.5)
-    require(*_through_gateway(trial, _HOST))
+
+    def rejections() -> list[str]:
+        return [
+            f"the HTTPRoute has {condition['type']}=False: {condition.get('message', '')}"
+            for route in trial.world.objects("httproutes.gateway.networking.k8s.io", trial.name)
+            for parent in route.get("status", {}).get("parents") or ()
+            for condition in parent["conditions"]
+            if condition["status"] == "False"
+        ]
+
+    def is_routed() -> bool:
+        return _through_gateway(trial, _HOST)[0]
+
+    # A route is also rejected for a moment if it was created before its Service.
+    wait_until(is_routed, START_S / 6, every_s=0.5)
+    wait_until(lambda: is_routed() or bool(rejections()), START_S * 2, every_s=0.5)
+    has_answered, error = _through_gateway(trial, _HOST)
+    require(has_answered, "\n".join([error, *rejections()]))
 
 
 @_requirement("Requests for other host names do not reach web", "Give the HTTPRoute `hostnames`.")

@@ -45,6 +45,14 @@ def test_catching_up_keeps_every_file_that_the_learner_wrote(tmp_path: Path) -> 
     assert (project / "compose.yaml.reference").read_bytes() == files_of(5)["compose.yaml"]
 
 
+def test_catching_up_defines_nothing_twice(tmp_path: Path) -> None:
+    catch_up(tmp_path, 7)
+    (tmp_path / "k8s/web.yaml").rename(tmp_path / "k8s/mine.yml")
+    (tmp_path / "compose.yaml").rename(tmp_path / "docker-compose.yml")
+    assert catch_up(tmp_path, 9, passed={5}) == (["k8s/route.yaml"], ["k8s/web.yaml"])
+    assert [path.name for path in tmp_path.rglob("*.reference")] == ["web.yaml.reference"]
+
+
 def test_catching_up_to_an_earlier_milestone_undoes_nothing(tmp_path: Path) -> None:
     catch_up(tmp_path / "p", 11)
     catch_up(tmp_path / "p", 1)
