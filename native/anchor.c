@@ -68,8 +68,8 @@ static int enter_new_user_namespace(int userns, int ready, struct lk_error *erro
         return lk_fail_with(error, EPIPE, "map ids", "the daemon went away");
     if (setresgid(0, 0, 0) < 0 || setresuid(0, 0, 0) < 0)
         return lk_fail(error, "become root of the user namespace", "setresuid(0)");
-    (void)!setgroups(0,
-                     NULL); /* refused where the map is a single id: then groups stay as they are */
+    /* Refused where the map is a single id; the groups then stay as they are. */
+    (void)!setgroups(0, NULL);
     /* Changing ids makes a process undumpable and gives its /proc files to root; undo that. */
     (void)prctl(PR_SET_DUMPABLE, 1);
     return 0;
@@ -120,6 +120,7 @@ static void report(int ready, const struct lk_error *error) {
 
 /* Clears the arguments so that ps shows only the program name. The strings are contiguous. */
 static void clear_arguments(int argc, char **argv) {
+    /* main() passes each applet argv + 1, so argv[-1] is the program's name. */
     char *const past_name = argv[-1] + strlen(argv[-1]);
     memset(past_name, 0, (size_t)(argv[argc - 1] + strlen(argv[argc - 1]) - past_name));
     (void)prctl(PR_SET_NAME, "labkit-anchor");
@@ -140,6 +141,7 @@ static _Noreturn void wait_until_killed(int argc, char **argv, int ready) {
 static int hold(int argc, char **argv) {
     if (argc < 5)
         return 125;
+    /* HOST_NAME_MAX is 64 on Linux (gethostname(2)). */
     char node[65];
     snprintf(node, sizeof node, "%s", argv[2]);
     const int ready = atoi(argv[3]);
@@ -207,6 +209,8 @@ static int enter(int argc, char **argv) {
         fprintf(stderr, "%s: command not found\n", argv[5]);
     else
         fprintf(stderr, "%s: %s\n", argv[5], strerror(reason));
+    /* A shell's statuses for "not found" and "cannot execute"; 125 is our own failure, as in
+     * env(1). */
     return reason == ENOENT ? 127 : 126;
 }
 

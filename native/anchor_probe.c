@@ -38,6 +38,7 @@ static int probe_nftables(void) {
         struct nfgenmsg family;
     } request = {
         .header = {.nlmsg_len = sizeof request,
+                   /* The high byte selects the subsystem (linux/netfilter/nfnetlink.h). */
                    .nlmsg_type = NFNL_SUBSYS_NFTABLES << 8 | NFT_MSG_GETTABLE,
                    .nlmsg_flags = NLM_F_REQUEST | NLM_F_DUMP},
     };
@@ -73,6 +74,7 @@ static int try_overlay(const char *folder, bool user) {
     const int reason = errno;
     if (rc == 0)
         (void)umount2("m", 0);
+    /* overlayfs creates these in its work directory and leaves them after the unmount. */
     (void)unlinkat(at, "w/work", AT_REMOVEDIR);
     (void)unlinkat(at, "w/index", AT_REMOVEDIR);
     for (size_t i = 0; i < 4; i++)
@@ -93,6 +95,7 @@ int lk_anchor_probe(int argc, char **argv) {
             return 0;
         snprintf(map, sizeof map, "0 %u 1", uid);
         (void)attempt("uid_map", write_text("/proc/self/uid_map", map));
+        /* Required before an unprivileged write to gid_map (user_namespaces(7)). */
         (void)write_text("/proc/self/setgroups", "deny");
         snprintf(map, sizeof map, "0 %u 1", gid);
         (void)attempt("gid_map", write_text("/proc/self/gid_map", map));
@@ -112,6 +115,7 @@ int lk_anchor_probe(int argc, char **argv) {
     if (attempt("tmpfs", mount("probe", "/tmp", "tmpfs", 0, "size=1m")) == 0) {
         (void)attempt("overlay", try_overlay("/tmp", user));
         LK_FD node = -1;
+        /* 1:3 is the null device. It is also opened, since a node can exist and yet be unusable. */
         const int mknod_result = mknod("/tmp/null", S_IFCHR | 0666, makedev(1, 3));
         if (mknod_result == 0)
             node = open("/tmp/null", O_RDWR | O_CLOEXEC);
@@ -120,6 +124,7 @@ int lk_anchor_probe(int argc, char **argv) {
     fflush(stdout);
     if (attempt("pid", unshare(CLONE_NEWPID)) == 0) {
         fflush(stdout);
+        /* Only a child enters the new PID namespace, and procfs shows that of whoever mounts it. */
         const pid_t child = fork();
         if (child == 0) {
             (void)attempt("proc",

@@ -112,6 +112,7 @@ static int prepare_parent(const char *target, bool force, char parent[PATH_MAX],
     if (stat(parent, &file_stat) < 0)
         return lk_fail(error, "look at folder of the host's view", "%s", parent);
     char full[PATH_MAX];
+    /* The precisions leave room for a name of NAME_MAX (255) bytes, so the result always fits. */
     snprintf(full, sizeof full, "%.*s/%.255s", PATH_MAX - 300, parent, leaf);
     struct stat existing;
     const bool there = missing[0] == '\0' && lstat(full, &existing) == 0;

@@ -58,6 +58,7 @@ static int join_host(int pidfd, int kinds) {
     (void)close(pidfd);
     if ((kinds & CLONE_NEWUSER) && (setresgid(0, 0, 0) < 0 || setresuid(0, 0, 0) < 0))
         return -1;
+    /* Changing ids makes a process undumpable and gives its /proc files to root; undo that. */
     (void)prctl(PR_SET_DUMPABLE, 1);
     return 0;
 }

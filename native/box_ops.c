@@ -236,6 +236,7 @@ static void op_read_file(struct box *box, const struct box_request *request,
         limit = BOX_OUTPUT_MAX;
     struct box_step *step =
         box_begin(reply, "open a file", "open", "%.150s", box_argument(request, 0));
+    /* Without O_NONBLOCK, a FIFO that has no writer would block the box. */
     LK_FD file = open(box_argument(request, 0), O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     if (box_end(reply, step, file) < 0)
         return;

@@ -46,6 +46,8 @@ void box_op_capabilities(struct box *box, const struct box_request *request,
     struct box_step *step = box_begin(reply, "bound capabilities", "prctl",
                                       "PR_CAPBSET_DROP of all but %#llx", (unsigned long long)keep);
     long rc = 0;
+    /* PR_CAPBSET_READ fails past the kernel's last capability. The bounding set goes first because
+     * dropping from it needs CAP_SETPCAP, which capset may remove. */
     for (int bit = 0; bit < 64 && rc == 0 && prctl(PR_CAPBSET_READ, bit, 0, 0, 0) >= 0; bit++)
         if (!(keep >> bit & 1))
             rc = prctl(PR_CAPBSET_DROP, bit, 0, 0, 0);

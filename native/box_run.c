@@ -45,11 +45,13 @@ struct program {
 
 static int parse_program(const struct box_request *request, size_t first, struct program *program) {
     const size_t argc = (size_t)box_number(request, first, 0);
+    /* Field 0 is the operation's name, so argc is field first + 1 and the strings follow it. */
     const size_t have = request->count > first + 2 ? request->count - first - 2 : 0;
     if (argc == 0 || argc > have) {
         errno = EINVAL;
         return -1;
     }
+    /* One array holds argv and envp, each with its terminating NULL. */
     program->argv = calloc(have + 2, sizeof(char *));
     if (program->argv == NULL)
         return -1;
@@ -106,6 +108,7 @@ static pid_t start(const struct program *program, int in, int out, int err, int 
     }
     close(channel[1]);
     if (pid > 0)
+        /* A successful exec closes the pipe (O_CLOEXEC), and the read returns nothing. */
         while (read(channel[0], failure, sizeof *failure) < 0 && errno == EINTR) {
         }
     close(channel[0]);
@@ -159,6 +162,7 @@ static void collect_output(struct box *box, pid_t pid, struct output out[2], siz
             {box->signal_fd, POLLIN, 0},
             {box->channel, POLLRDHUP, 0},
         };
+        /* Round up, or the last millisecond would be spent polling with a timeout of zero. */
         const int wait_ms = (int)((deadline_ns - now) / 1000000) + 1;
         if (poll(polled, 4, wait_ms) < 0 && errno != EINTR)
             break;
@@ -190,6 +194,7 @@ static void collect_output(struct box *box, pid_t pid, struct output out[2], siz
         }
     }
     if (!ended) {
+        /* The program leads its own process group (setsid), so this also kills its children. */
         (void)kill(-pid, SIGKILL);
         (void)kill(pid, SIGKILL);
         while (waitpid(pid, &outcome->status, 0) < 0 && errno == EINTR) {

@@ -65,6 +65,7 @@ static int build_root(const struct lk_child *child, struct lk_tty *tty, struct l
         (status = lk_open_tty(spec, root, true, tty, child->timeline, error)) < 0)
         return status;
     if (has_flag(spec, LK_STOP_BUILT)) {
+        /* The OCI createRuntime hooks run after the mounts exist and before pivot_root. */
         if (lk_send_fd(child->sync, (char[]){LK_SYNC_BUILT}, 1, -1, MSG_NOSIGNAL) < 0)
             return lk_fail(error, "wait for hooks", "shim");
         await(child, LK_SYNC_PROCEED);
@@ -94,6 +95,7 @@ static int set_parent_death_signal(const struct lk_child *child, struct lk_error
     struct pollfd shim = {.fd = child->sync, .events = 0};
     if (prctl(PR_SET_PDEATHSIG, SIGKILL, 0, 0, 0) < 0)
         return lk_fail(error, "tie life to the shim", "PR_SET_PDEATHSIG");
+    /* No signal comes if the shim died before the prctl, so check that its socket is still open. */
     if (poll(&shim, 1, 0) < 0 || shim.revents & (POLLHUP | POLLERR))
         return lk_fail_with(error, EPIPE, "tie life to the shim", "it is gone");
     return 0;
@@ -142,6 +144,8 @@ static int run(const struct lk_child *child, struct lk_error *error) {
     if ((creates_namespace(spec, CLONE_NEWUSER) || lk_is_remapped(spec)) &&
         (setresgid(0, 0, 0) < 0 || setresuid(0, 0, 0) < 0))
         return lk_fail(error, "enter user namespace", "become its root");
+    /* Until exec this process holds descriptors of the lab host. Being undumpable keeps the
+     * container's processes from opening them through /proc/PID/fd (CVE-2016-9962). */
     (void)prctl(PR_SET_DUMPABLE, 0, 0, 0, 0);
     if ((status = lk_join_namespaces(child, error)) < 0 ||
         (status = lk_enter_network(child, error)) < 0 ||

@@ -21,6 +21,8 @@ static int adopt_descriptor(int from, int to, const struct lk_spec *spec) {
 
 int lk_connect_stdio(const struct lk_child *child, struct lk_tty *tty, struct lk_error *error) {
     const struct lk_spec *spec = child->spec;
+    /* Only a session leader can take a controlling terminal. EPERM: this process already leads a
+     * process group (setsid(2)). */
     if (setsid() < 0 && errno != EPERM)
         return lk_fail(error, "connect stdio", "new session");
     if (tty->slave >= 0) {

@@ -120,6 +120,8 @@ static int open_tty(const struct lk_spec *spec, int root, bool console, struct l
                             "/dev/pts/ptmx");
     struct lk_fd_path path;
     LK_FD master = open(lk_fd_path(&path, ptmx_fd), O_RDWR | O_NOCTTY | O_CLOEXEC);
+    /* The ioctls do what unlockpt(3) and ptsname(3) are for, but TIOCGPTPEER opens the slave
+     * without resolving a path in the container (ioctl_tty(2)). */
     int unlock = 0;
     if (master < 0 || ioctl(master, TIOCSPTLCK, &unlock) < 0)
         return lk_fail(error, "open a terminal", "/dev/pts/ptmx");

@@ -29,6 +29,7 @@
 int unshare(int flags); /* <sched.h> and <linux/sched.h> do not mix */
 int umount2(const char *, int);
 
+/* DETACH is MNT_DETACH of <sys/mount.h>. */
 enum { ARGS_MAX = 64, DETACH = 2, CREATE_MS = 60000 };
 static const char STEP[] = "foreign runtime";
 
@@ -140,6 +141,8 @@ static int create(const struct lk_spec *spec, struct lk_timeline *timeline,
             *arg = console;
     struct lk_step *step = lk_begin(timeline, LK_BY_SHIM, "foreign runtime creates",
                                     "execve(), wait()", "%s create", argv[0]);
+    /* The /proc/PID/fd of an undumpable process is closed to peers without CAP_SYS_PTRACE, and the
+     * runtime reaches the console socket through ours. */
     (void)prctl(PR_SET_DUMPABLE, 1, 0, 0, 0);
     const pid_t runtime = fork();
     if (runtime == 0) {

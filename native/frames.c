@@ -13,6 +13,8 @@
 static const char TEXT_BEGIN[] = "{\"log\":\"";
 static const char STREAM_BEGIN[] = "\",\"stream\":\"std";
 static const char TIME_BEGIN[] = "\",\"time\":\"";
+/* Sizes in bytes: a frame's header, "2024-05-01T10:00:00", the nanoseconds, and a whole timestamp
+ * with its ".", "Z" and trailing space. */
 enum { FRAME = 8, SECOND = 19, FRACTION = 9, STAMP = SECOND + 1 + FRACTION + 2 };
 
 static bool starts_with(const char *at, const char *end, const char *prefix, size_t size) {
@@ -22,6 +24,7 @@ static bool starts_with(const char *at, const char *end, const char *prefix, siz
 static int hex_digit(char digit) {
     if (digit >= '0' && digit <= '9')
         return digit - '0';
+    /* In ASCII this bit makes a letter lower case. */
     digit |= 0x20;
     return digit >= 'a' && digit <= 'f' ? digit - 'a' + 10 : -1;
 }
@@ -77,6 +80,8 @@ static bool unescape(const char **at, const char *end, char **out) {
         return false;
     *at += 4;
     uint32_t code = (uint32_t)unit;
+    /* JSON writes a code point above U+FFFF as a UTF-16 surrogate pair (RFC 8259, section 7). An
+     * unpaired surrogate becomes U+FFFD, as in Go's decoder. */
     if (code >= 0xd800 && code < 0xdc00 && starts_with(*at, end, "\\u", 2)) {
         const int low = code_unit(*at + 2, end);
         if (low >= 0xdc00 && low < 0xe000) {
@@ -147,6 +152,8 @@ static char *frame(const char *at, const char *end, char *out, int flags) {
     }
     if (!(flags & LK_FRAMES_RAW)) {
         const uint32_t size = (uint32_t)(stop - text);
+        /* The Engine API's stream header: the stream (1 stdout, 2 stderr), three zeros, and the
+         * size in big-endian order. */
         const unsigned char header[FRAME] = {
             errors ? 2 : 1,
             0,

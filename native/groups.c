@@ -30,6 +30,7 @@ static int make_readable(int base, const char *name) {
 }
 
 void lk_groups_prepare(struct lk_ground *ground) {
+    /* A spare group gets its name by rename(2), which cgroup v2 does not support. */
     if (ground->unified)
         return;
     (void)snprintf(ground->spare_group, sizeof ground->spare_group, "~%d", getpid());

@@ -58,6 +58,8 @@ static int change_user(const struct lk_spec *spec, char *warnings, size_t size,
                            used ? "\n" : "");
         }
     }
+    /* Leaving uid 0 would otherwise clear the permitted set (capabilities(7)). The uid changes
+     * last, because setting the groups needs CAP_SETGID in the effective set. */
     if (prctl(PR_SET_KEEPCAPS, 1, 0, 0, 0) < 0)
         return lk_fail(error, "change user", "keep capabilities");
     if (setresgid(basics->gid, basics->gid, basics->gid) < 0)
@@ -147,6 +149,8 @@ int lk_drop_privileges(const struct lk_spec *spec, struct lk_timeline *timeline,
         if (lk_end(step, prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) < 0 ? -errno : 0) < 0)
             return lk_fail(error, "forbid new privileges", "no_new_privs");
     }
+    /* The filter is loaded before the capabilities are dropped: without no_new_privs, loading it
+     * needs CAP_SYS_ADMIN (seccomp(2)). */
     if (spec->seccomp_count > 0) {
         struct lk_step *step = lk_begin(timeline, LK_BY_CHILD, "load seccomp filter",
                                         "seccomp(SECCOMP_SET_MODE_FILTER)", "%zu BPF instructions",
@@ -171,6 +175,7 @@ static void warn(char *warnings, size_t size, const char *text, uint64_t request
 }
 
 static const char *limit_name(uint32_t resource) {
+    /* Indexed by the RLIMIT_* numbers of asm-generic/resource.h. */
     static const char *const names[] = {
         "cpu",     "fsize", "data",  "stack",      "core",     "rss",  "nproc",  "nofile",
         "memlock", "as",    "locks", "sigpending", "msgqueue", "nice", "rtprio", "rttime"};

@@ -20,12 +20,14 @@ static int start(char **argv, const sigset_t *before) {
     (void)sigprocmask(SIG_SETMASK, before, NULL);
     /* Create a process group, and make it the foreground group if there is a terminal. */
     if (setpgid(0, 0) == 0 && isatty(0)) {
+        /* tcsetpgrp(3) sends SIGTTOU to a caller in a background group, as this one now is. */
         (void)signal(SIGTTOU, SIG_IGN);
         (void)tcsetpgrp(0, getpgrp());
         (void)signal(SIGTTOU, SIG_DFL);
     }
     (void)execvp(argv[0], argv);
     const int number = errno;
+    /* Docker's init is tini, so this is the message that its users see. */
     (void)fprintf(stderr, "[FATAL tini (%d)] exec %s failed: %s\n", (int)getpid(), argv[0],
                   strerror(number));
     _exit(number == ENOENT ? 127 : 126);

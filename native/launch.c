@@ -155,6 +155,7 @@ static _Noreturn void stage_one(struct lk_child *child, struct clone_args *argum
     struct lk_error error = {0};
     if (prepare_stage(child, target_kinds, &error) == 0) {
         arguments->flags |= CLONE_PARENT;
+        /* clone3 rejects an exit signal together with CLONE_PARENT; the child inherits ours. */
         arguments->exit_signal = 0;
         const long pid = lk_clone3(arguments);
         if (pid == 0) {
@@ -308,6 +309,7 @@ static int start(const struct lk_spec *spec, struct lk_timeline *timeline,
                              .proc = -1};
     LK_FD proc = spec->apparmor[0] ? open("/proc", O_PATH | O_DIRECTORY | O_CLOEXEC) : -1;
     child.proc = proc;
+    /* The cgroup namespace is created later, once the child is in its cgroup (lk_enter_groups). */
     struct clone_args arguments = {.flags = spec->basics.clone_flags & ~(uint64_t)CLONE_NEWCGROUP,
                                    .exit_signal = SIGCHLD};
     /* A pre-created namespace belongs to our user namespace, which the container must share. */

@@ -19,6 +19,7 @@ static size_t sequence_length(const unsigned char *text, size_t left) {
     size_t length;
     if (first < 0x80)
         return 1;
+    /* 0xc0 and 0xc1 could only begin overlong encodings of ASCII. */
     if (first >= 0xc2 && first <= 0xdf)
         length = 2;
     else if (first >= 0xe0 && first <= 0xef)
@@ -43,7 +44,8 @@ static size_t sequence_length(const unsigned char *text, size_t left) {
     return length;
 }
 
-/* The bytes that need no escaping. A table is used because this check is the shim's hot path. */
+/* The bytes that need no escaping. A table is used because this check is the shim's hot path.
+ * Besides '"' and '\', the gaps are '&', '<' and '>', which Docker's json-file driver escapes. */
 static const bool PLAIN[256] = {
     [' ' ... '!'] = true, ['#' ... '%'] = true, ['\'' ... ';'] = true,
     ['='] = true,         ['?' ... '['] = true, [']' ... 0x7f] = true,
@@ -182,8 +184,8 @@ static void rotate(struct lk_log *log) {
             (void)snprintf(from, sizeof from, "%s", log->name);
         (void)renameat(log->directory, from, log->directory, to);
     }
-    if (log->files <=
-        1) /* still use a new file, so that a reader notices and finishes the old one */
+    /* With one file, still use a new one, so that a reader notices and finishes the old one. */
+    if (log->files <= 1)
         (void)unlinkat(log->directory, log->name, 0);
     (void)open_file(log, O_TRUNC);
     log->rotations++;

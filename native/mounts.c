@@ -37,6 +37,7 @@ static bool is_proc_path(const char *target) {
 /* Reports a failed mount with its source and target, which may not fit in a step name. */
 static int fail_mount(const struct lk_mount *mount, struct lk_error *error) {
     const struct lk_error inner = *error;
+    /* The daemon splits the target from the detail at 0x1f, the ASCII unit separator. */
     return lk_fail_with(error, inner.number, "mount", "%.200s\x1f%.270s", mount->target,
                         inner.detail);
 }

@@ -10,7 +10,9 @@ static void exit_on_signal(int number) {
 }
 
 int main(void) {
+    /* The init of a PID namespace receives SIGTERM only if it has a handler (pid_namespaces(7)). */
     struct sigaction end = {.sa_handler = exit_on_signal};
+    /* With SA_NOCLDWAIT, exited children never become zombies, so no wait loop is needed. */
     struct sigaction children = {.sa_handler = SIG_DFL, .sa_flags = SA_NOCLDWAIT};
 
     if (sigaction(SIGTERM, &end, NULL) || sigaction(SIGINT, &end, NULL) ||

@@ -9,6 +9,8 @@
 
 int lk_detach_propagation(const struct lk_spec *spec, struct lk_timeline *timeline,
                           struct lk_error *error) {
+    /* A bind of a private mount gets no mount events from the lab host, so if any mount asks for
+     * them, the tree becomes a slave instead (mount_namespaces(7)). */
     unsigned long kind = MS_PRIVATE_;
     for (size_t i = 0; i < spec->mount_count; i++)
         if (spec->mounts[i].propagation == MS_SLAVE_ || spec->mounts[i].propagation == MS_SHARED_)
@@ -39,6 +41,8 @@ static int mask_paths(const struct lk_spec *spec, int root, struct lk_error *err
     struct stat file_stat;
     if (null < 0 || fstat(null, &file_stat) < 0)
         return lk_fail(error, "mask paths", "/dev/null");
+    /* Device 1:3. Anything else at /dev/null would be exposed at every masked path (as in runc's
+     * CVE-2025-31133). */
     if (!S_ISCHR(file_stat.st_mode) || file_stat.st_rdev != (dev_t)((1 << 8) | 3))
         return lk_fail_with(error, ENODEV, "mask paths",
                             "/dev/null of the lab host is not the null device");

@@ -33,6 +33,7 @@ static void loop(struct lk_shim *shim) {
     while (!shim->quit) {
         struct epoll_event events[16];
         int timeout = -1;
+        /* No event marks the end of the drain period, so wake up to check it (lk_shim_advance). */
         if (shim->state == LK_STATE_EXITED && !shim->published)
             timeout = 100;
         const int count = epoll_wait(shim->epoll, events, 16, timeout);
@@ -136,6 +137,8 @@ static int start_shim(struct lk_shim *shim, struct lk_error *error) {
     const struct lk_basics *basics = &shim->spec.basics;
     shim->streams.tty = basics->flags & LK_TTY;
     shim->streams.stdin_once = basics->flags & LK_STDIN_ONCE;
+    /* The id and the group go into JSON unescaped (shim_record.c), and the log must stay in its
+     * directory. */
     if (snprintf(shim->id, sizeof shim->id, "%s", shim->spec.id) >= (int)sizeof shim->id ||
         snprintf(shim->log_name, sizeof shim->log_name, "%s", shim->spec.log_name) >=
             (int)sizeof shim->log_name ||

@@ -161,6 +161,7 @@ static void control_gone(struct lk_shim *shim, struct lk_control *control) {
 }
 
 void lk_shim_control_ready(struct lk_shim *shim, struct lk_control *control) {
+    /* The bound keeps one busy connection from starving the others; epoll reports it again. */
     for (int i = 0; i < 16 && control->fd >= 0; i++) {
         struct lk_message request;
         int fd;

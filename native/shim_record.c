@@ -34,6 +34,8 @@ static uint64_t start_ticks(int pid) {
         return 0;
     text[size] = 0;
     char *field = strrchr(text, ')'); /* the command name may contain any character */
+    /* The name is field 2 and starttime is field 22 (proc(5)). With the pid, it identifies a
+     * process even after the pid is reused. */
     for (int i = 2; field != NULL && i < 22; i++)
         field = strchr(field + 1, ' ');
     return field ? strtoull(field + 1, NULL, 10) : 0;

@@ -98,6 +98,7 @@ int lk_spawn(int program, char *const argv[], char *const envp[], const int *fds
     sigfillset(&all);
     int status = -sigprocmask(SIG_BLOCK, &all, &request.signals);
     if (status == 0) {
+        /* The stack grows downwards, so clone(2) takes its top. */
         const int child =
             clone(child_main, stack + SPAWN_STACK, CLONE_VM | CLONE_VFORK | SIGCHLD, &request);
         status = child < 0 ? -errno : request.error;
@@ -143,6 +144,7 @@ int lk_sealed_copy(const char *path) {
     /* All users need execute permission: the container's user runs this file as init. */
     if (error == 0 &&
         (fchmod(copy, 0555) < 0 ||
+         /* Sealed, so that a container cannot overwrite it via /proc/PID/exe (CVE-2019-5736). */
          fcntl(copy, F_ADD_SEALS, F_SEAL_WRITE | F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_SEAL) < 0))
         error = -errno;
     (void)close(source);

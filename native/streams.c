@@ -133,6 +133,8 @@ static bool pump(struct lk_streams *streams, int stream) {
     }
     lk_log_add(streams->log, stream, (const char *)streams->chunk + LK_FRAME, (size_t)count);
     const uint32_t size = (uint32_t)count;
+    /* The Engine API's stream header: the stream (1 stdout, 2 stderr), three zeros, and the size in
+     * big-endian order. */
     const unsigned char frame[LK_FRAME] = {(unsigned char)(stream + 1),
                                            0,
                                            0,
@@ -148,6 +150,7 @@ static bool pump(struct lk_streams *streams, int stream) {
         if (!wants_stream(client, stream) || client->gone)
             continue;
         client->pending = true;
+        /* A terminal's output is sent raw, so skip the header. */
         client->sent = streams->tty ? LK_FRAME : 0;
         send_chunk(streams, client);
     }

@@ -51,6 +51,7 @@ struct lk_step *lk_begin(struct lk_timeline *timeline, enum lk_by by, const char
     /* This slot receives the steps that do not fit in the table. */
     static struct lk_step scratch;
     struct lk_step *step = &scratch;
+    /* The shim and the child append to this shared mapping at the same time. */
     const uint32_t index = __atomic_fetch_add(&timeline->count, 1, __ATOMIC_RELAXED);
     if (index < LK_STEPS_MAX - 1)
         step = &timeline->steps[index];

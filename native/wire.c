@@ -295,6 +295,7 @@ static void *arena_alloc(char **arena, size_t count, size_t size) {
 static int allocate(struct lk_spec *spec, const struct survey *survey, struct lk_error *error) {
     const size_t *n = survey->records;
     const size_t args = count_texts(&survey->args) + 1, env = count_texts(&survey->env) + 1;
+    /* The last term covers arena_alloc's padding, which is under eight bytes per array. */
     const size_t total =
         (args + env + n[LK_TAG_LOWER] + n[LK_TAG_MASKED] + n[LK_TAG_READONLY]) * sizeof(char *) +
         n[LK_TAG_RLIMIT] * sizeof(struct lk_rlimit) + n[LK_TAG_MOUNT] * sizeof(struct lk_mount) +
