@@ -40,6 +40,7 @@ __all__ = ["Attachment", "BridgeDriver", "BridgeSpec", "new_veth_name"]
 _VETH = re.compile(r"veth[0-9a-f]{7}\Z")
 _BRIDGE = re.compile(r"br-[0-9a-f]{12}\Z")
 _TRIES = 8
+# linux/if_link.h: enum macvlan_mode and enum ipvlan_mode.
 _MACVLAN_MODES = {"private": 1, "vepa": 2, "bridge": 4, "passthru": 8}
 _IPVLAN_MODES = {"l2": 0, "l3": 1, "l3s": 2}
 
@@ -133,6 +134,9 @@ class BridgeDriver:
             self._handle.send([rtnetlink.add_bridge(spec.name, mac=spec.mac, mtu=spec.mtu)])
             index = rtnetlink.index_of(spec.name)
         conf = f"net/ipv4/conf/{spec.name}"
+        # A connection to a port published on 127.0.0.1 still has a loopback source when it is
+        # routed here, which the kernel otherwise refuses. The `guard` chain keeps containers from
+        # using this to reach the host's loopback.
         write_sysctl(f"{conf}/route_localnet", "1")
         has_v6 = any(":" in address for address in spec.addresses)
         write_sysctl(f"net/ipv6/conf/{spec.name}/accept_ra", "0")
@@ -257,6 +261,7 @@ class BridgeDriver:
             )
         modes = _MACVLAN_MODES if attachment.kind == "macvlan" else _IPVLAN_MODES
         mode = modes[attachment.mode or ("bridge" if attachment.kind == "macvlan" else "l2")]
+        # IFLA_MACVLAN_MODE has 32 bits and IFLA_IPVLAN_MODE 16.
         data = attribute(1, mode if attachment.kind == "macvlan" else mode.to_bytes(2, "little"))
         # Use a temporary name: the kernel rejects one that also exists on the lab host (`eth0`).
         name = new_veth_name()

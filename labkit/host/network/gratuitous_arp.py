@@ -38,5 +38,7 @@ def _announce(address: Address) -> None:
     with socket.socket(socket.AF_PACKET, socket.SOCK_RAW) as handle:
         handle.bind((_UPLINK, _ARP))
         mac = handle.getsockname()[4]
+        # An ARP announcement is a request with the address as both sender and target (RFC 5227,
+        # 2.3).
         header = struct.pack("!6s6sHHHBBH", _BROADCAST_MAC, mac, _ARP, 1, 0x0800, 6, 4, _REQUEST)
         handle.send(header + mac + address.packed + bytes(6) + address.packed)

@@ -54,6 +54,8 @@ class Pool:
         reserved: set[Address] = set(self.auxiliary.values())
         if self.gateway is not None:
             reserved.add(self.gateway)
+        # A /31 has no network or broadcast address (RFC 3021). In IPv6, the first address is the
+        # subnet-router anycast address (RFC 4291, 2.6.1).
         if self.subnet.version == 6 or self.subnet.prefixlen < 31:
             reserved.add(self.subnet.network_address)
         if self.subnet.version == 4 and self.subnet.prefixlen < 31:

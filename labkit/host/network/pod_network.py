@@ -50,6 +50,7 @@ def _preserve_source_rule() -> list[bytes]:
     """Build the rule that skips SNAT to local pods, whose replies return through this node."""
     return [
         expr.meta("oifname"),
+        # Comparing without the terminating NUL matches a prefix, like nft's "pod*".
         expr.cmp(_VETH_PREFIX),
         expr.ct("status"),
         expr.bits(_DNAT),

@@ -221,6 +221,7 @@ class MachineListener(TcpProxy):
             original_destination = connection.getsockopt(socket.IPPROTO_IP, _SO_ORIGINAL_DST, 16)
         except OSError:
             return None  # a direct connection, not redirected by the rules
+        # The port of a struct sockaddr_in.
         port = int(struct.unpack("!2xH12x", original_destination)[0])
         upstream = socket.socket(socket.AF_INET, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
         return upstream, (self._target[0], port)
@@ -327,6 +328,7 @@ def port_holder(protocol: str, port: int) -> str:
         with contextlib.suppress(OSError), open(name, encoding="ascii") as file:
             for line in file.readlines()[1:]:
                 columns = line.split()
+                # State 0A is TCP_LISTEN. Column 1 is ADDRESS:PORT in hexadecimal, 9 the inode.
                 is_listening = columns[3] == "0A" or protocol == "udp"
                 if is_listening and int(columns[1].rpartition(":")[2], 16) == port:
                     inodes.add(f"socket:[{columns[9]}]")

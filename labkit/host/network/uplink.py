@@ -66,6 +66,7 @@ def has_default_route() -> bool:
     try:
         with open("/proc/thread-self/net/route", encoding="ascii") as file:
             return any(
+                # The columns are the interface (0), the destination (1) and the mask (7).
                 columns[1] == "00000000" and columns[7] == "00000000" and columns[0] != "lo"
                 for columns in (line.split() for line in file.readlines()[1:])
             )
@@ -83,6 +84,7 @@ def address_of_machine() -> ipaddress.IPv4Address | None:
             request = struct.pack("16s24x", name.encode())
             with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as handle:
                 reply = fcntl.ioctl(handle, _SIOCGIFADDR, request)
+            # struct ifreq: a 16-byte name, then a sockaddr_in with the address at its offset 4.
             return ipaddress.IPv4Address(reply[20:24])
     return None
 
@@ -113,6 +115,7 @@ def machine_firewall(own_table: str = "") -> Firewall | None:
     for _, body in chains:
         family = names.get(body[0], "")
         values = parse_attributes(body, 4)
+        # NFTA_CHAIN_*: 1 table, 3 name, 4 hook, 5 policy. Hook number 2 is forward.
         table = values.get(1, b"").rstrip(b"\0").decode()
         hook = dict(each_attribute(values.get(4, b"")))
         is_forward = struct.unpack("!I", hook[1])[0] == 2 if 1 in hook else False
@@ -146,6 +149,7 @@ def _machine_routes() -> list[tuple[str, ipaddress.IPv4Network]]:
     with contextlib.suppress(OSError), open("/proc/net/route", encoding="ascii") as file:
         for line in file.readlines()[1:]:
             columns = line.split()
+            # The kernel prints the network-order bytes as a number in host order.
             address = socket.inet_ntoa(struct.pack("=I", int(columns[1], 16)))
             mask = socket.inet_ntoa(struct.pack("=I", int(columns[7], 16)))
             network = ipaddress.IPv4Network(f"{address}/{mask}", strict=False)
@@ -170,6 +174,7 @@ class Uplink:
     def _subnet(self) -> ipaddress.IPv4Network:
         """Return a /30 of 198.18.0.0/15 to which the machine has no route yet."""
         used = [subnet for _, subnet in _machine_routes()]
+        # A /15 holds 2**15 such subnets. Starting at a hash gives a lab the same one each time.
         start = int(hashlib.sha256(self.instance.encode()).hexdigest()[:8], 16)
         for offset in range(1 << 15):
             number = (start + offset) % (1 << 15)

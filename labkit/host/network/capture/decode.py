@@ -116,6 +116,7 @@ def _ethernet(packet: Packet, data: bytes, offset: int, depth: int) -> None:
         "type": ETHERTYPES.get(kind, f"0x{kind:04x}"),
     }
     size = 14
+    # Up to two 802.1Q tags; the VLAN ID is the low 12 bits of each.
     while kind == 0x8100 and size <= 18:
         tag, kind = struct.unpack_from("!HH", data, offset + size)
         fields["vlan"] = tag & 0xFFF
@@ -131,6 +132,7 @@ def _ethernet(packet: Packet, data: bytes, offset: int, depth: int) -> None:
 
 def _arp(packet: Packet, data: bytes, offset: int) -> None:
     hardware, protocol, hlen, plen, operation = struct.unpack_from("!HHBBH", data, offset)
+    # Only IPv4 over Ethernet, whose packet is 28 bytes (RFC 826).
     if (hardware, protocol, hlen, plen) != (1, 0x0800, 6, 4) or len(data) < offset + 28:
         packet.note = "an unsupported type of ARP packet"
         return
@@ -150,6 +152,7 @@ def _ip(packet: Packet, data: bytes, offset: int, kind: int, depth: int) -> None
         first_word, tos, total, identification, fragment, ttl, protocol, checksum = (
             struct.unpack_from("!BBHHHBBH", data, offset)
         )
+        # The header length counts 4-byte words, and the fragment offset 8-byte units (RFC 791).
         size = (first_word & 15) * 4
         if first_word >> 4 != 4 or size < 20 or len(data) < offset + size:
             packet.note = "not an IPv4 header"
@@ -168,6 +171,7 @@ def _ip(packet: Packet, data: bytes, offset: int, kind: int, depth: int) -> None
             "checksum": checksum,
         }
         packet.layers.append(Layer("IPv4", fields, offset, size))
+        # Short Ethernet frames are padded, so the packet may end before the data does.
         end = min(len(data), offset + max(total, size))
         if fragment & 0x1FFF:
             packet.payload, packet.note = data[offset + size : end], "a later fragment"
@@ -179,6 +183,8 @@ def _ip(packet: Packet, data: bytes, offset: int, kind: int, depth: int) -> None
             return
         size = 40
         end = min(len(data), offset + 40 + total)
+        # Skip the hop-by-hop, routing and destination options headers. Their length counts 8-byte
+        # units after the first (RFC 8200, section 4).
         while protocol in (0, 43, 60) and offset + size + 8 <= end:
             protocol, extension_size = data[offset + size], (data[offset + size + 1] + 1) * 8
             size += extension_size
@@ -213,6 +219,7 @@ def _transport(
 
 def _tcp(packet: Packet, data: bytes, offset: int, end: int) -> None:
     src, dst, seq, ack, bits, window, checksum, _ = struct.unpack_from("!HHIIHHHH", data, offset)
+    # The data offset, in 4-byte words (RFC 9293, 3.1).
     size = (bits >> 12) * 4
     if size < 20:
         packet.note = "not a TCP header"
@@ -224,6 +231,7 @@ def _tcp(packet: Packet, data: bytes, offset: int, end: int) -> None:
     }  # fmt: skip
     packet.layers.append(Layer("TCP", fields, offset, size))
     packet.payload = data[offset + size : end]
+    # Over TCP, a two-byte length precedes the 12-byte DNS header (RFC 1035, 4.2.2).
     if DNS_PORT in (src, dst) and len(packet.payload) > 14:
         _dns(packet, packet.payload[2:], offset + size + 2)
 
@@ -237,6 +245,7 @@ def _udp(packet: Packet, data: bytes, offset: int, end: int, depth: int) -> None
         _dns(packet, packet.payload, offset + 8)
     elif dst == VXLAN_PORT and len(packet.payload) >= 8 and depth < _DEPTH_MAX:
         flags, vni_field = struct.unpack_from("!B3xI", data, offset + 8)
+        # The I flag marks a valid VNI, which is the top 24 bits of its word (RFC 7348, section 5).
         if flags & 0x08:
             layer = Layer("VXLAN", {"vni": vni_field >> 8}, offset + 8, 8)
             packet.layers.append(layer)

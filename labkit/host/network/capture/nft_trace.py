@@ -22,8 +22,11 @@ from labkit.host.network.netlink.sockets import NETLINK_NETFILTER, NetlinkSocket
 
 __all__ = ["Step", "Trace", "Tracer", "open_tracer"]
 
+# linux/netfilter/nfnetlink.h and nf_tables.h: NFNLGRP_NFTRACE, NFNL_SUBSYS_NFTABLES and
+# NFT_MSG_TRACE.
 _SOL_NETLINK, _ADD_MEMBERSHIP, _GROUP_TRACE = 270, 1, 9
 _MSG_TRACE = (10 << 8) | 17
+# Before defragmentation (-400), and so before the raw, conntrack and NAT hooks.
 _MARK_PRIORITY = -450
 _KINDS = {1: "policy", 2: "return", 3: "rule"}
 _TRACES_MAX = 4096
@@ -123,6 +126,8 @@ class Tracer:
 
     def _parse_messages(self, data: bytes) -> None:
         offset = 0
+        # A 16-byte nlmsghdr and a 4-byte nfgenmsg, which starts with the family, precede the
+        # attributes.
         while offset + 20 <= len(data):
             size, kind = struct.unpack_from("=IH", data, offset)
             if size < 20 or offset + size > len(data):
@@ -132,6 +137,8 @@ class Tracer:
             offset += (size + 3) & ~3
 
     def _add(self, family: int, values: dict[int, bytes]) -> None:
+        # NFTA_TRACE_*: 1 table, 2 chain, 3 rule handle, 4 type, 5 verdict, 6 ID, 8 network header,
+        # 9 transport header, 16 policy.
         table = _text(values.get(1))
         if table.startswith("labkit_trace_"):
             return

@@ -206,6 +206,7 @@ def _expects_reply(packet: Packet) -> bool:
     if tcp is not None:
         return bool(packet.payload) or bool({"SYN", "FIN"} & set(tcp.fields["flags"]))
     icmp = packet.layer("ICMP") or packet.layer("ICMPv6")
+    # The echo requests of ICMP and ICMPv6.
     return icmp is None or icmp.fields["type"] in (8, 128)
 
 
@@ -246,4 +247,5 @@ def _match_icmp_error(flow: JsonDict, packet: Packet, quoted: dict[Any, JsonDict
     cause["why"] = f"{ip.fields['src']} answered: {reason}"
     if not cause["lost_at"]:
         cause["lost_at"] = cause["hops"][-1]["where"]
+    # "Port unreachable" comes from the destination itself, so the packet did get there.
     cause["arrived"] = kind in (("ICMP", 3, 3), ("ICMPv6", 1, 4))

@@ -19,6 +19,7 @@ def write_pcap(
     packets: Iterable[tuple[int, int, bytes]], *, link_type: int = ETHERNET
 ) -> Iterator[bytes]:
     """Yield a pcap file in chunks. Each packet is (Unix nanoseconds, wire length, data)."""
+    # Version 2.4 and two reserved fields. Readers detect the byte order from the magic number.
     yield struct.pack("=IHHiIII", _MAGIC_NANOSECONDS, 2, 4, 0, 0, SNAP_BYTES, link_type)
     for at_ns, length, data in packets:
         seconds, fraction = divmod(at_ns, 1_000_000_000)

@@ -39,6 +39,7 @@ _TICK_S, _PER_TICK = 0.05, 1000
 _SO_RCVBUFFORCE = 33
 _DRAINING_S = 0.3
 _UNMATCHED_BYTES_MAX, _FOLLOWED_MAX, _HOPS_MAX = 256 << 10, 4096, 40_000
+# linux/if_packet.h: PACKET_HOST, _BROADCAST, _MULTICAST, _OTHERHOST and _OUTGOING.
 _TYPES = {0: "in", 1: "in", 2: "in", 3: "in", 4: "out"}
 _OTHER_HOST = 3
 _ETHERNET_DEVICES = (1, 772)
@@ -300,6 +301,7 @@ class Capture:
             while self._loop.time() < deadline and self._read_packets(place_index, handle):
                 pass
             with contextlib.suppress(OSError):
+                # struct tpacket_stats: packets, then drops (packet(7)).
                 counts = handle.getsockopt(_SOL_PACKET, _PACKET_STATISTICS, 8)
                 self.dropped += struct.unpack("=II", counts)[1]
             handle.close()

@@ -143,6 +143,7 @@ class DnsServer:
 
     def answer(self, question: wire.Question, limit: int | None) -> bytes | None:
         """Return the response from memory, or None if the query must be forwarded."""
+        # Only standard queries of class IN or ANY (RFC 1035, 3.2.4 and 3.2.5).
         if question.opcode != 0 or question.cls not in (1, 255):
             return wire.answer(question, wire.NOTIMP)
         if question.kind == wire.PTR:
@@ -211,6 +212,7 @@ class DnsServer:
         response = await self._query_upstream(data, question)
         if len(response) > question.udp_bytes:
             response = wire.answer(question, wire.NOERROR, limit=0)
+            # Set TC (truncated), so that the client retries over TCP.
             response = response[:2] + bytes([response[2] | 0x02]) + response[3:]
         self._send(response, peer)
 
@@ -288,6 +290,7 @@ async def query_resolvers(
                 async with asyncio.timeout(timeout_s):
                     while True:
                         response = await loop.sock_recv(handle, 65535)
+                        # Accept only a whole header with the query's ID.
                         if len(response) >= 12 and response[:2] == data[:2]:
                             return response
             except (OSError, TimeoutError):

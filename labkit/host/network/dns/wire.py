@@ -197,16 +197,20 @@ def answer(
 
     `extra` records go in the additional section as far as they fit.
     """
+    # RFC 1035, 4.1.1: 0x8000 response, 0x0400 authoritative, 0x0200 truncated, 0x0100 recursion
+    # desired, 0x0080 recursion available.
     flags = 0x8080 | (0x0100 if question.is_recursive else 0) | rcode | question.opcode << 11
     if authoritative:
         flags |= 0x0400
     body = bytearray(question.wire)
+    # 1232 bytes fit IPv6's minimum MTU of 1280 after the IPv6 and UDP headers.
     edns = b"\0" + struct.pack("!HHIH", OPT, 1232, 0, 0) if question.has_edns else b""
     counts = [0, 0]
     for section, section_records in enumerate((records, extra)):
         for record in section_records:
             encoded = _encode_record(record)
             if limit is not None and 12 + len(body) + len(encoded) + len(edns) > limit:
+                # Omitted additional records do not count as truncation (RFC 2181, section 9).
                 flags |= 0 if section else 0x0200
                 break
             body += encoded
@@ -225,6 +229,7 @@ def _encode_record(record: Record) -> bytes:
 
 def error_response(data: bytes, rcode: int) -> bytes | None:
     """Return the error response to a malformed query, or None if it has no query header."""
+    # Never answer a response (the QR bit): two servers could exchange errors forever.
     if len(data) < 12 or data[2] & 0x80:
         return None
     return data[:2] + struct.pack("!HHHHH", 0x8000 | rcode, 0, 0, 0, 0)

@@ -41,6 +41,8 @@ def delete_udp_flows(backends: Collection[IPv4Address]) -> None:
         for _, body in sock.dump(Message(_GET, 0, family, "list connections")):
             attributes = parse_attributes(body, len(family))
             original, reply = (parse_attributes(attributes[end]) for end in (_ORIGINAL, _REPLY))
+            # CTA_IP_V4_DST, CTA_IP_V4_SRC and CTA_PROTO_NUM. After DNAT, replies come from the
+            # backend instead of the original destination.
             target = parse_attributes(original[_IP]).get(2)
             source = parse_attributes(reply[_IP]).get(1)
             protocol = parse_attributes(original[_PROTOCOL]).get(1)

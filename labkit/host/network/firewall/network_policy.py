@@ -21,6 +21,7 @@ __all__ = ["set_network_policies"]
 
 _TABLE = ("inet", "labkit-policies")
 _SOURCE, _DESTINATION = 12, 16
+# linux/netfilter/nf_conntrack_common.h: the state bit of IP_CT_NEW, and IPS_DST_NAT.
 _NEW = struct.pack("=I", 1 << 3)
 _DNAT = struct.pack("=I", 1 << 5)
 
@@ -58,6 +59,7 @@ class PodPolicy(Protocol):
 
 def set_network_policies(guards: Sequence[PodPolicy]) -> None:
     """Replace all policies in the calling thread's namespace. Raises NetlinkError."""
+    # Deleting a missing table would fail the transaction, so add it first.
     messages = [nft.add_table(*_TABLE), nft.delete_table(*_TABLE)]
     if guards:
         messages += _table(guards)

@@ -122,6 +122,7 @@ def add_rule(family: str, table: str, chain: str, expressions: Sequence[bytes]) 
 def _type_number(kinds: Sequence[DataType]) -> int:
     number = 0
     for kind, _ in kinds:
+        # nft packs the types of a concatenation into one number, six bits each (its TYPE_BITS).
         number = number << 6 | kind
     return number
 
@@ -143,6 +144,7 @@ def add_set(
     identifier: int = 1,
 ) -> Message:
     """Build a request to add a named set, or with `data` a map. Key types are concatenated."""
+    # NFT_SET_MAP and NFT_SET_INTERVAL.
     flags = (8 if data else 0) | (4 if is_interval else 0)
     body = attribute(1, table) + attribute(2, name)
     body += _u32(4, _type_number(keys)) + _u32(5, _width(keys))
@@ -194,6 +196,7 @@ def key(*parts: bytes | str | int) -> bytes:
 
 def interval(first: bytes, last: bytes) -> tuple[Element, ...]:
     """Return the elements of the interval from `first` to `last`, inclusive."""
+    # The kernel's intervals are half-open: the end element is the first key outside.
     after = int.from_bytes(last, "big") + 1
     start = Element(first)
     if after >> (8 * len(last)):
@@ -233,6 +236,7 @@ def commit(handle: NetlinkSocket, messages: Sequence[Message]) -> None:
 
     Raises NetlinkError, which names the rejected request.
     """
+    # NFNL_MSG_BATCH_BEGIN and _END, for NFNL_SUBSYS_NFTABLES (linux/netfilter/nfnetlink.h).
     batch_header = struct.pack("!BBH", 0, 0, 10)
     begin = Message(0x10, 0, batch_header, "begin a change of the rules")
     end = Message(0x11, 0, batch_header, "change the rules")
@@ -333,11 +337,13 @@ class expr:  # noqa: N801 - reads as a word in rules: expr.meta(…)
     @staticmethod
     def original_port(register: int = 1) -> bytes:
         """Load the connection's original destination port, before NAT."""
+        # NFT_CT_PROTO_DST in the direction IP_CT_DIR_ORIGINAL.
         return expr._make("ct", _u32(2, 12), _u32(1, register), attribute(3, b"\0"))
 
     @staticmethod
     def fib_daddr_type(register: int = 1) -> bytes:
         """Load the address type of the destination (RTN_LOCAL is 2)."""
+        # NFT_FIB_RESULT_ADDRTYPE with the flag NFTA_FIB_F_DADDR.
         return expr._make("fib", _u32(1, register), _u32(2, 3), _u32(3, 2))
 
     @staticmethod

@@ -25,6 +25,7 @@ _META = {
     15: "meta nfproto", 16: "meta l4proto",
 }  # fmt: skip
 _CT = {0: "ct state", 2: "ct status"}
+# By base (1 network header, 2 transport header), offset and length.
 _PAYLOAD = {
     (1, 12, 4): "ip saddr", (1, 16, 4): "ip daddr", (1, 8, 16): "ip6 saddr",
     (1, 24, 16): "ip6 daddr", (1, 16, 1): "ip daddr/8", (2, 2, 2): "th dport",

@@ -154,6 +154,7 @@ def _masquerade(version: int) -> list[list[bytes]]:
 
 
 def _forward() -> list[list[bytes]]:
+    # The states established and related, and IPS_DST_NAT (linux/netfilter/nf_conntrack_common.h).
     established = struct.pack("=I", 2 | 4)
     dnat_status = struct.pack("=I", 1 << 5)
     return [
@@ -199,12 +200,15 @@ def base_messages() -> list[Message]:
         )
         identifier += 2
     messages += [
+        # The priorities that nft(8) calls raw, dstnat, filter and srcnat.
         add_chain(*table, "guard", kind="filter", hook="prerouting", priority=-300),
         add_chain(*table, "prerouting", kind="nat", hook="prerouting", priority=-100),
         add_chain(*table, "output", kind="nat", hook="output", priority=-100),
         add_chain(*table, "forward", kind="filter", hook="forward", priority=0),
         add_chain(*table, "postrouting", kind="nat", hook="postrouting", priority=100),
     ]
+    # The bridges have route_localnet set, which would let containers reach services on the host's
+    # loopback (as in Kubernetes' CVE-2020-8558).
     guard = [
         *_interface("iifname", "bridges"), *_family(_NFPROTO_V4),
         expr.payload("network", 16, 1), expr.cmp(b"\x7f"), expr.counter(), expr.verdict(DROP),
@@ -232,6 +236,7 @@ def _to_machine(address: ipaddress.IPv4Address, port: int | None) -> list[Messag
         *_family(_NFPROTO_V4), expr.fib_daddr_type(), expr.cmp(struct.pack("=I", 2)),
     ]  # fmt: skip
     return [
+        # After the chain of published ports (-100), so that they take precedence.
         add_chain(*chain, kind="nat", hook="prerouting", priority=-90),
         add_rule(*chain, [expr.socket(), expr.verdict(RETURN)]),
         *(
@@ -280,6 +285,7 @@ class Rules:
 
     def reset(self, networks: Iterable[BridgeRules], ports: Iterable[PortRule]) -> None:
         """Rebuild the table with these networks and ports atomically, keeping open connections."""
+        # Deleting a missing table would fail the transaction, so add it first.
         messages = [add_table(_FAMILY, TABLE), delete_table(_FAMILY, TABLE), *base_messages()]
         for network in networks:
             messages += self._element_messages(add_elements, _bridge_elements(network))
@@ -327,5 +333,6 @@ class Rules:
         except NetlinkError as error:
             if error.code != errno.ENOENT:
                 raise
+            # One missing element fails the whole transaction, so retry the entries one by one.
             for entry in entries if len(entries) > 1 else []:
                 self._remove([entry])

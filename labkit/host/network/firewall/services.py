@@ -53,6 +53,7 @@ Address = ipaddress.IPv4Address
 _FAMILY = "inet"
 _INTEGER = (4, 4)
 _V4 = b"\x02"
+# RTN_LOCAL (linux/rtnetlink.h) and IPS_DST_NAT (linux/netfilter/nf_conntrack_common.h).
 _LOCAL = struct.pack("=I", 2)
 _DNAT = struct.pack("=I", 1 << 5)
 _CLIENTS = 256
@@ -157,6 +158,7 @@ class ServiceTable:
         for number, (name, keys) in enumerate(_FRONTENDS.items(), 2):
             messages.append(add_set(*table, name, keys, [VERDICT], identifier=number))
         for hook in ("prerouting", "output"):
+            # Just before the chains of rules.py (-100): the first DNAT rule to match wins.
             messages.append(add_chain(*table, hook, kind="nat", hook=hook, priority=-101))
             messages += [add_rule(*table, hook, rule) for rule in _lookups(self._virtual)]
         messages.append(

@@ -42,6 +42,7 @@ def messages(index: int, delays: Mapping[ipaddress.IPv4Address, float]) -> list[
         raise InvalidParameter(
             f"cannot delay packets to {len(delays)} peers: the limit is {DELAYED_MAX}"
         )
+    # The kernel's replies when the interface has only its default qdisc.
     ignored_errors = (errno.ENOENT, errno.EINVAL)
     requests = [
         Message(RTM_DELQDISC, 0, _tc_header(index, 0, _ROOT), "remove the queues", ignored_errors)
@@ -49,6 +50,7 @@ def messages(index: int, delays: Mapping[ipaddress.IPv4Address, float]) -> list[
     if not delays:
         return requests
     flags = NLM_F_CREATE | NLM_F_EXCL
+    # struct tc_prio_qopt. The map sends every priority to the first band, which has no delay.
     bands = struct.pack("=i16s", len(delays) + 1, bytes(16))
     body = _tc_header(index, _HANDLE, _ROOT) + attribute(1, "prio") + attribute(2, bands)
     requests.append(Message(RTM_NEWQDISC, flags, body, "create the prio qdisc"))
@@ -63,8 +65,10 @@ def messages(index: int, delays: Mapping[ipaddress.IPv4Address, float]) -> list[
 
 
 def _filter(index: int, band: int, address: ipaddress.IPv4Address) -> Message:
+    # struct tc_u32_key (mask, value, offset), which follows a tc_u32_sel that announces one key.
     key = b"\xff\xff\xff\xff" + address.packed + struct.pack("=ii", _DESTINATION_OFFSET, 0)
     selector = struct.pack("=BBBxHHhhI", _U32_TERMINAL, 0, 1, 0, 0, 0, 0, 0) + key
+    # The filter's priority in the high half, and its protocol, in network order, in the low half.
     info = (band << 16) | struct.unpack("=H", struct.pack("!H", _ETH_P_IP))[0]
     body = _tc_header(index, 0, _HANDLE, info) + attribute(1, "u32")
     body += nested(2, attribute(_U32_CLASSID, _HANDLE | band), attribute(_U32_SEL, selector))

@@ -183,6 +183,7 @@ def set_link(
 
 def bridge_port(index: int, *, isolated: bool = False, hairpin: bool = False) -> Message:
     """Build a request to set bridge port flags. Isolated ports cannot reach each other."""
+    # IFLA_BRPORT_ISOLATED and IFLA_BRPORT_MODE.
     data = attribute(33, bytes([isolated])) + attribute(4, bytes([hairpin]))
     body = _link(index) + nested(
         IFLA_LINKINFO,
@@ -198,6 +199,7 @@ def disable_port(index: int) -> Message:
     Setting the port state is not enough: the kernel resets it if the carrier comes up late.
     """
     off = bytes([0])
+    # IFLA_BRPORT_LEARNING, _UNICAST_FLOOD, _MCAST_FLOOD and _BCAST_FLOOD; then _FLUSH.
     data = b"".join(attribute(kind, off) for kind in (8, 9, 27, 30)) + attribute(24, b"")
     body = _link(index) + nested(
         IFLA_LINKINFO,
@@ -224,6 +226,7 @@ def _address(kind: int, flags: int, index: int, text: str, what: str) -> Message
         0,
         index,
     )
+    # IFA_LOCAL and IFA_ADDRESS, which differ only on point-to-point links; 4 is IFA_BROADCAST.
     body += attribute(2, interface.ip.packed) + attribute(1, interface.ip.packed)
     if not is_v6 and interface.network.prefixlen < 31:
         body += attribute(4, interface.network.broadcast_address.packed)
@@ -259,9 +262,12 @@ def _route(
 ) -> Message:
     network = ipaddress.ip_network(destination)
     family = socket.AF_INET6 if network.version == 6 else socket.AF_INET
+    # RT_SCOPE_LINK for a direct IPv4 route, RT_SCOPE_HOST for a local one, as ip-route(8) chooses.
     scope = 253 if gateway is None and network.version == 4 and route_type == 1 else 0
     if route_type == 2:
         scope = 254
+    # 3 is RTPROT_BOOT, the default of `ip route add`; 4 is RTNH_F_ONLINK. The attributes are
+    # RTA_DST, RTA_GATEWAY, RTA_OIF, RTA_PRIORITY and RTA_PREFSRC.
     body = _ROUTE.pack(
         family, network.prefixlen, 0, 0, table, 3, scope, route_type, 4 if onlink else 0
     )
@@ -312,6 +318,7 @@ def delete_route(
 def add_neighbour(index: int, address: Address, mac: str) -> Message:
     """Build a request to add or replace a permanent neighbour entry (ARP or NDP)."""
     family = socket.AF_INET6 if address.version == 6 else socket.AF_INET
+    # struct ndmsg with NUD_PERMANENT and RTN_UNICAST, then NDA_DST and NDA_LLADDR.
     body = struct.pack("=BxxxiHBB", family, index, 0x80, 0, 1)
     body += attribute(1, address.packed) + attribute(2, mac_bytes(mac))
     flags = NLM_F_CREATE | NLM_F_REPLACE

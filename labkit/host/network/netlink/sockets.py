@@ -77,6 +77,7 @@ def each_attribute(data: bytes | memoryview, offset: int = 0) -> Iterator[tuple[
         size, kind = _ATTRIBUTE.unpack_from(view, offset)
         if size < 4 or offset + size > len(view):
             return
+        # The top two bits are the flags NLA_F_NESTED and NLA_F_NET_BYTEORDER.
         yield kind & 0x3FFF, bytes(view[offset + 4 : offset + size])
         offset += (size + 3) & ~3
 
@@ -110,6 +111,8 @@ class NetlinkSocket:
         )
         try:
             self._socket.bind((0, 0))
+            # Ask for the kernel's text with each error, and for no copy of the request
+            # (netlink(7)).
             for option in (_NETLINK_EXT_ACK, _NETLINK_CAP_ACK):
                 with contextlib.suppress(OSError):
                     self._socket.setsockopt(_SOL_NETLINK, option, 1)
@@ -240,6 +243,7 @@ def parse_netlink_error(message: Message, flags: int, body: bytes) -> NetlinkErr
         return None
     detail = ""
     if flags & 0x200:  # NLM_F_ACK_TLVS: extended acknowledgement after the header
+        # The request is echoed first; with NLM_F_CAPPED (0x100), only its header is.
         size = struct.unpack_from("=I", body, 4)[0] if not flags & 0x100 else 16
         with contextlib.suppress(struct.error):
             text = parse_attributes(body, 4 + ((size + 3) & ~3)).get(1, b"")
@@ -269,6 +273,7 @@ _IFINFO = struct.Struct("=BxHiII")
 def parse_link(body: bytes) -> Link:
     """Parse the body of an RTM_NEWLINK message."""
     _, _, index, flags, _ = _IFINFO.unpack_from(body)
+    # IFLA_* attributes (named in rtnetlink.py) follow the 16-byte struct ifinfomsg.
     attributes = parse_attributes(body, 16)
     info = parse_attributes(attributes.get(18, b""))
 

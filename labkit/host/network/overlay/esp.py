@@ -50,6 +50,7 @@ __all__ = [
 DEVICE = "seal0"
 _MTU = 1440
 """ESP in tunnel mode adds up to 57 bytes, and an Ethernet frame carries 1500."""
+# VXLAN adds IP (20), UDP (8), VXLAN (8) and inner Ethernet (14) headers.
 OVERLAY_MTU = _MTU - 50
 _ESP, _IN_IP = 50, 4
 _VNI_AT = slice(32, 35)
@@ -80,6 +81,7 @@ def key_material(key: bytes, spi: bytes, source: bytes, target: bytes) -> bytes:
     from cryptography.hazmat.primitives.hashes import SHA256
     from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
+    # 32 bytes of key and 4 of salt (RFC 4106, 8.1).
     return HKDF(SHA256(), 36, None, b"esp" + spi + source + target).derive(key)
 
 
@@ -156,6 +158,7 @@ class Inbound:
         """Decrypt an ESP payload and return the IP packet, or None if it fails a check."""
         from cryptography.exceptions import InvalidTag
 
+        # The SPI and sequence number (8), IV (8), trailer (2) and authentication tag (16).
         if len(payload) < 34:
             return None
         spi, header, iv, body = payload[:4], payload[:8], payload[8:16], payload[16:]
@@ -179,6 +182,7 @@ class Inbound:
             or plaintext[-1] != _IN_IP
         ):
             return None
+        # The trailer ends with the length of the padding and the next header (RFC 4303, section 2).
         packet = plaintext[: -2 - plaintext[-2]]
         # Reject spoofing: the inner addresses must match the sender and this node.
         return (

@@ -76,6 +76,8 @@ class _State(NamedTuple):
 
     def message(self, *, is_own: bool) -> Message:
         context = self.spi, self.source.packed, self.target.packed
+        # The body is a struct xfrm_usersa_info with zeroed counters (32 + 12 bytes), then an
+        # xfrm_algo_aead with a 128-bit tag and an xfrm_replay_state_esn.
         material = key_material(self.key, *context)
         # A restarted node may reuse its key. Its peers would reject old sequence numbers as
         # replays, so it starts above them, at a number derived from the time of day.
@@ -121,6 +123,7 @@ def _mark_of(vni: int) -> int:
 def _policy(policy: _Policy, local_address: IPv4Address) -> Message:
     """Build a policy request: outbound traffic uses the peer's tunnel; inbound must use ESP."""
     is_out = policy.direction == _OUT
+    # Invert `tunnel_address`: all nodes are in one /16, so this node supplies the prefix.
     target = IPv4Address(local_address.packed[:2] + policy.target.packed[2:]) if is_out else None
     template = (
         _address(target) + struct.pack("=IB3xH2x", 0, _ESP, socket.AF_INET)
@@ -193,6 +196,7 @@ def sync_encryption(own: IPv4Address, keys: Keys, hosts: Hosts) -> None:
             ]
         )
         sock.send([_policy(entry, own) for entry in policies - current_policies])
+        # A policy that differs only in its reqid was updated in place and must not be deleted.
         retained = {entry[:4] for entry in policies}
         sock.send(
             [_delete_policy(entry) for entry in current_policies if entry[:4] not in retained]
@@ -230,6 +234,7 @@ def _ensure_device(local_address: IPv4Address) -> None:
 def _states(sock: NetlinkSocket) -> Iterator[tuple[IPv4Address, bytes]]:
     """Yield the target and SPI of each XFRM state that labkit installed."""
     for _, body in sock.dump(Message(_GETSA, 0, b"", "list the kernel's keys")):
+        # struct xfrm_usersa_info: sel.saddr is at 16, id.daddr at 56 and id.spi at 72.
         if IPv4Address(body[16:20]) in SEALED:
             yield IPv4Address(body[56:60]), body[72:76]
 
@@ -238,6 +243,8 @@ def _policies(sock: NetlinkSocket) -> Iterator[_Policy]:
     for _, body in sock.dump(Message(_GETPOLICY, 0, b"", "list the kernel's policies")):
         target, source = IPv4Address(body[:4]), IPv4Address(body[16:20])
         if target in SEALED and source in SEALED:
+            # struct xfrm_userpolicy_info has 168 bytes, with dir at 160; in xfrm_user_tmpl, reqid
+            # is at 44.
             attributes = parse_attributes(body, 168)
             (mark,) = struct.unpack_from("=I", attributes.get(_MARK, bytes(8)))
             (reqid,) = struct.unpack_from("=I", attributes.get(_TEMPLATE, bytes(64)), 44)
@@ -246,6 +253,7 @@ def _policies(sock: NetlinkSocket) -> Iterator[_Policy]:
 
 def is_supported() -> bool:
     """Return whether the kernel supports ESP with AES-GCM. Runs in a host's network namespace."""
+    # Addresses reserved for documentation (RFC 5737), so the probe affects no real traffic.
     test_addresses = IPv4Address("192.0.2.1"), IPv4Address("192.0.2.2")
     probe = _State(*test_addresses, bytes(32), 0)
     try:
@@ -277,11 +285,13 @@ def mark(numbers: Collection[int]) -> None:
         nft.add_rule(
             *TABLE, "in-clear",
             [
+                # Only a packet that IPsec has decrypted has a secpath.
                 expr.meta("secpath"), expr.cmp(b"\0"), *vxlan,
                 expr.payload("transport", 12, 4), expr.lookup("networks"),
                 expr.counter(), expr.verdict(nft.DROP),
             ],
         ),
+        # A route chain repeats the route and policy lookup when the mark changes.
         nft.add_chain(*TABLE, "by-network", kind="route", hook="output", priority=-150),
         nft.add_rule(
             *TABLE, "by-network",

@@ -78,6 +78,7 @@ def read_tunnel(name: str) -> list[Entry]:
     with NetlinkSocket() as sock:
         neighbours, forwarding = (
             [
+                # struct ndmsg has 12 bytes, with the interface index at 4.
                 parse_attributes(body, 12)
                 for kind, body in sock.dump(_list_neighbours(family))
                 if kind == _RTM_NEWNEIGH and struct.unpack_from("=i", body, 4)[0] == index
