@@ -85,6 +85,7 @@ def loaded_profiles() -> frozenset[str]:
         lines = (_POLICY / "profiles").read_text().splitlines()
     except OSError:
         return frozenset()
+    # Each line is "NAME (MODE)".
     return frozenset(line.rpartition(" (")[0] for line in lines)
 
 

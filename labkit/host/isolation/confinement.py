@@ -76,6 +76,7 @@ def confinement_of(pid: int) -> dict[str, Any]:
         "no_new_privs": status.get("NoNewPrivs", "0").strip() == "1",
         "seccomp": {
             "mode": _SECCOMP_MODES[mode] if mode < len(_SECCOMP_MODES) else str(mode),
+            # Seccomp_filters exists since Linux 5.9.
             "filters": int(status.get("Seccomp_filters", "1" if mode == 2 else "0")),
         },
         "uid": ids["uid"][0],

@@ -77,6 +77,7 @@ DEVICE_LINKS: tuple[tuple[str, str], ...] = (
 DEFAULT_DEVICE_RULES: tuple[str, ...] = (
     "c *:* m",
     "b *:* m",
+    # null, zero, full, random, urandom, tty, ptmx and pts/* (admin-guide/devices.txt).
     "c 1:3 rwm",
     "c 1:5 rwm",
     "c 1:7 rwm",
@@ -112,6 +113,7 @@ def default_mounts(
         Mount(
             "devpts",
             "/dev/pts",
+            # By convention, group 5 is tty.
             data="newinstance,ptmxmode=0666,mode=0620,gid=5",
             nosuid=True,
             noexec=True,

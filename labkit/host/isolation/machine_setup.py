@@ -22,6 +22,7 @@ __all__ = ["MachineSetup", "SetupStep", "free_range", "shell_script"]
 
 _CLONE = Path(__file__).resolve().parents[3]
 _RUNTIME_PACKAGES = ("busybox-static", "iproute2", "procps", "slirp4netns", "uidmap")
+# The defaults of SUB_UID_MIN and SUB_UID_COUNT in login.defs(5).
 _FIRST_ID, _RANGE_SIZE = 100_000, 65_536
 _CONTROLLERS = ("cpu", "cpuset", "io", "memory", "pids")
 
@@ -127,6 +128,7 @@ class MachineSetup:
             # usermod refuses to create the file.
             grant = f"touch {file} && usermod --add-sub{kind}s {ids} {shlex.quote(name)}"
             if not self._is_local_user():
+                # The sed command adds a final newline if the file lacks one.
                 grant = f"touch {file} && sed -i '$a\\' {file} && echo {line} >> {file}"
             commands = (*grant.split(" && "), *_write(self._range_record(kind), f"{line}\n"))
             title = f"Give {name} subordinate {kind.upper()}s, so that containers can change user"

@@ -95,6 +95,8 @@ def switch_root(host: HostNamespaces, root: Path, hostname: str, docker_socket: 
         syscalls.setns(host.mnt, syscalls.CLONE_NEWNS)
         with contextlib.ExitStack() as stack:
             *trees, proc = [(mount, stack.enter_context(_clone(mount))) for mount in mounts]
+            # pivot_root(2) needs a mount point. With "." twice, it stacks the old root on the new
+            # one, from where it can be detached.
             syscalls.mount(str(root), str(root), flags=syscalls.MS_BIND)
             os.chdir(root)
             syscalls.pivot_root(".", ".")
@@ -114,6 +116,7 @@ def switch_root(host: HostNamespaces, root: Path, hostname: str, docker_socket: 
 
 def attach(host: HostNamespaces, mounts: Iterable[NodeMount]) -> dict[NodeMount, OSError]:
     """Mount on a node what it does not see yet, and return the errors of the mounts that failed."""
+    # Parents first, or a later mount would cover an earlier one.
     ordered = sorted(mounts, key=lambda mount: mount.target.count("/"))
     errors: dict[NodeMount, OSError] = {}
 
@@ -183,6 +186,8 @@ def _in_thread(work: Callable[[], _T]) -> _T:
     """Call `work` in a thread of its own, which may change its namespace and root."""
 
     def run() -> _T:
+        # Threads share their root and working directory, and setns(2) refuses to change the mount
+        # namespace of one that does.
         syscalls.unshare(syscalls.CLONE_FS)
         os.umask(0o022)
         return work()

@@ -66,6 +66,8 @@ def _commands(tool: str, program: str, anchor: int, user: int, net: int) -> list
         # namespace. It also drops the right to inspect other processes first, so pass an open
         # descriptor.
         return [[*argv, "--runas=0", "--ns-ifname=tap0", "--netns-only", netns]]
+    # A large MTU raises throughput (slirp4netns(1)). Without the last flag, containers could reach
+    # the machine's loopback services at the gateway address.
     flags = ["--configure", "--mtu=65520", "--disable-host-loopback"]
     return [[program, *flags, str(anchor), "tap0"]]
 

@@ -193,6 +193,7 @@ def _sysctl_fixes_for_user_namespaces() -> list[str]:
 def _failure_finding(name: str, code: int, attempts: dict[str, int]) -> Finding:
     reason = os.strerror(code) if code > 0 else "not tried"
     fix = "run as root, or give the lab a kernel of its own: `make kernel`, about 15 minutes"
+    # EPERM or EACCES. AppArmor may allow the namespace and then deny every capability in it.
     if name == "user" or (attempts.get("user") == 0 and code in (1, 13)):
         settings = _sysctl_fixes_for_user_namespaces()
         if settings:

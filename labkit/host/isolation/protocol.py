@@ -17,6 +17,7 @@ from labkit.host.isolation.wirenumbers import Kind
 
 __all__ = ["Connection", "Kind", "Message", "connect"]
 
+# struct lk_message: version, type, serial, status, flags, a and b.
 _HEADER = struct.Struct("=HHIiIqq")
 _VERSION = 1
 _PACKET_MAX = _HEADER.size + 1024
@@ -128,6 +129,7 @@ class Connection:
         """Send a request and return its reply. Raises Unavailable if the shim has disconnected."""
         if not self._open:
             raise Unavailable("the container's shim is gone")
+        # Serials wrap at 32 bits and skip 0, which marks an event.
         self._serial = self._serial % 0xFFFFFFFF + 1
         serial = self._serial
         waiter: asyncio.Future[Message] = self._loop.create_future()

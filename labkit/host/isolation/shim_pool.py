@@ -25,6 +25,7 @@ from labkit.host.isolation.spec import HostNamespaces
 
 __all__ = ["Nursery", "ReadyShim"]
 
+# struct lk_nursery_setup, lk_nursery_request and lk_nursery_reply.
 _SETUP = struct.Struct("=IIII")
 _REQUEST = struct.Struct("=I")
 _REPLY = struct.Struct("=ii")

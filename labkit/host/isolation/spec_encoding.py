@@ -46,7 +46,9 @@ CLONE_FLAGS: Final = {
 }
 _MOUNT_KINDS = {kind.name.lower(): kind for kind in MountKind}
 _CREATE = {create.name.lower(): create for create in Create}
+# MS_SLAVE and MS_SHARED of linux/mount.h; 0 leaves the propagation unchanged.
 _PROPAGATION = {"private": 0, "slave": 1 << 19, "shared": 1 << 20}
+# RLIMIT_OFILE is BSD's name for RLIMIT_NOFILE, and the resource module lacks RLIMIT_LOCKS.
 _RLIMITS = {
     name.removeprefix("RLIMIT_").lower(): int(getattr(resource, name))
     for name in dir(resource)
@@ -230,6 +232,7 @@ def _encode_basics(
         names = (sets.bounding, sets.permitted, sets.effective, sets.inheritable, sets.ambient)
         masks = [_capabilities(frozenset(capability_set)) for capability_set in names]
     rows, columns = process.console_size or (0, 0)
+    # struct lk_basics of native/wire.h.
     return struct.pack(
         "=IIQIIiHHiiiiiiiiqQQQQQ",
         flags,

@@ -142,6 +142,7 @@ def _check_idmapped_mount(store: Path, userns_fd: int) -> None:
     if tree < 0:
         raise SystemFailure(f"userns-remap: cannot open {store}: {os.strerror(ctypes.get_errno())}")
     try:
+        # struct mount_attr: attr_set, attr_clr, propagation and userns_fd.
         attributes = (ctypes.c_uint64 * 4)(_MOUNT_ATTR_IDMAP, 0, 0, userns_fd)
         size = ctypes.sizeof(attributes)
         if libc.syscall(_MOUNT_SETATTR, tree, b"", _AT_EMPTY_PATH, attributes, size) < 0:

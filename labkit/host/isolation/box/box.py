@@ -235,6 +235,7 @@ class BoxProcess:
         if pass_fd is None:
             await loop.sock_sendall(self._channel, frame)
             return
+        # The box accepts a descriptor only with a frame's length prefix (native/box_wire.c).
         socket.send_fds(self._channel, [frame[:4]], [pass_fd])
         await loop.sock_sendall(self._channel, frame[4:])
 
@@ -393,6 +394,7 @@ class BoxProcess:
 
     def _reap_and_remove_cgroups(self) -> None:
         try:
+            # The box exits by itself when its channel closes.
             self._process.wait(timeout=0.2)
         except subprocess.TimeoutExpired:
             self._kill()

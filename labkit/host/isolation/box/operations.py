@@ -16,6 +16,7 @@ __all__ = ["OPERATIONS", "encode_arguments", "explain", "mount_flags"]
 
 EncodedArguments = list[str | bytes]
 
+# The MS_* values of linux/mount.h.
 _FLAGS = {
     "ro": 1,
     "nosuid": 2,

@@ -62,6 +62,8 @@ def _start_scope(name: str, pid: int) -> bool:
     """Ask the user manager for a new delegated scope that contains the process `pid`."""
     return _call_user_manager(
         "StartTransientUnit",
+        # Name, mode, properties and auxiliary units (org.freedesktop.systemd1(5)). busctl takes
+        # each array's length before its items.
         *("ssa(sv)a(sa(sv))", name, "fail", "3"),
         *("PIDs", "au", "1", str(pid)),
         *("Delegate", "b", "true"),

@@ -23,6 +23,7 @@ __all__ = [
     "parse_device_rule",
 ]
 
+# The numbers below are from linux/bpf.h, starting with BPF_DEVCG_DEV_* and BPF_DEVCG_ACC_*.
 _TYPES = {"b": 1, "c": 2}
 _ACCESS = {"m": 1, "r": 2, "w": 4}
 _ACCESS_ALL = 7
@@ -76,6 +77,8 @@ def device_program(rules: Iterable[DeviceRule]) -> bytes:
 
     The context's first word holds the type in its lower half and the access in its upper one.
     """
+    # From struct bpf_cgroup_dev_ctx in r1: r2 is the type, r3 the access, r4 the major number and
+    # r5 the minor.
     instructions = [
         _insn(_LOAD_WORD, 2, 1, 0),
         _insn(_MOVE32, 3, 2),
@@ -93,6 +96,7 @@ def device_program(rules: Iterable[DeviceRule]) -> bytes:
             block.append((_JUMP_NOT_EQUAL, 4, rule.major))
         if rule.minor != _ANY:
             block.append((_JUMP_NOT_EQUAL, 5, rule.minor))
+        # A failed test also skips the two instructions that return 1.
         length = len(block) + 2
         for index, (code, register, value) in enumerate(block):
             if code == _MOVE32:
@@ -131,6 +135,8 @@ def load_device_program(rules: Iterable[str]) -> int:
     program = device_program(parse_device_rule(rule) for rule in rules)
     code = ctypes.create_string_buffer(program, len(program))
     licence = ctypes.create_string_buffer(b"GPL")
+    # union bpf_attr for BPF_PROG_LOAD, up to expected_attach_type; the zeros include the log
+    # fields.
     load = struct.pack(
         "=IIQQIIQII16sII",
         _TYPE_CGROUP_DEVICE,

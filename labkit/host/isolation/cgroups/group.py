@@ -226,6 +226,7 @@ class Cgroup:
         for path, _, _ in os.walk(directory):
             with contextlib.suppress(OSError), open(f"{path}/cgroup.procs") as file:
                 pids.update(int(line) for line in file)
+        # cgroup v2 lists a process outside the reader's PID namespace as 0.
         return sorted(pids - {0})
 
     def _procs_directory(self) -> Path | None:

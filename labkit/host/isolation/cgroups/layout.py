@@ -45,6 +45,7 @@ _V1_CONTROLLERS = frozenset(
 )
 WANTED_V1 = ("memory", "cpu", "cpuacct", "cpuset", "pids", "blkio", "devices", "freezer")
 WANTED_V2 = ("memory", "cpu", "cpuset", "pids", "io")
+# mountinfo writes a space, tab, newline or backslash in a path as an octal escape.
 _OCTAL = re.compile(r"\\([0-7]{3})")
 
 
@@ -92,6 +93,8 @@ def parse_mountinfo(text: str) -> tuple[dict[str, Path], Path | None]:
     v1: dict[str, Path] = {}
     unified: Path | None = None
     for line in text.splitlines():
+        # The number of fields before " - " varies. The fifth is the mount point; the type, source
+        # and superblock options follow the separator (proc_pid_mountinfo(5)).
         front, _, back = line.partition(" - ")
         fields, tail = front.split(" "), back.split(" ")
         if len(fields) < 5 or len(tail) < 3:

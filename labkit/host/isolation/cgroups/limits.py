@@ -111,6 +111,7 @@ def cpu_quota_and_period(limits: ResourceLimits) -> tuple[int, int] | None:
     """
     if limits.nano_cpus:
         period = limits.cpu_period_us or DEFAULT_CPU_PERIOD_US
+        # The kernel rejects a quota below one millisecond (scheduler/sched-bwc.rst).
         return max(limits.nano_cpus * period // 1_000_000_000, 1000), period
     if limits.cpu_quota_us or limits.cpu_period_us:
         return limits.cpu_quota_us or -1, limits.cpu_period_us or DEFAULT_CPU_PERIOD_US

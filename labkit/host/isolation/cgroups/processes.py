@@ -80,4 +80,5 @@ def process_start_time(pid: int) -> int:
         fields = file.read().rpartition(b")")[2].split()
     if fields[0] in (b"Z", b"X"):
         raise ProcessLookupError(pid)
+    # Field 22 of proc_pid_stat(5); this list starts at field 3, the state.
     return int(fields[19])

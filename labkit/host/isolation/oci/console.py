@@ -27,6 +27,7 @@ def send_master(path: str, master: int) -> None:
             finally:
                 os.close(directory_fd)
             rights = array.array("i", [master])
+            # A descriptor needs data to travel with; like runc, send the terminal's name.
             sock.sendmsg([b"/dev/ptmx"], [(socket.SOL_SOCKET, socket.SCM_RIGHTS, rights)])
     except OSError as error:
         raise SystemFailure(f"console socket {path}: {(error.strerror or '').lower()}") from error
@@ -64,6 +65,7 @@ class Terminal:
 
         with contextlib.suppress(OSError):
             size = fcntl.ioctl(0, termios.TIOCGWINSZ, bytes(8))
+            # Rows and columns of struct winsize; both are zero if the size was never set.
             if size[:4] != bytes(4):
                 fcntl.ioctl(self.master, termios.TIOCSWINSZ, size)
 

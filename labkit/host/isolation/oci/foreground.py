@@ -45,6 +45,7 @@ class Waiter:
                     signal.signal(number, _noop_handler)
                 except (OSError, ValueError):
                     continue
+        # Python writes each signal's number to this pipe, but only if the signal has a handler.
         signal.set_wakeup_fd(write_fd, warn_on_full_buffer=False)
 
     def wait(self, pid: int, terminal: Terminal | None = None) -> int:

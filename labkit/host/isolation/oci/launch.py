@@ -24,6 +24,7 @@ if TYPE_CHECKING:
 
 __all__ = ["Launch", "Launched", "hierarchy_name", "listen_for_start", "release"]
 
+# struct lk_message of native/protocol.h; the last two event numbers are from native/oci.c.
 _HEADER = struct.Struct("=HHIiIqq")
 _HELD, _STARTED, _FAILED, _BUILT, _TTY = 64, 65, 66, 96, 97
 _PROCEED, _GO = b"P", b"G"
@@ -81,6 +82,7 @@ def release(folder: str) -> None:
         finally:
             os.close(handle)
     os.unlink(f"{folder}/start.sock")
+    # A successful exec closes the socket without a reply.
     if len(data) == _ERROR.size:
         number, step, detail = _ERROR.unpack(data)
         raise _failure(number, step, detail)

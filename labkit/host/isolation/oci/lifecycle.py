@@ -192,6 +192,7 @@ def _hook_runner(record: Record, bundle: Bundle) -> Callable[[int], None]:
     return run
 
 
+# The CLONE_NEW* flags of linux/sched.h.
 _NAMESPACES = (
     ("mnt", 0x20000),
     ("uts", 0x4000000),

@@ -70,6 +70,7 @@ def list_text(root: str, form: str, *, quiet: bool) -> str:
         )
         for state in states
     ]
+    # runc's table has columns of at least 12 characters, with 3 of padding.
     widths = [max(12, *(len(row[column]) + 3 for row in rows)) for column in range(5)]
     lines = [
         "".join([*(cell.ljust(width) for cell, width in zip(row, widths, strict=False)), row[5]])

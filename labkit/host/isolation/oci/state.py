@@ -49,6 +49,8 @@ def start_time(pid: int) -> int:
             fields = file.read().rpartition(b")")[2].split()
     except OSError:
         return 0
+    # The fields after the command name start at 3, the state; 22 is the start time
+    # (proc_pid_stat(5)).
     return 0 if fields[0] in (b"Z", b"X") else int(fields[19])
 
 

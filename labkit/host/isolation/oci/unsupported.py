@@ -100,5 +100,6 @@ def _devices(entries: Sequence[Mapping[str, Any]]) -> Iterator[str]:
         }
         for key, value in host_attributes.items():
             requested = entry.get(key)
+            # Some callers include the file type bits in fileMode.
             if requested is not None and requested != value and requested != value | stat.S_IFCHR:
                 yield f"linux.devices: {path} keeps the {key} that it has on the host"

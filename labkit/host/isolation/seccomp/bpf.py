@@ -39,6 +39,7 @@ _JGE = 0x35
 _RETURN = 0x06
 _MAX_JUMP = 255
 _MAX_EXCEPTIONS = 2  # per cluster; more would shorten the program but deepen the search
+# The offsets in struct seccomp_data, and the SECCOMP_RET_* values (linux/seccomp.h).
 _NUMBER_OFFSET, _ARCH_OFFSET, _ARGUMENTS_OFFSET = 0, 4, 16
 
 _ACTION_BASE = {
@@ -131,6 +132,7 @@ class _Assembler:
 
     def test(self, code: int, k: int, yes: int, no: int) -> int:
         """Emit a comparison of the accumulator with `k`."""
+        # A long jump for `no` may be emitted next, which moves `yes` one instruction further away.
         yes = self._reachable_label(yes, reserve=1)
         no = self._reachable_label(no)
         return self._emit(code, k, self._distance(yes), self._distance(no))
