@@ -85,6 +85,7 @@ def take_lock(paths: LabPaths) -> int:
                 pid = int(holder) if holder.isdigit() else 0
                 raise AlreadyRunning(pid, paths.home) from None
         time.sleep(_LOCK_PAUSE_S)
+    # Truncate only now: O_TRUNC would have erased the pid of a daemon that holds the lock.
     os.ftruncate(lock, 0)
     os.pwrite(lock, str(os.getpid()).encode(), 0)
     return lock

@@ -79,6 +79,7 @@ def _address(sock: socket.socket, name: bytes) -> str:
         reply = fcntl.ioctl(sock, _SIOCGIFADDR, struct.pack("40s", name))
     except OSError:  # no IPv4 address
         return ""
+    # struct ifreq: a 16-byte name, then a sockaddr_in with the address at its offset 4.
     return socket.inet_ntoa(reply[20:24])
 
 

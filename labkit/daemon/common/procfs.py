@@ -84,6 +84,7 @@ def process_table() -> ProcessTable:
     table = ProcessTable()
     for entry in os.listdir("/proc"):
         if entry.isdigit():
+            # The state and the parent's pid follow the command name, which may contain ")".
             tail = read_proc(int(entry), "stat").rpartition(")")[2].split()
             if len(tail) > 1 and tail[0] not in ("Z", "X"):
                 table.parents[int(entry)] = int(tail[1])

@@ -33,6 +33,7 @@ from labkit.daemon.uml.workload import Command, Daemon, Workload
 
 __all__ = ["main"]
 
+# LINUX_REBOOT_CMD_POWER_OFF of reboot(2).
 _POWER_OFF = 0x4321FEDC
 _SHUTDOWN_GRACE_S = 8.0
 _REQUEST_BYTES = 200

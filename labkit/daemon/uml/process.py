@@ -30,9 +30,11 @@ from labkit.base.syscalls import (
 
 __all__ = ["kill", "spawn"]
 
+# Classic BPF opcodes, offsets in struct seccomp_data, and the call's number on x86-64.
 _LOAD, _IF_EQUAL, _RETURN = 0x20, 0x15, 0x06
 _NUMBER, _FIRST_ARGUMENT = 0, 16
 _RT_SIGACTION = 13
+# SECCOMP_RET_ERRNO with errno 0 skips the call and reports success.
 _SKIPPED, _ALLOWED = 0x00050000, 0x7FFF0000
 _KEEP_SIGHUP = (
     (_LOAD, 0, 0, _NUMBER),

@@ -85,6 +85,7 @@ def _has_openat2() -> bool:
     try:
         os.close(_openat2(fd, ".", os.O_PATH | os.O_CLOEXEC, 0))
     except OSError as error:
+        # A seccomp filter older than openat2 (Linux 5.6) may return EPERM for it.
         if error.errno in (errno.ENOSYS, errno.EPERM):
             return False
         raise

@@ -6,6 +6,7 @@ from labkit.base.errors import InvalidParameter
 
 __all__ = ["DEFAULT_KEYS", "DetachKeys", "parse_keys"]
 
+# Ctrl-P, Ctrl-Q.
 DEFAULT_KEYS = b"\x10\x11"
 
 _SPECIAL = {"@": 0, "[": 27, "\\": 28, "]": 29, "^": 30, "_": 31}

@@ -44,6 +44,8 @@ async def stream_from_thread(work: Callable[[Write], None]) -> AsyncIterator[byt
         await producing
     finally:
         transport.close()
+        # With the pipe closed, the thread's next write ends it. Its error was raised above, or the
+        # reader has gone.
         with contextlib.suppress(Exception):
             await asyncio.shield(producing)
 

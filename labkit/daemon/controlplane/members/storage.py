@@ -31,6 +31,7 @@ from labkit.world.real.disk import SqliteDisk
 __all__ = ["SnapshotFile", "SnapshotFiles", "Storage", "force_single_voter", "seed_storage"]
 
 
+# Each piece starts with its stored (possibly encrypted) length and its plain length.
 _HEAD = struct.Struct("!II")
 _PIECE_BYTES = 500_000
 

@@ -56,6 +56,7 @@ def _of_interface(name: str, make_socket: Callable[[], socket.socket]) -> str:
             answer = fcntl.ioctl(sock.fileno(), _SIOCGIFADDR, request)
         except OSError:
             return ""
+    # struct ifreq: a 16-byte name, then a sockaddr_in with the address at its offset 4.
     return socket.inet_ntoa(answer[20:24])
 
 

@@ -24,6 +24,7 @@ __all__ = ["PORT", "ManagerAddress", "ManagerPort"]
 PORT = 2377
 _HANDSHAKE_S = 10.0
 _CONNECT_S = 5.0
+# An HTTP request starts with a printable character; a lower first byte means Raft frames.
 _FIRST_LETTER = 0x20
 
 SocketMaker = Callable[[], socket.socket]

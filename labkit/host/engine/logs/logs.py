@@ -30,6 +30,7 @@ if TYPE_CHECKING:
 
 __all__ = ["LogStream", "Logs", "_LogOptions", "log_source"]
 
+# The first half of the Engine API's 8-byte stream header; the size follows.
 _FRAME_HEADERS = {"stdout": b"\x01\0\0\0", "stderr": b"\x02\0\0\0"}
 
 

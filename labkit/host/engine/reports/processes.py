@@ -130,6 +130,8 @@ def _process_row(pid: int, boot_s: float, uptime: float) -> list[str] | None:
     except (FileNotFoundError, ProcessLookupError):
         return None
     name, _, rest = text.partition("(")[2].rpartition(")")
+    # From field 3 of proc_pid_stat(5): [1] ppid, [4] tty_nr, [11] utime, [12] stime, [19]
+    # starttime.
     fields = rest.split()
     seconds = (int(fields[11]) + int(fields[12])) // _TICKS
     start_s = int(fields[19]) / _TICKS
@@ -160,6 +162,7 @@ def _user(uid: int) -> str:
 
 def _terminal(device: int) -> str:
     major, minor = os.major(device), os.minor(device)
+    # The major numbers of pseudoterminals; 4 is that of consoles (admin-guide/devices.txt).
     if 136 <= major <= 143:
         return f"pts/{(major - 136) * 256 + minor}"
     return f"tty{minor}" if major == 4 else "?"

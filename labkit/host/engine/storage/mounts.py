@@ -91,6 +91,7 @@ class Mounts:
         try:
             return mount_record(mount_point, self._paths.from_lab_host)
         except InvalidParameter as error:
+            # The wording is that of mount_specs.py; the error has no type of its own.
             is_missing = "bind source path does not exist" in error.message
             if is_missing and (note := self._paths.unshared_note(mount_point.source)):
                 raise InvalidParameter(f"{error.message} ({note})") from None

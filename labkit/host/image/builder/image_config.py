@@ -129,6 +129,7 @@ def workdir(config: Mapping[str, Any], path: str) -> str:
 def healthcheck_config(found: Healthcheck) -> tuple[dict[str, Any], str]:
     """Return the Healthcheck object of the configuration, and its text in the history."""
     if found.test == ("NONE",):
+        # Docker's history shows this struct as Go prints it, with the retry count as a character.
         return {"Test": ["NONE"]}, 'HEALTHCHECK &{["NONE"] "0s" "0s" "0s" "0s" \'\\x00\'}'
     times = {
         "Interval": found.interval_ns,

@@ -18,6 +18,7 @@ from labkit.host.image.tar.entry import Entry
 __all__ = ["remote_tree"]
 
 _MAX_DOCKERFILE = 1 << 20
+# The magic numbers of gzip, bzip2, xz and zstd. A plain tar file has its own at offset 257.
 _ARCHIVES = (b"\x1f\x8b", b"BZh", b"\xfd7zXZ\0", b"\x28\xb5\x2f\xfd")
 
 

@@ -374,6 +374,7 @@ def _is_tar_header(block: bytes) -> bool:
         stated = int(block[148:156].strip(b" \0") or b"x", 8)
     except ValueError:
         return False
+    # A tar header's checksum is the sum of its bytes, with the checksum field as eight spaces.
     return stated == sum(block[:148]) + 8 * 32 + sum(block[156:])
 
 

@@ -22,6 +22,7 @@ _TRUSTED, _USER = "trusted.overlay.opaque", "user.overlay.opaque"
 _FALLBACK_OPAQUE = "user.labkit.opaque"
 _FALLBACK_WHITEOUT = "user.labkit.whiteout"
 _CAP_SYS_ADMIN = 21
+# OVERLAYFS_SUPER_MAGIC of statfs(2).
 _OVERLAYFS = 0x794C7630
 
 

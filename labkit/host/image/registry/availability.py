@@ -55,6 +55,7 @@ def has_route() -> bool:
     try:
         for line in Path("/proc/net/route").read_text().splitlines()[1:]:
             fields = line.split()
+            # A default route has a zero destination (column 1) and mask (column 7).
             if len(fields) > 7 and fields[1] == fields[7] == "00000000":
                 return True
         for line in Path("/proc/net/ipv6_route").read_text().splitlines():

@@ -37,6 +37,7 @@ class FileSource:
 
 def layer_type(head: bytes) -> str:
     """Detect the media type of a layer archive from its first bytes."""
+    # The magic numbers of gzip (RFC 1952) and zstd (RFC 8878).
     if head.startswith(b"\x1f\x8b"):
         return GZIP_TYPE
     return _ZSTD_TYPE if head.startswith(b"\x28\xb5\x2f\xfd") else _PLAIN_TYPE

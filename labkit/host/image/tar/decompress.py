@@ -22,6 +22,7 @@ class _GzipReader:
 
     def __init__(self, source: ByteSource) -> None:
         self._source = source
+        # 31 is 16, for the gzip format, plus 15, for the largest window.
         self._inflater = isal_zlib.decompressobj(wbits=31)
         self._input = b""
         self._ended = False
@@ -71,6 +72,7 @@ def media_compression(media_type: str) -> str:
 
 def decompressor(source: ByteSource, head: bytes) -> ByteSource:
     """Return a decompressing reader of `source`, chosen by its first bytes, not its media type."""
+    # The magic numbers of gzip (RFC 1952) and zstd (RFC 8878).
     if head.startswith(b"\x1f\x8b"):
         return _GzipReader(source)
     if head.startswith(b"\x28\xb5\x2f\xfd"):
@@ -81,6 +83,7 @@ def decompressor(source: ByteSource, head: bytes) -> ByteSource:
                 "cannot read the layer: it is compressed with zstd",
                 hint="pip install zstandard, then try again",
             ) from None
+        # An archive chooses its window, and so our memory use; 128 MiB is zstd(1)'s limit too.
         reader: ByteSource = zstandard.ZstdDecompressor(max_window_size=1 << 27).stream_reader(
             cast("IO[bytes]", source),
             read_across_frames=True,
@@ -131,6 +134,7 @@ class _Bzip2OrXzReader:
 def open_decompressed(source: ByteSource) -> ByteSource:
     """Return a reader of `source` that removes any supported compression."""
     head = b""
+    # xz has the longest magic number, six bytes.
     while len(head) < 6 and (chunk := source.read(6 - len(head))):
         head += chunk
     peeked = PeekedSource(head, source)

@@ -31,6 +31,7 @@ def number_field(field: bytes, what: str) -> int:
     """Parse an octal number, or GNU's base-256 form if the first bit is set."""
     if field[:1] >= b"\x80":
         value = int.from_bytes(bytes([field[0] & 0x7F]) + field[1:], "big")
+        # The remaining bits are in two's complement, so the next one is the sign.
         if field[0] & 0x40:
             value -= 1 << (8 * len(field) - 1)
         return value

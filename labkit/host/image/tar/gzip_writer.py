@@ -44,6 +44,7 @@ class GzipWriter:
     def _compress(self) -> None:
         block, self._buffer, self._size = b"".join(self._buffer), [], 0
         self._in_flight.append(self._threads.submit(_compress_block, block))
+        # Bound the memory in use by waiting for the oldest block.
         if len(self._in_flight) > 2 * (os.cpu_count() or 1):
             self._out(self._in_flight.popleft().result())
 

@@ -129,6 +129,7 @@ class TarReader:
         if kind is None:
             raise corrupt_archive_error(f"unknown kind of member {flag!r}")
         name = text_field(header[0:100])
+        # Only POSIX headers have a name prefix; GNU's ("ustar ") keep other fields there.
         if header[257:263] == b"ustar\0" and header[345:346] != b"\0":
             name = f"{text_field(header[345:500])}/{name}"
         name = long_name if long_name is not None else name
@@ -199,8 +200,10 @@ class TarReader:
         if not entry.name:
             raise corrupt_archive_error("a member has no name")
         for field, value in (("an owner", entry.uid), ("a group", entry.gid)):
+            # To chown(2), an ID of all ones means "leave unchanged".
             if not 0 <= value < 0xFFFFFFFF:
                 raise corrupt_archive_error(f"{entry.name!r}: {field} is {value}")
+        # The kernel's device numbers have 12 major and 20 minor bits (linux/kdev_t.h).
         if not (0 <= entry.major < 1 << 12 and 0 <= entry.minor < 1 << 20):
             raise corrupt_archive_error(
                 f"{entry.name!r}: no such device number {entry.major}:{entry.minor}"
@@ -303,6 +306,7 @@ class TarReader:
             self._drain()
             return None
         stated = number_field(header[148:156], "a checksum")
+        # The checksum counts its own field as eight spaces. Some old tools summed signed bytes.
         unsigned = sum(header) - sum(header[148:156]) + 8 * 32
         if stated != unsigned:
             blanked = header[:148] + header[156:]

@@ -38,6 +38,7 @@ def _split(name: bytes) -> tuple[bytes, bytes] | None:
     """Split `name` into ustar's name and prefix fields, or return None if it does not fit."""
     if len(name) <= 100:
         return name, b""
+    # The prefix field holds 155 bytes, and the slash after it is not stored.
     cut = name.rfind(b"/", 0, 156)
     if cut <= 0 or not 0 < len(name) - cut - 1 <= 100:
         return None
@@ -46,6 +47,7 @@ def _split(name: bytes) -> tuple[bytes, bytes] | None:
 
 def _pax_record(key: str, value: bytes) -> bytes:
     body = b" " + key.encode("utf-8", "surrogateescape") + b"=" + value + b"\n"
+    # A record's length includes its own digits (pax(1)), so repeat until it is stable.
     length = len(body) + 1
     while len(str(length)) + len(body) != length:
         length = len(str(length)) + len(body)
@@ -57,6 +59,8 @@ def _block(name: bytes, prefix: bytes, flag: bytes, entry: Entry, link: bytes, s
         return _octal(value if _fits(value, width) else 0, width)
 
     seconds = entry.mtime_ns // 1_000_000_000
+    # The ustar header. The checksum is eight spaces while it is computed; the 64 zeros are the user
+    # and group names.
     parts = [
         name[:100].ljust(100, b"\0"),
         number(entry.mode & 0o7777, 8),

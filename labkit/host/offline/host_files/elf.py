@@ -54,6 +54,7 @@ def _read(path: Path, _mtime_ns: int, _size: int) -> ElfInfo | None:
 
 
 def _parse(data: mmap.mmap, path: Path) -> ElfInfo:
+    # elf(5): EI_CLASS, EI_DATA and e_machine, then e_phoff, e_phentsize and e_phnum.
     is_64_bit = data[4] == 2
     order = "<" if data[5] == 1 else ">"
     machine = struct.unpack_from(f"{order}H", data, 18)[0]

@@ -22,6 +22,7 @@ def read_control(path: Path) -> str:
         with open(path, "rb") as file:
             if file.read(8) != b"!<arch>\n":
                 raise ValueError("it is not an ar archive")
+            # An ar header has the name in its first 16 bytes, and a decimal size at 48.
             while header := file.read(60):
                 if len(header) < 60 or header[58:] != b"`\n":
                     raise ValueError("a member's header is broken")
