@@ -243,7 +243,7 @@ WRONG_REPAIRS: dict[str, tuple[str | tuple[str, ...], str]] = {
     "swarm-token-in-env": (f"{UPDATE} --env-rm TOKEN <api>", "inspect shows it"),
     "swarm-safe-updates": (changed_repair("swarm-safe-updates", "action rollback", "action pause"), "'pause'"),
     "kube-image-tag": (f"{K} delete pods -l app=<api>", NO_PAGE),
-    "kube-init-container": (f"{K} rollout restart deployment/<web>", NO_ROLLOUT),
+    "kube-init-container": (patch_pod("web", "initContainers: null"), "nothing waits"),
     "kube-storage-class": (FAKES["kube-claim-name"], "lost with the pod"),
     "kube-empty-dir": (patch_pod("api", "volumes: [{name: archive, persistentVolumeClaim: {claimName: orders}}], containers: [{name: server, volumeMounts: [{name: archive, mountPath: /archive}]}]"), "lost with the pod"),
     "kube-failed-job": (changed_repair("kube-failed-job", "[cat, /input/catalog.txt]", "[echo, <item> <price>]"), "does not read the catalog"),
@@ -373,6 +373,11 @@ WRONG_REPAIRS: dict[str, tuple[str | tuple[str, ...], str]] = {
 OTHER_REPAIRS: dict[str, str | tuple[str, ...]] = {
     "kube-pod-resources": changed_repair("kube-pod-resources", "16Mi", '"16777216"'),
     "kube-resources": changed_repair("kube-resources", "64Mi", "67108864"),
+    "kube-secret-pod": changed_repair(
+        "kube-secret-pod",
+        "secret: {secretName: login}",
+        "projected: {sources: [{secret: {name: login}}]}",
+    ).replace("/etc/login", "/etc/login/"),
     "not-executable": ("USER <uid>", "RUN chmod +x /app/server\nUSER <uid>"),
     "kube-liveness-port": probe(
         "api",
@@ -409,7 +414,10 @@ WRONG_ANSWERS = {
         "✓ A request with the header reaches <api>\n  ✗",
     ),
     "kube-build-image": (("-q", "-q --build-arg EDITION=<port>"), "it has another"),
-    "kube-init-volume": (("name: prepare", "name: init"), "name is init"),
+    "kube-init-volume": (
+        ("[sleep, 1d]", "[sh, -c, echo <first_order> > /work/id; sleep 1d]"),
+        "not what writes",
+    ),
     "kube-parallel-job": (("  parallelism: 2\n", ""), "parallelism is 1"),
     "kube-claim-pod": (("mountPath: <data>", "mountPath: /mnt"), "no such volume"),
     "kube-helm-install": (

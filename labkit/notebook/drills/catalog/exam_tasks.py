@@ -315,15 +315,34 @@ def _judge_job(app: App) -> str:
     )
 
 
+def _judge_init_container(app: App) -> str:
+    spec = app.world.object("pods", app["web"], app["app"])["spec"]
+    init = next((c for c in spec.get("initContainers", ()) if c["name"] == "prepare"), None)
+    if init is None:
+        return "there is no init container of that name"
+    mounts = _values_at(spec, "containers.volumeMounts")
+    shared = {mount["name"] for mount in mounts if mount["mountPath"].startswith("/work")}
+    if not shared & set(_values_at(init, "volumeMounts.name")):
+        return "it does not mount that volume"
+    can_know = app["first_order"] in str(init) or init.get("env") or init.get("envFrom")
+    return unless(
+        can_know and app["first_order"] not in str(spec["containers"]),
+        "it is not what writes the value",
+    )
+
+
 def _mounts(title: str, source: str, expected: str, path: str) -> Requirement:
-    """Return the requirement that the pod <web> mounts, at `path`, a volume with this source."""
+    """Return the requirement that the pod <web> mounts, at `path`, a volume with this source.
+
+    `source` is a path in the volume, or several with spaces between them.
+    """
 
     def judge(app: App) -> str:
         spec = app.world.object("pods", app["web"], app["app"])["spec"]
         names = [
             v["name"]
             for v in spec.get("volumes", ())
-            if any(expected in ("*", s) for s in _values_at(v, source))
+            if any(expected in ("*", s) for field in source.split() for s in _values_at(v, field))
         ]
         paths = [
             m["mountPath"].rstrip("/")
@@ -381,7 +400,7 @@ EXAM_TASKS = (
               "Create a pod <web> that keeps running. Its init container, named prepare, writes <first_order> to a file in an emptyDir, which the main container reads as /work/id. Use busybox.",
               "Both containers mount the same volume. See kubectl explain pod.spec.initContainers.",
               _succeeds("The pod <web> reads <first_order> in /work/id", "grep -qx <first_order> /work/id"),
-              _has("It has the init container prepare, which mounts a volume", "pods", "<web>", {"spec.initContainers.name": "prepare", "spec.initContainers.volumeMounts": "*"}),
+              Requirement("The init container prepare writes it", "", _judge_init_container),
               _mounts("/work is an emptyDir", "emptyDir", "*", "/work"),
               repair=_apply(_pod("<web>", "volumes: [{name: work, emptyDir: {}}]",
                                  f"initContainers: [{{name: prepare, {_BUSYBOX}, command: [sh, -c, echo <first_order> > /work/id], volumeMounts: [{{name: work, mountPath: /work}}]}}]",
@@ -520,7 +539,7 @@ EXAM_TASKS = (
               "Create a Secret named login with the key password and the value <token>. Create a pod <web> that keeps running as the user <uid> and mounts the Secret at /etc/login. Use busybox.",
               "See kubectl create secret generic --help, and kubectl explain pod.spec.volumes.secret.",
               _succeeds("The pod <web> reads the password in /etc/login/password", "grep -qx <token> /etc/login/password"),
-              _mounts("/etc/login is the Secret login", "secret.secretName", "login", "/etc/login"),
+              _mounts("/etc/login is the Secret login", "secret.secretName projected.sources.secret.name", "login", "/etc/login"),
               _succeeds("The pod runs as the user <uid>", '[ "$(id -u)" = <uid> ]'),
               repair=f"{_K} create secret generic login --from-literal password=<token>\n"
                      + _apply(_pod("<web>", "securityContext: {runAsUser: <uid>}", "volumes: [{name: login, secret: {secretName: login}}]",

@@ -45,6 +45,7 @@ __all__ = [
     "ROLLED_OUT",
     "ROUTE",
     "SIDECAR",
+    "WAITS_FOR_API",
     "shells",
 ]
 
@@ -424,6 +425,13 @@ LIVENESS_ON_PATH = Requirement(
     "A liveness probe requests /healthz from the server of <api>",
     LIVENESS.symptom,
     partial(_judge_probe, "api", "livenessProbe", needs_path=True),
+)
+WAITS_FOR_API = Requirement(
+    "The pods of <web> still wait for the Service <api> before they start",
+    "After a restart of the cluster, the first orders fail.",
+    lambda app: unless(
+        app["api"] in str(_pod_spec(app, "web").get("initContainers")), "nothing waits for it"
+    ),
 )
 RELEASED = Requirement(
     "The pods of <web> run the release that the pipeline sent, with RELEASE=2",

@@ -303,6 +303,7 @@ _FAULTS = (
                   "do echo waiting for $PEER; sleep 2; done']}\n      volumes: [{name: program"),
             repair=_patch_pod("web", "initContainers: [{name: wait, env: "
                               "[{name: PEER, value: <api>.<app>.svc.cluster.local}]}]"),
+            keeps=(must.WAITS_FOR_API,),
             report="We fixed the order in which things start, and now the shop does not open at all."),
     _design("kube-claim-name", "18", PAGE,
             "The pod names a PersistentVolumeClaim that does not exist, and cannot be scheduled.",
