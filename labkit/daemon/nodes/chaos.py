@@ -148,9 +148,8 @@ class Chaos:
         command = " ".join([entry["action"], *entry["nodes"], entry["amount"]]).strip()
         if self._fleet.has_members:
             text = f"labkit chaos {command}" + (f": {entry['error']}" if entry["error"] else "")
-            with contextlib.suppress(
-                LabkitError
-            ):  # the action succeeded even if the view is not updated
+            # The action succeeded even if the view is not updated.
+            with contextlib.suppress(LabkitError):
                 await self._fleet.steering().tell("chaos", {"text": text})
                 await self._notify_raft_view(entry)
 

@@ -218,9 +218,8 @@ class Dispatcher:
                 if session is not None:
                     session.news.set()
             version = update.now or update.before
-            if (
-                version is not None and version.value.networks
-            ):  # peers on other nodes are affected too
+            # Peers on other nodes are affected too.
+            if version is not None and version.value.networks:
                 self._wake_all_sessions()
         elif kind in ("services", "clusters") or name.startswith("address:"):
             self._wake_all_sessions()

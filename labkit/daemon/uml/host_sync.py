@@ -100,6 +100,7 @@ def apply_host_status(told: list[str], home: Path, errors_before: int = 0) -> No
         elif desired > reserved:
             with contextlib.suppress(OSError):  # another writer has taken the space
                 # Files removed just before a kernel exited still occupy space on the host.
+                # The argument is a struct fstrim_range (start, length, minimum) for the whole disk.
                 fcntl.ioctl(file, _FITRIM, struct.pack("QQQ", 0, (1 << 64) - 1, 0))
                 os.posix_fallocate(file, reserved, desired - reserved)
     finally:

@@ -105,9 +105,8 @@ def _boot_and_run() -> None:
             boot_config["command"], boot_config["folder"], stream="stream" in boot_config
         )
     else:
-        os.environ[HOST_SOCKET_ENV] = str(
-            socket_path
-        )  # a command's ports are not published on the host
+        # A command's ports are not published on the host.
+        os.environ[HOST_SOCKET_ENV] = str(socket_path)
         mounts.allow_writable_binds()
         if not mounts.sees_changes(run):
             kernel_selection.add_missing(_STALE_FILES)
@@ -183,6 +182,7 @@ def _power_off() -> None:
     for number, timeout_s in ((signal.SIGTERM, _SHUTDOWN_GRACE_S), (signal.SIGKILL, 1.0)):
         _require_pid_one()
         with contextlib.suppress(OSError):
+            # -1 means every process but this one, hence the repeated check for PID 1.
             os.kill(-1, number)
         deadline = time.monotonic() + timeout_s
         with contextlib.suppress(ChildProcessError):

@@ -85,12 +85,14 @@ class MemoryBalloon:
         """Return the allocated size of the kernel's memory file, its largest open deleted file."""
         fd_directory = Path(f"/proc/{self._process}/fd")
         deleted_files = (path for path in fd_directory.iterdir() if "deleted" in os.readlink(path))
+        # st_blocks counts 512-byte units whatever the file system's block size (stat(2)).
         return max((path.stat().st_blocks * 512 for path in deleted_files), default=0)
 
     def _trim(self) -> bool:
         """Ask the kernel to release its free pages, and return whether it supports that."""
         try:
             self._console.request("config mem=trim")
+        # A timeout is an OSError too, but does not show that the request is unsupported.
         except TimeoutError:
             raise
         except OSError:

@@ -47,4 +47,5 @@ def finish(home: Path) -> None:
         if (home / name).exists():
             import subprocess
 
+            # Files of containers' users can be removed only by the lab's root (state_stream.py).
             subprocess.run([*AS_OWNER, "remove", home / name], check=False)

@@ -104,6 +104,7 @@ class Multiplexer:
         if state is None:
             return b""
         state.taken += count
+        # Updates are batched, so that not every write costs a frame in return.
         if state.taken < WINDOW_BYTES // 4 or "receiving" in state.ended:
             return b""
         increment, state.taken = state.taken, 0

@@ -73,10 +73,8 @@ def spawn(
             stdout=output,
             stderr=subprocess.STDOUT,
             env=dict(environment),
-            pass_fds=(
-                *descriptors,
-                *pty_fds,
-            ),  # both ends, or closing ours would hang up the terminal
+            # Both ends, or closing ours would hang up the terminal.
+            pass_fds=(*descriptors, *pty_fds),
             start_new_session=True,
             preexec_fn=lambda: _prepare(pty_fds[1]),
         )
@@ -108,8 +106,7 @@ def _prepare(terminal: int) -> None:
     set_no_new_privs()
     install_seccomp_filter(_KEEP_SIGHUP)
     if os.geteuid() == 0:
-        with contextlib.suppress(
-            OSError
-        ):  # root with reduced capabilities may lack the one needed for this
+        # Root with reduced capabilities may lack the one needed for this.
+        with contextlib.suppress(OSError):
             drop_all_capabilities()
     die_with_parent()  # otherwise its disk would stay locked for the next lab

@@ -112,6 +112,7 @@ class Relay:
         read_fd, write_fd = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
         signal.set_wakeup_fd(write_fd, warn_on_full_buffer=False)
         for number in numbers:
+            # Python writes to the wake-up pipe only for a signal that has a handler.
             signal.signal(number, lambda *_: None)
 
         def wake() -> None:

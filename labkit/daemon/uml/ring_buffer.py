@@ -57,6 +57,7 @@ class RingTransport:
                 written += len(chunk)
                 data = data[len(chunk) :]
         assert written - self._out[_READ] <= RING_BYTES, "more was sent than there was room for"
+        # Advance the counter only after the data: the peer may read at any moment.
         self._out[_WRITTEN] = written
         self.wake_peer()
 
@@ -76,9 +77,8 @@ class RingTransport:
 
     def wake_peer(self) -> None:
         """Wake the peer. If the serial line is full, the peer has already been woken."""
-        with contextlib.suppress(
-            BlockingIOError, ConnectionError
-        ):  # `drain_wakeups` reports a disconnect
+        # `drain_wakeups` reports a disconnect.
+        with contextlib.suppress(BlockingIOError, ConnectionError):
             os.write(self.bell, b"!")
 
     def drain_wakeups(self) -> bool:

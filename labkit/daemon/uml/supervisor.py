@@ -385,9 +385,8 @@ def become_guest(
         else "the machine's kernel allows none"
     )
     if (disk := paths.home / DISK).exists():
-        _require_free_space(
-            disk
-        )  # fail: a full disk is temporary, but a hollow lab would stay and look empty
+        # Fail: a full disk is temporary, but a hollow lab would stay and look empty.
+        _require_free_space(disk)
     try:
         return machine, start(paths, work, reason, missing=initial_disk.fill(paths))
     except LabkitError as error:

@@ -35,12 +35,10 @@ class Watchdog:
 
     def _probe(self) -> None:
         try:
-            self._console.request(
-                "version"
-            )  # answered by an interrupt, however busy its processes are
-        except (
-            OSError
-        ) as error:  # only timeouts count: a removed socket does not mean a hung kernel
+            # Answered by an interrupt, however busy its processes are.
+            self._console.request("version")
+        # Only timeouts count: a removed socket does not mean a hung kernel.
+        except OSError as error:
             self._timeouts += isinstance(error, TimeoutError)
         else:
             self._timeouts = 0

@@ -130,8 +130,7 @@ def _process_row(pid: int, boot_s: float, uptime: float) -> list[str] | None:
     except (FileNotFoundError, ProcessLookupError):
         return None
     name, _, rest = text.partition("(")[2].rpartition(")")
-    # From field 3 of proc_pid_stat(5): [1] ppid, [4] tty_nr, [11] utime, [12] stime, [19]
-    # starttime.
+    # proc_pid_stat(5), from field 3: [1] ppid, [4] tty_nr, [11] utime, [12] stime, [19] starttime.
     fields = rest.split()
     seconds = (int(fields[11]) + int(fields[12])) // _TICKS
     start_s = int(fields[19]) / _TICKS

@@ -88,6 +88,7 @@ class LayerApplier:
 
     def finish(self) -> ApplyResult:
         """Set the directories' modification times, deepest first, and return the result."""
+        # This must come last, because creating an entry changes its directory's time.
         for parts, mtime_ns in reversed(self._dir_mtimes):
             with contextlib.suppress(OSError):
                 fd = self._parent_fd(parts, create=False)
@@ -279,6 +280,7 @@ class LayerApplier:
                     _write_all(fd, data[written:])
                 position = offset + len(data)
             self.result.size += entry.size
+            # A sparse file may end in a hole.
             if position < entry.size:
                 os.ftruncate(fd, entry.size)
             self._metadata.apply_to_fd(fd, entry, path)

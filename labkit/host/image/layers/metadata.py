@@ -67,6 +67,7 @@ class MetadataWriter:
         os.utime(name, ns=times, dir_fd=parent, follow_symlinks=False)
 
     def _handle_chown_error(self, error: OSError, path: str, entry: Entry) -> None:
+        # EINVAL: the ID is not mapped in this user namespace (chown(2)).
         if self.require_ids or error.errno not in (errno.EPERM, errno.EINVAL):
             raise error
         self.record_refused(path, uid=entry.uid, gid=entry.gid)

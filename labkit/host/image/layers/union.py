@@ -20,6 +20,7 @@ from labkit.host.image.layers.whiteouts import is_opaque, is_whiteout
 
 __all__ = ["UnionEntry", "UnionView"]
 
+# The kernel's limit for one path (path_resolution(7)).
 _MAX_LINKS = 40
 
 
@@ -141,6 +142,7 @@ class UnionView:
     def open(self, path: str) -> int:
         """Open a regular file for reading; returns a descriptor that the caller closes."""
         entry = self.lookup(path)
+        # Without O_NONBLOCK, a FIFO in an image would block the open.
         flags = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
         return os.open(entry.name or ".", flags, dir_fd=entry.dir_fd)
 

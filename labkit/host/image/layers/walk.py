@@ -134,6 +134,7 @@ def entry_of(path: str, found: os.stat_result, dir_fd: int, name: str) -> Entry 
 
 def read_file(dir_fd: int, name: str, size: int) -> Iterator[tuple[int, bytes]]:
     """Yield (offset, bytes) for the first `size` bytes of a file, skipping holes."""
+    # A running container may have replaced the file with a link, or with a FIFO that would block.
     fd = os.open(name, os.O_RDONLY | os.O_NOFOLLOW | os.O_CLOEXEC | os.O_NONBLOCK, dir_fd=dir_fd)
     try:
         position = 0
@@ -144,6 +145,7 @@ def read_file(dir_fd: int, name: str, size: int) -> Iterator[tuple[int, bytes]]:
             except OSError as error:
                 if error.errno == errno.ENXIO:
                     return  # only a hole is left
+                # The file system cannot report holes, so read everything.
                 start, end = position, size
             position = start
             while position < end:

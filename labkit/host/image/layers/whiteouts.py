@@ -38,10 +38,8 @@ def set_opaque(dir_fd: int) -> None:
             return
         try:
             os.setxattr(dir_fd, name, b"y")
-            is_marked = is_marked or name in (
-                _opaque_xattr(),
-                _FALLBACK_OPAQUE,
-            )  # one that `is_opaque` reads
+            # Only an attribute that `is_opaque` reads counts.
+            is_marked = is_marked or name in (_opaque_xattr(), _FALLBACK_OPAQUE)
         except OSError as error:
             # Keeping the exception would keep the callers' frames and descriptors alive.
             reason = str(error.strerror)

@@ -218,9 +218,8 @@ class BlobStore:
                 resumable = entry.name.startswith("sha256-")
                 with contextlib.suppress(FileNotFoundError):
                     if not resumable or entry.stat().st_mtime < oldest:
-                        remove_tree(
-                            entry.name, dir_fd=ingest_fd
-                        )  # `docker load` leaves a directory
+                        # `docker load` leaves a directory.
+                        remove_tree(entry.name, dir_fd=ingest_fd)
         finally:
             os.close(ingest_fd)
 

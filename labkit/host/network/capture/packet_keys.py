@@ -28,10 +28,8 @@ def invariant_key(packet: Packet) -> tuple[Any, ...] | None:
         return None if arp is None else ("ARP", *sorted(arp.fields.items(), key=str))
     parts: list[Any] = [ip.name, ip.fields.get("id", ip.fields.get("flow_label"))]
     if ipaddress.ip_address(ip.fields["dst"]).is_multicast:
-        parts += [
-            ip.fields["src"],
-            ip.fields["dst"],
-        ]  # never translated, and otherwise nearly identical
+        # Multicast addresses are never translated, and the packets are otherwise nearly identical.
+        parts += [ip.fields["src"], ip.fields["dst"]]
     tcp, udp = packet.layer("TCP"), packet.layer("UDP")
     icmp = packet.layer("ICMP") or packet.layer("ICMPv6")
     if tcp is not None:
