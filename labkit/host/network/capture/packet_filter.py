@@ -1,6 +1,7 @@
 """Packet filters in tcpdump syntax: `tcp port 80 and host 172.17.0.2`. No I/O.
 
-expression: term { and|or term }         and binds tighter; `not`, parentheses
+expression: term { and|or term }         equal precedence, left to right, as in pcap-filter(7);
+                                         `not` and parentheses bind tighter
 term:       arp ip ip6 icmp tcp udp esp dns | [src|dst] host A | [src|dst] net N/P
             | [src|dst] port P | portrange A-B | vlan | vxlan
 """
@@ -67,20 +68,16 @@ class _Parser:
 
     def either(self) -> Test:
         predicate = self.both()
-        while self.peek() == "or":
-            self.take()
-            left, right = predicate, self.both()
-            predicate = _or(left, right)
+        while self.peek() in ("and", "or"):
+            combine = _and if self.take() == "and" else _or
+            predicate = combine(predicate, self.both())
         return predicate
 
     def both(self) -> Test:
+        # tcpdump reads `tcp port 80` as one term, which means `tcp and port 80`.
         predicate = self.one()
-        while self.peek() and self.peek() not in ("or", ")"):
-            # tcpdump reads `tcp port 80` as `tcp and port 80`.
-            if self.peek() == "and":
-                self.take()
-            left, right = predicate, self.one()
-            predicate = _and(left, right)
+        while self.peek() not in ("", "and", "or", ")"):
+            predicate = _and(predicate, self.one())
         return predicate
 
     def one(self) -> Test:

@@ -103,6 +103,8 @@ def test_any_packet_is_decoded_or_marked_malformed(data: bytes) -> None:
         ("tcp port 80", (SYN,)),
         ("port 80 or icmp", (SYN, PING, VXLAN)),
         ("not arp and not udp", (SYN, PING, SIX)),
+        ("arp or tcp and port 80", (SYN,)),
+        ("arp or tcp port 80", (SYN, ARP)),
         ("dst port 40000", ()),
         ("src host 10.0.0.1 && icmp", (PING, VXLAN)),
         ("net 172.17.0.0/16", (ARP,)),
