@@ -73,7 +73,7 @@ class Waiter:
         for number in os.read(self._signal_fd, 256):
             if number == signal.SIGWINCH and terminal is not None:
                 terminal.resize()
-            elif signal.Signals(number) not in _NOT_FORWARDED:
+            elif number not in _NOT_FORWARDED:  # real-time signals have no signal.Signals member
                 try:
                     pidfd_send_signal(handle, number)
                 except ProcessLookupError:
