@@ -186,8 +186,9 @@ class _JobSync:
             interim, reason, message = verdict
             # The interim condition records the verdict. The counts must be final before the Job is
             # marked as finished.
-            is_counted = not any(self.uncounted.values())
             is_failed = interim == "FailureTarget"
+            has_stopped = all(has_ended(pod.value) for pod in self.pods)
+            is_counted = not any(self.uncounted.values()) and (is_failed or has_stopped)
             final = "Failed" if is_failed else "Complete"
             for type_ in (interim, final) if is_counted else (interim,):
                 conditions = with_condition(
@@ -198,7 +199,7 @@ class _JobSync:
                     (reason, message, True) if is_failed else ("Completed", "Job completed", False)
                 )
                 self.events.append(Event(self.job.key, *event))
-            self._delete_pods(active)
+            self._delete_pods(active, counts=is_failed)
             active = []
         elif self.spec.get("suspend"):
             if not is_condition_true(self.status, "Suspended"):

@@ -66,8 +66,13 @@ async def test_the_success_of_the_leader_completes_the_job(plane):
     await start(plane, f"{INDEXED}, successPolicy: {{rules: [{{succeededIndexes: '0'}}]}}")
     await finish(plane, *active(plane, "a-2-"), 0)
     assert "Complete" not in status(plane)
+    (last,) = active(plane, "a-1-")
     await finish(plane, *active(plane, "a-0-"), 0)
-    assert (status(plane)["Complete"], active(plane)) == ("SuccessPolicy", [])
+    assert (status(plane)["SuccessCriteriaMet"], active(plane)) == ("SuccessPolicy", [])
+    assert "Complete" not in status(plane)
+    await finish(plane, last, 143)
+    assert (status(plane)["Complete"], status(plane)["terminating"]) == ("SuccessPolicy", 0)
+    assert "failed" not in status(plane)
 
 
 async def test_the_pods_of_a_suspended_job_are_no_failures(plane):
