@@ -58,6 +58,8 @@ CHAPTER = {
         code("colour", "!cat colour"),
         code("outcome3", "%%outcome\noutput.strip()", expected="red"),
         explanation("It is red."),
+        code("sum2", "total = 2 + 2  # again", gap=SUM),
+        code("show", "print(f'<{total}>')"),
     ]
 }
 LEARNERS = {cell["id"]: source_of(cell) for cell in learners_form(CHAPTER)["cells"]}
@@ -108,6 +110,16 @@ def test_a_task_is_judged_by_status_and_requirements(notebook, lab):
         assert not shown.errors
         assert ("✓ Correct." in shown.text) == ("notes" in answer)
     assert "Not yet" in notebook.cell("task", "pass").text  # the earlier volume does not count
+
+
+def test_a_cell_below_a_wrong_answer_is_held_back(notebook):
+    notebook.cell("p2")
+    notebook.cell("sum2", "2 + 3")
+    shown = notebook.cell("show")
+    assert "your last answer above was wrong" in shown.text
+    assert "<5>" not in shown.text
+    notebook.cell("sum2", "1 + 3")
+    assert "<4>" in notebook.cell("show").text
 
 
 def test_a_cell_of_the_learners_is_left_alone(notebook, lab):

@@ -49,6 +49,10 @@ __all__ = ["Guide", "UnfilledGap", "guide_of", "start_part", "track_progress"]
 _MISSES = 3
 _ATTRIBUTE = "_labkit_guide"
 _REPAIR = "To repair the lab, run the first cell of this part again and continue from there."
+_UNSOLVED = (
+    "This cell was not run: your last answer above was wrong, and has been undone. "
+    "Correct it, then run this cell again."
+)
 
 
 class UnfilledGap(Exception):
@@ -94,6 +98,7 @@ class Guide:
         self.state = ChapterState(shell, lesson)
         self._run: _Run | None = None
         self._misses: dict[str, int] = {}
+        self._unsolved: set[str] = set()
         self._hints: dict[str, list[str]] = {}
         self._hints_shown: dict[str, int] = {}
         self._evidence: dict[str, dict[str, Any]] = {}
@@ -123,6 +128,7 @@ class Guide:
         self.cells.note(_cell_id(self.shell), None)
         self.cells.position = sum(step.part < part for step in self.lesson.steps) - 1
         self.ran -= {step.id for step in self.lesson.steps if step.part >= part}
+        self._unsolved.clear()
         if self._run is not None:  # the call may stand in any cell, which is not judged
             self._run.exit_stack.close()
             self._run.cell, self._run.starts_part = None, True
@@ -181,6 +187,8 @@ class Guide:
             run.instead = lambda: _show(question_of(self.lesson, step))
         elif cell.role == "outcome":
             run.instead = lambda: self._run_outcome(step, run.source.partition("\n")[2])
+        elif step.gap is None and self._follows_wrong_answer(step):
+            run.instead = lambda: _show(notice(_UNSOLVED))
         elif not self._is_unfilled(step, run.source):
             self._evidence.pop(step.id, None)
             self.state.prepare_step(step)
@@ -290,6 +298,12 @@ class Guide:
         if complete_step(self.lesson, step):
             refresh_start_page(self._course_copy)
 
+    def _follows_wrong_answer(self, step: Step) -> bool:
+        """Return whether the part's nearest gap above `step` was last answered wrongly."""
+        above = self.lesson.steps[: self.lesson.steps.index(step)]
+        gaps = [earlier.id for earlier in above if earlier.gap and earlier.part == step.part]
+        return bool(gaps) and gaps[-1] in self._unsolved and not step.ends_chapter
+
     def _report_changed(self, step: Step) -> None:
         self.state.mark_disturbed()
         if self.tells:
@@ -316,6 +330,7 @@ class Guide:
         report = None if failure else check_gap(self.shell, gap, evidence)
         unmet = report.first_unmet if report else None
         shown = report if gap.requires else None
+        self._unsolved.discard(step.id)
         if report and not unmet:
             _show(gap_note("Correct.", good=True, report=shown))
             return True
@@ -329,6 +344,7 @@ class Guide:
                 _show(shown)
             self.state.undo(step)
             return False
+        self._unsolved.add(step.id)
         hint = gap.feedback(evidence["typed"], unmet.symptom if unmet else "")
         self._hints[step.id] = [unmet.symptom] if unmet else []
         reason = f"Not yet: {failure}." if failure else "Not yet."
