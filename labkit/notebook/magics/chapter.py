@@ -181,6 +181,10 @@ def require_names(number: str, names: Mapping[str, Any] | None, kind: str = "cha
     if holders and all(holder and ownership.Actor(holder).chapter for holder in holders.values()):
         for other in sorted(set(filter(None, holders.values()))):
             ownership.remove(other, only=lambda entry: entry.kind not in ("file", "directory"))
+            print(
+                f"The objects of {ownership.Actor(other).title} were removed, because {kind} "
+                f"{number} needs their names. To continue there, run its part's first cell again."
+            )
         holders = dict.fromkeys(ownership.conflicts(owner, names or {}))
     taken = [
         f"{subject} (from {ownership.Actor(holder).title})" if holder else subject
