@@ -24,6 +24,7 @@ _BINDING = re.compile(
     r"^(?:(\w+) *(?::[^=\n]+)?=(?!=)|(?:def|class|import) (\w+)|from \S+ import (\w+))",
     re.MULTILINE,
 )
+_PROJECT_NAME = re.compile(r"""^name: *["']?([^\s"'#]+)""", re.MULTILINE)
 _WRITEFILE = re.compile(r"%%writefile +(?:-a +)?(\S+)")
 
 
@@ -268,16 +269,20 @@ def _is_answered(source: str, key: str) -> bool:
 
 def _is_superseded(source: str, targets: Collection[str], later: Sequence[str]) -> bool:
     """Return whether a later cell redeclared the same objects, as a corrected manifest does."""
-    head = source.partition("\n")[0]
-    verb = _DECLARATIVE.search(head)
+    verb = _DECLARATIVE.search(source.partition("\n")[0])
     return verb is not None and any(
         verb[0] in _DECLARATIVE.findall(code)
         and (
             all(target and _mentions(code, target.removesuffix(":latest")) for target in targets)
-            or (verb[0] in ("up", "deploy") and code.strip().partition("\n")[0] == head)
+            or (verb[0] in ("up", "deploy") and _project(code) == _project(source))
         )
         for code in later
     )
+
+
+def _project(source: str) -> tuple[str, list[str]]:
+    """Return what selects a cell's Compose project or stack: its command, and the file's `name`."""
+    return source.strip().partition("\n")[0], _PROJECT_NAME.findall(source)
 
 
 def _title(source: str) -> str:

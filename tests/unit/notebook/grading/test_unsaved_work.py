@@ -48,6 +48,18 @@ def test_the_python_that_prepared_a_lost_command_is_offered_with_it():
     assert unsaved(ran(1, source, CREATE), "%docker ps") == [source]
 
 
+def test_a_later_compose_cell_replaces_a_deleted_one_only_for_the_same_project():
+    def run_up(number, project, image):
+        source = f"%%compose up -d\nname: {project}\nservices: {{web: {{image: {image}}}}}"
+        return source, ran(number, source, "%compose up -d")
+
+    deleted, history = run_up(1, "shop", "busybox")
+    corrected, correction = run_up(2, "'shop'", "nginx")
+    other, other_run = run_up(2, "wiki", "nginx")
+    assert unsaved([*history, *correction], corrected) == []
+    assert unsaved([*history, *other_run], other) == [deleted]
+
+
 def test_an_answer_that_became_markdown_runs_as_code_and_is_named():
     def notebook(kind, source):
         metadata = {"nbgrader": {"grade_id": "level-1", "solution": True}}
