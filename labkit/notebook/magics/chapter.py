@@ -196,7 +196,7 @@ def require_names(number: str, names: Mapping[str, Any] | None, kind: str = "cha
             f"{kind} {number} cannot start, because it would have to replace or change what is "
             f"yours: {', '.join(taken)}. Nothing of yours was changed.",
             hint="choose one, then run this cell again: (1) run `%lab separate` in a new cell, and "
-            f"the {kind} gets a lab of its own; (2) rename or remove these yourself",
+            "this notebook gets a lab of its own; (2) rename or remove these yourself",
         )
 
 
