@@ -225,7 +225,11 @@ class Student:
     def lose(self, cell, lost, kept):
         def repair(warnings):
             offered = {line.strip() for w in warnings for line in w["code"].split("\n")}
-            restored = [line for line in lost if line.strip() in offered]
+            # A value that may be a secret is offered as an ellipsis, and the student retypes it.
+            patterns = [re.escape(line).replace("…", ".*") for line in offered]
+            restored = [
+                line for line in lost if any(re.fullmatch(p, line.strip()) for p in patterns)
+            ]
             cell["source"] = "\n".join([*restored, *kept])
 
         self.repairs.append(repair)

@@ -35,6 +35,8 @@ class SavedNotebook:
     name: str
     saved_at: float = 0.0
     cells: Mapping[str, str] = field(default_factory=dict)
+    prose: str = ""
+    """Its Markdown, in which a task names the functions and variables that the checks read."""
 
 
 @dataclass
@@ -117,6 +119,7 @@ class _Comparison:
     ) -> None:
         self._steps, self._live = steps, live
         self._text = "\n".join(cells.values())
+        self._named_in_tasks = set(re.findall(r"`(\w+)[`(]", saved.prose))
         self._units = {unit for source in cells.values() for unit in _units(source)}
         # `rows = %docker ps` holds the command too.
         self._units |= {_normal(rest) for rest in re.findall(r"= *([%!].*)", self._text)}
@@ -184,7 +187,8 @@ class _Comparison:
             for key in step.answers
         )
         is_name_lost = not source.startswith("%%") and any(
-            _mentions(self._text, name) for name in _bound(lost_text) - _bound(self._text)
+            name in self._named_in_tasks or _mentions(self._text, name)
+            for name in _bound(lost_text) - _bound(self._text)
         )
         file = _WRITEFILE.match(source)
         is_file_lost = file is not None and file[1] not in _WRITEFILE.findall(self._text)
@@ -235,6 +239,9 @@ class _Comparison:
         positions = {unit: n for n, code in enumerate(self._ordered) for unit in _units(code)}
         positions |= {code: n for n, code in enumerate(self._ordered)}
         events: dict[int, set[str]] = {}
+        # What a command in a container depends on cannot be read from its text.
+        changes: list[int] = []
+        changes_before_exec: dict[int, list[int]] = {}
         for step in self._steps:
             actions = {
                 _normal(command): {request.name for request in requests}
@@ -242,7 +249,12 @@ class _Comparison:
             }
             if step.source is not None:
                 created = {step.names[id_][0] for id_ in step.created if id_ in self._live}
-                names = created.union(*actions.values(), _WRITEFILE.findall(step.source))
+                names = created.union(*actions.values(), _written_paths(step.source))
+                if step.requests and (position := positions.get(step.source)) is not None:
+                    if any("/exec" in request.detail["request"] for request in step.requests):
+                        changes_before_exec.setdefault(position, changes.copy())
+                    else:
+                        changes.append(position)
                 is_event = names or step.answers or _bound(step.source)
                 actions = {step.source: names} if is_event else {}
             for code, names in actions.items():
@@ -257,10 +269,21 @@ class _Comparison:
                 above = _bound("\n".join(self._ordered[: second + 1]))
                 names = events[first] | (_bound(lower) - above)
                 if shared := sorted(name for name in names if _mentions(upper, name)):
-                    yield Unsaved(
-                        f"the cell `{_title(lower)}` ran before `{_title(upper)}` but stands below "
-                        f"it, and both use {shared[0]}; the grader runs them from the top"
-                    )
+                    reason = f"both use {shared[0]}"
+                elif changes_before_exec.get(second, [])[-1:] == [first]:
+                    reason = "the command in the container may depend on it"
+                else:
+                    continue
+                yield Unsaved(
+                    f"the cell `{_title(lower)}` ran before `{_title(upper)}` but stands below "
+                    f"it, and {reason}; the grader runs them from the top"
+                )
+
+
+def _written_paths(source: str) -> list[str]:
+    """Return the file of `%%writefile` and its directory, which `build` or `apply -k` may name."""
+    paths = _WRITEFILE.findall(source)
+    return [*paths, *(path.rpartition("/")[0] for path in paths)]
 
 
 def _is_answered(source: str, key: str) -> bool:

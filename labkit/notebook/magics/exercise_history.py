@@ -84,13 +84,15 @@ class ExerciseHistory:
 
         saved = SavedNotebook(self._path.name)
         with suppress(OSError, ValueError, LookupError, TypeError, AttributeError):
+            stored = json.loads(self._path.read_bytes())["cells"]
+            prose = "\n".join("".join(c["source"]) for c in stored if c["cell_type"] == "markdown")
             cells = {
                 str(cell.get("id", number)): "".join(cell["source"])
-                for number, cell in enumerate(json.loads(self._path.read_bytes())["cells"])
+                for number, cell in enumerate(stored)
                 if cell["cell_type"] == "code"
                 or cell["metadata"].get("nbgrader", {}).get("solution")  # it is graded as code
             }
-            saved = SavedNotebook(self._path.name, self._path.stat().st_mtime, cells)
+            saved = SavedNotebook(self._path.name, self._path.stat().st_mtime, cells, prose)
         entries = record.entries(self._owner)
         inventory = self._take_inventory()
         live = inventory.items if inventory.is_complete else self._known

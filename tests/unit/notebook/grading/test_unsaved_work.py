@@ -12,11 +12,11 @@ from labkit.notebook.grading.unsaved_work import SavedNotebook, find_unsaved
 CREATE, CONNECT = "%docker network create front", "%docker network connect front web"
 
 
-def ran(number, source, *commands, **effect):
+def ran(number, source, *commands, request="POST /networks", **effect):
     """Return the entries of one run of a cell, whose commands changed the network `front`."""
     step = str(number)
     run = {"source": source, "at": number, "deleted": []}
-    requests = [{"command": command, "request": "POST /networks"} for command in commands]
+    requests = [{"command": command, "request": request} for command in commands]
     return [
         Entry("", step, "run", "", f"cell-{number}", "n.ipynb", run),
         *(Entry("", step, "request", "", "", "front", request) for request in requests),
@@ -24,8 +24,9 @@ def ran(number, source, *commands, **effect):
     ]
 
 
-def unsaved(history, *cells):
-    saved = SavedNotebook("n.ipynb", 100, {f"saved-{n}": cell for n, cell in enumerate(cells)})
+def unsaved(history, *cells, prose=""):
+    by_id = {f"saved-{n}": cell for n, cell in enumerate(cells)}
+    saved = SavedNotebook("n.ipynb", 100, by_id, prose)
     return [work.code or work.reason for work in find_unsaved(history, saved, {"f00"})]
 
 
@@ -34,6 +35,28 @@ def test_the_order_matters_only_for_cells_that_use_the_same_object():
     assert unsaved(history, "x = 1", CREATE, CONNECT) == []
     (warning,) = unsaved(history, CONNECT, CREATE, "x = 1")
     assert warning.startswith(f"the cell `{CREATE}` ran before `{CONNECT}` but stands below it")
+
+
+def test_a_file_must_stand_above_the_command_that_names_its_directory():
+    write, build = "%%writefile site/Dockerfile\nFROM busybox", "%docker build site"
+    history = [*ran(1, write), *ran(2, build, build)]
+    assert unsaved(history, write, build) == []
+    (warning,) = unsaved(history, build, write)
+    assert "both use site" in warning
+
+
+def test_a_change_must_stand_above_the_exec_that_first_ran_after_it():
+    probe = "%docker exec visitor touch /go"
+    first, again = (ran(n, probe, probe, request="POST /containers/visitor/exec") for n in (2, 3))
+    (warning,) = unsaved([*ran(1, CREATE, CREATE), *first], probe, CREATE)
+    assert "the command in the container may depend on it" in warning
+    assert unsaved([*first, *ran(1, CREATE, CREATE), *again], probe, CREATE) == []
+
+
+def test_a_deleted_function_counts_if_a_task_names_it():
+    source = "def reconcile(view):\n    return []"
+    assert unsaved(ran(1, source), "%docker ps", prose="Write `reconcile(view)`.") == [source]
+    assert unsaved(ran(1, source), "%docker ps", prose="Controllers reconcile.") == []
 
 
 def test_a_deleted_cell_counts_while_its_variable_or_its_file_does():
