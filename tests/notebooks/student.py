@@ -4,6 +4,7 @@
 
 The mark must equal the saved `%check`, or `%check` must have warned about exactly the difference.
 So the student puts back what its warnings name, and nothing else, and must get the saved mark.
+Code that is put back may stand above a cell that it needs, so the student checks once more.
 It also pastes IDs from listings, and a command that took one must succeed in the replay too.
 """
 
@@ -84,7 +85,7 @@ class Student:
         self.path.write_text(json.dumps(self.document))
 
     def solve(self, answers):
-        """Work through the notebook, save it, and return the report of its last `%check`."""
+        """Work through the notebook, save it, and return the report of its first `%check`."""
         code = [cell for cell in self.cells if cell["cell_type"] == "code"]
         check = [cell for cell in code if "".join(cell["source"]) == "%check"][-1]
         for cell in code[: code.index(check)]:
@@ -98,8 +99,21 @@ class Student:
             if self.random.random() < 0.3:
                 self.save()
         self.look_around()
+        report = self.check(check)
+        self.follow(report)
+        if report.get("unsaved"):
+            self.follow(self.check(check), report)
+        return report
+
+    def follow(self, *reports):
+        warnings = [warning for report in reports for warning in report.get("unsaved", [])]
+        for repair in self.repairs:
+            repair(warnings)
         self.save()
-        outputs = self.run(check).outputs
+
+    def check(self, cell):
+        self.save()
+        outputs = self.run(cell).outputs
         self.save()
         return next(o["data"][MIME_TYPE] for o in outputs if MIME_TYPE in o.get("data", {}))
 
@@ -208,7 +222,8 @@ class Student:
 
         def repair(warnings):
             first = next(line for line in answer.split("\n") if line.strip()[:1] not in ("", "#"))
-            if any(f"the cell `{first[:59]}" in warning["reason"] for warning in warnings):
+            is_named = any(f"the cell `{first[:59]}" in warning["reason"] for warning in warnings)
+            if is_named and last in self.cells:
                 self.cells.remove(last)
                 cell.update(source=answer, outputs=last["outputs"])
 
@@ -281,9 +296,6 @@ def attempt(number, seed, log=lambda text: None):
         if problems := prepare_images(exercise, grader.factory, log):
             return Outcome(None, problems[0])
         warnings = saved.get("unsaved", [])
-        for repair in student.repairs:
-            repair(warnings)
-        student.save()
         mark, unmapped = grade(grader, student)
     recorded = {record["text"] for record in saved["pasted"]}
     unmapped += [text for _, text, _ in student.pasted if text not in recorded]

@@ -53,6 +53,10 @@ class _Step:
     files: Collection[str] = ()
     """The files in the notebook's directory that it wrote."""
 
+    def name_of(self, target: str) -> str:
+        """Return the name of a request's object, which `service update` addresses by ID."""
+        return self.names.get(target, [target])[0]
+
 
 def current_cells(history: Sequence[Entry], saved: SavedNotebook) -> dict[str, str]:
     """Return the notebook's code by cell ID: the file's, and what has run since it was saved."""
@@ -244,19 +248,21 @@ class _Comparison:
         changes_before_exec: dict[int, list[int]] = {}
         for step in self._steps:
             actions = {
-                _normal(command): {request.name for request in requests}
+                _normal(command): {step.name_of(request.name) for request in requests}
                 for command, requests in self._lasting_commands(step).items()
             }
             if step.source is not None:
                 created = {step.names[id_][0] for id_ in step.created if id_ in self._live}
                 names = created.union(*actions.values(), _written_paths(step.source))
-                if step.requests and (position := positions.get(step.source)) is not None:
+                # A cell that was edited after its run is where its first command still is.
+                code = next((c for c in (step.source, *actions) if c in positions), step.source)
+                if step.requests and (position := positions.get(code)) is not None:
                     if any("/exec" in request.detail["request"] for request in step.requests):
                         changes_before_exec.setdefault(position, changes.copy())
                     else:
                         changes.append(position)
                 is_event = names or step.answers or _bound(step.source)
-                actions = {step.source: names} if is_event else {}
+                actions = {code: names} if is_event else {}
             for code, names in actions.items():
                 if (position := positions.get(code)) is not None and (
                     names or position not in events

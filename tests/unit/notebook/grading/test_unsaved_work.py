@@ -12,14 +12,14 @@ from labkit.notebook.grading.unsaved_work import SavedNotebook, find_unsaved
 CREATE, CONNECT = "%docker network create front", "%docker network connect front web"
 
 
-def ran(number, source, *commands, request="POST /networks", **effect):
+def ran(number, source, *commands, request="POST /networks", target="front", **effect):
     """Return the entries of one run of a cell, whose commands changed the network `front`."""
     step = str(number)
     run = {"source": source, "at": number, "deleted": []}
     requests = [{"command": command, "request": request} for command in commands]
     return [
         Entry("", step, "run", "", f"cell-{number}", "n.ipynb", run),
-        *(Entry("", step, "request", "", "", "front", request) for request in requests),
+        *(Entry("", step, "request", "", "", target, request) for request in requests),
         Entry("", step, "effect", "", "", "", {"names": {"f00": ["front"]}, **effect}),
     ]
 
@@ -35,6 +35,21 @@ def test_the_order_matters_only_for_cells_that_use_the_same_object():
     assert unsaved(history, "x = 1", CREATE, CONNECT) == []
     (warning,) = unsaved(history, CONNECT, CREATE, "x = 1")
     assert warning.startswith(f"the cell `{CREATE}` ran before `{CONNECT}` but stands below it")
+
+
+def test_two_changes_keep_their_order_also_when_the_requests_carry_an_id():
+    first, second = (f"%docker service update --image front:{n} front" for n in (2, 3))
+    history = [*ran(1, first, first, target="f00"), *ran(2, second, second, target="f00")]
+    assert unsaved(history, first, second) == []
+    (warning,) = unsaved(history, second, first)
+    assert "both use front" in warning
+
+
+def test_the_order_matters_also_for_a_cell_that_was_edited_after_its_run():
+    history = [*ran(1, CREATE, CREATE), *ran(2, f"{CONNECT}\n%docker ps", CONNECT)]
+    assert unsaved(history, CREATE, CONNECT) == []
+    (warning,) = unsaved(history, CONNECT, CREATE)
+    assert "both use front" in warning
 
 
 def test_a_file_must_stand_above_the_command_that_names_its_directory():
