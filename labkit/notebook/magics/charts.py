@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+import signal
+import threading
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from itertools import pairwise
 from statistics import fmean, median
 from typing import TYPE_CHECKING, Any
@@ -47,6 +50,23 @@ def plot_rows(
     return _bars(rows, columns, column, ax)
 
 
+@contextmanager
+def _postponing_interrupts() -> Iterator[None]:
+    """If its import is interrupted, matplotlib stays broken until the kernel restarts."""
+    if threading.current_thread() is not threading.main_thread():
+        yield
+        return
+    pending: list[int] = []
+    handler = signal.signal(signal.SIGINT, lambda number, _: pending.append(number))
+    try:
+        yield
+    finally:
+        signal.signal(signal.SIGINT, handler)
+        if pending:
+            signal.raise_signal(signal.SIGINT)
+
+
+@_postponing_interrupts()
 def _new_axes(height_in: float) -> Axes:
     try:
         from matplotlib import pyplot

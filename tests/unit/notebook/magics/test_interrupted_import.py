@@ -7,7 +7,9 @@ import time
 
 import pytest
 
+from labkit.commands.surface import Table
 from labkit.notebook.magics.line import Interrupted, Notebook
+from labkit.notebook.magics.results import Rows
 from labkit.notebook.magics.session import Session
 
 
@@ -31,3 +33,19 @@ def test_an_interrupt_acts_once_the_import_has_finished(tmp_path, monkeypatch):
         signal.signal(signal.SIGINT, previous)
         sys.modules.pop("interrupted_module", None)
     assert reached == [True]
+
+
+def test_an_interrupt_of_a_chart_acts_once_matplotlib_is_imported(tmp_path, monkeypatch):
+    source = "import signal\nsignal.raise_signal(signal.SIGINT)\nis_complete = True\n"
+    (tmp_path / "matplotlib.py").write_text(source)
+    monkeypatch.syspath_prepend(tmp_path)
+    monkeypatch.setitem(sys.modules, "matplotlib", None)  # restores or removes it afterwards
+    del sys.modules["matplotlib"]
+    rows = Rows(Table.aligned(("NAME", "SIZE"), [("a", "1MB")], []))
+    previous = signal.signal(signal.SIGINT, signal.default_int_handler)
+    try:
+        with pytest.raises(KeyboardInterrupt):
+            rows.plot()
+    finally:
+        signal.signal(signal.SIGINT, previous)
+    assert sys.modules["matplotlib"].is_complete
