@@ -122,6 +122,17 @@ def test_a_cell_below_a_wrong_answer_is_held_back(notebook):
     assert "<4>" in notebook.cell("show").text
 
 
+def test_a_cell_that_was_interrupted_shows_no_verdict(notebook):
+    notebook.cells("p1", "data")
+    notebook.run(
+        "def interrupted(*_):\n    raise KeyboardInterrupt\nguide.complete_step = interrupted",
+        "own",
+    )
+    shown = notebook.cell("list")
+    assert "was not checked: it was interrupted" in shown.text
+    assert "Result" not in shown.text
+
+
 def test_a_cell_of_the_learners_is_left_alone(notebook, lab):
     notebook.cells("p1", "data")
     assert notebook.run("total = 2 + 3", "own").text == ""

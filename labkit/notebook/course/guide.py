@@ -292,11 +292,12 @@ class Guide:
             return
         self._evidence[step.id] = evidence
         self.state.advance(step)
-        if self.tells:
-            self._show_explanation(step)
         self.ran.add(step.id)
         if complete_step(self.lesson, step):
             refresh_start_page(self._course_copy)
+        # Last, so that no interrupt puts "not checked" below a verdict and its explanation.
+        if self.tells:
+            self._show_explanation(step)
 
     def _follows_wrong_answer(self, step: Step) -> bool:
         """Return whether the part's nearest gap above `step` was last answered wrongly."""
