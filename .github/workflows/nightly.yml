@@ -34,7 +34,10 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
+      - run: python3 binder/packages.py tests/platforms/apt.txt
       - run: .ci/slow ${{ matrix.paths }}
+        env:
+          HYPOTHESIS_PROFILE: explores
 
   # .ci/run has only a sample, on Debian's User-Mode Linux: DNS and clusters need labkit's kernel,
   # whose build takes 15 minutes.
