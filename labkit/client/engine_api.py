@@ -248,6 +248,9 @@ class EngineApi:
         connection.close()
         return HijackedStream(duplicate, buffered, response.status, response.headers)
 
+    def _timeout_for(self, method: str, target: str) -> float | None:  # noqa: ARG002
+        return self.timeout_s
+
     def _path(self, path: str, query: Mapping[str, Any] | None) -> str:
         return f"/v{self.api_version}{escape_path(path)}{encode_query(query)}"
 
@@ -263,7 +266,7 @@ class EngineApi:
         read: bool,
     ) -> Response | StreamResponse:
         data, merged = encode_body(json_body, body, headers)
-        effective_timeout_s = self.timeout_s if timeout_s is None else timeout_s
+        effective_timeout_s = self._timeout_for(method, target) if timeout_s is None else timeout_s
         connection = self._connections.idle(effective_timeout_s) if read else None
         connection = connection or self._new_connection(effective_timeout_s)
         try:
@@ -364,13 +367,25 @@ class EngineApi:
         )
 
 
+_CREATES_NODES = ("/v1/nodes", "/v1/swarm", "/v1/kube")
+_LAB_TIMEOUT_S = 90.0
+
+
 class LabApi(EngineApi):
     """The lab's own API, `/v1/...` on labkit.sock."""
 
-    def __init__(self, address: str | None = None, *, timeout_s: float | None = 90.0) -> None:
+    def __init__(
+        self, address: str | None = None, *, timeout_s: float | None = _LAB_TIMEOUT_S
+    ) -> None:
         super().__init__(
             address or f"unix://{LabPaths.from_environment().lab_socket}", timeout_s=timeout_s
         )
+
+    def _timeout_for(self, method: str, target: str) -> float | None:
+        # The daemon limits these waits itself. A client that gave up first would hide the daemon's
+        # reason, and leave the cluster out of the ownership record.
+        is_creation = method == "POST" and target in _CREATES_NODES
+        return None if is_creation and self.timeout_s == _LAB_TIMEOUT_S else self.timeout_s
 
     def _path(self, path: str, query: Mapping[str, Any] | None) -> str:
         return f"{escape_path(path)}{encode_query(query)}"
@@ -383,7 +398,7 @@ class LabApi(EngineApi):
         data: Any,
         headers: Mapping[str, str],
     ) -> None:
-        if method == "POST" and target in ("/v1/nodes", "/v1/swarm", "/v1/kube"):
+        if method == "POST" and target in _CREATES_NODES:
             import json
 
             from labkit.base.user_directories import USER_DIRECTORIES_HEADER, user_directories

@@ -7,6 +7,7 @@ import json
 import socket
 import subprocess
 import sys
+import time
 from pathlib import Path
 
 import pytest
@@ -136,6 +137,17 @@ def test_an_engine_that_hangs_up_early_is_unavailable(short_tmp: Path) -> None:
     with pytest.raises(Unavailable, match="did not answer within"):
         client.ping()
     listener.close()
+
+
+def test_the_lab_may_take_longer_to_start_a_cluster_than_to_answer(
+    engine: FakeEngine, short_tmp: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    engine.on("POST", "/v1/kube", lambda _: time.sleep(0.1) or Answer(body={"nodes": []}))
+    monkeypatch.setattr("labkit.client.engine_api._LAB_TIMEOUT_S", 0.05)
+    with engine.serving(short_tmp / "s") as address:
+        client = LabClient(address, timeout_s=0.05)
+        assert client.json("POST", "/v1/kube", {}) == {"nodes": []}
+        client.close()
 
 
 def test_lab_paths_are_not_given_an_engine_version(engine: FakeEngine, short_tmp: Path) -> None:
