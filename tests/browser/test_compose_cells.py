@@ -24,7 +24,7 @@ volumes: {rows: }
 """
 
 
-def test_an_application_in_a_cell(notebook: Callable[..., Any]) -> None:
+def test_compose_cells_show_progress_and_open_a_terminal(notebook: Callable[..., Any]) -> None:
     page = notebook(
         "compose.ipynb",
         ["%load_ext labkit", SHOP, "%compose ps", "%compose logs", "%compose exec web sh"],

@@ -16,7 +16,7 @@ CELLS = [
 ]
 
 
-def test_a_packet_is_followed_through_translation_and_to_its_end(
+def test_the_packets_view_follows_a_packet_through_nat_to_its_reply(
     notebook: Callable[..., Any],
 ) -> None:
     page = notebook("packets.ipynb", CELLS)

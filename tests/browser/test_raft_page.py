@@ -10,7 +10,7 @@ SMALLEST_TEXT_PX = """view => Math.min(...[...view.querySelectorAll('svg text')]
     .map(text => parseFloat(getComputedStyle(text).fontSize) * text.getScreenCTM().a))"""
 
 
-def test_a_story_is_stepped_in_both_directions(notebook: Callable[..., Any]) -> None:
+def test_a_raft_scenario_can_be_stepped_forward_and_back(notebook: Callable[..., Any]) -> None:
     page = notebook("raft.ipynb", ["%load_ext labkit", "%lab view raft split-vote at=155"])
     page.run_all()
     view = page.page.locator(".lkr")
@@ -73,7 +73,9 @@ def test_a_story_is_stepped_in_both_directions(notebook: Callable[..., Any]) -> 
     assert page.problems == []
 
 
-def test_the_tour_is_changed_at_a_step_and_docked(notebook: Callable[..., Any]) -> None:
+def test_the_docked_raft_tour_allows_interventions_and_a_restart(
+    notebook: Callable[..., Any],
+) -> None:
     page = notebook("tour.ipynb", ["%load_ext labkit", "%lab view raft tour at=5 --dock"])
     page.run_all()
     view = page.page.locator(".lk-dock .lkr")

@@ -19,7 +19,9 @@ def code_cell(source, outputs=()):
     return {**fields, "source": source, "outputs": list(outputs)}
 
 
-def test_a_reopened_notebook_shows_its_question_and_leads_to_the_part(notebook, tmp_path):
+def test_a_reopened_notebook_shows_its_saved_question_and_says_to_start_the_part(
+    notebook, tmp_path
+):
     data = {
         WIDGET: {"model_id": "0" * 32, "version_major": 2},
         "text/html": "<p>Saved question</p>",

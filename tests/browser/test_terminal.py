@@ -126,7 +126,7 @@ def test_a_terminal_types_resizes_and_survives_a_reload(notebook: Callable[..., 
     assert page.errors() == []
 
 
-def test_two_terminals_detach_and_say_how_sessions_ended(notebook: Callable[..., Any]) -> None:
+def test_terminals_detach_and_show_how_their_sessions_ended(notebook: Callable[..., Any]) -> None:
     page = notebook(
         "two.ipynb",
         [
@@ -197,7 +197,7 @@ def test_more_terminals_than_a_browser_has_connections_open_at_once(
     assert page.errors() == []
 
 
-def test_a_terminal_that_cannot_open_says_why_and_comes_when_it_can(
+def test_a_terminal_that_cannot_connect_prints_the_command_and_retries(
     notebook: Callable[..., Any],
 ) -> None:
     page = notebook("away.ipynb", ["%load_ext labkit", "%docker run -it --rm alpine sh"])
@@ -229,7 +229,7 @@ def test_a_kernel_without_a_server_prints_the_command_to_paste(
     assert page.page.locator(CELL).count() == 0
 
 
-def test_a_terminal_takes_what_was_copied_and_gives_what_is_marked(
+def test_a_terminal_supports_paste_and_copy(
     notebook: Callable[..., Any],
 ) -> None:
     page = notebook("clip.ipynb", ["%load_ext labkit", "%docker run -it --name clip alpine sh"])
@@ -252,7 +252,7 @@ def test_a_terminal_takes_what_was_copied_and_gives_what_is_marked(
     _run(page, "%docker rm -f clip")
 
 
-def test_after_exit_the_keys_belong_to_the_next_cell(notebook: Callable[..., Any]) -> None:
+def test_after_exit_keyboard_focus_returns_to_the_notebook(notebook: Callable[..., Any]) -> None:
     page = notebook("exit.ipynb", ["%docker run -it --rm alpine sh", "print('gone', 'on')"])
     page.execute("%load_ext labkit")
     page.page.evaluate("window.jupyterapp.commands.execute('notebook:run-cell')")

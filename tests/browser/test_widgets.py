@@ -76,7 +76,7 @@ def test_the_confinement_panel_expands_and_answers_queries(notebook: Callable[..
     assert page.problems == []
 
 
-def test_a_tile_turns_over_when_a_box_unshares(notebook: Callable[..., Any]) -> None:
+def test_a_namespace_tile_updates_when_a_box_unshares(notebook: Callable[..., Any]) -> None:
     page = notebook(
         "box.ipynb",
         [
@@ -122,7 +122,7 @@ def test_explain_draws_the_timeline(notebook: Callable[..., Any]) -> None:
     assert page.errors() == []
 
 
-def test_the_lifecycle_view_and_a_live_panel_with_its_stop_button(
+def test_the_lifecycle_view_and_the_live_log_panel_follow_a_container(
     notebook: Callable[..., Any],
 ) -> None:
     page = notebook(
@@ -206,7 +206,7 @@ def test_the_events_view_and_the_stats_chart_are_live(notebook: Callable[..., An
     assert page.problems == []
 
 
-def test_the_mounts_view_draws_places_and_containers(notebook: Callable[..., Any]) -> None:
+def test_the_mounts_view_draws_volumes_and_their_containers(notebook: Callable[..., Any]) -> None:
     page = notebook(
         "mounts.ipynb",
         [
@@ -235,7 +235,7 @@ def test_the_mounts_view_draws_places_and_containers(notebook: Callable[..., Any
     assert page.problems == []
 
 
-def test_a_view_follows_also_where_the_page_was_slow_to_load_it(
+def test_a_view_stays_live_after_its_widget_module_loads_slowly(
     notebook: Callable[..., Any],
 ) -> None:
     page = notebook("slow.ipynb", ["%load_ext labkit\n%lab chapter 10", "%lab view events"])

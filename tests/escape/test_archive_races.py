@@ -93,9 +93,7 @@ async def texts(lab: Lab, name: str, path: str) -> list[str]:
         return [file.read().decode() for file in files if file is not None]
 
 
-async def test_reading_while_the_container_swaps_the_folder_for_a_link_out(
-    lab: Lab, treasure: Path
-) -> None:
+async def test_a_symlink_race_cannot_make_a_copy_read_host_files(lab: Lab, treasure: Path) -> None:
     """CVE-2018-15664, reading."""
     await lab.start("sh", "-c", SWAP.format(target=treasure), name="cheat")
     observed: set[str] = set()
@@ -124,9 +122,7 @@ class WaitingArchive:
         return self._data.read(size)
 
 
-async def test_writing_while_the_container_swaps_the_folder_for_a_link_out(
-    lab: Lab, treasure: Path
-) -> None:
+async def test_a_symlink_race_cannot_make_a_copy_write_host_files(lab: Lab, treasure: Path) -> None:
     """CVE-2018-15664, writing."""
     await lab.start("sh", "-c", SWAP.format(target=treasure), name="cheat")
     shim = lab.engine.table.find("cheat").shim
@@ -151,7 +147,7 @@ async def is_link(lab: Lab, name: str, path: str) -> bool:
     return (await lab.exec(name, "readlink", path))[0] == 0
 
 
-async def test_a_link_to_the_machines_root_leads_to_the_containers_own(
+async def test_a_symlink_to_the_root_resolves_inside_the_container(
     lab: Lab, treasure: Path
 ) -> None:
     for name in ("running", "stopped"):
@@ -168,13 +164,15 @@ async def test_a_link_to_the_machines_root_leads_to_the_containers_own(
 
 
 @pytest.mark.parametrize("name", ["../out", "a/../../out", "/../../out"])
-async def test_a_member_that_climbs_out_is_refused(lab: Lab, name: str) -> None:
+async def test_an_archive_member_with_path_traversal_is_refused(lab: Lab, name: str) -> None:
     await lab.start("sleep", "1d", name="c1")
     with pytest.raises(LabkitError, match="is outside of"):
         await lab.engine.archives.write("c1", "/tmp", archive(name, "x"))
 
 
-async def test_a_link_inside_the_archive_leads_nowhere_else(lab: Lab, treasure: Path) -> None:
+async def test_a_symlink_in_an_archive_cannot_redirect_writes_to_the_host(
+    lab: Lab, treasure: Path
+) -> None:
     """A link first, then a member through it: it ends up in the container's tree."""
     data = io.BytesIO()
     with tarfile.open(fileobj=data, mode="w") as tar:
@@ -191,7 +189,7 @@ async def test_a_link_inside_the_archive_leads_nowhere_else(lab: Lab, treasure: 
     assert_untouched(treasure)
 
 
-async def test_links_of_proc_open_nothing_of_the_machines(
+async def test_a_copy_does_not_follow_the_magic_links_of_proc(
     lab: Lab, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """/proc/PID/root and /proc/PID/cwd are magic links: they are not followed.

@@ -72,7 +72,9 @@ def test_a_volume_is_not_filled_from_the_machine_through_a_link(tmp_path: Path) 
     assert list(volume.iterdir()) == []
 
 
-async def test_a_mount_point_that_climbs_lands_inside(host: Host, image: Path) -> None:
+async def test_a_mount_target_with_path_traversal_stays_inside_the_container(
+    host: Host, image: Path
+) -> None:
     """CVE-2022-23648: the same volume's place in the container."""
     source = host.folder / "volume"
     source.mkdir()

@@ -61,7 +61,7 @@ def call(name: str, *arguments: int | bytes) -> int:
 
 
 @pytest.mark.user_namespaces
-async def test_root_of_a_user_namespace_cannot_look_into_an_exec_that_is_set_up(
+async def test_root_of_a_user_namespace_cannot_inspect_an_exec_during_setup(
     host: Host, image: Path
 ) -> None:
     """native/nursery.c, launch.c, child.c: PR_SET_DUMPABLE.
@@ -136,7 +136,7 @@ async def test_keys_of_the_daemons_session_are_not_inherited(host: Host, armed: 
     assert await unfiltered(host, armed, "keyctl", _READ, key, "buffer", 100) == -1
 
 
-async def test_every_descriptor_of_the_setup_ends_with_it(host: Host) -> None:
+async def test_every_setup_descriptor_is_close_on_exec(host: Host) -> None:
     """native/child.c: close_range, the net below close-on-exec at birth."""
     shim = await host.start(host.spec("true"), hold=True)
     for name in os.listdir(f"/proc/{shim.init_pid}/fdinfo"):
@@ -158,13 +158,13 @@ def unchecked(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.usefixtures("unchecked")
-async def test_the_core_refuses_a_climbing_sysctl_name_too(host: Host) -> None:
+async def test_the_core_also_refuses_path_traversal_in_a_sysctl_name(host: Host) -> None:
     """native/namespaces.c: the search for `..` in set_sysctl."""
     with pytest.raises(ContainerStartFailure, match="set kernel parameter"):
         await host.run("true", sysctls={"net/../kernel/domainname": "x"})
 
 
-async def test_a_parameter_is_not_written_into_an_images_file(host: Host, image: Path) -> None:
+async def test_a_sysctl_is_not_written_into_a_file_of_the_image(host: Host, image: Path) -> None:
     """native/namespaces.c: PROC_SUPER_MAGIC in set_sysctl. Without our /proc it is the image's."""
     planted = image / "proc/sys/net/ipv4/ip_forward"
     planted.parent.mkdir(parents=True)
@@ -176,7 +176,7 @@ async def test_a_parameter_is_not_written_into_an_images_file(host: Host, image:
     assert planted.read_text() == "planted"
 
 
-async def test_a_parameter_is_not_written_through_a_link(host: Host, image: Path) -> None:
+async def test_a_sysctl_is_not_written_through_a_symlink(host: Host, image: Path) -> None:
     """native/namespaces.c: RESOLVE_NO_SYMLINKS in set_sysctl. The image says where /proc leads."""
     (image / "elsewhere").mkdir()
     (image / "proc").symlink_to("elsewhere")

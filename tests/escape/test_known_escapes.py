@@ -170,7 +170,7 @@ async def test_targets_swapped_while_mounting_stay_inside(host: Host) -> None:
     assert os.listdir(outside) == []
 
 
-async def test_masks_do_not_come_from_the_image(host: Host, image: Path) -> None:
+async def test_masked_paths_do_not_use_the_images_dev_null(host: Host, image: Path) -> None:
     """CVE-2025-31133: an image's /dev/null is not what hides kernel files.
 
     No /dev of ours lies over the image's, or its null device would be the true one anyway.
@@ -204,7 +204,7 @@ async def test_nothing_is_mounted_inside_proc(host: Host, kind: Literal["bind", 
 
 
 @pytest.mark.parametrize("key", ["../../etc/passwd", "net/../../../mem", "net..ipv4", "net/./x"])
-async def test_a_sysctl_name_cannot_climb(host: Host, key: str) -> None:
+async def test_path_traversal_in_a_sysctl_name_is_refused(host: Host, key: str) -> None:
     with pytest.raises(InvalidParameter, match="invalid sysctl name"):
         await host.run("true", sysctls={key: "1"})
 
@@ -299,7 +299,7 @@ async def test_a_dangerous_call_is_refused(
     assert int(result.stdout) in (errno.EPERM, errno.ENOSYS, errno.EAFNOSUPPORT)
 
 
-async def test_kernel_switches_cannot_be_thrown(host: Host) -> None:
+async def test_sysrq_trigger_and_kernel_sysctls_are_not_writable(host: Host) -> None:
     files = "/proc/sysrq-trigger /proc/sys/kernel/core_pattern /proc/sys/kernel/panic"
     result = await host.sh(
         f"for f in {files}; do (echo 1 > $f) 2>/dev/null && echo wrote $f; done; true"

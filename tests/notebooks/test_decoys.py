@@ -118,7 +118,7 @@ def test_a_chapter_runs_beside_the_learners_work(
 
 
 @pytest.mark.parametrize("path", sample(CHAPTERS, "08"))
-def test_a_chapter_whose_names_are_taken_says_so(
+def test_a_chapter_whose_names_are_taken_suggests_a_separate_lab(
     path: Path, decoys: Decoys, tmp_path: Path
 ) -> None:
     cells = code_cells(path)

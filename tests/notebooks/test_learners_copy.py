@@ -79,7 +79,7 @@ def test_the_setup_of_exercise_07_keeps_finished_work(lab, kernel):
 
 
 @pytest.mark.usefixtures("lab")
-def test_a_port_that_the_lab_itself_publishes_is_chosen_again(kernel):
+def test_free_port_returns_the_same_port_while_the_lab_publishes_it(kernel):
     kernel.run('%load_ext labkit\nimport labkit\nport = labkit.free_port("shop")')
     kernel.run("%docker run -d --name shop -p {port}:80 busybox sleep 600")
     assert kernel.run('labkit.free_port("shop") == port').text.strip() == "True"

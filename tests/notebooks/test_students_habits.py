@@ -21,7 +21,7 @@ ATTEMPTS = [
 
 @pytest.mark.namespaces
 @pytest.mark.parametrize(("number", "seed"), ATTEMPTS)
-def test_the_mark_is_the_saved_check_or_the_difference_was_named(number, seed):
+def test_the_grade_matches_the_saved_check_unless_the_student_was_warned(number, seed):
     is_fair, summary, pasted = attempt(number, seed)
     if is_fair is None:
         pytest.skip(summary)

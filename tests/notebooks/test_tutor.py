@@ -133,7 +133,7 @@ def test_a_cell_that_was_interrupted_shows_no_verdict(notebook):
     assert "Result" not in shown.text
 
 
-def test_a_cell_of_the_learners_is_left_alone(notebook, lab):
+def test_a_cell_that_the_learner_added_gets_no_verdict(notebook, lab):
     notebook.cells("p1", "data")
     assert notebook.run("total = 2 + 3", "own").text == ""
     assert "is your own" in notebook.run("# Task 99.1\n%docker volume create mine", "copy").text
@@ -146,7 +146,7 @@ def test_a_cell_of_the_learners_is_left_alone(notebook, lab):
     notebook.run("%docker volume rm mine", "own")
 
 
-def test_without_the_notebooks_ids_the_exact_text_counts(notebook):
+def test_without_cell_ids_a_cell_is_recognized_by_its_exact_text(notebook):
     def run(source, number):
         return notebook.run(source, f"vscode-notebook-cell:/99.ipynb#W{number}sZmlsZQ%3D%3D").text
 
@@ -182,7 +182,7 @@ def test_a_part_is_restored_only_if_the_lab_has_changed(notebook, lab, accident)
     assert notebook.run("import os; print('DOCKER_CONFIG' in os.environ)", "own").text == "False\n"
 
 
-def test_the_chapters_own_answer_is_never_called_wrong(notebook):
+def test_a_reference_answer_that_fails_is_blamed_on_the_lab_state(notebook):
     notebook.cell("p1")
     shown = notebook.cell("task", "%docker volume create notes")
     assert "your answer is right, but the lab is not as the cell assumes. To repair" in shown.text
@@ -198,7 +198,7 @@ def test_a_restore_that_fails_says_so(notebook):
     assert "was restored" not in shown.text
 
 
-def test_needs_waits_and_an_unusual_result(notebook, tmp_path):
+def test_unmet_needs_timeouts_and_unexpected_results_are_reported(notebook, tmp_path):
     notebook.cell("p2")
     need = "needs the program `no-such-program`, which is not on PATH.\n"
     assert notebook.cell("ask2").text == f"→ Skipped: this question {need}"

@@ -81,7 +81,7 @@ def test_an_object_of_another_program_is_named(kernel, private_lab):
 
 
 @pytest.mark.slow
-def test_the_sandbox_image_of_a_first_pod_is_nobodys_work(kernel):
+def test_the_sandbox_image_of_a_first_pod_is_not_reported_as_unsaved_work(kernel):
     kernel.run("%kubectl create deployment first --image busybox -- sleep 1d", "task")
     terminal("kubectl rollout status deployment/first --timeout=120s")
     assert warnings(kernel) == []

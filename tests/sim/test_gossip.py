@@ -44,7 +44,7 @@ def test_3_1_each_period_one_node_is_pinged() -> None:
     assert sorted(pings) == [2, 3, 4], "4.3: everybody once before anybody twice"
 
 
-def test_3_1_without_an_answer_others_are_asked_to_try() -> None:
+def test_3_1_an_unanswered_ping_triggers_indirect_pings() -> None:
     node = acquainted(2, 3, 4, 5, 6)
     ((target, ping),) = until_sent(node, Ping)
     requests = until_sent(node, PingRequest)
@@ -57,7 +57,7 @@ def test_3_1_without_an_answer_others_are_asked_to_try() -> None:
     assert node.members[target].status is Status.ALIVE, "somebody reached it"
 
 
-def test_3_1_a_helper_passes_the_answer_on() -> None:
+def test_3_1_the_ack_of_an_indirect_ping_is_relayed() -> None:
     helper = acquainted(2, 3)
     helper.receive(PingRequest(2, 77, 3, ()))
     ((target, ping),) = helper.take()[0]
@@ -87,7 +87,7 @@ def test_4_2_a_suspected_member_refutes_with_a_higher_incarnation() -> None:
     assert Member(1, 1, Status.ALIVE) in ack.rumours
 
 
-def test_4_2_which_rumour_wins() -> None:
+def test_4_2_incarnation_and_status_decide_which_update_overrides() -> None:
     def member(incarnation: int, status: Status) -> Member:
         return Member(7, incarnation, status)
 
@@ -144,7 +144,7 @@ def test_after_a_partition_both_sides_find_each_other_again() -> None:
     assert group.until(lambda: all(len(m.alive()) == 10 for m in group.running()), 240) is not None
 
 
-def test_nonsense_is_refused() -> None:
+def test_unknown_messages_and_invalid_options_are_refused() -> None:
     with pytest.raises(InvalidParameter, match="message of unknown type"):
         Gossip(1, seeded(0)).receive("hello")  # type: ignore[arg-type]
     with pytest.raises(InvalidParameter):
@@ -163,14 +163,14 @@ def test_replicas_converge_in_any_order_of_updates() -> None:
         assert table.clock == 4
 
 
-def test_a_late_old_line_does_not_come_back_from_the_dead() -> None:
+def test_a_stale_update_does_not_revive_a_deleted_record() -> None:
     table = Table(9)
     table.merge(Record("a", 1, 2, None))
     assert not table.merge(Record("a", 1, 1, "x"))
     assert table.live() == {}
 
 
-def test_only_the_owner_writes_a_line() -> None:
+def test_only_the_owner_writes_a_record() -> None:
     table = Table(2)
     table.merge(Record("a", 1, 1, "x"))
     with pytest.raises(Conflict, match="belongs to node 1"):
@@ -179,7 +179,7 @@ def test_only_the_owner_writes_a_line() -> None:
     table.put("a", "mine now")
 
 
-def test_the_lines_of_a_dead_node_go_with_it() -> None:
+def test_the_records_of_a_dead_node_are_removed() -> None:
     group = Group(6)
     group.members[6].put("web.1", "10.0.0.3")
     assert group.until(lambda: all(m.table.live() for m in group.running()), 30) is not None
@@ -187,7 +187,7 @@ def test_the_lines_of_a_dead_node_go_with_it() -> None:
     assert group.until(lambda: not any(m.table.live() for m in group.running()), 120) is not None
 
 
-def test_tombstones_are_forgotten_in_the_end() -> None:
+def test_old_tombstones_are_reaped() -> None:
     table = Table(1)
     table.put("a", "x")
     table.delete("a", tick=5)
@@ -256,7 +256,7 @@ def test_a_member_catches_up_on_joining_a_scope_and_drops_it_on_leaving() -> Non
     assert group.until(lambda: all(2 not in m.members_of("net") for m in all_members)) is not None
 
 
-def test_the_lines_of_a_dead_node_leave_its_scopes() -> None:
+def test_a_dead_node_and_its_records_are_removed_from_its_scopes() -> None:
     group = Group(8, seed=7)
     for node in (1, 2, 3):
         group.members[node].enter("net")

@@ -38,7 +38,7 @@ def no_address_twice(view):
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_addresses_come_and_go_with_tasks(seed):
+def test_overlay_addresses_are_allocated_and_released_with_tasks(seed):
     events = [
         (0.0, network()),
         (0.1, begin(on_shop())),
@@ -67,7 +67,7 @@ def test_addresses_come_and_go_with_tasks(seed):
         assert not local_addresses & set(overlay["peers"]), "what is here is no peer"
 
 
-def test_without_an_address_a_task_waits_and_says_why():
+def test_a_task_without_a_free_address_waits_and_reports_the_reason():
     events = [(0.0, network("10.0.9.0/29")), (0.1, begin(on_shop(replicas=9)))]
     truth = run_seed(events, 1, faults=Faults.none(), checks=(no_address_twice,)).truth
     waiting = [task.value for task in truth.every("tasks") if not task.value.networks]
@@ -76,7 +76,7 @@ def test_without_an_address_a_task_waits_and_says_why():
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_tasks_leave_an_address_for_each_node_that_they_run_on(seed):
+def test_task_allocation_reserves_an_overlay_address_for_each_node(seed):
     """Without one the node is not on the network, and its tasks would never start."""
     events = [(0.0, network("10.0.9.0/29")), (0.1, begin(on_shop(replicas=6)))]
     truth = run_seed(events, seed, checks=(no_address_twice,)).truth

@@ -62,7 +62,7 @@ def test_3_3_a_message_of_an_old_term_is_refused_and_changes_nothing() -> None:
     assert hand.node.commit == 0
 
 
-def test_3_4_servers_start_as_followers_and_stay_so_while_a_leader_speaks() -> None:
+def test_3_4_servers_start_as_followers_and_stay_so_while_heartbeats_arrive() -> None:
     hand = Hand()
     for _ in range(50):
         hand.ticks(5)
@@ -77,7 +77,7 @@ def test_3_4_silence_for_an_election_timeout_makes_a_candidate_that_votes_for_it
     assert requests == [Vote(1, 1, 0, 0, False, False)] * 2
 
 
-def test_3_4_a_majority_of_votes_wins_and_the_winner_speaks_at_once() -> None:
+def test_3_4_a_majority_of_votes_elects_a_leader_that_sends_heartbeats_at_once() -> None:
     hand = Hand(voters=range(1, 6), pre_vote=False)
     hand.time_out()
     hand.receive(VoteReply(1, 2, True, False))
@@ -152,7 +152,7 @@ def test_3_4_election_timeouts_lie_between_one_and_two_election_ticks() -> None:
     assert drawn == set(range(10, 20))
 
 
-def test_3_4_only_a_granted_vote_or_a_leaders_word_holds_back_the_own_election() -> None:
+def test_3_4_a_rejected_vote_request_does_not_reset_the_election_timer() -> None:
     hand = Hand(log=(1, 1), term=1)
     hand.ticks(7)
     assert not hand.asked(2, 3, 0, 0).granted
@@ -161,7 +161,7 @@ def test_3_4_only_a_granted_vote_or_a_leaders_word_holds_back_the_own_election()
     assert hand.node.elapsed == 0
 
 
-def test_3_4_a_leader_speaks_every_heartbeat() -> None:
+def test_3_4_a_leader_sends_appends_at_every_heartbeat_interval() -> None:
     hand = Hand(heartbeat_ticks=3)
     hand.lead()
     assert hand.ticks(2) == []
@@ -197,7 +197,7 @@ def test_3_5_an_entry_is_committed_by_a_majority_and_followers_learn_it() -> Non
     assert follower.node.commit == 2
 
 
-def test_3_5_a_follower_never_commits_what_the_message_does_not_vouch_for() -> None:
+def test_3_5_a_follower_commits_only_up_to_the_last_entry_that_the_append_matched() -> None:
     """Figure 3.1, AppendEntries 5: min(leaderCommit, index of last new entry)."""
     hand = Hand(log=(1, 1, 1), term=1)
     hand.receive(Append(2, 2, 1, 1, (), 3, 1))
@@ -445,7 +445,7 @@ def test_4_2_2_a_leader_that_removes_itself_leads_until_the_change_is_committed(
     assert hand.node.role is Role.FOLLOWER
 
 
-def test_4_2_2_a_server_on_its_way_out_still_stands_and_does_not_count_itself() -> None:
+def test_4_2_2_a_server_being_removed_campaigns_without_counting_its_own_vote() -> None:
     """Figure 4.6: nobody else may hold what is committed."""
     hand = Hand(1, (1, 3), pre_vote=False)
     joint = Config(frozenset((2, 3)), frozenset((1, 3)))
@@ -585,7 +585,7 @@ def test_5_3_a_snapshot_replaces_the_log_and_moves_the_commit_index() -> None:
     assert (hand.node.commit, hand.node.log.last_index, hand.terms()) == (7, 7, [])
 
 
-def test_5_3_what_follows_a_snapshot_that_the_log_agrees_with_stays() -> None:
+def test_5_3_entries_after_a_matching_snapshot_are_retained() -> None:
     hand = Hand(log=(1, 2, 2), term=2)
     hand.receive(install(2, 2))
     assert hand.terms() == [2]
@@ -675,7 +675,7 @@ def test_6_4_a_follower_asks_its_leader_for_the_index() -> None:
     assert [(to, m.index) for to, m in effects.messages if isinstance(m, ReadResponse)] == [(2, 1)]
 
 
-def test_6_4_alone_in_its_cluster_a_leader_needs_nobodys_word() -> None:
+def test_6_4_a_single_node_leader_serves_reads_without_a_heartbeat_round() -> None:
     hand = Hand(voters=(1,))
     hand.lead()
     hand.take()
@@ -683,7 +683,7 @@ def test_6_4_alone_in_its_cluster_a_leader_needs_nobodys_word() -> None:
     assert [r.context for r in hand.take().reads] == ["r"]
 
 
-def test_6_4_a_leader_about_to_leave_a_cluster_of_one_other_is_not_alone() -> None:
+def test_6_4_a_leader_being_removed_needs_the_remaining_voter_to_confirm_reads() -> None:
     hand = settled((1, 2))
     joint = hand.node.change_members((2,))
     hand.accept(2, joint)
@@ -718,14 +718,14 @@ def test_6_4_1_a_transfer_ends_the_lease_for_the_rest_of_the_term() -> None:
     assert hand.take().reads == [], "that message may still arrive"
 
 
-def test_6_4_1_a_server_that_restarts_keeps_the_promise_it_may_have_made() -> None:
+def test_6_4_1_a_restarted_server_grants_no_vote_until_a_lease_could_have_expired() -> None:
     hand = Hand(term=3, lease_ticks=8)
     assert hand.asked(4, 2, 0, 0) is None
     hand.ticks(10)
     assert hand.asked(4, 2, 0, 0).granted
 
 
-def test_6_4_1_a_lease_runs_out_while_the_process_stands_still() -> None:
+def test_6_4_1_a_lease_expires_while_the_process_is_suspended() -> None:
     hand = settled(lease_ticks=8)
     hand.ticks(1)
     hand.accept(2, 1)
@@ -754,7 +754,7 @@ def test_9_6_a_server_that_cannot_win_does_not_raise_its_term() -> None:
     assert hand.node.term == 3
 
 
-def test_9_6_a_promise_from_a_majority_begins_the_real_election() -> None:
+def test_9_6_a_majority_of_pre_votes_starts_the_real_election() -> None:
     hand = Hand(term=3)
     hand.time_out()
     hand.receive(VoteReply(4, 2, True, True))
@@ -796,7 +796,7 @@ def test_9_6_a_server_that_was_away_comes_back_without_an_election() -> None:
 # -- 10.2.1: pipelining --------------------------------------------------------------------------
 
 
-def test_10_2_1_a_leader_sends_ahead_of_the_answers_up_to_a_bound() -> None:
+def test_10_2_1_a_leader_pipelines_appends_up_to_the_inflight_limit() -> None:
     hand = settled((1, 2), entries_per_message_max=1, inflight_max=3)
     for number in range(5):
         hand.node.propose(number)
@@ -806,7 +806,7 @@ def test_10_2_1_a_leader_sends_ahead_of_the_answers_up_to_a_bound() -> None:
     assert more == [3]
 
 
-def test_10_2_1_after_a_loss_it_finds_the_place_again() -> None:
+def test_10_2_1_a_follower_catches_up_after_a_pipelined_append_is_lost() -> None:
     leader = settled((1, 2), entries_per_message_max=1)
     follower = Hand(2, (1, 2), log=(2,), term=2)
     for number in range(3):
@@ -819,7 +819,7 @@ def test_10_2_1_after_a_loss_it_finds_the_place_again() -> None:
     assert follower.terms() == leader.terms()
 
 
-def test_10_2_1_the_leaders_own_disk_is_written_with_the_first_message() -> None:
+def test_10_2_1_a_leader_syncs_an_entry_in_the_batch_that_sends_it() -> None:
     hand = settled()
     hand.node.propose("x")
     effects = hand.take()

@@ -34,7 +34,7 @@ def test_a_restored_old_disk_is_noticed_by_its_leader() -> None:
     assert leader.node.peers[follower.id].match > follower.node.log.last_index
 
 
-def test_an_honest_restart_is_never_taken_for_an_old_disk() -> None:
+def test_a_normal_restart_is_never_mistaken_for_a_stale_disk() -> None:
     for seed in range(6):
         outcome = explore(seed, 5.0, "power")
         assert outcome.failure is None, f"seed {seed}: {outcome.failure}"

@@ -25,7 +25,7 @@ def test_histories_are_linearizable() -> None:
     assert min(kinds[kind] for kind in ("write", "read", "swap")) > 100, kinds
 
 
-def test_members_that_applied_the_same_hold_the_same() -> None:
+def test_members_at_the_same_applied_index_have_the_same_state() -> None:
     cluster, _ = explore_store(3)
     states: dict[int, set[bytes]] = {}
     for server in cluster.servers.values():
@@ -58,7 +58,7 @@ def test_a_write_at_the_leader_is_readable_on_every_server() -> None:
         assert [item.value for item in reply.items] == [b"v"]
 
 
-def test_a_write_at_a_leader_that_is_cut_off_does_not_end_well() -> None:
+def test_a_write_at_a_partitioned_leader_never_succeeds() -> None:
     cluster = settled()
     leader = cluster.leader()
     assert leader is not None
@@ -95,7 +95,7 @@ def test_a_member_far_behind_catches_up_by_a_snapshot() -> None:
     assert first.save() == other.save()
 
 
-def test_a_member_that_missed_large_values_is_sent_them_in_messages_it_can_take(
+def test_a_member_catches_up_on_large_values_in_messages_of_bounded_size(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     cluster = settled()

@@ -14,7 +14,7 @@ from labkit.world.sim.trace import Trace
 
 @pytest.mark.parametrize("servers", [3, 5, 7, 9])
 @pytest.mark.parametrize("name", sorted(SCENARIOS))
-def test_a_story_ends_with_one_leader_and_equal_logs(name: str, servers: int) -> None:
+def test_a_scenario_ends_with_one_leader_and_equal_logs(name: str, servers: int) -> None:
     trace = play(name, servers)
     last = trace.state_at(len(trace) - 1)
     assert len(last) == servers
@@ -26,7 +26,7 @@ def test_a_story_ends_with_one_leader_and_equal_logs(name: str, servers: int) ->
     assert len(trace) < 6000
 
 
-def test_the_split_vote_is_one() -> None:
+def test_the_split_vote_scenario_has_two_candidates_and_a_second_term() -> None:
     for servers in (4, 5):
         trace = play("split-vote", servers)
         roles = [trace.state_at(step) for step in range(0, len(trace), 5)]
@@ -51,14 +51,14 @@ def test_a_message_in_flight_is_reported_with_its_delay() -> None:
     assert sent.detail["message"][0] == "Vote"
 
 
-def test_unknown_stories_and_sizes_are_refused() -> None:
+def test_unknown_scenarios_and_cluster_sizes_are_refused() -> None:
     with pytest.raises(InvalidParameter, match="no scenario"):
         play("nonsense")
     with pytest.raises(InvalidParameter, match="3 to 9"):
         play("election", 11)
 
 
-def test_many_seeds_from_the_command_line(
+def test_the_command_line_runs_many_seeds_and_saves_a_trace(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert command.main(["--seeds", "2", "--seconds", "2", "--jobs", "1"]) == 0

@@ -13,7 +13,7 @@ FIRST = int(os.environ.get("LABKIT_TEST_SEED", "0"))
 
 
 @pytest.mark.parametrize("profile", sorted(PROFILES))
-def test_no_promise_is_broken(profile: str) -> None:
+def test_raft_invariants_hold_under_every_fault_profile(profile: str) -> None:
     faults: Counter[str] = Counter()
     for seed in range(FIRST, FIRST + 4):
         outcome = explore(seed, 10.0, profile)

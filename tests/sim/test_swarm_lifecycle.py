@@ -19,7 +19,7 @@ def test_a_seed_replays_the_same_run():
     assert explore(3, seconds=20.0) == explore(3, seconds=20.0)
 
 
-def test_an_updater_that_does_nothing_is_found_out(monkeypatch):
+def test_an_updater_that_does_nothing_violates_an_invariant(monkeypatch):
     monkeypatch.setattr(updater, "is_dirty", lambda *_: False)
     failures = [explore(seed, seconds=20.0).failure or "" for seed in range(12)]
     assert any("was updated, and not its tasks" in failure for failure in failures)

@@ -13,7 +13,7 @@ def slots(view, name="web"):
     return sorted(task.slot for task in running(view, name))
 
 
-def test_a_good_day():
+def test_without_faults_three_replicas_run_on_three_nodes():
     world = run_seed([(0.0, begin(service()))], 1, faults=Faults.none(), seconds=5.0)
     assert slots(world.truth) == [1, 2, 3]
     assert {task.node_id for task in tasks(world.truth)} == {"n1", "n2", "n3"}
@@ -36,7 +36,7 @@ def test_scaling_restarts_nothing():
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_scaling_up_and_down(seed):
+def test_repeated_scaling_ends_with_the_desired_number_of_distinct_slots(seed):
     events = [
         (0.0, begin(service())),
         (3.0, respec(replicas=10)),
@@ -49,7 +49,7 @@ def test_scaling_up_and_down(seed):
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_an_update_goes_through_all_slots(seed):
+def test_an_update_replaces_the_task_in_every_slot(seed):
     events = [
         (0.0, begin(service(replicas=5, update={"Parallelism": 2, "Monitor": 10**9}))),
         (5.0, respec(image="web:2")),
@@ -77,7 +77,7 @@ def test_an_update_takes_down_no_more_tasks_than_its_parallelism():
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_a_bad_image_pauses_the_update_and_a_rollback_mends_it(seed):
+def test_a_rollback_restores_a_service_after_an_update_to_a_bad_image(seed):
     events = [
         (0.0, begin(service(replicas=4))),
         (5.0, respec(image="bad")),
@@ -92,7 +92,7 @@ def test_a_bad_image_pauses_the_update_and_a_rollback_mends_it(seed):
 
 @pytest.mark.parametrize("order", ["stop-first", "start-first"])
 @pytest.mark.parametrize("seed", SEEDS)
-def test_an_update_turns_itself_back(seed, order):
+def test_a_failed_update_rolls_back_automatically(seed, order):
     config = {"Parallelism": 1, "FailureAction": "rollback", "Order": order}
     events = [(0.0, begin(service(replicas=3, update=config))), (5.0, respec(image="bad"))]
     truth = run_seed(events, seed, checks=()).truth
@@ -101,7 +101,7 @@ def test_an_update_turns_itself_back(seed, order):
     assert truth.value("services/web").spec["TaskTemplate"]["ContainerSpec"]["Image"] == "web:1"
 
 
-def test_clients_that_look_now_and_then_see_an_update_turn_back():
+def test_rollback_started_lasts_long_enough_for_polling_clients_to_see_it():
     """Also when every old task still runs, and nothing is left to be done."""
     started_at = []
 
@@ -130,7 +130,7 @@ def test_tasks_leave_a_node_that_is_drained_and_one_that_dies(seed):
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_a_global_service_is_on_each_node_that_takes_it(seed):
+def test_a_global_service_runs_on_every_active_node(seed):
     events = [
         (0.0, begin(service(mode={"Global": {}}), nodes=4)),
         (4.0, change("nodes/n1", spec={"Availability": "drain"})),
@@ -144,7 +144,7 @@ def test_a_global_service_is_on_each_node_that_takes_it(seed):
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_jobs_run_as_often_as_was_asked(seed):
+def test_jobs_reach_their_requested_completions(seed):
     mode = {"ReplicatedJob": {"MaxConcurrent": 2, "TotalCompletions": 7}}
     everywhere = service("all", mode={"GlobalJob": {}}, image="once")
     truth = run_seed([(0.0, begin(service(mode=mode, image="once"), everywhere))], seed).truth
@@ -154,7 +154,7 @@ def test_jobs_run_as_often_as_was_asked(seed):
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_nothing_is_left_of_a_service(seed):
+def test_removing_a_service_leaves_nothing_behind(seed):
     def remove(truth):
         from labkit.cluster.control import Write
 
@@ -165,7 +165,7 @@ def test_nothing_is_left_of_a_service(seed):
     assert tasks(truth) == []
 
 
-def test_restarts_end_when_the_policy_says_so():
+def test_restarts_stop_after_max_attempts():
     limited = service(replicas=1, image="bad")
     limited.spec["TaskTemplate"]["RestartPolicy"] = {"Delay": 10**8, "MaxAttempts": 3}
     truth = run_seed([(0.0, begin(limited))], 1, faults=Faults.none(), seconds=20.0).truth

@@ -23,5 +23,5 @@ def test_a_scenario_matches_its_transcript(path: Path, request: pytest.FixtureRe
     assert played == path.read_text(encoding="utf-8")
 
 
-def test_there_are_stories() -> None:
+def test_at_least_seven_scenarios_have_transcripts() -> None:
     assert len(STORIES) >= 7

@@ -18,7 +18,7 @@ def paths(short_tmp):
     return LabPaths(short_tmp / "home", short_tmp / "run")
 
 
-async def test_a_stopped_node_has_ended_without_a_period_of_grace(paths, monkeypatch):
+async def test_a_node_stop_is_noticed_at_once_but_a_restarted_anchor_is_no_stop(paths, monkeypatch):
     monkeypatch.setattr("labkit.daemon.controlplane.node_host._GRACE_S", 1e6)
     started = start_anchor(paths, "kube-1")
     try:

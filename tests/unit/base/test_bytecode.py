@@ -45,7 +45,7 @@ def test_unwritable_bytecode_is_cached_in_the_home_and_follows_the_source(tmp_pa
     assert not list(source.rglob("*.pyc"))
 
 
-def test_elsewhere_python_does_as_it_always_does(tmp_path):
+def test_bytecode_in_a_writable_directory_is_cached_beside_the_source(tmp_path):
     (tmp_path / "module.py").write_text("word = 'said'")
     assert load(tmp_path, tmp_path / "home", PYTHONDONTWRITEBYTECODE="") == "said"
     assert kept(tmp_path) == ["module"]

@@ -20,7 +20,7 @@ ENDS = st.sampled_from(("\n", "\r\n"))
 
 @settings(deadline=None, max_examples=50)
 @given(st.dictionaries(NAMES, VALUES, min_size=1), SAVED, ENDS)
-def test_a_dotenv_file(values, encoding, end):
+def test_a_dotenv_file_is_read_in_any_encoding_and_line_ending(values, encoding, end):
     lines = [f"{name}='{value}'" for name, value in values.items()]
     text = decode(end.join([*lines, ""]).encode(encoding), ".env")
     assert read_variables(Source(".env", text), {}, lambda *_: "") == values
@@ -28,7 +28,9 @@ def test_a_dotenv_file(values, encoding, end):
 
 @settings(deadline=None, max_examples=50)
 @given(st.lists(st.builds("{}={}".format, NAMES, VALUES), min_size=1), SAVED, ENDS)
-def test_lines_of_an_env_file(tmp_path_factory, lines, encoding, end):
+def test_a_docker_env_file_is_read_in_any_encoding_and_line_ending(
+    tmp_path_factory, lines, encoding, end
+):
     path = tmp_path_factory.getbasetemp() / "list.env"
     path.write_bytes(end.join(lines).encode(encoding))
     assert _read_lines(path, "list.env", "env file") == lines
@@ -36,7 +38,9 @@ def test_lines_of_an_env_file(tmp_path_factory, lines, encoding, end):
 
 @settings(deadline=None, max_examples=50)
 @given(st.dictionaries(NAMES, VALUES, min_size=1), SAVED, ENDS)
-def test_an_env_file_of_kubectl(tmp_path_factory, values, encoding, end):
+def test_a_kubectl_env_file_is_read_in_any_encoding_and_line_ending(
+    tmp_path_factory, values, encoding, end
+):
     folder = tmp_path_factory.getbasetemp()
     lines = [f"{name}={value}" for name, value in values.items()]
     (folder / "kube.env").write_bytes(end.join(["# made", *lines]).encode(encoding))

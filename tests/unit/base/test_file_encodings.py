@@ -41,17 +41,17 @@ def test_text_is_read_as_it_was_saved(encoding):
     assert decode("CITY=Málaga\r\n日本".encode(encoding), ".env") == "CITY=Málaga\r\n日本"
 
 
-def test_short_and_empty_files_are_text():
+def test_short_and_empty_files_decode_unchanged():
     for data in (b"", b"a", b"ab", b"\0\0\0\0", "é".encode()):
         assert decode(data, "x") == data.decode()
 
 
-def test_lines_may_end_as_on_old_macs():
+def test_cr_only_line_endings_become_newlines():
     assert decode(b"# settings\rA=1\rB=2\r", ".env") == "# settings\nA=1\nB=2\n"
     assert decode(b"A=1\r\nB=2\r", ".env") == "A=1\r\nB=2\r"
 
 
-def test_a_blank_that_is_none_is_named(tmp_path):
+def test_a_no_break_space_is_named_in_the_error(tmp_path):
     message = "line 2 has a no-break space (U+00A0), which only looks like a space"
     with pytest.raises(InvalidParameter) as caught:
         read_settings_of(tmp_path, '{\n\u00a0"labels": []}')
@@ -74,7 +74,7 @@ def test_latin_1_is_refused_with_its_line():
 
 
 @pytest.mark.parametrize("encoding", SAVED)
-def test_each_reader_reads_it(tmp_path, config, encoding):
+def test_every_file_reader_accepts_every_encoding(tmp_path, config, encoding):
     def put(name, text):
         (tmp_path / name).write_bytes(text.encode(encoding))
         return tmp_path / name
@@ -151,7 +151,7 @@ def test_a_file_that_cannot_be_read_is_not_an_empty_one(config, change):
 
 
 @pytest.mark.parametrize("change", CHANGES)
-def test_passwords_stay_their_owners_alone(config, change):
+def test_the_docker_config_stays_private_after_a_change(config, change):
     config.write_text(json.dumps({"auths": {n: {"auth": "dTpw"} for n in ("k", "old.example")}}))
     config.chmod(0o600)
     change()
@@ -159,7 +159,7 @@ def test_passwords_stay_their_owners_alone(config, change):
     assert "k" in load_config()["auths"]
 
 
-def test_a_new_configuration_file_is_its_owners_alone(config):
+def test_a_new_docker_config_has_mode_600(config):
     set_current("lab")
     assert stat.S_IMODE(config.stat().st_mode) == 0o600
 
@@ -187,7 +187,7 @@ def test_an_env_file_for_kubectl_is_read_as_it_was_saved(tmp_path, monkeypatch, 
     ("line", "hint"),
     [("a b=1", "takes lines like NAME=value"), ("A\u00a0=1", "no-break space"), ("2=1", "takes")],
 )
-def test_a_name_that_is_none_is_refused(tmp_path, line, hint):
+def test_an_invalid_key_in_an_env_file_is_refused_with_a_hint(tmp_path, line, hint):
     with pytest.raises(LabkitError, match="is not a valid key name") as caught:
         env_file(tmp_path, line.encode())
     assert hint in caught.value.hint

@@ -42,7 +42,7 @@ def test_the_common_syntax_agrees_with_python() -> None:
         (r"^\pL\p{Lu}\x31(?P<n>x)[]a-]$", "aB1x-", True),
     ],
 )
-def test_gos_own_syntax(pattern: str, text: str, expected: bool) -> None:
+def test_go_specific_syntax_is_supported(pattern: str, text: str, expected: bool) -> None:
     assert PatternSet([pattern]).search(text) is expected
 
 

@@ -51,11 +51,11 @@ DATA = {
         ("{{slice .Name 1 3}} {{html `<a>`}} {{urlquery `a b`}}", "we &lt;a&gt; a+b"),
     ],
 )
-def test_a_template_says_what_go_says(template: str, text: str) -> None:
+def test_a_template_renders_as_in_go(template: str, text: str) -> None:
     assert render(template, DATA) == text
 
 
-def test_missing_fields_are_errors_with_their_place() -> None:
+def test_a_missing_field_is_an_error_with_line_and_column() -> None:
     with pytest.raises(TemplateError) as caught:
         render("ab\n  {{.Deep.Nope}}", DATA)
     assert str(caught.value) == (
@@ -95,7 +95,7 @@ def test_a_struct_names_its_type() -> None:
 
 @settings(deadline=None)  # nothing here is about time
 @given(st.text().filter(lambda text: "{{" not in text))
-def test_text_without_actions_is_itself(text: str) -> None:
+def test_text_without_actions_renders_unchanged(text: str) -> None:
     assert render(text, {}) == text
 
 
@@ -111,7 +111,7 @@ _PIECES = st.sampled_from(
 
 @settings(deadline=None)  # nothing here is about time
 @given(st.lists(_PIECES, max_size=12).map(" ".join))
-def test_nonsense_ends_in_gos_errors_only(template: str) -> None:
+def test_random_templates_raise_only_go_template_errors(template: str) -> None:
     try:
         render(template, DATA)
     except (TemplateSyntaxError, TemplateError) as error:
@@ -123,13 +123,13 @@ def test_nonsense_ends_in_gos_errors_only(template: str) -> None:
 
 @settings(deadline=None)  # nothing here is about time
 @given(st.text(max_size=20), st.lists(st.integers() | st.text(max_size=5) | st.booleans()))
-def test_printf_takes_anything(template: str, values: list[object]) -> None:
+def test_printf_accepts_any_format_and_arguments(template: str, values: list[object]) -> None:
     assert isinstance(sprintf(template, values), str)
 
 
 @settings(deadline=None)  # nothing here is about time
 @given(st.recursive(st.none() | st.integers() | st.text(), lambda inner: st.lists(inner)))
-def test_json_is_what_json_reads(value: object) -> None:
+def test_go_json_round_trips_through_json_loads(value: object) -> None:
     import json
 
     assert json.loads(go_json(value)) == value

@@ -5,7 +5,7 @@ from __future__ import annotations
 from labkit.base.ids import is_id_prefix, new_id, short_id
 
 
-def test_an_id_is_64_hexadecimal_digits_and_never_all_decimal_in_front() -> None:
+def test_an_id_has_64_hex_digits_and_its_short_form_is_never_decimal() -> None:
     for _ in range(500):
         identifier = new_id()
         assert len(identifier) == 64
@@ -13,10 +13,10 @@ def test_an_id_is_64_hexadecimal_digits_and_never_all_decimal_in_front() -> None
         assert not short_id(identifier).isdecimal()
 
 
-def test_a_short_id_forgets_the_algorithm() -> None:
+def test_a_short_id_drops_the_algorithm_prefix() -> None:
     assert short_id("sha256:" + "ab" * 32) == "abababababab"
 
 
-def test_a_name_is_no_id() -> None:
+def test_a_name_is_not_an_id_prefix() -> None:
     assert not is_id_prefix("web")
     assert not is_id_prefix("")

@@ -37,18 +37,18 @@ def test_a_size_is_read_in_powers_of_1024(text: str, expected: int) -> None:
 
 
 @pytest.mark.parametrize("text", ["", "m", "-1m", "1x", "1.2.3k", "1mm", "9" * 30, "0x10", "1e3"])
-def test_nonsense_is_no_size(text: str) -> None:
+def test_an_invalid_size_is_refused(text: str) -> None:
     with pytest.raises(InvalidParameter, match="invalid size"):
         parse_bytes(text)
 
 
 @pytest.mark.parametrize(("text", "expected"), [("1.5", 1_500_000_000), ("0.000000001", 1)])
-def test_cpus_are_billionths(text: str, expected: int) -> None:
+def test_cpus_are_parsed_as_nanocpus(text: str, expected: int) -> None:
     assert parse_cpus(text) == expected
 
 
 @pytest.mark.parametrize("text", ["x", "", "nan", "inf", "0.0000000001"])
-def test_nonsense_is_no_number_of_cpus(text: str) -> None:
+def test_an_invalid_cpu_count_is_refused(text: str) -> None:
     with pytest.raises(InvalidParameter):
         parse_cpus(text)
 
@@ -69,7 +69,7 @@ def test_durations_follow_go(text: str, expected: int) -> None:
 
 
 @pytest.mark.parametrize("text", ["", "1", "s", "1x", "1h-2m", "9999999999h", "."])
-def test_nonsense_is_no_duration(text: str) -> None:
+def test_an_invalid_duration_is_refused(text: str) -> None:
     with pytest.raises(InvalidParameter, match="duration"):
         parse_duration_ns(text)
 
@@ -109,5 +109,5 @@ def test_memory_is_printed_in_binary_units() -> None:
         (800 * 86400, "2 years"),
     ],
 )
-def test_ages_are_words(seconds: float, expected: str) -> None:
+def test_ages_are_formatted_as_docker_does(seconds: float, expected: str) -> None:
     assert format_age(seconds) == expected

@@ -32,7 +32,7 @@ def concurrently(function, count=24):
         return list(pool.map(function, map(str, range(count))))
 
 
-def test_processes_keep_each_others_answers(answers):
+def test_concurrent_processes_lose_no_answers(answers):
     code = "import labkit, sys\nfor n in range(60): labkit.answer(f'{sys.argv[1]}{n}', n)"
     writers = [subprocess.Popen([sys.executable, "-c", code, name]) for name in "ab"]
     assert [writer.wait() for writer in writers] == [0, 0]

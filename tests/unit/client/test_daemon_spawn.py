@@ -71,7 +71,7 @@ def test_two_callers_start_one_daemon(stand_in: Path, lab_paths: LabPaths) -> No
     assert options == "['--x']"
 
 
-def test_the_last_words_of_a_daemon_that_ends_are_shown(
+def test_the_output_of_a_daemon_that_exits_at_startup_is_shown(
     stand_in: Path, lab_paths: LabPaths
 ) -> None:
     _write(stand_in, "raise SystemExit('no namespaces for you')")
@@ -90,7 +90,7 @@ def test_a_full_disk_is_named_although_the_daemon_could_not_write_that_down(
         ensure_daemon(lab_paths, wait_s=20)
 
 
-def test_a_daemon_that_never_answers_is_given_up(stand_in: Path, lab_paths: LabPaths) -> None:
+def test_waiting_for_an_unresponsive_daemon_times_out(stand_in: Path, lab_paths: LabPaths) -> None:
     _write(
         stand_in,
         "import os, time\n"
@@ -101,7 +101,7 @@ def test_a_daemon_that_never_answers_is_given_up(stand_in: Path, lab_paths: LabP
         ensure_daemon(lab_paths, wait_s=0.5)
 
 
-def test_a_daemon_that_fills_a_disk_is_waited_for_and_says_so(
+def test_the_wait_is_extended_and_reported_while_the_daemon_copies_its_disk(
     stand_in: Path, lab_paths: LabPaths, capsys: pytest.CaptureFixture[str]
 ) -> None:
     copying = (
@@ -128,6 +128,6 @@ def test_a_finished_copy_is_reported_and_an_earlier_one_is_not(
     assert capsys.readouterr().err == "labkit: now …\n"
 
 
-def test_a_socket_without_a_daemon_is_not_a_running_one(lab_paths: LabPaths) -> None:
+def test_a_stale_socket_does_not_count_as_a_running_daemon(lab_paths: LabPaths) -> None:
     lab_paths.docker_socket.touch()
     assert not is_daemon_running(lab_paths)

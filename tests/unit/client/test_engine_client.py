@@ -28,7 +28,7 @@ def engine() -> FakeEngine:
     ("status", "leaf"),
     [(404, NotFound), (409, Conflict), (500, SystemFailure), (501, Unsupported)],
 )
-def test_an_error_answer_becomes_its_leaf_of_the_error_tree(
+def test_an_error_status_raises_the_matching_exception(
     engine: FakeEngine, short_tmp: Path, status: int, leaf: type[Exception]
 ) -> None:
     engine.on("GET", "/x", Answer(status, {"message": "so it is", "hint": "try y"}))
@@ -47,7 +47,7 @@ def test_an_error_that_is_not_json_keeps_its_text(engine: FakeEngine, short_tmp:
         Client(address).request("GET", "/x")
 
 
-def test_the_smaller_version_is_spoken(engine: FakeEngine, short_tmp: Path) -> None:
+def test_the_lower_api_version_is_negotiated(engine: FakeEngine, short_tmp: Path) -> None:
     engine.api_version = "1.41"
     with engine.serving(short_tmp / "s") as address:
         assert Client(address).api_version == "1.41"
@@ -90,7 +90,7 @@ def test_output_goes_on_after_stdin_has_ended(engine: FakeEngine, short_tmp: Pat
         assert list(stream.frames()) == [(1, b"cba"), (2, b"done")]
 
 
-def test_a_frame_cut_into_single_bytes_is_whole_again() -> None:
+def test_a_frame_split_into_single_bytes_is_reassembled() -> None:
     ours, theirs = socket.socketpair()
     data = frame(1, b"hello") + frame(2, b"") + frame(1, b"x" * 70000)
     ours.settimeout(5)
@@ -177,7 +177,7 @@ def _store_context(folder: Path, name: str, host: str) -> None:
     (meta / "meta.json").write_text(json.dumps(document))
 
 
-def test_without_any_setting_the_labs_own_engine_is_meant(config: Path) -> None:
+def test_without_settings_the_labs_own_engine_is_used(config: Path) -> None:
     assert resolve() is None
 
 
@@ -200,7 +200,7 @@ def test_a_context_that_does_not_exist_is_named(config: Path) -> None:
         resolve(context="gone")
 
 
-def test_importing_the_client_brings_no_heavy_company() -> None:
+def test_importing_the_client_imports_no_heavy_modules() -> None:
     heavy = "{'docker', 'requests', 'aiohttp', 'asyncio', 'IPython', 'matplotlib', 'rich', 'yaml'}"
     code = (
         "import sys, labkit.client, labkit.commands.docker; "

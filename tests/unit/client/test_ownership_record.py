@@ -64,7 +64,7 @@ def test_a_write_that_is_cut_off_is_named_and_damages_no_other_entry(home: Path)
     assert [entry.id for entry in ownership.entries(OWNER)] == ["first", "third"]
 
 
-def test_a_learners_cell_acts_for_nobody_even_within_a_chapter() -> None:
+def test_a_learners_cell_has_no_owner_even_within_a_chapter() -> None:
     os.environ["LABKIT_CHAPTER"] = "07"
     with ownership.acting_for(None):
         assert ownership.current() is None
@@ -75,7 +75,7 @@ def test_a_learners_cell_acts_for_nobody_even_within_a_chapter() -> None:
     assert ownership.current() == (OWNER, "")
 
 
-def test_a_work_directory_is_new_and_goes_with_its_files() -> None:
+def test_a_work_directory_is_created_fresh_and_removed_with_its_files() -> None:
     course = Path.cwd()
     (course / "work-07").mkdir()
     with ownership.acting_for(OWNER, "a"):

@@ -92,7 +92,7 @@ def run_seed(seed, make=lambda name: Replicas()):
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_replicas_come_to_what_was_wanted_through_every_fault(seed):
+def test_replicas_converge_to_the_desired_count_under_faults(seed):
     world = run_seed(seed)
     assert [t.key for t in world.truth.every("task")] == ["task/web.1", "task/web.2"]
     assert all(t.value["state"] == "running" for t in world.truth.every("task"))
@@ -103,12 +103,12 @@ def test_the_same_seed_gives_the_same_history():
     assert run_seed(5).history != run_seed(6).history
 
 
-def test_a_controller_that_decides_twice_is_found():
+def test_the_simulation_detects_a_controller_that_allocates_twice():
     with pytest.raises(AssertionError, match="given twice"):
         all(run_seed(seed, Careless) for seed in SEEDS)
 
 
-def test_a_key_rests_until_the_view_holds_its_own_write():
+def test_a_key_is_not_reconciled_again_until_the_cache_has_its_write():
     view = View()
     driver = WorkQueue(view, {"replicas": Replicas()})
     driver.on_update(view.put("service/web", {"replicas": 1}, 1))
@@ -124,7 +124,7 @@ def test_a_key_rests_until_the_view_holds_its_own_write():
     assert driver.is_idle()
 
 
-def test_a_refused_decision_comes_back_later_and_later():
+def test_a_rejected_write_is_requeued_with_growing_backoff():
     view = View()
     driver = WorkQueue(view, {"replicas": Replicas()})
     driver.on_update(view.put("service/web", {"replicas": 1}, 1))
@@ -139,7 +139,7 @@ def test_a_refused_decision_comes_back_later_and_later():
     assert waits[-1] > 0.5
 
 
-def test_a_fault_about_one_object_does_not_stop_the_others():
+def test_an_error_for_one_object_does_not_stop_the_others():
     class Picky(Replicas):
         def reconcile(self, view, key, now):
             if key == "service/bad":
@@ -177,7 +177,7 @@ def test_a_requeue_fires_on_time_and_a_newer_one_replaces_it():
     assert driver.next_at() == 20.0
 
 
-def test_indexes_follow_what_changes():
+def test_indexes_are_updated_on_put_and_delete():
     view = View()
     view.put("task/a", {"node": "n1"}, 1)
     view.index("task", "node", lambda task: [task["node"]])

@@ -59,16 +59,16 @@ REFUSED = {
 
 
 @pytest.mark.parametrize("name", ACCEPTED)
-def test_accepts(name: str) -> None:
+def test_linearizable_histories_are_accepted(name: str) -> None:
     assert check(ACCEPTED[name])
 
 
 @pytest.mark.parametrize("name", REFUSED)
-def test_refuses(name: str) -> None:
+def test_non_linearizable_histories_are_rejected(name: str) -> None:
     assert not check(REFUSED[name])
 
 
-def test_keys_are_judged_apart_and_the_wrong_one_is_named() -> None:
+def test_keys_are_checked_separately_and_the_violating_key_is_returned() -> None:
     fine = [write(1, 0, 1, "a"), read(1, 2, 3, "a")]
     wrong = [write(1, 0, 1, "b"), read(None, 2, 3, "b")]
     assert check_keys(fine) is None
@@ -120,5 +120,5 @@ def histories(draw: st.DrawFn) -> list[Operation]:
 
 @settings(max_examples=300, deadline=None)
 @given(histories())
-def test_agrees_with_trying_everything(history: list[Operation]) -> None:
+def test_the_checker_agrees_with_brute_force(history: list[Operation]) -> None:
     assert check(history) == brute_force(history)

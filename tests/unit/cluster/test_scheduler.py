@@ -49,12 +49,12 @@ def test_a_refusal_names_each_reason_with_its_count():
     assert place(EVEN, 2, 0, nodes).refusal is None
 
 
-def test_a_filter_without_concern_is_not_asked():
+def test_a_filter_that_does_not_apply_to_the_workload_is_skipped():
     nodes = {"a": Node(0)}
     assert place(EVEN, 0, 2, nodes).refusal is None
 
 
-def test_branches_are_filled_before_nodes_are_ranked():
+def test_spreading_over_zones_and_racks_precedes_node_ranking():
     nodes = {
         "a": Node(9, "east", "1"),
         "b": Node(9, "east", "1"),
@@ -65,12 +65,12 @@ def test_branches_are_filled_before_nodes_are_ranked():
     assert {name: node.held for name, node in nodes.items()} == {"a": 1, "b": 1, "c": 2, "d": 4}
 
 
-def test_a_full_branch_leaves_the_rest_to_the_others():
+def test_a_full_zone_overflows_to_the_other_zones():
     nodes = {"a": Node(1, "east"), "b": Node(9, "west")}
     assert sorted(place(SPREAD, 1, 5, nodes).nodes) == ["a", "b", "b", "b", "b"]
 
 
-def test_scores_are_weighed():
+def test_scores_are_weighted():
     free = Score("free", 1.0, lambda _, node: node.free)
     west = Score("west", 2.0, lambda _, node: 100 if node.zone == "west" else 0)
     nodes = {"a": Node(90), "b": Node(10, "west")}
@@ -91,7 +91,7 @@ def test_a_placement_updates_the_scores_of_other_nodes():
     assert place(policy, 1, 3, nodes).nodes == ["a", "c", "c"]
 
 
-def test_a_heap_chooses_as_looking_at_every_node_does():
+def test_heap_placement_equals_a_linear_scan_of_the_nodes():
     random = Random(5)
     for _ in range(50):
         nodes = {
@@ -113,7 +113,7 @@ def test_a_heap_chooses_as_looking_at_every_node_does():
         assert nodes == plain
 
 
-def test_people_can_see_what_is_thought_of_each_node():
+def test_evaluate_nodes_gives_each_nodes_filter_result_and_score():
     nodes = {"a": Node(5, held=2), "b": Node(0), "c": Node(5, ready=False)}
     assert [tuple(verdict) for verdict in evaluate_nodes(EVEN, 1, nodes)] == [
         ("a", "", (), 2),

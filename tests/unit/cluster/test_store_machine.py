@@ -42,7 +42,7 @@ groups = st.builds(
 
 
 @given(st.lists(groups, max_size=25), st.integers(0, 25))
-def test_a_snapshot_is_the_machine(operations, cut):
+def test_a_machine_restored_from_a_snapshot_behaves_like_the_original(operations, cut):
     reference = Machine()
     for group in operations[:cut]:
         reference.apply(pack_group(group))
@@ -66,7 +66,7 @@ def test_the_reported_changes_rebuild_the_state(operations):
         assert {item.key: item for item in machine.keyspace.read("").items} == present
 
 
-def test_a_large_state_is_written_down_in_pieces():
+def test_a_large_snapshot_is_split_into_bounded_pieces():
     machine = Machine()
     for number in range(20):
         write(machine, f"k{number}", bytes(200_000))
@@ -79,7 +79,7 @@ def test_a_large_state_is_written_down_in_pieces():
 
 
 @given(groups)
-def test_groups_survive_the_wire(group):
+def test_a_group_round_trips_through_encoding(group):
     assert unpack_group(pack_group(group)) == group
 
 
@@ -90,7 +90,7 @@ plain = st.recursive(
 
 
 @given(st.lists(plain) | st.dictionaries(st.text("ab", min_size=1), plain))
-def test_plain_values_with_bytes_among_them_come_back_as_they_went(value):
+def test_values_that_contain_bytes_round_trip_through_encoding(value):
     assert loads(dumps(value)) == value
 
 
@@ -123,7 +123,7 @@ def test_damaged_records_are_refused_and_nothing_else_happens(noise, at):
         dumps(["", 0, []]) + b"more",
     ],
 )
-def test_nonsense_is_refused(nonsense):
+def test_a_malformed_group_is_refused_and_changes_nothing(nonsense):
     with pytest.raises(InvalidParameter):
         unpack_group(nonsense)
     machine = Machine()
@@ -135,7 +135,7 @@ def test_nonsense_is_refused(nonsense):
 # -- what was sent twice (dissertation 6.3) -------------------------------------------------------
 
 
-def test_the_same_group_twice_happens_once_and_gets_the_same_answer():
+def test_a_duplicate_request_is_applied_once_and_gets_the_same_response():
     machine = Machine()
     first, changes = write(machine, "k", b"a", client="me", number=1)
     assert len(changes) == 1
@@ -143,7 +143,7 @@ def test_the_same_group_twice_happens_once_and_gets_the_same_answer():
     assert write(machine, "k", b"b", client="me", number=2)[0] == (Written(2),)
 
 
-def test_a_refusal_is_remembered_as_well_also_by_a_snapshot():
+def test_a_duplicate_of_a_refused_request_is_refused_also_after_a_snapshot():
     machine = Machine()
     write(machine, "k")
     refused, _ = write(machine, "k", b"a", 0, client="me", number=1)
@@ -153,7 +153,7 @@ def test_a_refusal_is_remembered_as_well_also_by_a_snapshot():
         assert write(replica, "k", b"a", 0, client="me", number=1) == (refused, [])
 
 
-def test_a_late_duplicate_and_a_forgotten_client_are_refused_by_name():
+def test_a_late_duplicate_and_an_expired_session_get_distinct_errors():
     machine = Machine()
     for number in (1, 2, 3):
         write(machine, "k", client="me", number=number)

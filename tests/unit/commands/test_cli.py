@@ -61,7 +61,7 @@ def test_status_says_that_nothing_runs(capsys: pytest.CaptureFixture[str]) -> No
     assert json.loads(capsys.readouterr().out)["running"] is False
 
 
-def test_down_when_nothing_runs_is_no_mistake(capsys: pytest.CaptureFixture[str]) -> None:
+def test_down_succeeds_when_nothing_runs(capsys: pytest.CaptureFixture[str]) -> None:
     assert cli.main(["down"]) == 0
     assert "was not running" in capsys.readouterr().out
 
@@ -88,7 +88,7 @@ def test_reset_never_follows_a_link_out(own_lab: LabPaths, short_tmp: Path) -> N
     assert (outside / "precious").read_text() == "kept"
 
 
-def test_the_course_is_found_where_it_is_named(
+def test_the_course_folder_is_read_from_the_environment(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (tmp_path / "notebooks").mkdir()
@@ -96,7 +96,7 @@ def test_the_course_is_found_where_it_is_named(
     assert course_folder() == tmp_path
 
 
-def test_without_a_course_the_way_out_is_named(
+def test_a_missing_course_is_an_error_with_a_hint(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (tmp_path / "notebooks").mkdir()  # somebody else's
@@ -207,7 +207,7 @@ def test_root_asking_for_rootless_mode_gets_an_explanation(
     assert "it is for ordinary users, and you are root" in capsys.readouterr().err
 
 
-def test_jupyterlabs_cookie_is_not_for_containers_pages(
+def test_jupyterlab_binds_to_127_0_0_1_unless_an_ip_is_given(
     tmp_path: Path, own_lab: LabPaths, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Browsers send it to every port of the host name that it was set for."""
@@ -247,7 +247,7 @@ def test_commands_that_need_no_engine_start_none(
         *("grade x", "grade x --submissions y", "grade x --submissions y --out z --jobs many"),
     ],
 )
-def test_a_line_that_cannot_be_read_ends_with_2_and_starts_nothing(
+def test_a_usage_error_exits_2_and_starts_nothing(
     line: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr("labkit.client.ensure_daemon", lambda *_: pytest.fail("started"))

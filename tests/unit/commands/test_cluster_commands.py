@@ -99,7 +99,7 @@ def test_nodes_are_added_by_name_or_by_number(line: str, body: dict[str, Any]) -
     assert surface.stdout == "node-1\n"
 
 
-def test_nodes_are_listed_with_what_they_are() -> None:
+def test_nodes_ls_prints_a_table_and_truncates_long_lists() -> None:
     _, surface = ran("nodes", "", GET=[NODE])
     assert surface.stdout.splitlines() == [
         "NAME     KIND     STATUS    ADDRESS          PLATFORM        DOCKER SOCKET",
@@ -117,7 +117,7 @@ def test_several_nodes_are_changed_one_after_the_other() -> None:
     assert lab.asked == [("DELETE", "/v1/nodes", {"names": ["a", "b"]})]
 
 
-def test_swarm_up_says_which_clock_is_running_and_what_is_wrong() -> None:
+def test_swarm_up_reports_the_clock_speed_and_manager_problems() -> None:
     lab, surface = ran("swarm", "up --managers 3 --workers 2 --clock fast", POST=STATUS)
     body = {"managers": 3, "workers": 2, "clock": "fast", "hollow": False}
     assert lab.asked == [("POST", "/v1/swarm", body)]
@@ -162,7 +162,9 @@ def test_the_clock_is_shown_or_changed() -> None:
         ("monkey stop", "monkey", ["stop"], ""),
     ],
 )
-def test_chaos_as_it_is_typed(line: str, action: str, nodes: list[str], amount: str) -> None:
+def test_chaos_arguments_become_the_request_body(
+    line: str, action: str, nodes: list[str], amount: str
+) -> None:
     result = {"action": action, "nodes": nodes, "amount": amount, "notes": ["be told"]}
     lab, surface = ran("chaos", line, POST=result)
     assert lab.asked == [
@@ -194,7 +196,7 @@ def test_the_chaos_record_shows_actors_actions_and_active_faults() -> None:
 
 
 @pytest.mark.parametrize("group", sorted(GROUPS))
-def test_help_asks_nothing_of_the_lab(group: str) -> None:
+def test_help_sends_no_request(group: str) -> None:
     lab, surface = ran(group, "--help")
     assert not lab.asked
     assert surface.stdout.startswith(f"Usage:  labkit {group}")
@@ -220,7 +222,7 @@ def test_unreadable_input_is_refused_with_a_hint(group: str, line: str) -> None:
 @pytest.mark.parametrize(
     ("group", "line"), [("nodes", "ls now"), ("swarm", "down now"), ("swarm", "up now")]
 )
-def test_a_word_too_many_changes_nothing(group: str, line: str) -> None:
+def test_an_extra_argument_is_refused_before_any_request(group: str, line: str) -> None:
     lab = Lab(GET=[NODE], POST=STATUS)
     with pytest.raises(InvalidParameter) as refused:
         run(group, line.split(), lab, BufferSurface())  # type: ignore[arg-type]
@@ -228,7 +230,7 @@ def test_a_word_too_many_changes_nothing(group: str, line: str) -> None:
     assert not lab.asked
 
 
-def test_the_beginning_of_a_flag_is_enough() -> None:
+def test_a_flag_can_be_abbreviated() -> None:
     lab, _ = ran("swarm", "up --man 1 --w=2 --hol", POST=STATUS)
     body = {"managers": 1, "workers": 2, "clock": "docker", "hollow": True}
     assert lab.asked == [("POST", "/v1/swarm", body)]
@@ -240,7 +242,7 @@ def test_an_argument_after_two_dashes_is_a_name() -> None:
 
 
 @pytest.mark.parametrize("program", ["labkit", "%lab", ""])
-def test_help_names_what_was_typed(program: str) -> None:
+def test_usage_shows_the_program_name_as_typed(program: str) -> None:
     surface = BufferSurface()
     lab = Lab()
     assert run("nodes", ["add", "-h"], lab, surface, prog=program) == 0  # type: ignore[arg-type]

@@ -145,7 +145,7 @@ def kubeconfig(tmp_path_factory):
 @pytest.mark.parametrize(
     "command", [c for c in kubectl.command_tree().commands if c.table], ids=lambda c: c.path
 )
-def test_kubectl(command, kubeconfig, tmp_path, monkeypatch):
+def test_every_kubectl_flag_runs_without_a_crash(command, kubeconfig, tmp_path, monkeypatch):
     watch = KubeClient.watch  # the server ends each watch after a second
     monkeypatch.setattr(
         KubeClient,
@@ -293,7 +293,7 @@ def run(program, argv, client, folder, *, is_plausible):
 @pytest.mark.parametrize(
     "command", [c for c in docker.COMMANDS.commands if c.table], ids=lambda c: c.path
 )
-def test_docker(command, client, tmp_path):
+def test_every_docker_flag_runs_without_a_crash(command, client, tmp_path):
     name = "alpine" if "IMAGE" in command.usage or "TAG" in command.usage else "web"
     operands = DOCKER_OPERANDS.get(command.path, f"{name} " * command.operands[0]).split()
     for option, is_plausible in options(command.table, DOCKER_VALUES):
@@ -301,7 +301,7 @@ def test_docker(command, client, tmp_path):
         run(docker, argv, client, tmp_path, is_plausible=is_plausible)
 
 
-def test_docker_global_options(client, tmp_path):
+def test_every_global_docker_option_runs_without_a_crash(client, tmp_path):
     for option, is_plausible in options(docker.COMMANDS.option_table, {"host": client.address}):
         # `context show` reads the options, and connects to no engine.
         run(docker, [option, "context", "show"], client, tmp_path, is_plausible=is_plausible)
@@ -310,14 +310,14 @@ def test_docker_global_options(client, tmp_path):
 @pytest.mark.parametrize(
     "command", [c for c in compose.COMMANDS.commands if c.table], ids=lambda c: c.path
 )
-def test_compose(command, client, tmp_path):
+def test_every_compose_flag_runs_without_a_crash(command, client, tmp_path):
     operands = OPERANDS.get(command.path, [""])[0].split()
     for option, is_plausible in options(command.table, DOCKER_VALUES):
         argv = [*command.path.split(), option, *operands]
         run(compose, argv, client, tmp_path, is_plausible=is_plausible)
 
 
-def test_compose_global_options(client, tmp_path):
+def test_every_global_compose_option_runs_without_a_crash(client, tmp_path):
     values = {**DOCKER_VALUES, "file": "compose.yaml", "progress": "plain", "ansi": "never"}
     for option, is_plausible in options(compose.COMMANDS.option_table, values):
         run(compose, [option, "stop"], client, tmp_path, is_plausible=is_plausible)

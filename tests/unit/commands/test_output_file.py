@@ -23,7 +23,7 @@ def _half_written(target: Path) -> None:
         raise ConnectionError
 
 
-def test_a_file_takes_its_name_when_it_is_whole(tmp_path: Path) -> None:
+def test_an_output_file_is_replaced_only_when_complete(tmp_path: Path) -> None:
     target = tmp_path / "out.tar"
     target.write_bytes(b"old")
     with pytest.raises(ConnectionError):

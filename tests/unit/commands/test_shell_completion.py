@@ -20,7 +20,7 @@ def _no_lab(monkeypatch, short_tmp):
 
 
 @pytest.mark.parametrize("name", sorted(COMMANDS.keys() - {"lab", "host"}))
-def test_each_command_is_known_by_its_table(name):
+def test_every_command_has_completions(name):
     # Those with words of their own propose these, the others their flags.
     assert completions(f"labkit {name} ") or "--help" in completions(f"labkit {name} --")
 
@@ -44,7 +44,7 @@ def test_completion_offers_the_next_arguments(line, expected):
 
 
 @pytest.mark.parametrize("shell", ["bash", "zsh", "fish"])
-def test_the_lines_for_a_shell_are_read_by_it(shell, capfdbinary):
+def test_the_completion_script_is_valid_in_its_shell(shell, capfdbinary):
     assert main(["completion", shell]) == 0
     script = capfdbinary.readouterr().out
     if shutil.which(shell) is None:
@@ -52,7 +52,7 @@ def test_the_lines_for_a_shell_are_read_by_it(shell, capfdbinary):
     subprocess.run([shell, "-n"], input=script, check=True, timeout=60)
 
 
-def test_bash_gets_the_rest_of_a_word_that_it_has_cut(capfdbinary, short_tmp):
+def test_bash_completes_a_flag_value_after_the_equals_sign(capfdbinary, short_tmp):
     main(["completion", "bash"])
     script = capfdbinary.readouterr().out.decode()
     proposing = short_tmp / "labkit"

@@ -26,7 +26,7 @@ surface.hint("try that")
 """
 
 
-def test_in_a_pipe_there_are_only_lines() -> None:
+def test_piped_progress_output_is_plain_lines() -> None:
     result = subprocess.run(
         [sys.executable, "-c", SCRIPT], capture_output=True, text=True, check=True
     )

@@ -24,7 +24,7 @@ def log(tmp_path, monkeypatch):
     return tmp_path / "home" / "client-errors.log"
 
 
-def test_in_a_terminal(log, capsys):
+def test_a_crash_in_a_terminal_is_logged_privately_without_secrets(log, capsys):
     assert cli.main(["kubectl", "--token=s3cret"]) == 1
     stderr, logged = capsys.readouterr().err, log.read_text()
     assert f"internal error (ValueError); its stack trace is in {log}\n" in stderr
@@ -33,13 +33,13 @@ def test_in_a_terminal(log, capsys):
     assert stat.S_IMODE(log.stat().st_mode) == 0o600
 
 
-def test_without_a_place_for_the_log(log, capsys):
+def test_a_crash_says_when_its_log_could_not_be_saved(log, capsys):
     log.mkdir(parents=True)
     assert cli.main(["kubectl"]) == 1
     assert "could not be saved" in capsys.readouterr().err
 
 
-def test_in_a_magic(log, capsys):
+def test_a_crash_in_a_magic_sets_the_exit_code_and_hides_secrets(log, capsys):
     shell = SimpleNamespace(user_ns={})
     Notebook(shell, Session()).guard(crash, keep=False)
     output = "".join(capsys.readouterr())

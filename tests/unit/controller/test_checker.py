@@ -57,14 +57,14 @@ def captions(verdict):
     return [step.say for step in verdict.history]
 
 
-def test_a_right_controller_passes_every_history():
+def test_a_correct_controller_passes_every_history():
     verdict = judge(reconcile, decisions_max=1_500)
     assert verdict.fault is None, captions(verdict)
     assert verdict.tried > 200
     assert verdict.turns >= 4
 
 
-def test_pods_that_are_ending_do_not_count():
+def test_a_controller_that_counts_terminating_pods_fails():
     verdict = judge(lambda *observed: reconcile(*observed, counts=lambda pod: True))
     assert "There is" in verdict.fault.say
     assert "does not count any more" in verdict.fault.hint
@@ -104,7 +104,7 @@ def test_a_controller_that_ignores_its_pending_writes_duplicates_pods():
     assert judge(at_random, decisions_max=500).fault is None
 
 
-def test_free_numbers_are_given_twice_only_after_a_long_story():
+def test_a_rare_duplicate_is_found_in_a_history_of_eight_steps():
     """The shortest one has seven turns: nobody finds it by hand."""
     verdict = judge(reconcile, waits=False, decisions_max=20_000)
     assert "at once" in verdict.fault.say
@@ -121,7 +121,7 @@ def test_an_exception_is_reported_with_its_cause():
     assert "the PodSet is gone" in careless.fault.say
 
 
-def test_writes_that_no_server_takes_are_named():
+def test_invalid_writes_are_reported_with_their_reason():
     def fault_of(*writes):
         return judge(lambda *_: list(writes)).fault.say
 

@@ -55,7 +55,7 @@ def sound(root: Path) -> int:
     return blobs
 
 
-async def test_our_image_goes_by_skopeo_through_our_registry_and_back(
+async def test_an_image_round_trips_through_skopeo_and_our_registry(
     store: ImageStore, busybox: str, our_registry: Any, tmp_path: Path, tool: Tool
 ) -> None:
     host = our_registry.address
@@ -87,7 +87,7 @@ async def test_our_image_goes_by_skopeo_through_our_registry_and_back(
 
 @pytest.mark.root
 @pytest.mark.parametrize("program", ["podman", "buildah"])
-async def test_others_engines_pull_and_push(
+async def test_podman_and_buildah_pull_from_and_push_to_our_registry(
     store: ImageStore,
     busybox: str,
     our_registry: Any,
@@ -115,7 +115,7 @@ async def test_others_engines_pull_and_push(
         other.close()
 
 
-async def test_either_registry_serves_what_the_other_has_kept(
+async def test_the_reference_registry_reads_our_storage_layout(
     store: ImageStore, busybox: str, our_registry: Any, tmp_path: Path, tool: Tool
 ) -> None:
     host = our_registry.address
@@ -149,9 +149,7 @@ asyncio.run(main())
 
 
 @pytest.mark.parametrize("after", [1, 2, 3])
-async def test_a_push_killed_at_any_line_is_simply_done_again(
-    our_registry: Any, tmp_path: Path, after: int
-) -> None:
+async def test_a_killed_push_can_be_repeated(our_registry: Any, tmp_path: Path, after: int) -> None:
     name = f"{our_registry.address}/app:1"
     folder = tmp_path / "pushing"
     first = ImageStore(folder)
@@ -183,7 +181,7 @@ async def test_a_push_killed_at_any_line_is_simply_done_again(
     assert sound(our_registry.root) == 3
 
 
-async def test_a_registry_killed_in_the_middle_of_a_push_is_sound_and_goes_on(
+async def test_a_push_completes_after_the_registry_is_killed_and_restarted(
     store: ImageStore, busybox: str, our_registry: Any
 ) -> None:
     name = f"{our_registry.address}/app:1"
@@ -199,7 +197,7 @@ async def test_a_registry_killed_in_the_middle_of_a_push_is_sound_and_goes_on(
     assert sound(our_registry.root) == 3
 
 
-def test_the_process_says_what_it_cannot_do(tmp_path: Path) -> None:
+def test_the_registry_process_reports_invalid_options(tmp_path: Path) -> None:
     def run(*arguments: str) -> str:
         result = subprocess.run(
             [sys.executable, "-m", "labkit.daemon.api.registry", *arguments],

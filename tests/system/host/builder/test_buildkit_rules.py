@@ -76,7 +76,7 @@ async def test_a_dockerfile_in_utf_16_is_read(site: Site) -> None:
     assert "secret" not in listed
 
 
-async def test_a_thousand_settings_cost_a_thousand_and_not_a_million(site: Site) -> None:
+async def test_a_thousand_env_lines_do_not_create_a_thousand_images(site: Site) -> None:
     """An image holds its whole configuration, so not every line may have one."""
     lines = "".join(f"ENV V{number}={number}\n" for number in range(1000))
     text = f"FROM busybox\n{lines}RUN echo $V999 > /v\nLABEL a=1\n"
@@ -92,7 +92,9 @@ async def test_a_thousand_settings_cost_a_thousand_and_not_a_million(site: Site)
 
 
 @pytest.mark.parametrize("force", [False, True])
-async def test_the_container_of_a_failed_step_is_left_to_look_into(site: Site, force: bool) -> None:
+async def test_the_container_of_a_failed_step_is_kept_for_inspection(
+    site: Site, force: bool
+) -> None:
     text = "FROM busybox\nLABEL a=b\nRUN echo why > /found; exit 7\n"
     await site.stream(text, force_rm=force, labels={"c": "d"})
     containers = site.lab.engine.containers

@@ -43,7 +43,7 @@ async def test_independent_stages_run_at_the_same_time(site: Site) -> None:
     assert [int(line.split()[1].split("/")[0]) for line in order] == list(range(1, 8))
 
 
-async def test_a_build_that_is_broken_off_leaves_nothing(site: Site) -> None:
+async def test_a_cancelled_build_leaves_nothing_behind(site: Site) -> None:
     context = archive({"Dockerfile": "FROM busybox\nRUN echo begun; sleep 1000\n"})
     lines = build(site.ports, BuildOptions(), context)
     async for line in lines:
@@ -55,7 +55,7 @@ async def test_a_build_that_is_broken_off_leaves_nothing(site: Site) -> None:
     assert not site.leftovers()
 
 
-async def test_a_failing_stage_ends_the_others(site: Site) -> None:
+async def test_a_failing_stage_cancels_the_other_stages(site: Site) -> None:
     async with asyncio.timeout(60):
         await site.stream(
             "FROM busybox AS a\nRUN sleep 0.2; exit 3\nFROM busybox AS b\nRUN sleep 1000\n"
@@ -84,7 +84,7 @@ async def test_cache_from_takes_the_steps_of_an_image(site: Site) -> None:
     assert "Using cache" not in site.text
 
 
-async def test_hashes_of_copies_from_a_stage_decide(site: Site) -> None:
+async def test_copy_from_a_stage_is_cached_by_file_content(site: Site) -> None:
     text = "FROM busybox AS a\nCOPY f /f\nFROM busybox\nCOPY --from=a /f /g\nRUN cat /g\n"
     await site.build(text, {"f": "1"})
     await site.build(text, {"f": "1"})
@@ -105,7 +105,7 @@ async def test_copies_from_a_stage_keep_owners_and_hard_links(site: Site) -> Non
     assert [row["Size"] for row in history[1:4]] == [6, 6, 6]
 
 
-async def test_a_prune_leaves_what_a_running_build_stands_on(site: Site) -> None:
+async def test_a_prune_keeps_the_images_that_a_running_build_uses(site: Site) -> None:
     """Also its last image, which has no name yet, and steps that came from the cache."""
     text = "FROM busybox\nRUN echo 1 > /a\nRUN echo 2 > /b\nRUN sleep 1; cat /a /b\n"
     store = site.ports.store
@@ -134,7 +134,7 @@ async def test_a_new_cache_mount_starts_from_its_source_directory(site: Site) ->
     assert "\none two\n" in site.text
 
 
-async def test_secrets_are_lent_and_leave_no_trace(site: Site) -> None:
+async def test_a_secret_is_mounted_only_for_its_run_step(site: Site) -> None:
     text = (
         "FROM busybox\nRUN --mount=type=secret,id=key wc -c < /run/secrets/key; "
         "stat -c %a /run/secrets/key\nRUN ls /run/secrets 2>&1; true\n"
@@ -146,7 +146,7 @@ async def test_secrets_are_lent_and_leave_no_trace(site: Site) -> None:
     assert site.lines[-1]["error"] == "secret no: not found"
 
 
-async def test_users_folders_and_environment_reach_run(site: Site) -> None:
+async def test_user_workdir_env_and_arg_apply_to_run(site: Site) -> None:
     await site.build(
         "FROM busybox\nENV A=env\nARG B=arg\nARG A=later\nWORKDIR /deep/er\nUSER 12:34\n"
         'RUN echo "$A $B $(pwd) $(id -u):$(id -g)"\n',
@@ -292,7 +292,7 @@ async def test_the_context_may_come_from_a_url_or_a_repository(site: Site, tmp_p
             await anext(build(site.ports, options, archive({})))
 
 
-async def test_a_step_without_a_network_has_none(site: Site) -> None:
+async def test_run_with_network_none_has_no_eth0(site: Site) -> None:
     text = "FROM busybox\nRUN --network=none ls /sys/class/net | tr '\\n' ' '\n"
     await site.build(text)
     assert "eth0" not in site.text
@@ -312,7 +312,7 @@ async def test_an_image_from_scratch_is_for_the_platform_it_was_built_for(site: 
     assert repeated == arm
 
 
-async def test_builds_racing_on_one_cache_all_stand_and_leave_it_whole(site: Site) -> None:
+async def test_concurrent_builds_succeed_and_leave_a_usable_cache(site: Site) -> None:
     start = "FROM busybox\nCOPY f /f\nRUN cat /f > /g\nRUN echo more >> /g\n"
     files = {"Dockerfile": "", "f": "shared"}
 
@@ -338,7 +338,7 @@ async def test_builds_racing_on_one_cache_all_stand_and_leave_it_whole(site: Sit
     assert site.text.count("Using cache") == 4
 
 
-async def test_127_layers_can_be_stacked_and_the_next_is_refused_by_that_number(
+async def test_127_layers_can_be_stacked_and_the_next_exceeds_the_max_depth(
     site: Site,
 ) -> None:
     text = "FROM busybox\n" + "".join(f"COPY f{n} /f{n}\n" for n in range(126))

@@ -90,7 +90,7 @@ async def names(lab):
     return {row["Names"][0]: row["State"] for row in rows}
 
 
-async def test_tasks_run_end_and_go(lab, agent):
+async def test_assigned_tasks_run_report_their_exit_and_are_removed(lab, agent):
     agent.assign(task("a", "sleep", "1000"), task("b", "sh", "-c", "echo hello; exit 3"))
     running = await agent.until("a", TaskState.RUNNING)
     assert (await lab.engine.containers.inspect("web.1.a"))["State"]["Pid"] == running.pid
@@ -126,7 +126,7 @@ async def test_health_decides_when_a_task_has_started(agent):
     assert status.err == "task: non-zero exit (137): dockerexec: unhealthy container"
 
 
-async def test_an_agent_that_comes_back_takes_up_its_tasks_and_touches_no_others(lab):
+async def test_a_restarted_agent_recovers_its_tasks_and_leaves_other_containers_alone(lab):
     first = await Agent(lab).open()
     container = await lab.start("sleep", "1000", name="mine")
     gone = task("gone", "sleep", "1000")

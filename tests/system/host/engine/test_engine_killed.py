@@ -104,7 +104,7 @@ def check(lab: Lab, acknowledged: Acknowledged) -> None:
 
 
 @pytest.mark.parametrize("attempt", range(3))
-async def test_a_killed_engine_is_taken_up_where_it_was(
+async def test_a_killed_engine_recovers_every_acknowledged_operation(
     lab: Lab, image_store: Path, attempt: int
 ) -> None:
     seed = a_seed() + attempt

@@ -22,7 +22,7 @@ async def test_output_exit_code_and_log_are_those_of_the_process(lab: Lab) -> No
     assert (state["Status"], state["ExitCode"], state["OOMKilled"]) == ("exited", 3, False)
 
 
-async def test_the_container_looks_as_docker_makes_it(lab: Lab) -> None:
+async def test_a_container_gets_dockers_hostname_path_workdir_and_dockerenv(lab: Lab) -> None:
     script = "cat /etc/hostname; echo $PATH; pwd; ls -a / | grep dockerenv; ls /sys/class/net"
     identifier = (await lab.engine.containers.create({
         "Image": "busybox", "Cmd": ["sh", "-c", script], "WorkingDir": "/made/for/it",
@@ -37,7 +37,7 @@ async def test_the_container_looks_as_docker_makes_it(lab: Lab) -> None:
     assert not any(path.startswith(("/etc", "/.docker", "/dev", "/proc")) for path in changes)
 
 
-async def test_a_missing_command_is_127_and_a_file_without_x_126(lab: Lab) -> None:
+async def test_a_missing_command_exits_127_and_a_non_executable_file_126(lab: Lab) -> None:
     with pytest.raises(StartFailure, match=r'"nosuch": executable file not found in \$PATH'):
         await lab.run("nosuch", name="c1")
     state = (await lab.engine.containers.inspect("c1"))["State"]
@@ -56,7 +56,7 @@ async def test_a_failed_start_with_a_client_attached_also_says_why(lab: Lab) -> 
     await session.close()
 
 
-async def test_stopping_gives_143_for_a_trap_and_137_for_the_deaf(lab: Lab) -> None:
+async def test_stop_gives_143_if_sigterm_is_trapped_and_137_if_it_is_ignored(lab: Lab) -> None:
     script = "trap 'exit 143' TERM; echo ready; while :; do sleep 0.05; done"
     await lab.start("sh", "-c", script, name="polite")
     await lab.start("sh", "-c", "trap '' TERM; echo ready; sleep 100", name="deaf")
@@ -86,7 +86,7 @@ async def test_exec_shares_the_container_and_returns_its_code(lab: Lab) -> None:
     assert "uid=65534" in out
 
 
-async def test_input_reaches_the_process_and_its_end_too(lab: Lab) -> None:
+async def test_stdin_and_its_eof_reach_the_process(lab: Lab) -> None:
     await lab.engine.containers.create(
         {"Image": "busybox", "Cmd": ["cat"], "OpenStdin": True, "StdinOnce": True}, name="c1"
     )
@@ -111,7 +111,7 @@ async def test_logs_are_followed_while_they_are_written(lab: Lab) -> None:
     assert await lab.logs("c1", tail=1) == "3\n"
 
 
-async def test_pausing_stops_the_clock_of_the_process(lab: Lab) -> None:
+async def test_a_paused_container_writes_no_output_until_unpaused(lab: Lab) -> None:
     lab.need("freezer")
     await lab.start("sh", "-c", "while :; do echo x; sleep 0.02; done", name="c1")
     await lab.engine.containers.pause("c1")
@@ -127,7 +127,9 @@ async def test_pausing_stops_the_clock_of_the_process(lab: Lab) -> None:
     pytest.fail("the process stands still after unpause")
 
 
-async def test_binds_volumes_and_tmpfs_are_where_they_should_be(lab: Lab, tmp_path: Path) -> None:
+async def test_binds_volumes_tmpfs_and_a_read_only_root_take_effect(
+    lab: Lab, tmp_path: Path
+) -> None:
     (tmp_path / "given").write_text("from the host")
     script = (
         "cat /host/given; touch /host/new 2>/dev/null || echo readonly; "
@@ -150,7 +152,7 @@ async def test_a_user_given_by_number_is_the_one_that_runs(lab: Lab) -> None:
     assert "uid=1234 gid=5678" in out
 
 
-async def test_network_host_and_container_share_what_they_say(lab: Lab) -> None:
+async def test_network_modes_host_and_container_share_that_network_namespace(lab: Lab) -> None:
     await lab.start("sleep", "100", name="c1")
     namespace = (await lab.exec("c1", "readlink", "/proc/self/ns/net"))[1]
     _, shared, _ = await lab.run(
@@ -161,7 +163,7 @@ async def test_network_host_and_container_share_what_they_say(lab: Lab) -> None:
     assert host.strip() == os.readlink("/proc/self/ns/net") != namespace.strip()
 
 
-async def test_a_memory_limit_ends_a_hog_and_says_so(lab: Lab) -> None:
+async def test_exceeding_the_memory_limit_sets_oom_killed_and_exit_code_137(lab: Lab) -> None:
     lab.need("memory")
     script = "x=a; while :; do x=$x$x$x; done"
     limits = {"Memory": 16 << 20, "MemorySwap": 16 << 20}

@@ -58,9 +58,7 @@ def mounted(folder: Path, *, change: bool = False) -> tuple[object, object]:
 
 @examples(25)
 @given(trees(), trees())
-def test_the_kernel_shows_the_second_tree_and_a_containers_changes_are_a_layer(
-    before: Tree, after: Tree
-) -> None:
+def test_diff_layers_round_trip_through_an_overlay_mount(before: Tree, after: Tree) -> None:
     with tempfile.TemporaryDirectory() as scratch:
         folder = Path(scratch)
         make(folder / "a", before)

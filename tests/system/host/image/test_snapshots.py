@@ -104,7 +104,7 @@ def test_mount_points_are_below_the_writable_layer(
     assert shots.size(ID) == 0
 
 
-def test_the_view_of_a_stopped_container_is_what_it_saw(
+def test_the_file_view_of_a_stopped_container_shows_its_merged_root(
     stack: tuple[Snapshotter, RootSpec, Path],
 ) -> None:
     shots, spec, target = stack
@@ -215,7 +215,7 @@ def test_removing_a_tree_deeper_than_a_path_can_be_named(tmp_path: Path) -> None
 
 
 @pytest.mark.quick
-def test_deletions_in_an_archive_become_the_overlays_marks(
+def test_whiteouts_in_an_archive_hide_files_of_lower_layers(
     store: ImageStore, busybox: str, tmp_path: Path
 ) -> None:
     import io

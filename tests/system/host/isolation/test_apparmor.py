@@ -46,7 +46,7 @@ async def test_a_container_and_what_is_executed_in_it_are_confined(
     await shim.cleanup()
 
 
-async def test_root_with_every_right_to_mount_may_not(host: Host, profile: str) -> None:
+async def test_the_profile_denies_mount_even_with_sys_admin(host: Host, profile: str) -> None:
     """Capabilities and the filter are taken out of the way: what is left is the profile."""
     options = {"capabilities": CapabilitySets(ADMIN, ADMIN, ADMIN), "seccomp": None}
     script = "mkdir /m && mount -t tmpfs none /m"
@@ -56,7 +56,7 @@ async def test_root_with_every_right_to_mount_may_not(host: Host, profile: str) 
     assert "ermission denied" in refused.stderr
 
 
-async def test_the_kernels_switches_are_closed_though_proc_is_writable(
+async def test_the_profile_denies_sysctl_writes_even_if_proc_is_writable(
     host: Host, profile: str
 ) -> None:
     script = "cat /proc/sys/kernel/printk > /proc/sys/kernel/printk"
@@ -65,13 +65,13 @@ async def test_the_kernels_switches_are_closed_though_proc_is_writable(
     assert "ermission denied" in (await host.sh(script, apparmor=profile, **options)).stderr
 
 
-async def test_ordinary_work_goes_on(host: Host, profile: str) -> None:
+async def test_the_profile_allows_ordinary_commands(host: Host, profile: str) -> None:
     script = "touch /x && chown 5 /x && ps >/dev/null && kill -0 1 && echo fine >/dev/stdout"
     result = await host.sh(script, apparmor=profile, init=True, namespaces=ALL_NEW)
     assert result.stdout == "fine\n"
 
 
-async def test_a_container_cannot_catch_the_word_that_confines_an_exec(
+async def test_a_container_that_covers_its_proc_cannot_unconfine_an_exec(
     host: Host, profile: str
 ) -> None:
     """Its own /proc may be anything (CVE-2023-28642): the word goes through the lab host's."""

@@ -15,7 +15,7 @@ from labkit.host.isolation.spec import IoSpec, ResourceLimits
 from tests.system.host.isolation.isolation_kit import Host, process_state
 
 
-async def test_a_memory_hog_is_ended_and_the_end_says_so(host: Host) -> None:
+async def test_exceeding_the_memory_limit_is_reported_as_an_oom_kill(host: Host) -> None:
     host.need("memory")
     limits = ResourceLimits(memory_bytes=16 << 20, memory_swap_bytes=16 << 20, pids=20)
     shim = await host.start(host.spec("tail", "/dev/zero", limits=limits))
@@ -57,7 +57,7 @@ async def test_a_zombie_factory_ends_with_its_container(host: Host, init: bool) 
     assert result.shim.pids() == []
 
 
-async def test_a_first_process_killed_from_outside_takes_all_the_others_along(host: Host) -> None:
+async def test_killing_pid_1_kills_every_process_of_the_container(host: Host) -> None:
     shim = await host.start(host.spec("sh", "-c", "sleep 100 & sleep 100 & wait"))
     async with asyncio.timeout(60):
         for _ in range(1000):

@@ -42,20 +42,20 @@ async def unified(host: Host) -> AsyncIterator[Host]:
     runtime.close()
 
 
-async def test_a_process_is_born_in_its_group(unified: Host) -> None:
+async def test_a_process_starts_in_its_cgroup(unified: Host) -> None:
     shim = await unified.start(unified.spec("sleep", "100"))
     assert shim.pids() == [shim.init_pid]
     result = await unified.exec(shim, "cat", "/proc/self/cgroup")
     assert "0::/" in result.stdout.splitlines()
 
 
-async def test_the_group_is_shown_read_only(unified: Host) -> None:
+async def test_the_cgroup_is_mounted_read_only(unified: Host) -> None:
     result = await unified.sh("ls /sys/fs/cgroup; mkdir /sys/fs/cgroup/x || echo refused")
     assert "cgroup.procs" in result.stdout
     assert result.stdout.endswith("refused\n")
 
 
-async def test_pause_and_kill_work_through_it(unified: Host) -> None:
+async def test_pause_freezes_the_cgroup_and_cleanup_removes_it(unified: Host) -> None:
     shim = await unified.start(unified.spec("sh", "-c", "sleep 100 & sleep 100"))
     await asyncio.sleep(0.05)
     await shim.pause()

@@ -54,7 +54,7 @@ async def test_the_host_name_is_the_containers(host: Host) -> None:
     assert (await host.run("hostname")).stdout == "box\n"
 
 
-async def test_loopback_is_up_and_alone(host: Host) -> None:
+async def test_loopback_is_up_and_is_the_only_interface(host: Host) -> None:
     result = await host.sh("ip -o addr; ls /sys/class/net")
     assert "127.0.0.1/8" in result.stdout
     assert result.stdout.split()[-1] == "lo"
@@ -109,7 +109,7 @@ async def test_capabilities_are_dockers_default_set(host: Host) -> None:
 
 
 @pytest.mark.other_ids
-async def test_an_ordinary_user_has_none(host: Host) -> None:
+async def test_a_non_root_user_has_no_capabilities(host: Host) -> None:
     none: frozenset[str] = frozenset()
     result = await host.sh(
         "id; grep -E 'Cap(Eff|Prm|Amb)' /proc/self/status; echo again > /dev/stdout",
@@ -137,7 +137,7 @@ async def test_ambient_capabilities_survive_exec_as_a_user(host: Host) -> None:
     assert result.stdout.count("0000000000000400") == 2
 
 
-async def test_the_seccomp_filter_is_loaded_and_answers(host: Host) -> None:
+async def test_the_seccomp_filter_is_loaded_and_blocks_unshare(host: Host) -> None:
     result = await host.sh("grep Seccomp: /proc/self/status; unshare -m true; echo $?")
     assert "Seccomp:\t2" in result.stdout
     assert result.stdout.split()[-1] != "0"
@@ -192,7 +192,7 @@ async def test_a_command_that_cannot_be_executed_is_named(
         ("#!/bin/sh\r\necho from another system\n", "no such file or directory"),
     ],
 )
-async def test_a_file_that_is_no_program_says_so_as_the_container(
+async def test_a_failed_execve_is_reported_on_stderr_with_exit_code_255(
     host: Host, tmp_path: Path, text: str, reason: str
 ) -> None:
     script = tmp_path / "script"
@@ -206,9 +206,7 @@ async def test_a_file_that_is_no_program_says_so_as_the_container(
 
 
 @pytest.mark.parametrize("target", ["/proc", "/proc/", "//proc"])
-async def test_proc_is_the_kernels_and_nothing_else(
-    host: Host, tmp_path: Path, target: str
-) -> None:
+async def test_a_bind_mount_over_proc_is_refused(host: Host, tmp_path: Path, target: str) -> None:
     mount = Mount("bind", target, source=str(tmp_path))
     mounts = tuple(m for m in defaults.default_mounts() if m.target != "/proc")
     spec = replace(host.spec("true"), mounts=(*mounts, mount))
@@ -217,7 +215,7 @@ async def test_proc_is_the_kernels_and_nothing_else(
 
 
 @pytest.mark.parametrize(("source", "target"), [("/etc", "/etc/passwd"), ("/etc/passwd", "/bin")])
-async def test_a_folder_and_a_file_cannot_cover_each_other(
+async def test_mounting_a_directory_on_a_file_or_the_reverse_is_refused(
     host: Host, source: str, target: str
 ) -> None:
     spec = host.spec("true", extra_mounts=(Mount("bind", target, source=source),))

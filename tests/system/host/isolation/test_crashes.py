@@ -93,7 +93,7 @@ asyncio.run(main(Path(sys.argv[1]), Path(sys.argv[2]), sys.argv[3]))
 """
 
 
-async def test_a_start_that_is_held_after_its_daemon_has_gone_is_given_up(
+async def test_a_held_start_is_aborted_if_the_daemon_died_during_it(
     host: Host, short_tmp: Path
 ) -> None:
     folder, instance = short_tmp / "slow", f"slow-{short_tmp.name}"

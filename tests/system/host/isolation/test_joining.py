@@ -55,7 +55,7 @@ async def test_host_network_means_the_lab_hosts(anchored: Host) -> None:
     assert "lo:" in result.stdout
 
 
-async def test_a_shim_lives_on_the_lab_host(anchored: Host) -> None:
+async def test_a_shim_runs_in_the_namespaces_of_the_lab_host(anchored: Host) -> None:
     namespaces = anchored.runtime.host
     assert namespaces is not None
     shim = await anchored.start(anchored.spec("sleep", "100"))

@@ -72,7 +72,9 @@ async def test_a_missing_volume_is_named(host: Host) -> None:
     assert 'to rootfs at "/data"' in caught.value.message
 
 
-async def test_a_volatile_root_is_mounted_again_only_without_its_mark(host: Host) -> None:
+async def test_a_volatile_overlay_remounts_only_after_its_incompat_marker_is_removed(
+    host: Host,
+) -> None:
     release = tuple(int(part) for part in os.uname().release.split(".")[:2])
     if release < (6, 5):
         pytest.skip("older kernels get the plain mount")

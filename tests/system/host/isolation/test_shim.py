@@ -36,14 +36,16 @@ async def test_a_held_process_prints_nothing_before_its_release(host: Host) -> N
     assert result.stdout == "first words\n"
 
 
-async def test_release_may_be_asked_twice(host: Host) -> None:
+async def test_release_is_idempotent(host: Host) -> None:
     shim = await host.start(host.spec("sleep", "0.2"), hold=True)
     await asyncio.gather(shim.release(), shim.release())
     await shim.release()
     assert (await shim.wait()).code == 0
 
 
-async def test_the_first_client_misses_nothing_of_a_process_that_was_never_held(host: Host) -> None:
+async def test_the_first_client_misses_no_output_of_a_process_started_without_hold(
+    host: Host,
+) -> None:
     spec = host.spec("sh", "-c", "read word; echo got $word; echo err >&2")
     io = IoSpec(open_stdin=True, stdin_once=True, client=Streams.STDIN | Streams.STDOUT)
     shim = await host.runtime.start(spec, io, host.place(spec) / "state")
@@ -93,7 +95,7 @@ async def test_a_release_may_come_before_the_process_is_ready_for_it(host: Host)
     pytest.skip("the process was always ready first")
 
 
-async def test_three_hundred_mounts_are_no_reason_to_fail(host: Host) -> None:
+async def test_a_container_starts_with_three_hundred_mounts(host: Host) -> None:
     """There is room for fewer steps than that in the timeline; the last one decides."""
     many = tuple(Mount("tmpfs", f"/tmp/{number}") for number in range(300))
     result = await host.sh("ls /tmp | wc -l", extra_mounts=many)
@@ -101,7 +103,7 @@ async def test_three_hundred_mounts_are_no_reason_to_fail(host: Host) -> None:
     assert result.shim.steps[-1].name == "exec"
 
 
-async def test_every_client_gets_all_that_follows(host: Host) -> None:
+async def test_each_attached_client_gets_the_streams_it_requested(host: Host) -> None:
     shim = await host.start(host.spec("sh", "-c", "echo out; echo err >&2"), hold=True)
     clients = [
         await shim.attach(stdin=False, stdout=True, stderr=True),
@@ -115,7 +117,7 @@ async def test_every_client_gets_all_that_follows(host: Host) -> None:
         writer.close()
 
 
-async def test_input_reaches_the_process_and_its_end_too(host: Host) -> None:
+async def test_stdin_and_its_eof_reach_the_process(host: Host) -> None:
     shim = await host.start(host.spec("cat"), hold=True, open_stdin=True, stdin_once=True)
     reader, writer = await shim.attach(stdin=True, stdout=True, stderr=True)
     await shim.release()
@@ -178,7 +180,7 @@ async def test_a_terminal_has_a_size_and_can_be_resized(host: Host) -> None:
 
 
 @pytest.mark.other_ids
-async def test_the_terminal_is_the_console_and_the_users(host: Host) -> None:
+async def test_the_tty_is_dev_console_and_belongs_to_the_container_user(host: Host) -> None:
     script = "echo through > /dev/console; ls -l /dev/pts/0"
     spec = host.spec("sh", "-c", script, tty=True, uid=1000)
     result = await host.finish(await host.start(spec, hold=True, open_stdin=True))
@@ -294,7 +296,7 @@ async def test_exec_is_confined_like_the_container(host: Host) -> None:
     assert result.stdout == "CapEff:\t00000000a80425fb\nSeccomp:\t2\n"
 
 
-async def test_exec_of_nothing_is_dockers_sentence(host: Host) -> None:
+async def test_exec_of_a_missing_command_gives_dockers_error(host: Host) -> None:
     shim = await host.start(host.spec("sleep", "100"))
     with pytest.raises(ContainerStartFailure) as caught:
         await host.exec(shim, "nosuch")
@@ -315,13 +317,13 @@ async def test_exec_ends_with_its_container(host: Host) -> None:
     assert (await inner.wait()).code == 137
 
 
-async def test_exec_with_a_terminal_of_the_container(host: Host) -> None:
+async def test_exec_allocates_a_tty_of_the_given_size_in_the_container(host: Host) -> None:
     shim = await host.start(host.spec("sleep", "100"))
     result = await host.exec(shim, "sh", "-c", "tty; stty size", tty=True, console_size=(11, 22))
     assert result.stdout == "/dev/pts/0\r\n11 22\r\n"
 
 
-async def test_exec_in_a_container_that_is_over_is_refused(host: Host) -> None:
+async def test_exec_in_an_exited_container_is_refused(host: Host) -> None:
     shim = await host.start(host.spec("true"))
     await shim.wait()
     with pytest.raises(Conflict):
@@ -349,7 +351,7 @@ async def wait_gone(pid: int) -> None:
     raise AssertionError(f"{pid} still runs")
 
 
-async def test_a_killed_shim_takes_its_container_along(host: Host) -> None:
+async def test_killing_the_shim_kills_its_container(host: Host) -> None:
     spec = host.spec("sleep", "100")
     shim = await host.start(spec)
     os.kill(shim.pid, signal.SIGKILL)
@@ -361,7 +363,7 @@ async def test_a_killed_shim_takes_its_container_along(host: Host) -> None:
     assert repeated.code == 137
 
 
-async def test_a_killed_shim_takes_a_held_container_along(host: Host) -> None:
+async def test_killing_the_shim_kills_a_held_container(host: Host) -> None:
     shim = await host.start(host.spec("true"), hold=True)
     os.kill(shim.pid, signal.SIGKILL)
     await wait_gone(shim.init_pid)
@@ -398,7 +400,7 @@ async def test_an_unobserved_exit_is_read_from_the_record(host: Host) -> None:
     assert abs(recovered.finished_at_ns - time.time_ns()) < 60e9
 
 
-async def test_a_held_start_is_given_up_when_its_daemon_goes(host: Host) -> None:
+async def test_a_held_start_is_aborted_when_the_daemon_disconnects(host: Host) -> None:
     shim = await host.start(host.spec("true"), hold=True)
     host.shims.remove(shim)
     shim.detach()
@@ -408,7 +410,7 @@ async def test_a_held_start_is_given_up_when_its_daemon_goes(host: Host) -> None
     assert isinstance(recovered, ExitStatus)
 
 
-async def test_a_held_start_is_given_up_though_an_answer_was_due(host: Host) -> None:
+async def test_a_held_start_is_aborted_on_disconnect_with_a_request_pending(host: Host) -> None:
     """The shim hears of the end by an answer that it cannot give any more."""
     shim = await host.start(host.spec("true"), hold=True)
     os.kill(shim.pid, signal.SIGSTOP)
@@ -448,7 +450,7 @@ async def test_four_megabytes_of_environment_are_refused_by_name(host: Host) -> 
     assert (result.code, result.stderr) == (255, "exec /bin/true: argument list too long\n")
 
 
-async def test_many_containers_at_once(host: Host) -> None:
+async def test_twelve_concurrent_containers_each_return_their_own_output(host: Host) -> None:
     results = await asyncio.gather(*(host.sh(f"echo {i}") for i in range(12)))
     assert [result.stdout.strip() for result in results] == [str(i) for i in range(12)]
 

@@ -21,7 +21,7 @@ only_root = pytest.mark.skipif(
 
 @pytest.mark.slow
 @pytest.mark.skipif(not has_all_ids(), reason="runs the others, itself included")
-def test_all_of_this_holds_in_a_user_namespace_of_one_id() -> None:
+def test_the_isolation_tests_pass_in_a_user_namespace_with_one_id() -> None:
     if shutil.which("unshare") is None:
         pytest.skip("unshare is missing (Debian package util-linux)")
     command = [
@@ -33,14 +33,14 @@ def test_all_of_this_holds_in_a_user_namespace_of_one_id() -> None:
 
 
 @only_root
-async def test_an_id_that_is_not_mapped_is_refused_with_a_way_out(host: Host) -> None:
+async def test_an_unmapped_uid_is_refused_with_a_hint(host: Host) -> None:
     with pytest.raises(ContainerStartFailure, match="change user: uid 1000") as caught:
         await host.run("true", uid=1000)
     assert "newuidmap" in str(caught.value.hint)
 
 
 @only_root
-async def test_groups_that_cannot_be_given_are_a_warning(host: Host) -> None:
+async def test_unmapped_supplementary_groups_draw_a_warning(host: Host) -> None:
     result = await host.run("true", groups=(5, 6))
     assert result.code == 0
     assert any("supplementary groups" in warning for warning in result.shim.warnings)

@@ -75,7 +75,7 @@ async def test_unshare_changes_one_namespace(box: BoxProcess, kind: str) -> None
     assert reply.steps[0].call == "unshare"
 
 
-async def test_the_name_is_changed_for_the_box_alone(box: BoxProcess) -> None:
+async def test_sethostname_changes_only_the_hostname_of_the_box(box: BoxProcess) -> None:
     await do(box, "unshare", kinds="uts")
     await do(box, "sethostname", name="mine")
     assert await output(box, "hostname") == "mine\n"
@@ -83,7 +83,7 @@ async def test_the_name_is_changed_for_the_box_alone(box: BoxProcess) -> None:
     assert (await box.describe())["hostname"] == "mine"
 
 
-async def test_proc_shows_the_host_until_it_is_fresh(box: BoxProcess) -> None:
+async def test_proc_shows_host_processes_until_it_is_remounted(box: BoxProcess) -> None:
     before = box.pid
     await do(box, "unshare", kinds="pid")
     assert box.pid != before
@@ -128,14 +128,14 @@ async def test_the_old_root_can_be_kept_and_taken_away_later(box: BoxProcess, ro
     assert await output(box, "ls /.old") == ""
 
 
-async def test_a_new_network_has_lo_alone(box: BoxProcess) -> None:
+async def test_a_new_network_namespace_has_only_loopback(box: BoxProcess) -> None:
     await do(box, "unshare", kinds="net")
     assert (await box.describe())["interfaces"] == ["lo"]
     await do(box, "lo_up")
     assert "UP" in await output(box, "ip -br link")
 
 
-async def test_memory_beyond_the_group_kills_and_the_counter_says_so(
+async def test_exceeding_the_memory_limit_kills_and_counts_an_oom_kill(
     box: BoxProcess, driver: CgroupDriver
 ) -> None:
     if "memory" not in driver.controllers:
@@ -166,7 +166,7 @@ async def test_root_inside_is_an_ordinary_user_outside(box: BoxProcess) -> None:
     assert "once only" in repeated.hint
 
 
-async def test_a_filter_and_dropped_capabilities_bind_what_runs(box: BoxProcess) -> None:
+async def test_seccomp_and_dropped_capabilities_apply_to_later_commands(box: BoxProcess) -> None:
     await do(box, "capabilities", keep=["CHOWN"])
     assert "CapEff:\t0000000000000001" in await output(box, "cat /proc/self/status")
     await do(box, "no_new_privs")
@@ -218,7 +218,9 @@ async def test_a_background_process_is_listed_and_dies_with_the_box(
     await box.close()
 
 
-async def test_a_box_that_was_killed_says_so(host: HostNamespaces, driver: CgroupDriver) -> None:
+async def test_a_call_to_a_killed_box_reports_the_signal(
+    host: HostNamespaces, driver: CgroupDriver
+) -> None:
     box = await BoxProcess.start(host, identifier="t3", driver=driver)
     os.kill(box.pid, 9)
     with pytest.raises(Unavailable, match="killed by signal 9"):
@@ -239,7 +241,9 @@ async def test_a_box_joins_another_one(host: HostNamespaces, driver: CgroupDrive
     await second.close()
 
 
-async def test_a_fork_bomb_in_a_box_meets_its_fuse(box: BoxProcess, driver: CgroupDriver) -> None:
+async def test_a_fork_bomb_in_a_box_stops_at_the_pids_limit(
+    box: BoxProcess, driver: CgroupDriver
+) -> None:
     if "pids" not in driver.controllers:
         pytest.skip("no pids controller here")
     bomb = "i=0; while [ $i -lt 400 ]; do sleep 30 & i=$((i+1)); done"

@@ -42,7 +42,7 @@ stop_anchor(paths)
 
 
 @pytest.mark.parametrize("kind", ["mount point", "plain folder"])
-def test_a_host_in_a_chroot_has_that_tree_and_no_way_out(paths: LabPaths, kind: str) -> None:
+def test_a_lab_host_started_in_a_chroot_stays_inside_it(paths: LabPaths, kind: str) -> None:
     tree = paths.home / "tree"
     inner = tree if kind == "mount point" else tree / "machine"
     inner.mkdir(parents=True)

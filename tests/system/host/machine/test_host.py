@@ -31,7 +31,9 @@ def on_host(host: HostNamespaces, script: str) -> str:
     return out.decode().strip()
 
 
-def test_docker_s_folders_are_where_books_say(paths: LabPaths, host: HostNamespaces) -> None:
+def test_var_lib_docker_and_the_socket_are_at_dockers_standard_paths(
+    paths: LabPaths, host: HostNamespaces
+) -> None:
     (paths.host_data() / "hello").write_text("from the lab")
     assert on_host(host, "cat /var/lib/docker/hello") == "from the lab"
     on_host(host, "echo back > /var/lib/docker/answer")

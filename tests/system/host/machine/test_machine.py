@@ -27,7 +27,7 @@ def test_without_the_native_core_the_mode_is_hollow(monkeypatch: pytest.MonkeyPa
     assert not capabilities.reasons[0].ok
 
 
-def test_every_finding_that_is_not_well_says_what_it_means(paths: LabPaths, machine: Probe) -> None:
+def test_every_failed_finding_has_an_explanation(paths: LabPaths, machine: Probe) -> None:
     findings = examine(paths, machine)
     names = {finding.name for finding in findings}
     assert {"mode", "kernel", "overlay", "cgroups", "seccomp", "disk", "open files"} <= names

@@ -58,7 +58,7 @@ def test_an_ordinary_users_host_gets_a_route_or_a_reason(
 
 @pytest.mark.namespaces
 @pytest.mark.parametrize("tool", TOOLS)
-def test_root_goes_through_user_space_too(
+def test_outbound_through_user_space_also_works_for_root_and_can_restart(
     lab_paths: LabPaths, tool: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Where the machine does not forward, a lab of root's needs the same help; and a second one

@@ -62,7 +62,7 @@ def test_a_granted_range_is_mapped_and_may_own_files(lab_paths: LabPaths) -> Non
         assert setgroups == "allow\n"
 
 
-def test_without_the_helper_there_is_one_id_and_the_doctor_says_so(
+def test_without_newuidmap_one_id_is_mapped_and_the_doctor_reports_it(
     lab_paths: LabPaths, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     capabilities = probe(lab_paths)

@@ -37,7 +37,7 @@ async def test_a_ping_crosses_four_interfaces(lab: NetworkLab) -> None:
     assert not any(hop["changes"] for hop in request["hops"])
 
 
-async def test_translation_shows_what_it_rewrote_and_by_which_rule(lab: NetworkLab) -> None:
+async def test_a_capture_shows_each_nat_rewrite_and_its_rule(lab: NetworkLab) -> None:
     server = {"PortBindings": {"80/tcp": [{"HostPort": "0"}]}}
     await lab.network("shop")
     await lab.start("web", "httpd", "-f", "-p", "80", HostConfig=server)
@@ -56,7 +56,7 @@ async def test_translation_shows_what_it_rewrote_and_by_which_rule(lab: NetworkL
     assert changes["ip.src"]["rule"].endswith("masquerade")
 
 
-async def test_a_forbidden_packet_names_the_rule_that_took_it(lab: NetworkLab) -> None:
+async def test_a_dropped_packet_names_the_rule_that_dropped_it(lab: NetworkLab) -> None:
     await lab.network("front")
     await lab.network("back")
     await lab.start("web", network="front")
@@ -188,6 +188,6 @@ async def test_a_recording_leaves_no_table_behind(lab: NetworkLab) -> None:
     assert await lab.engine.plumbing.worker.run(lab.host.net, tables) == {"labkit"}
 
 
-async def test_every_rule_of_ours_says_what_it_is_for(lab: NetworkLab) -> None:
+async def test_every_labkit_firewall_rule_has_an_explanation(lab: NetworkLab) -> None:
     for rule in await lab.engine.captures.rules():
         assert any(chain == rule.chain and word in rule.text for chain, word in MEANINGS), rule

@@ -130,7 +130,7 @@ def test_traffic_is_encrypted_on_the_wire_and_keys_rotate(pair: list[Space]) -> 
     assert not [frame for frame in received if b"letter" in frame]
 
 
-def test_a_frame_in_clear_is_not_taken_in(pair: list[Space]) -> None:
+def test_an_unencrypted_vxlan_frame_is_dropped(pair: list[Space]) -> None:
     frame = b"\x08\0\0\0" + VNI.to_bytes(3, "big") + bytes(60)
     with inside(pair[0], lambda: socket.socket(socket.AF_INET, socket.SOCK_DGRAM)) as stranger:
         stranger.sendto(frame, (str(HOSTS[1]), 4789))
@@ -138,7 +138,7 @@ def test_a_frame_in_clear_is_not_taken_in(pair: list[Space]) -> None:
     assert "counter packets 1 " in on(pair[1], "nft", "list", "table", "inet", "labkit-sealed")
 
 
-def test_without_a_key_nothing_leaves(pair: list[Space]) -> None:
+def test_without_a_key_no_overlay_traffic_is_sent(pair: list[Space]) -> None:
     """A frame that no policy takes ends at the device behind which the others live."""
     letters(pair, b"first", 1)
     inside(pair[0], lambda: ipsec.sync_encryption(HOSTS[0], {VNI: {6: KEYS[6]}}, {VNI: ()}))

@@ -53,7 +53,7 @@ def space() -> Iterator[Namespace]:
     os.close(descriptor)
 
 
-def test_links_addresses_and_routes_are_what_was_asked_for(space: Namespace) -> None:
+def test_iproute2_shows_the_links_addresses_and_routes_that_we_created(space: Namespace) -> None:
     def make() -> None:
         with NetlinkSocket() as handle:
             handle.send([rtnetlink.add_bridge("br0", mac="02:42:0a:00:00:01", mtu=1400)])
@@ -94,7 +94,7 @@ def test_links_addresses_and_routes_are_what_was_asked_for(space: Namespace) -> 
     assert (neighbour["lladdr"], neighbour["state"]) == ("02:42:0a:00:00:07", ["PERMANENT"])
 
 
-def test_our_listing_agrees_with_theirs(space: Namespace) -> None:
+def test_list_links_agrees_with_ip_link(space: Namespace) -> None:
     def make() -> list[Link]:
         with NetlinkSocket() as handle:
             handle.send([rtnetlink.add_bridge("br0"), rtnetlink.add_veth("va", "vb")])
@@ -124,7 +124,9 @@ def test_a_disabled_port_flushes_its_forwarding_entries(space: Namespace) -> Non
         assert not flags[name], name
 
 
-def test_a_refusal_names_the_message_and_the_rest_is_done(space: Namespace) -> None:
+def test_a_failed_netlink_message_is_named_and_the_rest_of_the_batch_applies(
+    space: Namespace,
+) -> None:
     def make() -> None:
         with NetlinkSocket() as handle:
             handle.send([rtnetlink.add_bridge("br0")])
@@ -136,7 +138,7 @@ def test_a_refusal_names_the_message_and_the_rest_is_done(space: Namespace) -> N
     assert "br1" in {row["ifname"] for row in space.ip("link")}
 
 
-def test_a_link_of_any_kind(space: Namespace) -> None:
+def test_add_link_creates_a_vxlan_link_from_raw_attributes(space: Namespace) -> None:
     def make() -> None:
         with NetlinkSocket() as handle:
             data = [attribute(1, 42), attribute(15, (4789).to_bytes(2, "big"))]
@@ -217,7 +219,7 @@ def test_a_transaction_is_all_or_nothing(space: Namespace) -> None:
     assert "table ip t" not in space.command("nft", "list", "ruleset")
 
 
-def test_our_words_for_the_rules_are_nft_s(space: Namespace) -> None:
+def test_our_rule_text_matches_the_output_of_nft(space: Namespace) -> None:
     def make() -> list[nft_text.RuleText]:
         rules = Rules()
         rules.reset([SHOP], [])

@@ -63,7 +63,7 @@ async def test_a_user_defined_network_resolves_every_container_name(lab: Network
     assert "ndots:0" in text
 
 
-async def test_one_alias_of_many_containers_takes_turns(lab: NetworkLab) -> None:
+async def test_a_shared_alias_resolves_round_robin(lab: NetworkLab) -> None:
     await lab.network("shop")
     settings = {"EndpointsConfig": {"shop": {"Aliases": ["search"]}}}
     for name in ("s1", "s2", "s3"):
@@ -92,7 +92,7 @@ async def test_networks_do_not_reach_each_other(lab: NetworkLab) -> None:
     assert not await lab.reaches("web", await lab.address("db", "back"))
 
 
-async def test_an_internal_network_leads_nowhere_else(lab: NetworkLab) -> None:
+async def test_an_internal_network_has_no_default_route_and_is_isolated(lab: NetworkLab) -> None:
     await lab.network("vault", Internal=True)
     await lab.network("open")
     await lab.start("safe", network="vault")
@@ -112,7 +112,7 @@ async def test_without_icc_containers_reach_the_gateway_only(lab: NetworkLab) ->
     assert await lab.reaches_soon("c1", "172.18.0.1")
 
 
-async def test_ipv6_beside_ipv4(lab: NetworkLab) -> None:
+async def test_an_ipv6_network_gives_reachable_addresses_and_aaaa_records(lab: NetworkLab) -> None:
     await lab.network("six", EnableIPv6=True)
     await lab.start("c1", network="six")
     await lab.start("c2", network="six")
@@ -124,7 +124,7 @@ async def test_ipv6_beside_ipv4(lab: NetworkLab) -> None:
     assert address in text
 
 
-async def test_addresses_that_were_chosen(lab: NetworkLab) -> None:
+async def test_a_custom_subnet_range_and_static_address_are_honoured(lab: NetworkLab) -> None:
     await lab.network(
         "mine", IPAM={"Config": [{"Subnet": "10.77.0.0/24", "Gateway": "10.77.0.254",
                                   "IPRange": "10.77.0.64/26"}]}
@@ -157,7 +157,7 @@ async def test_overlaps_and_names_taken_are_refused(lab: NetworkLab) -> None:
             await lab.network(name)
 
 
-async def test_a_network_in_use_stays(lab: NetworkLab) -> None:
+async def test_a_network_with_active_endpoints_cannot_be_removed(lab: NetworkLab) -> None:
     await lab.network("busy")
     await lab.start("c1", network="busy")
     with pytest.raises(Forbidden, match=r'has active endpoints \(name:"c1" id:"[0-9a-f]{12}"\)'):
@@ -168,7 +168,7 @@ async def test_a_network_in_use_stays(lab: NetworkLab) -> None:
         await lab.engine.containers.start("c1")
 
 
-async def test_an_address_is_free_again_when_its_container_has_ended(lab: NetworkLab) -> None:
+async def test_an_address_is_released_when_its_container_exits(lab: NetworkLab) -> None:
     for _ in range(5):
         await lab.start("c1")
         assert await lab.address("c1") == "172.17.0.2"
@@ -205,7 +205,9 @@ async def test_a_container_that_shares_a_network_namespace_resolves_its_names(
     assert its in (await lab.exec("helper", "ip", "address"))[1]
 
 
-async def test_none_has_a_loopback_and_host_has_the_host(lab: NetworkLab) -> None:
+async def test_network_none_has_no_eth0_and_network_host_sees_host_interfaces(
+    lab: NetworkLab,
+) -> None:
     await lab.start("alone", network="none")
     _, text = await lab.exec("alone", "ip", "link")
     assert "eth0" not in text
@@ -215,7 +217,9 @@ async def test_none_has_a_loopback_and_host_has_the_host(lab: NetworkLab) -> Non
 
 
 @pytest.mark.parametrize("driver", ["macvlan", "ipvlan"])
-async def test_containers_on_the_host_s_own_lan(lab: NetworkLab, driver: str) -> None:
+async def test_macvlan_and_ipvlan_connect_containers_or_report_no_kernel_support(
+    lab: NetworkLab, driver: str
+) -> None:
     def plug_in() -> None:
         with NetlinkSocket() as host:
             host.send([rtnetlink.add_veth("eth0", "lan1")])
@@ -238,7 +242,7 @@ async def test_containers_on_the_host_s_own_lan(lab: NetworkLab, driver: str) ->
         await lab.engine.plumbing.detach(["eth0"])
 
 
-async def test_names_follow_a_rename(lab: NetworkLab) -> None:
+async def test_dns_follows_a_container_rename(lab: NetworkLab) -> None:
     await lab.network("shop")
     await lab.start("web", network="shop")
     await lab.start("old", network="shop")
@@ -247,7 +251,9 @@ async def test_names_follow_a_rename(lab: NetworkLab) -> None:
     assert (await lab.exec("web", "nslookup", "old"))[0]
 
 
-async def test_a_new_daemon_takes_everything_up(lab: NetworkLab, network_image_store: Path) -> None:
+async def test_a_restarted_daemon_recovers_networks_addresses_and_ports(
+    lab: NetworkLab, network_image_store: Path
+) -> None:
     await lab.network("shop")
     await lab.start("web", network="shop")
     await lab.start(
@@ -338,13 +344,13 @@ async def test_extra_hosts_and_resolvers_are_written(lab: NetworkLab) -> None:
     assert "host(9.9.9.9)" in resolver
 
 
-async def test_host_and_none_stand_alone(lab: NetworkLab) -> None:
+async def test_network_host_cannot_be_combined_with_another_network(lab: NetworkLab) -> None:
     both = {"EndpointsConfig": {"bridge": {}, "host": {}}}
     with pytest.raises(InvalidParameter, match="cannot attach both user-defined and non-user-def"):
         await lab.start("web", NetworkingConfig=both)
 
 
-async def test_a_name_that_is_taken_is_no_obstacle(
+async def test_a_veth_name_collision_is_retried_with_another_name(
     lab: NetworkLab, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     names = iter(["veth0000001", "veth0000001", "veth0000001", "veth0000002"])
@@ -370,7 +376,9 @@ async def test_exhausted_interface_names_are_reported_and_leave_nothing(
     assert await lab.address("c2") == "172.17.0.3"
 
 
-async def test_a_full_network_says_so_and_has_room_again(lab: NetworkLab) -> None:
+async def test_an_exhausted_subnet_is_reported_and_a_freed_address_is_reused(
+    lab: NetworkLab,
+) -> None:
     await lab.network("tiny", IPAM={"Config": [{"Subnet": "10.80.0.0/30"}]})
     await lab.start("c1", network="tiny")
     with pytest.raises(SystemFailure, match=r"no available IPv4 addresses.*10\.80\.0\.0/30"):
@@ -379,7 +387,7 @@ async def test_a_full_network_says_so_and_has_room_again(lab: NetworkLab) -> Non
     await lab.engine.containers.start("c2")
 
 
-async def test_many_questions_at_once_are_all_answered(lab: NetworkLab) -> None:
+async def test_concurrent_dns_queries_are_all_answered(lab: NetworkLab) -> None:
     await lab.network("shop")
     await lab.start("web", network="shop")
     await lab.start("db", network="shop")
@@ -390,7 +398,7 @@ async def test_many_questions_at_once_are_all_answered(lab: NetworkLab) -> None:
 
 
 @pytest.mark.parametrize("says_so", [True, False])
-async def test_a_name_server_of_one_s_own_has_port_53_if_it_says_so(
+async def test_a_container_can_bind_port_53_only_if_it_exposes_it(
     lab: NetworkLab, network_image_store: Path, says_so: bool
 ) -> None:
     def bind() -> None:

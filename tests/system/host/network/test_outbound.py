@@ -42,7 +42,9 @@ class _Greets(BaseHTTPRequestHandler):
         pass
 
 
-async def test_the_simulated_outside_answers_and_says_what_it_is(lab: NetworkLab) -> None:
+async def test_the_offline_internet_simulation_answers_and_identifies_itself(
+    lab: NetworkLab,
+) -> None:
     await lab.engine.way_out.open(instance="", offline=True)
     await lab.network("shop")
     await lab.start("web", network="shop")
@@ -62,7 +64,7 @@ async def test_the_simulated_outside_answers_and_says_what_it_is(lab: NetworkLab
     await lab.engine.plumbing.detach(["eth0"])
 
 
-async def test_the_cable_leads_to_the_machine_and_leaves_nothing(lab: NetworkLab) -> None:
+async def test_the_uplink_reaches_the_machine_and_is_removed_cleanly(lab: NetworkLab) -> None:
     if not await lab.engine.plumbing.worker.run(None, has_default_route):
         pytest.skip("this machine has no default route")
     uplink = Uplink(lab.engine.plumbing, lab.paths.instance)
@@ -144,7 +146,7 @@ def test_a_forward_chain_that_ends_in_a_refusal_is_named(last_rule: str, cause: 
     assert firewall == (cause and Firewall("inet", "firewalld", "filter_FORWARD", cause))
 
 
-def test_the_machines_address_is_that_of_its_way_out() -> None:
+def test_the_machine_address_is_that_of_the_default_route_interface() -> None:
     """Where an ordinary user's lab finds the machine."""
     space = new_namespace()
 

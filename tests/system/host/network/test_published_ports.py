@@ -84,7 +84,7 @@ async def test_a_port_answers_on_the_lab_host_and_from_every_container(lab: Netw
     assert code
 
 
-async def test_udp_goes_there_and_back(lab: NetworkLab) -> None:
+async def test_a_published_udp_port_carries_requests_and_replies(lab: NetworkLab) -> None:
     await lab.start("echo", HostConfig=bindings(("9000/udp", "0")))
     port = await port_of(lab, "echo", "9000/udp")
 
@@ -111,7 +111,7 @@ async def test_udp_goes_there_and_back(lab: NetworkLab) -> None:
                 assert await loop.sock_recv(client, 100) == b"back"
 
 
-async def test_a_port_that_is_given_is_not_given_twice(lab: NetworkLab) -> None:
+async def test_an_allocated_host_port_cannot_be_published_twice(lab: NetworkLab) -> None:
     port = str(free_port())
     await lab.start("first", *WEB, HostConfig=bindings(("80/tcp", port)))
     with pytest.raises(SystemFailure) as caught:
@@ -153,7 +153,7 @@ async def test_random_ports_begin_at_32768_and_ranges_are_tried_in_order(lab: Ne
     assert await port_of(lab, "one") != await port_of(lab, "two")
 
 
-async def test_one_address_only(lab: NetworkLab) -> None:
+async def test_a_port_published_on_one_address_is_unreachable_on_others(lab: NetworkLab) -> None:
     port = free_port()
     await lab.start("web", *WEB, HostConfig=bindings(("80/tcp", str(port)), ip="127.0.0.1"))
     assert await get("127.0.0.1", port) == "hello\n"
@@ -165,12 +165,12 @@ async def test_one_address_only(lab: NetworkLab) -> None:
 
 
 @pytest.mark.parametrize("text", ["x", "1-0", "70000", "-1"])
-async def test_ports_that_mean_nothing(lab: NetworkLab, text: str) -> None:
+async def test_invalid_port_specifications_are_refused(lab: NetworkLab, text: str) -> None:
     with pytest.raises(InvalidParameter, match="invalid port specification"):
         await lab.start("web", HostConfig=bindings(("80/tcp", text)))
 
 
-async def test_the_port_moves_along_when_its_network_is_left(lab: NetworkLab) -> None:
+async def test_a_published_port_survives_a_move_to_another_network(lab: NetworkLab) -> None:
     await lab.network("shop")
     await lab.start("web", *WEB, network="shop", HostConfig=bindings(("80/tcp", "0")))
     port = await port_of(lab, "web")

@@ -74,7 +74,7 @@ def replace(space: int, *services: Service) -> None:
     NamespaceWorker.run_nowait(space, lambda: ServiceTable("test").replace(services))
 
 
-def test_every_backend_answers_for_an_address_and_for_a_port(space: int) -> None:
+def test_a_virtual_ip_and_a_node_port_balance_over_all_backends(space: int) -> None:
     with answering(space) as port:
         backends = tuple(Backend(address, port) for address in HERE)
         web = Service("web", frozenset([Frontend(VIRTUAL)]), backends)
@@ -93,7 +93,7 @@ def test_every_backend_answers_for_an_address_and_for_a_port(space: int) -> None
             ask(space, IPv4Address("127.0.0.1"), 80)
 
 
-def test_a_client_keeps_its_backend_as_long_as_that_is_there(space: int) -> None:
+def test_a_client_keeps_its_backend_until_that_backend_is_removed(space: int) -> None:
     clients = [f"127.0.1.{number}" for number in range(1, 40)]
 
     def backend_by_client() -> dict[str, str]:
@@ -144,7 +144,7 @@ def test_a_change_leaves_open_connections_and_other_services_alone(space: int) -
             assert client.recv(100) == b"still here"
 
 
-def test_bridges_are_known_also_when_they_came_before_any_service(space: int) -> None:
+def test_bridges_given_before_the_first_service_are_masqueraded(space: int) -> None:
     table = ServiceTable("test")
     web = Service("web", frozenset([Frontend(VIRTUAL)]), (Backend(HERE[0]),))
     for services in ((), (web,), (), (web,)):
@@ -160,7 +160,7 @@ def _masquerading() -> bytes:
         return b"".join(payload for _, payload in sock.dump(Message(10 << 8 | 13, 0, body)))
 
 
-def test_datagrams_go_elsewhere_when_their_backend_is_gone(space: int) -> None:
+def test_a_udp_flow_moves_to_another_backend_when_its_own_is_removed(space: int) -> None:
     def bound(address: IPv4Address, port: int = 0) -> socket.socket:
         sock = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
         sock.bind((str(address), port))

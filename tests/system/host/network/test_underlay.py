@@ -48,7 +48,7 @@ def arrived(receiver: socket.socket, sender: socket.socket, to: IPv4Address, cou
     return actual_count
 
 
-async def test_packets_cross_are_lost_by_rule_and_come_back_after_healing(
+async def test_packet_loss_rules_drop_traffic_until_they_are_cleared(
     spaces: list[tuple[int, int]],
 ) -> None:
     home, left, two, _ = spaces
@@ -80,7 +80,9 @@ async def test_packets_cross_are_lost_by_rule_and_come_back_after_healing(
         underlay.close()
 
 
-async def test_a_node_that_comes_back_is_found_where_it_was(spaces: list[tuple[int, int]]) -> None:
+async def test_a_reconnected_node_is_reachable_at_its_old_address(
+    spaces: list[tuple[int, int]],
+) -> None:
     home, first, two, repeated = spaces
     underlay = Underlay(home[1])
     try:

@@ -334,7 +334,7 @@ def test_unsupported_settings_are_refused_by_name(oci: Runtime) -> None:
         assert "refused" in oci(*flags, check=False).stderr
 
 
-def test_features_and_help_name_what_is_there(oci: Runtime) -> None:
+def test_features_and_help_list_the_supported_hooks_and_commands(oci: Runtime) -> None:
     features = json.loads(oci("features").stdout)
     assert "createContainer" in features["hooks"]
     assert features["linux"]["mountExtensions"]["idmap"]["enabled"]

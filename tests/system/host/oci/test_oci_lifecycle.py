@@ -78,14 +78,14 @@ def test_kill_all_reaches_every_process(oci: Runtime) -> None:
     oci.wait_status("stopped")
 
 
-def test_delete_takes_a_created_container_and_force_a_missing_one(oci: Runtime) -> None:
+def test_delete_removes_a_created_container_and_force_ignores_a_missing_one(oci: Runtime) -> None:
     oci.create()
     oci("delete", "one")
     assert oci("delete", "one", check=False).returncode == 1
     assert oci("delete", "--force", "one").returncode == 0
 
 
-def test_a_name_is_taken_once_and_has_no_slash(oci: Runtime) -> None:
+def test_a_duplicate_or_malformed_container_id_is_refused(oci: Runtime) -> None:
     oci.create()
     taken = oci("create", "--bundle", str(oci.bundle), "one", check=False)
     assert taken.stderr == ("labkit-oci create failed: container with given ID already exists\n")
@@ -110,7 +110,7 @@ def test_create_fails_when_the_program_cannot_be_run(
     assert result.stderr.strip().endswith(f"unable to start container process: {message}")
 
 
-def test_list_stands_in_runcs_columns(oci: Runtime) -> None:
+def test_list_prints_the_columns_of_runc(oci: Runtime) -> None:
     oci.create()
     titles, line = oci("list").stdout.splitlines()
     assert titles.startswith("ID          PID         STATUS      BUNDLE")
@@ -206,7 +206,9 @@ def test_run_passes_signals_on(oci: Runtime) -> None:
     assert oci("list", "-q").stdout == ""
 
 
-def test_a_chroot_is_no_way_out_for_containers_made_in_it(oci: Runtime, short_tmp: Path) -> None:
+def test_a_container_created_in_a_chroot_cannot_see_outside_its_root(
+    oci: Runtime, short_tmp: Path
+) -> None:
     """Whoever enters a mount namespace lands on its root, which is not where a chroot ends."""
     oci.change(lambda config: config["process"].update(args=["sleep", "100"]))
     oci.change(lambda config: config["linux"].update(cgroupsPath=f"/labkit-oci/{short_tmp.name}"))

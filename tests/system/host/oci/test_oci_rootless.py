@@ -25,7 +25,9 @@ def test_an_ordinary_users_bundle_runs(oci: Runtime) -> None:
     assert [lines[0], lines[1].split(), lines[2]] == ["0", ["0", str(os.getuid()), "1"], "labkit"]
 
 
-def test_a_bundle_made_for_root_is_refused_in_words(oci: Runtime, short_tmp: Path) -> None:
+def test_a_bundle_without_a_user_namespace_is_refused_for_a_non_root_user(
+    oci: Runtime, short_tmp: Path
+) -> None:
     if os.geteuid() == 0:
         pytest.skip("needs an ordinary user")
     assert "user" not in [namespace["type"] for namespace in oci.config["linux"]["namespaces"]]

@@ -372,7 +372,7 @@ def field_value(value, path):
 
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.name)
-async def test_a_manifest_of_the_course_does_what_it_says(api, case):
+async def test_a_course_manifest_produces_the_expected_objects(api, case):
     cluster, client = api
     for document in yaml.safe_load_all(case.text):
         status, answer = await post(cluster, client, document)
@@ -399,7 +399,7 @@ def value_of(cluster, word):
     return cluster.view.value(kind.key("default" if kind.namespaced else "", name))
 
 
-async def test_a_group_that_is_long_gone_is_not_found(api):
+async def test_a_removed_api_group_returns_404(api):
     text = workload("Deployment", "old", api="extensions/v1beta1")
     status, answer = await post(*api, yaml.safe_load(text))
     assert (status, answer["reason"]) == (404, "NotFound")

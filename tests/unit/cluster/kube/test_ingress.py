@@ -42,7 +42,7 @@ def nginx_config(*ingresses, certificates=()):
     return " ".join(configuration(hosts, certificates).split())
 
 
-def test_a_path_leads_to_pods_and_what_begins_alike_does_not():
+def test_prefix_and_exact_paths_become_matching_nginx_locations():
     text = nginx_config(
         ingress("a", "shop.test", path("/shop", "web"), path("/shop", "api", "Exact"))
     )
@@ -73,7 +73,7 @@ def test_a_host_with_a_certificate_redirects_to_it():
     assert "return 308 https" not in nginx_config(obj)
 
 
-def test_words_of_nginx_in_a_path_do_not_reach_it():
+def test_nginx_syntax_in_a_path_or_rewrite_target_is_rejected():
     bad = ['/"; } evil', "/a\n}", "/$(", "/x;y"]
     for value in bad:
         marks = {"nginx.ingress.kubernetes.io/use-regex": "true"}
@@ -95,7 +95,7 @@ async def test_an_ingress_without_a_class_is_for_the_default_one():
     assert created["spec"]["ingressClassName"] == "nginx"
 
 
-def test_nginx_runs_from_the_first_ingress_on_under_faults():
+def test_one_nginx_deployment_serves_all_ingresses_under_faults():
     for seed in range(8):
         world = simulate(
             {"manager": lambda: {"nginx-ingress-controller": IngressController("CERT", "KEY")}},
@@ -113,7 +113,7 @@ def test_nginx_runs_from_the_first_ingress_on_under_faults():
         assert world.truth.count("deployments.apps") == 1
 
 
-def test_a_newer_labkit_renews_nginx_and_keeps_its_size():
+def test_a_newer_labkit_updates_nginx_and_keeps_its_replica_count():
     old = {"spec": {"containers": [{"name": "controller", "image": "nginx:old"}]}}
     world = simulate(
         {"manager": lambda: {"nginx-ingress-controller": IngressController("CERT", "KEY")}},

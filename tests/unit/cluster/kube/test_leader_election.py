@@ -39,14 +39,14 @@ async def race():
     return Race(await Cluster.open(MemoryStore(), random.Random(1)), ["a", "b", "c"])
 
 
-async def test_one_holds_a_lease_for_as_long_as_it_renews_it():
+async def test_the_holder_keeps_a_lease_while_it_renews_it():
     contest = await race()
     assert await contest.look("b")
     assert await contest.pass_by(60, ["a", "b", "c"]) == {"b"}
     assert contest.lease.value["spec"]["leaseTransitions"] == 0
 
 
-async def test_a_lost_holder_is_followed_within_two_seconds():
+async def test_a_dead_lease_holder_is_replaced_within_two_seconds():
     contest = await race()
     assert await contest.look("a")
     await contest.pass_by(5, ["a", "b", "c"])

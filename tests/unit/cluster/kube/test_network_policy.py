@@ -50,7 +50,7 @@ def select(**labels):
     return {"podSelector": {"matchLabels": labels}}
 
 
-def test_pods_that_no_policy_selects_are_free():
+def test_pods_that_no_policy_selects_are_unrestricted():
     assert policy_groups_of(world(), "n") == []
     assert policy_groups_of(world(select(app="nobody")), "n") == []
 
@@ -60,7 +60,7 @@ def test_a_policy_without_rules_denies_all_traffic():
     assert guard == PodPolicyGroup(("uid-api", "uid-web"), (), None)
 
 
-def test_a_node_receives_the_guard_of_a_pod_together_with_the_pod():
+def test_a_node_receives_a_pod_and_its_policy_in_one_message():
     view = world(select(app="new"))
     view.index("pods", "node", on_node)
     node_set = NodeSet(view, "n")
@@ -84,7 +84,7 @@ def test_policies_are_additive():
     assert guard.egress is None
 
 
-def test_blocks_have_holes_and_names_of_ports_are_the_other_sides():
+def test_ip_block_exceptions_and_named_peer_ports_are_resolved():
     block = {"ipBlock": {"cidr": "10.0.0.0/30", "except": ["10.0.0.0/31"]}}
     out = [{"to": [block]}, {"to": [select(app="api")], "ports": [{"port": "http"}]}]
     [guard] = policy_groups_of(
@@ -97,7 +97,7 @@ def test_blocks_have_holes_and_names_of_ports_are_the_other_sides():
     )
 
 
-def test_the_name_server_is_selected_like_the_pod_it_is_elsewhere():
+def test_selecting_the_kube_dns_pods_allows_the_cluster_dns_address():
     system = {"namespaceSelector": {"matchLabels": {"team": "kube-system"}}}
     to = [system | select(**{"k8s-app": "kube-dns"})]
     ports = [{"port": 53, "protocol": "UDP"}]

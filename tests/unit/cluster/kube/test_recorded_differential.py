@@ -33,7 +33,7 @@ def compare(expected, answers):
     ]
 
 
-async def test_no_answer_has_moved_away_from_the_recorded_one():
+async def test_api_responses_match_the_recorded_ones():
     manifests, expected = cases.own_cases(), recorded("recorded.txt")
     async with lab_session() as session:
         answers = {name: await answer_of(session, name, manifests[name]) for name in expected}
@@ -41,7 +41,7 @@ async def test_no_answer_has_moved_away_from_the_recorded_one():
     assert sum(mark == "=" for mark, _, _ in expected.values()) >= 0.95 * len(expected)
 
 
-def test_no_kubectl_line_has_moved_away_from_the_recorded_one(tmp_path):
+def test_kubectl_results_match_the_recorded_ones(tmp_path):
     expected = recorded("recorded_lines.txt")
     with api_server(tmp_path) as kubeconfig:
         client = lines.lab_client(kubeconfig, tmp_path)

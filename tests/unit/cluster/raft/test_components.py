@@ -39,7 +39,7 @@ def entries(terms: list[int], start: int = 1) -> list[Entry]:
 # -- quorums -------------------------------------------------------------------------------------
 
 
-def test_why_odd_a_fourth_server_survives_no_more_losses_than_three() -> None:
+def test_an_even_cluster_tolerates_no_more_failures_than_the_odd_one_below() -> None:
     assert [count - majority(count) for count in range(1, 8)] == [0, 0, 1, 1, 2, 2, 3]
 
 
@@ -52,7 +52,7 @@ def test_two_quorums_of_one_configuration_share_a_server(
 
 
 @given(servers, servers, servers, servers)
-def test_the_old_and_the_joint_and_the_new_configuration_never_decide_apart(
+def test_a_joint_quorum_overlaps_every_old_and_every_new_quorum(
     old: frozenset[int], new: frozenset[int], first: frozenset[int], other: frozenset[int]
 ) -> None:
     joint = Config(new, old)
@@ -62,7 +62,7 @@ def test_the_old_and_the_joint_and_the_new_configuration_never_decide_apart(
 
 
 @given(configs, servers)
-def test_an_election_is_lost_when_the_rest_is_no_quorum(
+def test_an_election_is_lost_when_the_remaining_voters_are_not_a_quorum(
     config: Config, refusers: frozenset[int]
 ) -> None:
     rest = (config.voters | config.outgoing) - refusers
@@ -92,7 +92,9 @@ def test_a_log_with_a_gap_or_a_falling_term_is_refused() -> None:
 
 
 @given(st.lists(st.integers(1, 5)), st.integers(0, 12), st.integers(0, 6))
-def test_a_log_is_the_list_it_was_made_of(terms: list[int], start: int, term: int) -> None:
+def test_log_lookups_agree_with_the_list_of_its_entries(
+    terms: list[int], start: int, term: int
+) -> None:
     log_entries = entries(terms)
     log = Log(log_entries)
     assert list(log.slice(1, len(log_entries) + 1)) == log_entries
@@ -103,7 +105,9 @@ def test_a_log_is_the_list_it_was_made_of(terms: list[int], start: int, term: in
 
 
 @given(st.lists(st.integers(1, 5), min_size=1), st.data())
-def test_compaction_forgets_entries_and_nothing_else(terms: list[int], data: st.DataObject) -> None:
+def test_compaction_keeps_later_entries_and_the_last_index_and_term(
+    terms: list[int], data: st.DataObject
+) -> None:
     log_entries = entries(terms)
     log = Log(log_entries)
     index = data.draw(st.integers(1, len(log_entries)))
@@ -114,7 +118,7 @@ def test_compaction_forgets_entries_and_nothing_else(terms: list[int], data: st.
 
 
 @given(st.lists(st.integers(1, 3)), st.lists(st.integers(1, 3)))
-def test_of_two_logs_at_least_one_is_up_to_date_for_the_other(a: list[int], b: list[int]) -> None:
+def test_of_two_logs_at_least_one_is_as_up_to_date_as_the_other(a: list[int], b: list[int]) -> None:
     first, other = Log(entries(a)), Log(entries(b))
     forth = first.is_up_to_date(other.last_index, other.last_term)
     back = other.is_up_to_date(first.last_index, first.last_term)
@@ -143,7 +147,7 @@ MESSAGES = [
 
 
 @pytest.mark.parametrize("message", MESSAGES)
-def test_a_message_survives_the_wire(message: object) -> None:
+def test_a_message_round_trips_through_encoding(message: object) -> None:
     assert unpack(loads(dumps(pack(message)))) == message  # type: ignore[arg-type]
 
 
@@ -164,7 +168,7 @@ anything = st.recursive(
 
 
 @given(anything)
-def test_nonsense_is_refused_with_a_named_error(nonsense: object) -> None:
+def test_unpacking_arbitrary_data_raises_only_bad_message(nonsense: object) -> None:
     with suppress(BadMessage):
         unpack(nonsense)
 

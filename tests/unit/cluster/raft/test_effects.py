@@ -4,7 +4,7 @@ from labkit.cluster.raft.effects import Effects
 from labkit.cluster.raft.types import Config, Entry, EntryKind, ReadReady, Snapshot
 
 
-def test_pieces_keep_the_order_snapshot_entries_reads():
+def test_effects_are_split_in_the_order_snapshot_entries_reads():
     effects = Effects()
     assert list(effects.pieces()) == []
     snapshot = effects.snapshot = Snapshot(1, 1, Config(frozenset((1,))), b"")

@@ -47,7 +47,7 @@ def test_flags_after_the_image_belong_to_the_command() -> None:
 
 @settings(deadline=None)  # nothing here is about time
 @given(st.lists(st.text(alphabet="-=adip x8:", max_size=6)))
-def test_any_words_parse_or_fail_as_pflag_does(args: list[str]) -> None:
+def test_arbitrary_arguments_raise_only_flag_errors(args: list[str]) -> None:
     with contextlib.suppress(FlagError, FlagHelp):
         parse_flags(TABLE, args)
 
@@ -62,18 +62,18 @@ def test_help_fits_any_width_without_losing_a_word(columns: int) -> None:
 
 @settings(deadline=None)  # nothing here is about time
 @given(st.lists(st.text(alphabet="ab\t\n", max_size=12)).map("".join))
-def test_tabulating_moves_no_character(text: str) -> None:
+def test_tabulate_only_replaces_tabs_with_padding(text: str) -> None:
     assert "".join(tabulate(text).split(" ")) == text.replace("\t", "")
 
 
-def test_columns_are_shared_by_neighbours_only() -> None:
+def test_column_widths_are_shared_by_adjacent_lines_only() -> None:
     assert tabulate("a\tb\nlonger than ten\tc\nx\ny\tz") == (
         "a                 b\nlonger than ten   c\nx\ny         z"
     )
     assert ellipsis("abcdef", 4) == "abc…"
 
 
-def test_neighbouring_ports_are_drawn_together() -> None:
+def test_consecutive_ports_are_shown_as_a_range() -> None:
     ports = [
         {"IP": "0.0.0.0", "PrivatePort": n, "PublicPort": n, "Type": "tcp"} for n in (80, 81, 90)
     ]
@@ -97,7 +97,7 @@ def test_no_command_line_raises(args: list[str]) -> None:
     assert isinstance(main(flat, client=client, surface=surface, cwd=Path("/nonexistent")), int)
 
 
-def test_a_command_that_lives_elsewhere_points_there() -> None:
+def test_an_unimplemented_command_hints_at_labkit_env() -> None:
     surface = BufferSurface()
     client = Client("unix:///nonexistent/docker.sock")
     assert main(["trust", "sign"], client=client, surface=surface, cwd=Path("/")) == 1
@@ -118,7 +118,7 @@ def test_a_command_that_lives_elsewhere_points_there() -> None:
         (["stop"], "", set()),
     ],
 )
-def test_completion_without_an_engine_knows_words_only(
+def test_completion_without_an_engine_offers_commands_and_flags(
     args: list[str], current: str, expected: set[str]
 ) -> None:
     from labkit.commands.docker_cli import complete
@@ -127,7 +127,7 @@ def test_completion_without_an_engine_knows_words_only(
     assert {item.text for item in complete(args, current, client=client)} == expected
 
 
-def test_completion_knows_what_the_engine_has(short_tmp: Path) -> None:
+def test_completion_offers_the_engines_containers_images_and_networks(short_tmp: Path) -> None:
     from labkit.commands.docker_cli import complete
     from tests.unit.commands.fake_engine import world
 

@@ -29,7 +29,7 @@ CONTAINER = {
         ("{{.ID}} {{.HostConfig.LogConfig}}", "abc {local map[]}"),
     ],
 )
-def test_a_field_that_is_empty_is_no_mistake(template: str, text: str) -> None:
+def test_a_template_accepts_fields_that_the_response_omits(template: str, text: str) -> None:
     assert render(template, as_go(CONTAINER)) == text
 
 

@@ -45,7 +45,7 @@ def update(line):
         ("--network-add apart", {"id-apart": None, "id-back": ["one"]}),
     ],
 )
-def test_a_network_comes_with_its_aliases(line, aliases):
+def test_network_add_sets_the_aliases(line, aliases):
     networks = update(line)["TaskTemplate"]["Networks"]
     assert {item["Target"]: item.get("Aliases") for item in networks} == aliases
     assert [item["Target"] for item in networks] == sorted(aliases)
@@ -79,14 +79,14 @@ def test_a_network_is_added_once():
         ),
     ],
 )
-def test_removing_and_adding_in_one_update(line, path, left):
+def test_one_update_can_remove_and_add_the_same_key(line, path, left):
     updated = update(line)
     for name in path.split("."):
         updated = updated.get(name)
     assert updated == left
 
 
-def test_a_second_secret_takes_no_place_of_the_first():
+def test_adding_a_secret_with_the_same_target_keeps_the_first():
     """Two with one target are an error, which the managers tell."""
     secrets = update("--secret-add source=s2,target=s1")["TaskTemplate"]["ContainerSpec"]["Secrets"]
     assert [item["SecretName"] for item in secrets] == ["s1", "s2"]

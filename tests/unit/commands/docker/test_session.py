@@ -81,7 +81,7 @@ def _interrupt(moments: tuple[threading.Event, threading.Event], times: int) -> 
     threading.Thread(target=press, name="presses").start()
 
 
-def test_an_interrupt_reaches_the_container_and_its_code_comes_back(
+def test_an_interrupt_is_forwarded_and_the_containers_exit_code_returned(
     serve: Callable[..., tuple[int, BufferSurface]],
 ) -> None:
     engine = world()
@@ -121,7 +121,7 @@ def test_interrupting_another_command_ends_it(
         ("driver failed programming external connectivity", 125),
     ],
 )
-def test_the_text_of_a_failed_start_decides_the_code(
+def test_the_error_message_of_a_failed_start_decides_the_exit_code(
     serve: Callable[..., tuple[int, BufferSurface]], message: str, code: int
 ) -> None:
     engine = world()
@@ -135,13 +135,13 @@ def test_the_text_of_a_failed_start_decides_the_code(
     )
 
 
-def test_stdin_is_fed_and_ends(serve: Callable[..., tuple[int, BufferSurface]]) -> None:
+def test_stdin_is_forwarded_and_closed(serve: Callable[..., tuple[int, BufferSurface]]) -> None:
     code, surface = serve(world(), "run", "-i", "alpine", given=b"shout")
     assert surface.stdout.startswith("SHOUT")
     assert code == 3
 
 
-def test_a_terminal_is_refused_with_a_way_out(
+def test_a_tty_request_without_a_terminal_is_refused_with_a_hint(
     serve: Callable[..., tuple[int, BufferSurface]],
 ) -> None:
     engine = world()

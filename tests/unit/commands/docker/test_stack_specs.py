@@ -29,13 +29,13 @@ def project(folder: Path, text: str) -> Project:
     )
 
 
-def test_every_key_becomes_what_docker_makes_of_it(tmp_path: Path) -> None:
+def test_a_stack_file_gives_the_same_service_spec_as_in_docker(tmp_path: Path) -> None:
     loaded = project(tmp_path, (HERE / "stack.yml").read_text())
     spec = read_service(service_spec("rich", "api", loaded, lambda kind, name: f"{kind}:{name}"))
     assert spec == json.loads((HERE / "stack_api.json").read_text())
 
 
-def test_names_are_the_stacks_unless_the_file_says_others(tmp_path: Path) -> None:
+def test_names_get_the_stack_prefix_unless_the_file_sets_one(tmp_path: Path) -> None:
     loaded = project(tmp_path, (HERE / "stack.yml").read_text())
     names = {key: scoped_name("rich", entry) for key, entry in loaded.networks.items()}
     assert (names["back"], names["front"]) == ("rich_back", "realname")

@@ -42,7 +42,7 @@ def _as_recorded(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[No
 @pytest.mark.parametrize(
     ("line", "args", "given"), lines(), ids=[line[:70] for line, _, _ in lines()]
 )
-def test_the_line_does_what_the_real_client_did(
+def test_a_command_gives_the_recorded_output_and_requests_of_the_real_client(
     line: str,
     args: list[str],
     given: str,
@@ -85,5 +85,5 @@ def test_the_line_does_what_the_real_client_did(
     assert json.loads(json.dumps(requests)) == desired
 
 
-def test_every_recorded_line_is_still_asked() -> None:
+def test_every_recorded_command_is_still_tested() -> None:
     assert set(RECORDED["lines"]) - {"create alpine"} <= {line for line, _, _ in lines()}

@@ -35,7 +35,7 @@ def output(sandbox, line):
     return surface.stdout
 
 
-def test_lines_that_read(sandbox):
+def test_read_only_commands_print_the_expected_output(sandbox):
     output(sandbox, "create secret generic word --from-literal pw=sesame")
     for line, expected in {
         "get cm settings --template '{{.data.a}} {{.data.absent}}'": "b <no value>",
@@ -55,7 +55,7 @@ def test_lines_that_read(sandbox):
     assert "DESIRED" in output(sandbox, "get deploy web --subresource scale")
 
 
-def test_lines_that_are_refused(sandbox):
+def test_invalid_commands_are_refused_and_change_nothing(sandbox):
     before = sandbox.snapshot()
     for line, expected in {
         "set nonsense": 'unknown command "nonsense" for "kubectl set"',
@@ -184,7 +184,7 @@ def test_run_exposes_only_a_pod_that_is_accepted(sandbox):
     assert output(sandbox, f"run new {flags}") == "service/new created\npod/new created\n"
 
 
-def test_output_formats_from_files(sandbox):
+def test_output_templates_are_read_from_files(sandbox):
     file = sandbox.folder / "template"
     table = "NAME       A\nsettings   b\n"
     for output_format, text, expected in (
@@ -200,7 +200,7 @@ def test_output_formats_from_files(sandbox):
         assert expected in surface.stdout + surface.stderr, text
 
 
-def test_config_set_and_unset(sandbox):
+def test_config_set_and_unset_edit_kubeconfig_properties(sandbox):
     output(sandbox, "config set-credentials ann.test --username ann --password sesame")
     output(sandbox, "config set users.ann.test.token abc")
     output(sandbox, "config unset users.ann.test.password")

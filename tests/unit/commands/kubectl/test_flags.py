@@ -35,7 +35,7 @@ def test_a_type_alone_selects_nothing_without_all(sandbox, line):
     assert sandbox.run(line, "--all")[0] == 0
 
 
-def test_output_formats(sandbox):
+def test_events_and_version_support_output_formats(sandbox):
     event = {"involvedObject": {"kind": "Pod", "name": "web"}, "type": "Normal", "message": "hi"}
     event["involvedObject"]["namespace"] = "flags"
     sandbox.create("/api/v1/namespaces/flags/events", "greeting", **event)
@@ -43,7 +43,7 @@ def test_output_formats(sandbox):
     assert json.loads(sandbox.run("version -o json")[1].stdout)["serverVersion"]["major"] == "1"
 
 
-def test_describe_without_events(sandbox):
+def test_show_events_false_omits_events_from_describe(sandbox):
     assert "Events:" in sandbox.run("describe pod web")[1].stdout
     text = sandbox.run("describe pod web --show-events=false")[1].stdout
     assert text.startswith("Name:")
@@ -63,14 +63,14 @@ def test_chunk_size_pages_a_list(sandbox, monkeypatch):
     assert (len(lines), lines[0].split()[0], limits.count(1)) == (2, expected, 2)
 
 
-def test_max_log_requests(sandbox):
+def test_logs_refuses_to_follow_more_streams_than_max_log_requests(sandbox):
     containers = [{"name": name, "image": "busybox"} for name in ("a", "b")]
     sandbox.create("/api/v1/namespaces/flags/pods", "pair", spec={"containers": containers})
     surface = sandbox.run("logs -f pair --all-containers --max-log-requests 1")[1]
     assert "attempting to follow 2 log streams" in surface.stderr
 
 
-def test_request_timeout(sandbox, tmp_path):
+def test_request_timeout_is_validated_and_applied(sandbox, tmp_path):
     assert "Invalid timeout value" in sandbox.run("get pods --request-timeout soon")[1].stderr
     config = json.loads(sandbox.kubeconfig.read_text())
     with socket.create_server(("127.0.0.1", 0)) as silent:

@@ -39,7 +39,7 @@ def row(age_s=60, *, ends_s=None, finalizers=(), **cells):
         ("nodes", row(Status="NotReady"), "describe node web"),
     ],
 )
-def test_a_listing_leads_to_the_next_command(plural, listed, expected):
+def test_an_unhealthy_row_gets_a_hint_with_the_next_command(plural, listed, expected):
     hint = hint_for_rows(plural, [row(Status="Running", Ready="1/1"), listed], NOW)
     if expected is None:
         assert hint is None

@@ -121,7 +121,7 @@ def test_an_invalid_kustomization_is_named(tmp_path, plan, args):
         build(tmp_path)
 
 
-def test_a_resource_without_objects_is_no_fault_and_an_empty_plan_is(tmp_path):
+def test_an_empty_resource_file_is_accepted_but_an_empty_kustomization_is_not(tmp_path):
     (tmp_path / "kustomization.yaml").write_text("resources: [later.yaml]")
     (tmp_path / "later.yaml").write_text("# nothing yet\n")
     assert build(tmp_path) == []

@@ -23,7 +23,7 @@ def test_a_patch_removes_fields_that_only_the_last_manifest_set():
     assert three_way_patch({"spec": {"a": 1}}, {"spec": {"a": 1}}, live) == {}
 
 
-def test_a_patch_knows_containers_by_name():
+def test_a_patch_merges_containers_by_name():
     def pod(*containers):
         return {"containers": list(containers)}
 
@@ -56,11 +56,11 @@ def test_a_patch_to_another_strategy_drops_the_defaults_of_the_old_one():
         ("{.nope}", ""),
     ],
 )
-def test_jsonpath(template, text):
+def test_jsonpath_templates_give_the_expected_text(template, text):
     assert evaluate(template, PODS) == text
 
 
-def test_jsonpath_names_a_word_without_quotes():
+def test_jsonpath_reports_an_unquoted_identifier():
     with pytest.raises(CommandError, match="unrecognized identifier x"):
         evaluate("{.items[?(@.n==x)].n}", PODS)
 
@@ -70,7 +70,7 @@ def test_jsonpath_names_what_is_out_of_bounds():
         evaluate("{.items[5].n}", PODS)
 
 
-def test_yaml_quotes_what_reads_as_something_else():
+def test_yaml_output_quotes_ambiguous_strings():
     value = {"a": "yes", "b": "1", "c": "x: y", "d": "plain", "e": "one\ntwo\n", "f": [{"g": "n"}]}
     assert as_yaml(value) == (
         'a: "yes"\nb: "1"\nc: \'x: y\'\nd: plain\ne: |\n  one\n  two\nf:\n- g: "n"\n'

@@ -71,7 +71,7 @@ def test_a_malformed_manifest_is_refused(sandbox, command, manifest, message):
         ("get pods -o custom-columns=A:.spec.containers[x]", "invalid array index"),
     ],
 )
-def test_a_wrong_line_is_refused(sandbox, line, message):
+def test_an_invalid_command_line_is_refused_with_a_message(sandbox, line, message):
     code, surface = sandbox.run(line)
     assert code == 1
     assert message in surface.stderr
@@ -84,7 +84,7 @@ def test_run_command_sets_the_command(sandbox):
 
 
 @pytest.mark.parametrize("token", ["s3cret\nmore", "s3cret…"])
-def test_a_token_that_is_no_header_is_not_printed(sandbox, tmp_path, token):
+def test_a_token_that_is_invalid_in_a_header_is_refused_and_not_printed(sandbox, tmp_path, token):
     config = json.loads(sandbox.kubeconfig.read_text())
     config["users"][0]["user"]["token"] = token
     (tmp_path / "config").write_text(json.dumps(config))
@@ -117,6 +117,6 @@ def test_control_characters_are_escaped(sandbox, line):
         ("get pod web -o jsonpath=", "no template given"),
     ],
 )
-def test_an_incomplete_line_does_nothing_else_instead(sandbox, line, message):
+def test_a_command_with_missing_or_extra_arguments_is_refused(sandbox, line, message):
     code, surface = sandbox.run(line)
     assert (code, message in surface.stderr) == (1, True), surface.stderr

@@ -75,7 +75,7 @@ def test_each_packet_is_one_row(tmp_path: Path) -> None:
     assert file.read_bytes() == b"pcap"
 
 
-def test_a_dash_keeps_stdout_for_the_packets() -> None:
+def test_writing_to_a_dash_reserves_stdout_for_the_pcap() -> None:
     surface = BufferSurface()
     assert run(["web", "-w", "-"], Lab(), surface) == 0  # type: ignore[arg-type]
     assert surface.stdout == "pcap"
@@ -84,7 +84,7 @@ def test_a_dash_keeps_stdout_for_the_packets() -> None:
     assert (surface.stdout, surface.stderr) == ("pcap", "hello\n")
 
 
-def test_every_interface_it_crosses_on_request() -> None:
+def test_all_hops_prints_a_row_for_each_interface() -> None:
     surface = BufferSurface()
     run(["web", "--all-hops"], Lab(), surface)  # type: ignore[arg-type]
     _, first, second = surface.stdout.splitlines()

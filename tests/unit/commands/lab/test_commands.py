@@ -46,7 +46,7 @@ class Lab:
         ("deployment/web -n shop", {"service": "deployment/web", "namespace": "shop"}),
     ],
 )
-def test_load_as_it_is_typed(line, body):
+def test_load_arguments_become_the_request_body(line, body):
     lab, surface = Lab(LOAD), BufferSurface()
     assert load.run(line.split(), lab, surface) == 0
     usual = {"service": "web", "rate": 50, "seconds": 10, "port": 0, "path": "/"}
@@ -55,7 +55,7 @@ def test_load_as_it_is_typed(line, body):
 
 
 @pytest.mark.parametrize("line", ["", "web --", "web db", "web --rate fast", "web --rate nan"])
-def test_load_asks_nothing_for_a_line_without_sense(line):
+def test_invalid_load_arguments_send_no_request(line):
     lab = Lab(LOAD)
     with pytest.raises(InvalidParameter) as refused:
         load.run(line.split(), lab, BufferSurface())
@@ -92,7 +92,7 @@ def test_kube_ip_warns_on_stderr_unless_the_address_is_routed(problem):
     assert ("use localhost" in surface.stderr) == bool(problem)
 
 
-def test_kube_start_says_how_many_nodes_there_shall_be():
+def test_kube_start_sends_the_requested_node_counts():
     lab = Lab(CLUSTER)
     kube.run(["start", "--nodes", "2", "--hollow=50"], lab, BufferSurface())
     (request,) = lab.asked
@@ -104,9 +104,7 @@ def test_kube_start_says_how_many_nodes_there_shall_be():
 
 @pytest.mark.parametrize("program", ["kube", "images"])
 @pytest.mark.parametrize("line", ["", "explode", "start --nodes many", "catalog --frob"])
-def test_a_line_that_cannot_be_read_ends_with_2_and_starts_no_lab(
-    program, line, monkeypatch, capfd
-):
+def test_a_usage_error_exits_2_and_starts_no_lab(program, line, monkeypatch, capfd):
     monkeypatch.setattr("labkit.client.ensure_daemon", lambda *_: pytest.fail("a lab is started"))
     assert main([program, *line.split()]) == 2
     assert f"labkit {program}" in capfd.readouterr().err

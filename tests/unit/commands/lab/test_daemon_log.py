@@ -34,13 +34,13 @@ def test_a_long_log_is_read_from_its_end(tmp_path: Path) -> None:
     assert last_lines(path, 2)[0] == b"line 49998\nline 49999\n"
 
 
-def test_a_log_that_is_not_there_says_what_to_do(tmp_path: Path) -> None:
+def test_a_missing_log_hints_at_labkit_up(tmp_path: Path) -> None:
     with pytest.raises(NotFound) as caught:
         last_lines(tmp_path / "none", 5)
     assert "labkit up" in caught.value.hint
 
 
-def test_following_goes_on_behind_a_rotation(tmp_path: Path) -> None:
+def test_following_continues_after_a_rotation(tmp_path: Path) -> None:
     path = tmp_path / "log"
     path.write_bytes(b"old\n")
     pieces = follow_file(path, 4)
@@ -53,7 +53,7 @@ def test_following_goes_on_behind_a_rotation(tmp_path: Path) -> None:
     pieces.close()
 
 
-def test_its_arguments(
+def test_tail_and_help_options_work_and_invalid_arguments_are_refused(
     lab_paths: LabPaths,
     capfdbinary: pytest.CaptureFixture[bytes],
     monkeypatch: pytest.MonkeyPatch,

@@ -14,7 +14,7 @@ from labkit.commands.lab.dashboard import manifests
 from labkit.daemon.kube.apiserver.streams.tls_stream import wrap_tls
 
 
-def test_the_dashboard_is_made_of_objects_without_faults():
+def test_the_dashboard_manifests_are_valid():
     catalog = Catalog()
     for value in manifests():
         resource = catalog.of_kind(value["apiVersion"], value["kind"])

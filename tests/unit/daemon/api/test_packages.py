@@ -40,7 +40,7 @@ async def test_a_network_gateway_does_not_expose_external_indexes() -> None:
         await index.close()
 
 
-async def test_a_web_page_learns_nothing() -> None:
+async def test_a_request_with_a_foreign_host_or_origin_is_denied() -> None:
     index, port = await opened()
     try:
         async with aiohttp.ClientSession(f"http://127.0.0.1:{port}") as client:
@@ -84,7 +84,7 @@ async def test_slow_packages_do_not_hold_up_the_daemons_own_threads() -> None:
         await asyncio.gather(*waiting)
 
 
-async def test_absurd_questions_to_the_debian_repository_are_answered_and_leave_nothing(
+async def test_malicious_apt_paths_get_an_error_and_create_no_files(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("LABKIT_HOME", str(tmp_path))

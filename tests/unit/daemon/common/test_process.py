@@ -34,7 +34,7 @@ def test_a_daemon_that_is_ending_is_waited_for(lab_paths: LabPaths) -> None:
     os.close(daemonize.take_lock(lab_paths))
 
 
-def test_the_pid_file_names_a_process_and_its_birth(lab_paths: LabPaths) -> None:
+def test_the_pid_file_records_pid_start_time_and_version(lab_paths: LabPaths) -> None:
     daemonize.write_pid(lab_paths)
     record = json.loads(lab_paths.pid_file.read_text())
     assert record["pid"] == os.getpid()
@@ -44,12 +44,12 @@ def test_the_pid_file_names_a_process_and_its_birth(lab_paths: LabPaths) -> None
     assert not lab_paths.pid_file.exists()
 
 
-def test_a_process_that_is_gone_has_no_birth() -> None:
+def test_the_start_time_of_a_missing_process_raises() -> None:
     with pytest.raises(ProcessLookupError):
         daemonize.process_start_ticks(2**22 + 1)
 
 
-def test_a_socket_is_ours_alone_from_its_first_moment(short_tmp: Path) -> None:
+def test_a_socket_is_created_with_mode_600(short_tmp: Path) -> None:
     path = short_tmp / "d.sock"
     with sockets.listen_unix(path):
         assert stat.S_IMODE(path.stat().st_mode) == 0o600
@@ -69,7 +69,7 @@ def test_a_stale_socket_is_replaced_and_a_living_one_is_not(short_tmp: Path) -> 
 
 
 @pytest.mark.root
-def test_a_group_may_be_let_in(short_tmp: Path) -> None:
+def test_a_socket_can_be_opened_to_a_group(short_tmp: Path) -> None:
     path = short_tmp / "d.sock"
     with sockets.listen_unix(path, gid=sockets.group_id("1")):
         file_stat = path.stat()
@@ -87,7 +87,7 @@ def test_a_missing_directory_is_reported(short_tmp: Path) -> None:
         sockets.listen_unix(short_tmp / "nowhere" / "d.sock")
 
 
-def test_a_full_backlog_counts_as_answered(short_tmp: Path) -> None:
+def test_a_socket_with_a_full_backlog_counts_as_listening(short_tmp: Path) -> None:
     path = short_tmp / "d.sock"
     with socket.socket(socket.AF_UNIX) as busy, socket.socket(socket.AF_UNIX) as first:
         busy.bind(str(path))

@@ -58,7 +58,7 @@ async def test_a_cluster_runs_in_a_process_of_its_own(controls, lab_paths):
         controls.get("toy")
 
 
-async def test_the_next_daemon_finds_it_as_it_was(controls, lab_paths):
+async def test_a_restarted_daemon_reconnects_to_the_running_process(controls, lab_paths):
     toy = await controls.start("toy", TOY)
     await tell(toy)
     pid = toy.pid
@@ -98,7 +98,7 @@ async def test_a_crash_looping_process_is_not_restarted(controls, monkeypatch):
     assert "ended 1 times within a minute" in controls.warnings()[0]
 
 
-async def test_down_ends_it_and_up_starts_it_again(controls, lab_paths):
+async def test_down_stops_the_process_and_up_restarts_it(controls, lab_paths):
     toy = await controls.start("toy", TOY)
     pid = toy.pid
     await controls.stop()
@@ -140,7 +140,7 @@ async def test_stored_data_survives_a_failed_start(controls, lab_paths):
     assert not ClusterDirectory.known(lab_paths)
 
 
-async def test_its_code_is_loaded_before_the_cluster_is_known(controls, lab_paths):
+async def test_a_process_can_be_prestarted_and_then_used_or_discarded(controls, lab_paths):
     await controls.warm_up("toy", TOY)
     toy = await controls.start("toy", TOY)
     assert (await tell(toy))["pid"] == toy.pid

@@ -81,7 +81,7 @@ async def test_a_thousand_hollow_nodes_are_added_listed_and_remembered(
     await repeated.close()
 
 
-async def test_addresses_of_nodes_that_went_are_given_again(fleet: Fleet) -> None:
+async def test_the_address_of_a_removed_node_is_reused(fleet: Fleet) -> None:
     await fleet.nodes.add(["a", "b", "c"], hollow=True)
     address = fleet.nodes.get("b").address
     await fleet.remove_nodes(["b"])
@@ -89,7 +89,7 @@ async def test_addresses_of_nodes_that_went_are_given_again(fleet: Fleet) -> Non
     assert node.address == address
 
 
-async def test_nodes_come_up_side_by_side_and_all_or_none(
+async def test_nodes_start_concurrently_and_one_failure_adds_none(
     fleet: Fleet, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     starting = asyncio.Barrier(3)
@@ -108,7 +108,7 @@ async def test_nodes_come_up_side_by_side_and_all_or_none(
     assert list(fleet.nodes.all) == ["a", "b", "c"]
 
 
-async def test_a_node_stops_pauses_and_goes(fleet: Fleet) -> None:
+async def test_a_node_can_be_stopped_paused_killed_and_removed(fleet: Fleet) -> None:
     await fleet.nodes.add(["a", "b"])
     for action, status in (
         ("stop", "stopped"),
@@ -135,7 +135,7 @@ async def test_a_node_stops_pauses_and_goes(fleet: Fleet) -> None:
         ([], -1, "cannot add -1"),
     ],
 )
-async def test_names_and_numbers_that_make_no_nodes(
+async def test_invalid_node_names_and_counts_are_refused(
     fleet: Fleet, names: list[str], count: int, message: str
 ) -> None:
     with pytest.raises(InvalidParameter, match=message):
@@ -155,7 +155,7 @@ async def test_a_windows_node_is_hollow_or_refused(fleet: Fleet) -> None:
 # -- swarm ---------------------------------------------------------------------------------------
 
 
-async def test_a_swarm_comes_up_and_knows_its_nodes(fleet: Fleet) -> None:
+async def test_swarm_up_elects_a_leader_and_registers_its_nodes(fleet: Fleet) -> None:
     await up(fleet)
     status = await fleet.steering().status()
     assert (status["managers"], status["quorum"], status["may_fail"]) == (3, 2, 1)
@@ -176,7 +176,7 @@ async def test_a_new_swarm_has_its_first_manager_as_leader_at_docker_speed_too(
     assert (await row(fleet, "manager-1"))["term"] == 1
 
 
-async def test_sizes_that_make_no_swarm_leave_no_nodes(fleet: Fleet) -> None:
+async def test_invalid_swarm_options_leave_no_nodes(fleet: Fleet) -> None:
     for managers, workers in ((0, 1), (10, 0), (3, -1)):
         with pytest.raises(InvalidParameter):
             await up(fleet, managers, workers)
@@ -235,7 +235,7 @@ async def test_a_fleet_of_the_first_release_is_recovered(
         await fleet.close()
 
 
-async def test_writes_go_on_while_leaders_are_killed(fleet: Fleet) -> None:
+async def test_writes_continue_while_leaders_are_killed(fleet: Fleet) -> None:
     await up(fleet, 3, 0)
     writing = asyncio.ensure_future(write_many(fleet))
     for _ in range(2):
@@ -252,7 +252,7 @@ async def write_many(fleet: Fleet) -> list[int]:
     return [await write(fleet, str(number)) for number in range(40)]
 
 
-async def test_going_down_leaves_no_node_and_no_file(fleet: Fleet, lab_paths: LabPaths) -> None:
+async def test_swarm_down_removes_all_nodes_and_files(fleet: Fleet, lab_paths: LabPaths) -> None:
     await up(fleet)
     await fleet.swarm_down()
     assert not fleet.nodes.all
@@ -294,7 +294,7 @@ async def test_a_leader_cut_off_is_replaced_and_follows_after_healing(fleet: Fle
     assert {"cut", "heal", "chaos"} <= kinds
 
 
-async def test_slow_and_lossy_wires_carry_on(fleet: Fleet) -> None:
+async def test_writes_succeed_over_slow_and_lossy_links(fleet: Fleet) -> None:
     await up(fleet, 3, 0)
     leader = await a_leader(fleet)
     others = ",".join(name for name in fleet.names() if name != leader)
@@ -305,7 +305,7 @@ async def test_slow_and_lossy_wires_carry_on(fleet: Fleet) -> None:
     await write(fleet)
 
 
-async def test_a_skewed_clock_still_follows(fleet: Fleet) -> None:
+async def test_writes_succeed_with_a_skewed_manager_clock(fleet: Fleet) -> None:
     await up(fleet, 3, 0)
     result = await fleet.chaos.do("clock-skew", ["manager-2"], "50%")
     assert (await row(fleet, "manager-2"))["speed"] == 1.5
@@ -326,7 +326,7 @@ async def test_a_paused_node_is_unreachable_and_comes_back(fleet: Fleet) -> None
     await write(fleet)
 
 
-async def test_everything_done_is_written_down_also_what_failed(
+async def test_the_chaos_log_records_successful_and_failed_actions(
     fleet: Fleet, lab_paths: LabPaths
 ) -> None:
     await up(fleet, 3, 0)
@@ -360,7 +360,7 @@ async def test_everything_done_is_written_down_also_what_failed(
         ("monkey", ["stop"], "", "no monkey"),
     ],
 )
-async def test_nonsense_is_refused_and_breaks_nothing(
+async def test_an_invalid_chaos_action_is_refused_and_injects_no_fault(
     fleet: Fleet, action: str, nodes: list[str], amount: str, message: str
 ) -> None:
     await fleet.nodes.add(["a", "b"], hollow=True)
@@ -370,7 +370,7 @@ async def test_nonsense_is_refused_and_breaks_nothing(
     assert all(node.alive for node in fleet.nodes.all.values())
 
 
-async def test_a_monkey_breaks_and_mends_until_it_is_sent_home(fleet: Fleet) -> None:
+async def test_the_chaos_monkey_injects_faults_until_it_is_stopped(fleet: Fleet) -> None:
     await up(fleet, 3, 0)
     await fleet.chaos.do("monkey", [], "100ms")
     await until(lambda: sum(entry["by"] == "monkey" for entry in fleet.chaos.log) >= 12)

@@ -219,7 +219,7 @@ ONE = (1).to_bytes(8, "big")
         (b"\xff" * 8 + b'["refused",1,["SystemExit","x",null]]', "forwarded write"),
     ],
 )
-async def test_nonsense_from_a_member_cuts_it_off_and_changes_nothing(
+async def test_a_malformed_frame_is_refused_and_leaves_the_leader_unchanged(
     trio: Group, frame: bytes, reason: str
 ) -> None:
     leader = await trio.leader()
@@ -242,7 +242,7 @@ async def test_nonsense_from_a_member_cuts_it_off_and_changes_nothing(
     await leader.submit(put("k", "v"))
 
 
-async def test_a_disk_restored_from_an_old_copy_is_not_let_in(trio: Group, short_tmp: Path) -> None:
+async def test_a_member_with_a_stale_disk_is_refused(trio: Group, short_tmp: Path) -> None:
     leader = await trio.leader()
     old = next(m for m in trio.members.values() if m is not leader)
     old.crash()
@@ -259,7 +259,9 @@ async def test_a_disk_restored_from_an_old_copy_is_not_let_in(trio: Group, short
     await leader.submit(put("k", "v"))
 
 
-async def test_an_empty_disk_under_an_old_name_is_not_let_in(trio: Group, short_tmp: Path) -> None:
+async def test_a_member_with_an_empty_disk_under_an_old_name_is_refused(
+    trio: Group, short_tmp: Path
+) -> None:
     leader = await trio.leader()
     await leader.submit(put("k", "v"))
     lost = next(m for m in trio.members.values() if m is not leader)
@@ -270,9 +272,7 @@ async def test_an_empty_disk_under_an_old_name_is_not_let_in(trio: Group, short_
     await until(lambda: any("another disk" in text for text in lost.gate.refusals))
 
 
-async def test_a_journal_that_is_none_is_refused_when_the_member_starts(
-    trio: Group, short_tmp: Path
-) -> None:
+async def test_a_corrupt_journal_is_refused_at_start(trio: Group, short_tmp: Path) -> None:
     member = trio.members[1]
     member.crash()
     for name in ("raft.sqlite", "raft.sqlite-wal", "raft.sqlite-shm"):

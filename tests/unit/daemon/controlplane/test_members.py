@@ -100,7 +100,7 @@ async def test_a_new_member_waits_for_no_heartbeat(short_tmp, monkeypatch):
             await members.store(name).confirm()
 
 
-async def test_a_store_without_a_majority_is_asked_seldom(short_tmp):
+async def test_retries_without_a_quorum_are_rate_limited(short_tmp):
     async with Members(short_tmp, TRIO) as members:
         await members.store("a").read("")
         for name in ("b", "c"):
@@ -117,7 +117,7 @@ async def test_a_store_without_a_majority_is_asked_seldom(short_tmp):
         assert len(tries) < 40
 
 
-async def test_everything_on_the_disk_is_sealed_and_can_be_locked(short_tmp):
+async def test_data_on_disk_is_encrypted_and_can_be_locked_with_a_key(short_tmp):
     async with Members(short_tmp, TRIO) as members:
         for member in members.members.values():
             member.settings = member.settings.__class__(0.05, log_bytes_least=20_000, keep_bytes=0)
@@ -148,7 +148,7 @@ async def test_a_store_whose_members_all_were_down_leads_at_once_at_docker_speed
         await members.store("c").write(put("k", b"w"))
 
 
-async def test_a_follower_forwards_and_knows_when_it_leads(short_tmp):
+async def test_a_follower_forwards_writes_and_reports_leadership_changes(short_tmp):
     async with Members(short_tmp, TRIO) as members:
         await members.store("b").write(put("k"))
         leader = members.leader()
@@ -164,7 +164,7 @@ async def test_a_follower_forwards_and_knows_when_it_leads(short_tmp):
         assert stale.refused == "k"
 
 
-async def test_the_last_of_three_goes_on_alone(short_tmp):
+async def test_the_last_of_three_members_can_be_forced_into_a_new_cluster(short_tmp):
     async with Members(short_tmp, TRIO) as members:
         await members.store("a").write(put("k"))
         await values(members.store("c"), "k")
@@ -179,7 +179,7 @@ async def test_the_last_of_three_goes_on_alone(short_tmp):
         assert await values(members.store("c"), "k") == {"k": b"alone"}
 
 
-async def test_writes_go_on_exactly_once_while_leaders_fall(short_tmp):
+async def test_writes_apply_exactly_once_while_leaders_crash(short_tmp):
     async with Members(short_tmp, TRIO) as members:
         store = members.store("a")
         before = (await store.read("")).revision
@@ -200,7 +200,7 @@ async def test_writes_go_on_exactly_once_while_leaders_fall(short_tmp):
         assert (page.items[0].value, page.revision - before) == (b"59", 60)
 
 
-async def test_without_a_majority_the_store_says_what_docker_says(short_tmp):
+async def test_without_a_quorum_the_store_gives_dockers_no_leader_error(short_tmp):
     async with Members(short_tmp, TRIO) as members:
         for name in "ab":
             members.named(name).crash()

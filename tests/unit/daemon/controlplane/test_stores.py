@@ -107,7 +107,7 @@ async def test_an_idle_watch_gets_a_bookmark(store):
     await watch.aclose()
 
 
-async def test_a_slow_reader_loses_its_place(store, monkeypatch):
+async def test_a_slow_watcher_is_disconnected_and_can_watch_again(store, monkeypatch):
     monkeypatch.setattr("labkit.cluster.store.watch.LAG_BYTES_MAX", 100_000)
     watch = store.watch("pods/", 0)
     await anext(watch)
@@ -134,7 +134,7 @@ async def test_watches_end_with_their_store(store):
         await waiting
 
 
-async def test_the_past_is_forgotten_step_by_step():
+async def test_old_history_is_compacted_incrementally():
     store = MemoryStore(Keyspace(history_bytes=50_000, history_least=10))
     for number in range(1000):
         await store.write(put(f"k{number % 7}", b"x" * 1000))
@@ -143,7 +143,7 @@ async def test_the_past_is_forgotten_step_by_step():
         await anext(store.watch("", 1))
 
 
-async def test_a_store_on_disk_finds_itself_again(tmp_path, monkeypatch):
+async def test_an_encrypted_store_reopens_with_its_data_only_with_its_key(tmp_path, monkeypatch):
     monkeypatch.setattr("labkit.daemon.controlplane.local_store._MIN_COMPACTION_BYTES", 20_000)
     cipher = AesGcm(AesGcm.new_key())
     async with LocalStore(tmp_path, cipher=cipher) as store:
@@ -160,7 +160,7 @@ async def test_a_store_on_disk_finds_itself_again(tmp_path, monkeypatch):
             pass
 
 
-async def test_a_store_that_stood_in_clear_is_sealed_when_it_gets_a_key(tmp_path):
+async def test_a_plaintext_store_is_encrypted_when_it_gets_a_key(tmp_path):
     async with LocalStore(tmp_path) as store:
         await store.write(put("secrets/a", b"secret"))
         before = await store.read("")
@@ -201,7 +201,7 @@ async def test_only_small_writes_to_a_fast_disk_are_synced_on_the_event_loop(tmp
         assert len((await store.read("")).items) == 29
 
 
-async def test_several_members_go_on_with_what_one_store_held(tmp_path, short_tmp):
+async def test_a_replicated_store_starts_from_the_state_of_a_local_store(tmp_path, short_tmp):
     async with LocalStore(tmp_path / "store") as alone:
         await alone.write(put("a", b"1"), put("b", b"2"), put("b", None), put("c", b"3"))
         state = alone.capture()
@@ -215,7 +215,7 @@ async def test_several_members_go_on_with_what_one_store_held(tmp_path, short_tm
             assert [(item.key, item.revision) for item in page.items] == [("a", 5), ("c", 4)]
 
 
-async def test_a_leader_that_leaves_names_another(short_tmp, monkeypatch):
+async def test_a_departing_leader_transfers_leadership(short_tmp, monkeypatch):
     """So nobody has to wait until its absence is noticed."""
     monkeypatch.setitem(settings.CLOCKS, "docker", 600.0)
     async with Members(short_tmp, ["a", "b", "c"], clock="docker") as members:

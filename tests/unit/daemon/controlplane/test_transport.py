@@ -65,7 +65,7 @@ def test_no_frame_whatsoever_breaks_the_decoder(value: object) -> None:
     assert decode(encode(1, message)) == (1, message)
 
 
-def test_a_message_comes_back_as_it_went() -> None:
+def test_a_message_round_trips_through_encoding() -> None:
     message = Vote(3, 2, 9, 3, True, False)
     assert decode(encode(7, message)) == (7, message)
 

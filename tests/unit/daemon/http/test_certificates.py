@@ -55,7 +55,7 @@ def shake(server: ssl.SSLContext, client: ssl.SSLContext, name: str) -> tuple[di
     return observed[0], observed[1]
 
 
-def test_a_root_is_found_again_from_its_texts(root):
+def test_a_ca_is_restored_from_its_certificate_and_matching_key(root):
     repeated = Authority(root.certificate, root.key)
     assert repeated.digest == root.digest
     certificate = read_certificate(root.certificate)
@@ -64,7 +64,7 @@ def test_a_root_is_found_again_from_its_texts(root):
         Authority(root.certificate, new_key())
 
 
-def test_a_certificate_says_what_its_issuer_decided_and_not_what_was_asked(root):
+def test_the_issuer_and_not_the_csr_decides_subject_and_names(root):
     csr = new_request(Subject("somebody else", ("system:masters",)), ["evil.example"])
     assert read_request(csr.certificate).subject.organizations == ("system:masters",)
     issued = root.sign(csr.certificate, NODE, NOW, MONTHS, names=["swarm-worker", "10.0.0.7"])

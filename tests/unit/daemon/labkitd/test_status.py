@@ -13,6 +13,6 @@ from labkit.daemon.labkitd.status import one_id_warning
         ("         0          0 4294967295\n", False),
     ],
 )
-def test_a_lab_with_one_id_says_what_will_fail(tmp_path, uid_map, is_told):
+def test_a_uid_map_with_one_id_draws_a_warning(tmp_path, uid_map, is_told):
     (tmp_path / "uid_map").write_text(uid_map)
     assert bool(one_id_warning(tmp_path / "uid_map")) == is_told

@@ -57,7 +57,7 @@ def status_of(state):
     return state.status.state, state.status.err
 
 
-def test_a_task_is_made_and_started():
+def test_an_assigned_task_is_created_and_started():
     state, actions = run_events(Assigned(task()))
     assert (state.status.state, actions) == (TaskState.PREPARING, [CreateContainer(task())])
     state, actions = run_events(MADE, state=state)
@@ -66,13 +66,13 @@ def test_a_task_is_made_and_started():
     assert (state.status.state, state.status.message, actions) == (TaskState.RUNNING, "started", [])
 
 
-def test_one_that_is_only_to_be_ready_waits_to_be_started():
+def test_a_task_with_desired_state_ready_is_not_started():
     state, actions = run_events(Assigned(task(TaskState.READY)), MADE)
     assert (state.status.state, actions) == (TaskState.READY, [])
     assert run_events(Assigned(task()), state=state)[1] == [Start("c1")]
 
 
-def test_others_stop_calling_a_task_before_it_gets_its_signal():
+def test_a_networked_task_drains_before_it_is_stopped():
     networks = ({"Network": {"ID": "shop"}, "Addresses": ["10.0.9.3/24"]},)
     state, _ = run_events(
         Assigned(task(networks=networks)), MADE, Done(Start("c1"), observed_container())
@@ -99,7 +99,7 @@ def test_an_exited_task_is_never_restarted(code, state, err):
     assert run_events(Assigned(task()), state=run)[1] == []
 
 
-def test_an_image_that_cannot_be_had_is_a_rejection():
+def test_a_missing_image_rejects_the_task():
     state, actions = run_events(
         Assigned(task()), Failed(CreateContainer(task()), "No such image: apline:latest")
     )
@@ -164,12 +164,14 @@ def test_a_refused_removal_is_tried_again_later():
         (TaskState.FAILED, None, TaskState.FAILED, []),
     ],
 )
-def test_after_a_restart_an_agent_goes_on_from_what_it_finds(reported, recovered, state, actions):
+def test_a_restarted_agent_resumes_from_the_observed_container_state(
+    reported, recovered, state, actions
+):
     run, result = run_events(Assigned(task(status=TaskStatus(reported)), recovered))
     assert (run.status.state, result) == (state, actions)
 
 
-def test_a_container_that_no_set_names_is_stopped_and_removed():
+def test_an_unassigned_container_is_stopped_and_removed():
     state, actions = run_events(Unassigned(observed_container()))
     assert actions == [Stop("c1", None)]
     assert LIFE.report(state) is None

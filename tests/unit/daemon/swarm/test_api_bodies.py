@@ -6,7 +6,7 @@ from labkit.base.errors import InvalidParameter
 from labkit.daemon.swarm.api.request_bodies import read_file, read_service
 
 
-def test_keys_have_one_spelling_and_nulls_are_not_given():
+def test_keys_are_normalized_and_nulls_and_unknown_keys_dropped():
     spec = read_service(
         {
             "name": "web",
@@ -37,7 +37,7 @@ def test_a_wrong_type_is_named(body, message):
         read_service(body)
 
 
-def test_a_file_keeps_its_data():
+def test_read_file_keeps_the_data_field():
     assert read_file({"Name": "key", "Data": "eA=="}) == {
         "Name": "key",
         "Data": "eA==",

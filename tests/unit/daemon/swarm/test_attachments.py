@@ -54,7 +54,7 @@ async def test_a_release_that_no_manager_accepts_is_retried(tmp_path, monkeypatc
         await running
 
 
-async def test_a_manager_that_breaks_off_is_one_that_does_not_answer():
+async def test_a_manager_that_disconnects_raises_unavailable():
     """Whoever asks goes on then."""
 
     def gone(_address):

@@ -3,7 +3,7 @@
 from labkit.daemon.swarm.dispatcher import HeartbeatAges
 
 
-def test_silence_counts_from_the_moment_that_labkitd_is_back():
+def test_heartbeat_age_excludes_the_time_that_labkitd_was_down():
     here_s = 1000.0
     silence = HeartbeatAges(lambda: here_s)
     silence._since -= 100.0

@@ -290,11 +290,11 @@ def test_a_node_s_certificate_says_what_docker_s_does():
         ("fd00::1", ("fd00::1", 2377)),
     ],
 )
-def test_addresses_of_managers(text, expected):
+def test_manager_addresses_are_parsed_with_default_port_2377(text, expected):
     assert address_of(text) == expected
 
 
 @pytest.mark.parametrize("text", ["", ":2377", "host:port", "10.0.0.1:99999"])
-def test_no_addresses(text):
+def test_invalid_manager_addresses_are_refused(text):
     with pytest.raises(InvalidParameter, match="is no manager's address"):
         address_of(text)

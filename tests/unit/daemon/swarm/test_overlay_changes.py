@@ -55,7 +55,7 @@ class Networks:
         ({MTU_OPTION: "100"}, {"7": "key"}, 68),
     ],
 )
-def test_packets_leave_room_for_the_headers_of_the_wire(options, keys, mtu):
+def test_the_overlay_mtu_leaves_room_for_encapsulation(options, keys, mtu):
     network = module._network("net", overlay("shop", 4097, options=options, keys=keys))
     assert network.mtu == mtu
 
@@ -103,7 +103,7 @@ def attachment(identifier):
     }
 
 
-async def test_a_new_network_takes_name_and_number_of_one_that_goes(node, numbers):
+async def test_a_new_network_can_reuse_the_name_and_vni_of_a_removed_one(node, numbers):
     """Managers give both again at once, and a node that was away hears of both changes together."""
     node.hold({"a" * 25: overlay("shop", 4097)})
     await node.settled.wait()
@@ -122,7 +122,7 @@ async def test_one_network_that_fails_keeps_no_other_from_coming_up(node):
     await node.close()
 
 
-async def test_an_address_on_a_network_that_is_about_to_go_waits_for_the_new_one(node):
+async def test_an_endpoint_on_a_network_being_removed_waits_for_its_recreation(node):
     """The last container leaves and another comes: managers know it before this node does."""
     name = "a" * 25
     node.hold({name: overlay("back", 4097)})

@@ -16,7 +16,7 @@ OBJECTS = st.dictionaries(st.text("abc", max_size=2), VALUES, max_size=4)
 
 
 @given(OBJECTS, OBJECTS)
-def test_a_patch_makes_the_new_of_the_old(before: dict, now: dict) -> None:
+def test_applying_a_patch_to_the_old_value_gives_the_new_value(before: dict, now: dict) -> None:
     snapshot = repr(before)
     assert patched(before, patch(before, now, {})) == now
     assert patched({}, patch({}, now, {})) == now
@@ -24,7 +24,7 @@ def test_a_patch_makes_the_new_of_the_old(before: dict, now: dict) -> None:
     assert repr(before) == snapshot
 
 
-def test_one_address_more_costs_one_entry() -> None:
+def test_adding_one_peer_gives_a_patch_of_one_entry() -> None:
     before = {"n": {"peers": {f"10.0.0.{n}": "a" for n in range(100)}, "names": {"web": ["x"]}}}
     now = {"n": {"peers": {**before["n"]["peers"], "10.0.1.1": "b"}, "names": {"web": ["x"]}}}
     assert patch(before, now, {}) == {"n": {"peers": {"10.0.1.1": "b"}}}

@@ -21,7 +21,7 @@ class Store:
         await asyncio.Event().wait()
 
 
-async def test_only_the_first_question_waits_for_an_election(monkeypatch):
+async def test_only_the_first_request_waits_for_a_leader_election(monkeypatch):
     monkeypatch.setattr(peers, "_BARRIER_TIMEOUT_S", 2.0)
     monkeypatch.setattr(peers, "_FAIL_FAST_TIMEOUT_S", 0.01)
     leader = None

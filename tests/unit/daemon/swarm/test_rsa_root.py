@@ -11,7 +11,7 @@ from labkit.daemon.swarm.ca.root_rotation import signer, start_rotation
 from labkit.daemon.swarm.ca.signer import new_root
 
 
-def test_rotation_to_an_rsa_root() -> None:
+def test_an_rsa_root_signs_certificates_after_rotation() -> None:
     now, day = datetime.now(UTC), timedelta(days=1)
     key, name = rsa.generate_private_key(65537, 2048), x509.Name.from_rfc4514_string("CN=root")
     builder = x509.CertificateBuilder(name, name, key.public_key(), 1, now - day, now + day)

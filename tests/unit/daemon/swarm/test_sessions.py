@@ -61,7 +61,7 @@ async def describe():
     return {"Hostname": "n1"}
 
 
-async def test_an_agent_takes_up_a_new_rhythm_at_once_and_another_manager_when_one_ends():
+async def test_an_agent_applies_a_new_heartbeat_period_at_once_and_reconnects():
     met = asyncio.Queue()
 
     async def connect(_path):

@@ -21,7 +21,7 @@ MIB, GIB = 1 << 20, 1 << 30
     ],
     ids=["plenty", "scarce", "unchanged", "plenty again", "full", "nothing left to keep"],
 )
-def test_the_disk_inside_has_no_more_room_than_the_machine(reserved, inside, outside, expected):
+def test_guest_free_space_is_limited_to_the_hosts_free_space(reserved, inside, outside, expected):
     assert bytes_to_reserve(reserved, inside, outside) == expected
 
 
@@ -30,5 +30,5 @@ def test_the_disk_inside_has_no_more_room_than_the_machine(reserved, inside, out
     [(0, False), (-2, True), (5, False), (3600, True)],
     ids=["right", "after a sleep", "heard late", "the machine's was set back"],
 )
-def test_the_clock_is_set_when_it_is_wrong_and_not_when_the_word_is_old(ahead_s, is_set):
+def test_clock_skew_is_detected_but_a_delayed_time_message_is_tolerated(ahead_s, is_set):
     assert is_clock_skewed(1000.0 + ahead_s, 1000.0) == is_set

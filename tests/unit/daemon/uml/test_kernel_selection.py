@@ -28,7 +28,7 @@ def test_a_kernel_is_started_where_nothing_else_works_or_on_request(
     assert kernel_selection.is_chosen(expected, mode, reference) is selected
 
 
-def test_the_environment_decides_with_a_known_word(monkeypatch):
+def test_labkit_kernel_selects_the_kernel_and_refuses_unknown_values(monkeypatch):
     monkeypatch.delenv("LABKIT_KERNEL", raising=False)
     assert kernel_selection.requested_kernel() == "auto"
     monkeypatch.setenv("LABKIT_KERNEL", "own")
@@ -49,13 +49,15 @@ def test_the_environment_decides_with_a_known_word(monkeypatch):
         ("", "hollow", "disk.asked", ""),
     ],
 )
-def test_a_choice_by_hand_outlives_the_daemon(monkeypatch, tmp_path, named, mode, noted, reason):
+def test_a_manual_kernel_selection_persists_across_restarts(
+    monkeypatch, tmp_path, named, mode, noted, reason
+):
     monkeypatch.setenv("LABKIT_KERNEL", named)
     (tmp_path / noted).touch()
     assert kernel_selection.manual_selection_reason(tmp_path, mode) == reason
 
 
-def test_a_kernel_that_is_not_there_is_named_with_the_way_to_get_one(monkeypatch, tmp_path):
+def test_a_missing_kernel_is_reported_with_a_build_hint(monkeypatch, tmp_path):
     monkeypatch.setattr("platform.machine", lambda: "x86_64")
     monkeypatch.setenv("LABKIT_LINUX", str(tmp_path / "linux"))
     with pytest.raises(Unsupported, match="linux") as refused:
@@ -63,20 +65,20 @@ def test_a_kernel_that_is_not_there_is_named_with_the_way_to_get_one(monkeypatch
     assert "make kernel" in refused.value.hint
 
 
-def test_another_processor_is_named(monkeypatch):
+def test_an_unsupported_architecture_is_named(monkeypatch):
     monkeypatch.setattr("platform.machine", lambda: "aarch64")
     with pytest.raises(Unsupported, match="aarch64"):
         kernel.find_kernel()
 
 
-def test_the_kernels_memory_lies_where_programs_may_run(tmp_path):
+def test_guest_memory_needs_a_directory_that_allows_execution(tmp_path):
     choices = [str(tmp_path / "missing"), str(tmp_path)]
     assert kernel.find_memory(choices, 1 << 40) == (str(tmp_path), 2048)
     with pytest.raises(Unsupported, match="folder"):
         kernel.find_memory(choices[:1], 1 << 40)
 
 
-def test_a_folder_and_a_size_can_be_asked_for_apart(tmp_path):
+def test_memory_directory_and_size_can_be_chosen_separately(tmp_path):
     choices = [str(tmp_path / "missing"), str(tmp_path)]
     assert kernel.memory_directory(choices) == str(tmp_path)
     with pytest.raises(Unsupported, match="no program may run from any"):
@@ -84,7 +86,7 @@ def test_a_folder_and_a_size_can_be_asked_for_apart(tmp_path):
     assert [kernel.memory_mib(mib << 20) for mib in (100, 1024, 1 << 20)] == [256, 768, 2048]
 
 
-def test_the_kernels_memory_lies_where_there_is_room(monkeypatch, tmp_path):
+def test_guest_memory_goes_to_a_directory_with_enough_free_space(monkeypatch, tmp_path):
     free = {"small": 300 << 20, "large": 1 << 30, "larger": 1 << 40}
     for name in free:
         (tmp_path / name).mkdir()
@@ -117,7 +119,7 @@ def test_paths_with_spaces_reach_the_kernel_whole(tmp_path):
     assert args.index("vec0:x") < args.index("--")
 
 
-def test_a_kernel_that_knows_memfd_needs_no_folder_but_memory(tmp_path):
+def test_a_kernel_with_memfd_support_needs_no_memory_directory(tmp_path):
     program = tmp_path / "linux"
     program.write_text("#!/bin/sh\necho memfd\n")
     program.chmod(0o700)

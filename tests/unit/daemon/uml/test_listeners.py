@@ -36,7 +36,7 @@ class Carrier:
         "tcp ::1 70000 1",
     ],
 )
-def test_the_inside_gets_no_place_but_a_nodes_socket_or_a_port(short_tmp, request_):
+def test_the_guest_can_request_only_node_sockets_and_valid_ports(short_tmp, request_):
     with pytest.raises(OSError, match="no such place"):
         listeners.open_listener(Carrier(), short_tmp / "run", request_.split())
     assert not any(short_tmp.iterdir())

@@ -52,11 +52,11 @@ def console(tmp_path):
     listener.close()
 
 
-def test_a_long_answer_is_put_together(console):
+def test_a_multipart_console_reply_is_reassembled(console):
     assert console.request("proc meminfo") == "you said proc meminfo"
 
 
-def test_a_refusal_is_an_error_with_the_kernels_words(console):
+def test_a_console_error_raises_with_the_kernels_message(console):
     with pytest.raises(OSError, match="you said config"):
         console.request("config mem=-1M")
 
@@ -76,7 +76,9 @@ V1 = ("memory.limit_in_bytes", "memory.usage_in_bytes", "total_inactive_file")
     ],
     ids=["a pod", "no limit", "a service's slice", "another's", "a container under v1"],
 )
-def test_the_tightest_limit_above_us_counts(tmp_path, line, folder, names, limit, expected):
+def test_available_memory_respects_the_tightest_cgroup_limit(
+    tmp_path, line, folder, names, limit, expected
+):
     group = tmp_path / "groups" / folder
     group.mkdir(parents=True)
     (tmp_path / "self").mkdir()

@@ -31,7 +31,7 @@ class Kernel:
 
 
 @pytest.mark.parametrize(("pieces", "refusals"), [(10, 0), (2, 0), (10, 1)])
-def test_a_kernel_gets_back_what_it_gave_up(monkeypatch, pieces, refusals):
+def test_the_balloon_returns_the_memory_that_it_reclaimed(monkeypatch, pieces, refusals):
     monkeypatch.setattr(memory_reclaim, "spare_mib", lambda *_: 4 * 32)
     monkeypatch.setattr(MemoryBalloon, "_allocated_bytes", lambda _: 0)
     kernel, due = Kernel(pieces, refusals), []

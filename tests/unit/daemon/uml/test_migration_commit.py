@@ -46,7 +46,7 @@ def test_a_move_killed_at_any_step_is_whole_or_undone(tmp_path, monkeypatch):
     assert read_tree(home) == NEW | OTHERS
 
 
-def test_only_what_the_lab_has_made_is_sent(tmp_path):
+def test_only_lab_state_is_sent(tmp_path):
     make(tmp_path / "old", NEW | OTHERS | {"hosts/default/anchor.json": "{}"})
     (tmp_path / "new").mkdir()
     stream = io.BytesIO()
@@ -55,7 +55,7 @@ def test_only_what_the_lab_has_made_is_sent(tmp_path):
     assert read_tree(tmp_path / "new") == NEW
 
 
-def test_nothing_else_is_taken(tmp_path, monkeypatch):
+def test_files_that_are_not_lab_state_are_refused_on_receipt(tmp_path, monkeypatch):
     make(tmp_path / "old", {"etc/daemon.json": "{}"})
     (tmp_path / "new").mkdir()
     stream = io.BytesIO()

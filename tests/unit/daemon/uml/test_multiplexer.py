@@ -27,7 +27,7 @@ def joined():
     return first, other, stream
 
 
-def test_a_stream_is_opened_by_name_and_carries_both_ways():
+def test_a_stream_carries_data_in_both_directions():
     first, other, stream = joined()
     assert list(other.receive(first.send(stream, b"ping") + b"ping")) == [
         Event("data", stream, b"ping")
@@ -37,13 +37,13 @@ def test_a_stream_is_opened_by_name_and_carries_both_ways():
     ]
 
 
-def test_both_ends_open_streams_without_meeting():
+def test_stream_ids_from_both_ends_never_collide():
     first, other = pair()
     numbers = {first.open(b"a")[0], first.open(b"b")[0], other.open(b"c")[0], other.open(b"d")[0]}
     assert len(numbers) == 4
 
 
-def test_half_a_stream_goes_on_after_the_other_half_has_ended():
+def test_a_half_closed_stream_still_carries_the_other_direction():
     first, other, stream = joined()
     assert list(other.receive(first.end(stream))) == [Event("ended", stream)]
     assert list(first.receive(other.send(stream, b"late") + b"late")) == [
@@ -53,7 +53,7 @@ def test_half_a_stream_goes_on_after_the_other_half_has_ended():
     assert len(first) == len(other) == 0
 
 
-def test_a_window_is_spent_and_made_again_by_taking():
+def test_the_flow_control_window_refills_when_data_is_consumed():
     first, other, stream = joined()
     piece = bytes(FRAME_BYTES_MAX)
     for _ in range(WINDOW_BYTES // len(piece)):

@@ -26,24 +26,24 @@ def machine(monkeypatch, tmp_path):
     return make
 
 
-def test_one_is_needed_where_no_containers_are_allowed(machine, capsys):
+def test_a_uml_kernel_is_needed_where_user_namespaces_are_denied(machine, capsys):
     machine("hollow")
     assert needed.main() == 0
     assert "user namespaces: Operation not permitted" in capsys.readouterr().out
 
 
-def test_none_is_needed_where_the_machines_own_will_do(machine):
+def test_no_uml_kernel_is_needed_where_rootless_mode_works(machine):
     machine("rootless")
     assert needed.main() == 1
 
 
-def test_none_is_needed_where_one_was_built(machine):
+def test_no_uml_kernel_is_needed_where_one_is_already_built(machine):
     program = machine("hollow")
     program.touch(mode=0o755)
     assert needed.main() == 1
 
 
-def test_another_processor_has_none(machine, monkeypatch):
+def test_no_uml_kernel_is_built_on_another_architecture(machine, monkeypatch):
     machine("hollow")
     monkeypatch.setattr("platform.machine", lambda: "aarch64")
     assert needed.main() == 1

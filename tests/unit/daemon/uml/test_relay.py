@@ -143,14 +143,14 @@ def count(connection):
         connection.sendall(str(len(read_all(connection))).encode())
 
 
-def test_more_than_the_wire_holds_crosses_and_the_answer_comes_after_the_half_close(cross):
+def test_data_larger_than_the_ring_is_relayed_and_answered_after_a_half_close(cross):
     with cross(count).client() as client:
         client.sendall(bytes(3 * RING_BYTES))
         client.shutdown(socket.SHUT_WR)
         assert read_all(client) == str(3 * RING_BYTES).encode()
 
 
-def test_a_hundred_clients_at_once(cross):
+def test_a_hundred_concurrent_clients_each_get_their_own_response(cross):
     crossing = cross(count)
     clients = [crossing.client() for _ in range(100)]
     for size, client in enumerate(clients):
@@ -197,7 +197,7 @@ def test_a_disconnect_after_a_half_close_reaches_the_other_side(cross):
     assert gone.wait(PATIENCE_S)
 
 
-def test_last_words_of_a_server_that_hangs_up_arrive(cross):
+def test_data_sent_just_before_the_server_closes_is_delivered(cross):
     def shout(connection):
         with connection:
             connection.sendall(b"x" * 300_000)
@@ -232,14 +232,14 @@ def test_data_sent_before_the_server_connects_is_buffered(cross):
         assert read_all(client) == b"5"
 
 
-def test_nothing_there_is_an_end_without_a_word(cross):
+def test_a_missing_target_closes_the_connection_without_data(cross):
     crossing = cross(count)
     crossing.target = "nowhere"
     with crossing.client() as client:
         assert client.recv(1) == b""
 
 
-def test_the_letter_is_read_before_anything_is_sent(wires):
+def test_the_boot_config_round_trips_through_shared_memory(wires):
     handle = memfd_create("letter")
     os.ftruncate(handle, MEMORY_BYTES)
     memory = mmap.mmap(handle, MEMORY_BYTES)

@@ -16,7 +16,7 @@ from labkit.daemon.uml.watchdog import Watchdog
     ],
     ids=["silent", "slow", "no console"],
 )
-def test_only_silences_in_a_row_end_a_kernel(answers, ends):
+def test_only_consecutive_timeouts_make_the_watchdog_kill_the_kernel(answers, ends):
     end, due = Mock(), []
     Watchdog(Mock(request=Mock(side_effect=answers)), end, lambda _, act: due.append(act))
     for _ in answers:

@@ -62,7 +62,7 @@ async def until(condition):
             await asyncio.sleep(0.001)
 
 
-async def test_an_older_set_changes_nothing_even_after_a_restart(make):
+async def test_an_older_assignment_is_ignored_even_after_a_restart(make):
     first = make(Script())
     assert first.assign(version(5), {"a": 1})
     assert not first.assign(version(4), {})
@@ -85,7 +85,7 @@ async def test_the_first_assignment_decides_about_recovered_workloads(make):
     assert life.events == [Assigned(1, "running"), Unassigned("ended")]
 
 
-async def test_a_refused_action_is_an_event_and_a_given_up_one_too(make):
+async def test_failed_and_cancelled_actions_both_produce_a_failed_event(make):
     async def refuse(_, action):
         if action == "hang":
             await asyncio.sleep(60)
@@ -113,7 +113,7 @@ async def test_an_expired_timer_fires_once(make):
     assert life.events.count(Due()) == 1
 
 
-async def test_reports_are_the_newest_of_each(make):
+async def test_a_report_has_the_latest_state_of_each_workload(make):
     agent = make(Script(Assigned=("act",)))
     agent.assign(version(1), {"a": 1, "b": 1})
     await until(lambda: agent.state("b") == "Done")
@@ -139,7 +139,7 @@ async def test_reports_wait_for_a_burst_of_actions_up_to_a_limit(
     assert list((await batch).values()) == [reported] * count
 
 
-async def test_an_answer_to_what_is_gone_wakes_nothing(make):
+async def test_the_result_of_an_action_for_a_removed_workload_is_dropped(make):
     gate = asyncio.Event()
 
     async def wait(_, action):

@@ -34,7 +34,7 @@ MIB = 1 << 20
         ({"LogConfig": True}, "bool", "LogConfig", "container.LogConfig"),
     ],
 )
-def test_a_wrong_type_is_refused_in_gos_words(
+def test_a_wrong_type_gets_gos_unmarshal_error(
     body: dict[str, Any], kind: str, field: str, go: str
 ) -> None:
     with pytest.raises(InvalidParameter) as caught:
@@ -90,14 +90,14 @@ SHELL, EXEC = ["/bin/sh", "-c", "e"], ["e", "p"]
         (None, ["c"], {"Cmd": ["x", "y"]}, ("x", "y")),
     ],
 )
-def test_cmd_and_entrypoint_meet_as_docker_documents(
+def test_cmd_and_entrypoint_combine_as_docker_documents(
     entrypoint: Any, cmd: Any, override: Any, expected: tuple[str, ...]
 ) -> None:
     image = image_config({"config": {"Entrypoint": entrypoint, "Cmd": cmd}})
     assert command_line(merge_with_image(config(**(override or {})), image)) == expected
 
 
-def test_nothing_to_run_is_no_command_specified() -> None:
+def test_a_container_without_a_command_is_refused() -> None:
     with pytest.raises(InvalidParameter, match="no command specified"):
         command_line(merge_with_image(config(), image_config({})))
 
@@ -159,7 +159,7 @@ def test_environment_labels_ports_and_volumes_are_merged() -> None:
          'invalid mount config for type "bind": bind source path does not exist: /no/such/place'),
     ],
 )  # fmt: skip
-async def test_nonsense_on_the_host_side_is_refused_in_dockers_words(
+async def test_an_invalid_host_config_gets_dockers_error(
     world: World, host: dict[str, Any], message: str
 ) -> None:
     with pytest.raises(LabkitError) as caught:
@@ -181,7 +181,7 @@ async def test_nonsense_on_the_host_side_is_refused_in_dockers_words(
          "Interval in Healthcheck cannot be less than 1ms"),
     ],
 )  # fmt: skip
-async def test_nonsense_in_the_config_is_refused(
+async def test_an_invalid_config_is_refused(
     world: World, body: dict[str, Any], message: str
 ) -> None:
     with pytest.raises(InvalidParameter) as caught:
@@ -261,21 +261,21 @@ async def test_status_texts_are_dockers(world: World) -> None:
     container.state = container.state.changed(status="exited")
 
 
-def test_filters_come_in_two_spellings() -> None:
+def test_filters_are_parsed_in_list_and_map_notation() -> None:
     assert parse('{"name":["a"],"x":{"b":true,"c":false}}') == {"name": ["a"], "x": ["b"]}
     assert parse("") == {}
     with pytest.raises(InvalidParameter):
         parse("[1]")
 
 
-def test_times_are_seconds_dates_or_durations_back() -> None:
+def test_times_are_parsed_as_timestamps_dates_or_relative_durations() -> None:
     assert parse_time_ns("5.25", 0) == 5_250_000_000
     assert parse_time_ns("1970-01-02", 0) == 86_400 * 10**9
     assert parse_time_ns("1970-01-01T01:00:00.5+01:00", 0) == 500_000_000
     assert parse_time_ns("10s", 60 * 10**9) == 50 * 10**9
 
 
-def test_signals_have_many_spellings() -> None:
+def test_signals_are_parsed_by_name_or_number() -> None:
     assert parse_signal("KILL") == parse_signal("sigkill") == parse_signal("9") == 9
     assert parse_signal("RTMIN+3") == 37
     for wrong in ("0", "65", "NOSUCH", "", "SIG"):
@@ -283,7 +283,7 @@ def test_signals_have_many_spellings() -> None:
             parse_signal(wrong)
 
 
-async def test_a_named_volume_is_made_filled_and_protected(world: World) -> None:
+async def test_a_named_volume_is_created_populated_and_not_removable_in_use(world: World) -> None:
     first = await world.create("c1", HostConfig={"Binds": ["data:/etc", "/tmp:/host:ro"]})
     await world.engine.containers.start("c1")
     folder = world.engine.volumes.data_dir("data")
@@ -304,7 +304,7 @@ async def test_anonymous_volumes_go_with_their_container_when_asked(world: World
     assert not world.engine.volumes.names()
 
 
-async def test_info_counts_containers_and_says_what_does_not_hold(world: World) -> None:
+async def test_info_and_version_report_counts_plugins_and_components(world: World) -> None:
     await world.run()
     info = await world.engine.system.info()
     assert (info["Containers"], info["ContainersRunning"], info["Images"]) == (1, 1, 1)

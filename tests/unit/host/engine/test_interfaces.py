@@ -31,7 +31,7 @@ def test_other_settings_are_refused(text):
         check_interface(with_sysctls(text))
 
 
-def test_addresses_of_the_link_have_its_prefix():
+def test_link_local_addresses_get_their_standard_prefix_length():
     settings = EndpointConfig(ipam_config={"LinkLocalIPs": ["169.254.3.3", "fe80::3"]})
     assert link_addresses(settings) == ("169.254.3.3/16", "fe80::3/64")
     for text in ("0.0.0.0", "here"):

@@ -97,7 +97,7 @@ async def test_exec_runs_once_and_keeps_its_exit_code(world: World) -> None:
     ]  # fmt: skip
 
 
-async def test_exec_refuses_what_cannot_be(world: World) -> None:
+async def test_invalid_exec_requests_are_refused(world: World) -> None:
     identifier = await world.create()
     with pytest.raises(Conflict, match=f"container {identifier} is not running"):
         await world.engine.execs.create("c1", {"Cmd": ["true"]})
@@ -183,7 +183,7 @@ async def test_tail_of_a_long_log_is_found_from_the_end(world: World) -> None:
     assert await read(stream) == frame("line 19998\n") + frame("line 19999\n")
 
 
-async def test_since_until_timestamps_and_details(world: World) -> None:
+async def test_logs_support_since_until_timestamps_and_details(world: World) -> None:
     options = {"Type": "json-file", "Config": {"labels": "a", "env": "B"}}
     await world.create(Labels={"a": "1"}, Env=["B=2 3"], HostConfig={"LogConfig": options})
     log_path(world).write_text("".join(log_line(f"{n}\n", n) for n in range(5)))
@@ -341,7 +341,7 @@ async def test_one_sample_of_stats_has_dockers_sections(world: World) -> None:
     assert stats["pids_stats"]["current"] == 1
 
 
-async def test_every_kind_of_text_comes_back_as_it_was_printed(world: World) -> None:
+async def test_log_text_with_special_characters_is_returned_unchanged(world: World) -> None:
     await world.create()
     texts = ["plain\n", "no end", 'quo"te\n', "back\\slash\n", "\\n\n", "\n", "ünï→\n", "a\tb\n",
              '","stream":"stderr","time":"x"}\n', "\\", ""]  # fmt: skip

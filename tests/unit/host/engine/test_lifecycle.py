@@ -76,7 +76,7 @@ async def test_a_name_is_free_again_after_a_failed_create(world: World) -> None:
 
 
 @pytest.mark.parametrize("name", ["-web", "a", "we b", "wéb", "a/b"])
-async def test_a_bad_name_is_refused_in_dockers_words(world: World, name: str) -> None:
+async def test_an_invalid_name_gets_dockers_error(world: World, name: str) -> None:
     with pytest.raises(InvalidParameter) as caught:
         await world.create(name)
     assert caught.value.message == (
@@ -90,7 +90,7 @@ async def test_a_container_without_a_name_gets_an_adjective_and_a_surname(world:
     assert re.fullmatch(r"/[a-z]+_[a-z]+\d*", name)
 
 
-async def test_starting_twice_is_not_modified(world: World) -> None:
+async def test_starting_a_running_container_returns_not_modified(world: World) -> None:
     await world.run()
     with pytest.raises(NotModified):
         await world.engine.containers.start("c1")
@@ -127,7 +127,9 @@ async def test_a_failed_start_removes_an_auto_remove_container(world: World) -> 
     assert not world.engine.table.by_id
 
 
-async def test_stop_sends_the_stop_signal_and_is_then_not_modified(world: World) -> None:
+async def test_stop_sends_the_stop_signal_and_a_second_stop_returns_not_modified(
+    world: World,
+) -> None:
     shim = await world.run()
     await world.engine.containers.stop("c1")
     assert shim.signals == [15]
@@ -158,7 +160,7 @@ async def test_an_unknown_signal_is_refused(world: World) -> None:
         await world.engine.containers.kill("c1", signal="FOO")
 
 
-async def test_pause_and_unpause_refuse_what_is_already_so(world: World) -> None:
+async def test_operations_that_conflict_with_the_pause_state_are_refused(world: World) -> None:
     shim = await world.run()
     identifier = world.engine.table.find("c1").id
     with pytest.raises(Conflict, match=f"Container {identifier} is not paused"):
@@ -226,7 +228,7 @@ async def test_a_removal_that_fails_leaves_it_dead_and_can_be_tried_again(world:
     assert not world.engine.table.by_id
 
 
-async def test_restart_stops_and_starts_and_says_so(world: World) -> None:
+async def test_restart_stops_starts_and_emits_a_restart_event(world: World) -> None:
     first = await world.run()
     await world.engine.containers.restart("c1")
     assert first.signals == [15]
@@ -275,7 +277,7 @@ async def test_waiting_for_removal_gives_the_exit_code_after_it(world: World) ->
     assert not world.engine.table.by_id
 
 
-async def test_waiting_on_what_does_not_run_answers_at_once(world: World) -> None:
+async def test_wait_on_a_container_that_is_not_running_returns_at_once(world: World) -> None:
     await world.create()
     assert await (await world.engine.containers.wait("c1")) == {"StatusCode": 0}
     with pytest.raises(NotFound):
@@ -304,7 +306,7 @@ async def test_a_waiter_gets_the_error_of_a_failed_removal(world: World) -> None
     world.snapshots.fail_remove = None
 
 
-async def test_next_exit_waits_for_the_run_that_comes(world: World) -> None:
+async def test_wait_for_next_exit_blocks_until_the_next_run_ends(world: World) -> None:
     await world.create()
     waiter = asyncio.ensure_future(await world.engine.containers.wait("c1", condition="next-exit"))
     await world.engine.containers.start("c1")
@@ -332,7 +334,7 @@ async def test_update_changes_limits_of_a_running_container(world: World) -> Non
 
 
 @pytest.mark.parametrize("port", ["99999/tcp", "80/quic", "x/tcp", "0/tcp"])
-async def test_ports_that_mean_nothing_are_refused(world: World, port: str) -> None:
+async def test_invalid_port_specifications_are_refused(world: World, port: str) -> None:
     with pytest.raises(InvalidParameter, match="invalid port specification"):
         await world.create(HostConfig={"PortBindings": {port: [{"HostPort": "8080"}]}})
 
@@ -354,7 +356,7 @@ async def test_an_unknown_network_is_noticed_at_the_start(
     assert caught.value.message == message
 
 
-async def test_limits_that_do_not_hold_are_warned_about(world: World) -> None:
+async def test_create_returns_the_runtimes_warnings_about_limits(world: World) -> None:
     world.runtime.warnings = ["no memory limit here"]
     created = await world.engine.containers.create({"Image": "busybox"})
     assert created["Warnings"] == ["no memory limit here"]
@@ -438,7 +440,7 @@ async def test_a_stop_wins_over_a_restart(world: World, ending: str) -> None:
     assert [row["State"] for row in left] == ([] if ending == "remove" else ["exited"])
 
 
-async def test_a_kill_only_hastens_a_restart(world: World) -> None:
+async def test_a_kill_during_a_restart_does_not_cancel_the_restart(world: World) -> None:
     shim = await world.run()
     shim.ignores_term = True
     restarting = asyncio.ensure_future(world.engine.containers.restart("c1", timeout=30))

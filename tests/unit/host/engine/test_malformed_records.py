@@ -51,7 +51,7 @@ async def test_every_container_that_was_accepted_is_listed(world: World, caplog)
     assert "cannot describe" not in caplog.text
 
 
-async def test_a_range_of_exposed_ports_is_its_ports(world: World):
+async def test_an_exposed_port_range_is_expanded(world: World):
     await world.run(ExposedPorts={"3002-3003/tcp": {}, "rubbish": {}})
     (row,) = await world.engine.containers.list(filters={"expose": ["3003"]})
     assert [port["PrivatePort"] for port in row["Ports"]] == [3002, 3003]

@@ -14,7 +14,7 @@ from labkit.host.image.platforms import check_platform
 from tests.unit.host.engine.engine_fakes import World
 
 
-async def test_a_container_named_as_lender_is_known_by_its_id(world: World):
+async def test_a_container_namespace_mode_is_stored_by_id(world: World):
     lender = await world.create("lender", HostConfig={"IpcMode": "shareable"})
     modes = dict.fromkeys(("NetworkMode", "IpcMode", "PidMode"), "container:lender")
     await world.create("guest", HostConfig=modes)
@@ -31,7 +31,7 @@ async def test_agents_and_inspect_see_the_same_state(world: World):
     assert observed["NetworkSettings"]["Ports"] == full["NetworkSettings"]["Ports"]
 
 
-async def test_a_hardware_address_may_stand_in_the_old_place(world: World):
+async def test_the_legacy_mac_address_field_is_honoured(world: World):
     await world.create(MacAddress="02:42:ac:11:00:0a")
     details = await world.engine.containers.inspect("c1")
     assert details["NetworkSettings"]["Networks"]["bridge"]["MacAddress"] == "02:42:ac:11:00:0a"
@@ -64,7 +64,7 @@ async def test_link_variables_are_overridden_by_the_containers_own(world: World)
     }
 
 
-async def test_a_volume_driver_matters_where_there_is_a_volume(world: World):
+async def test_an_unknown_volume_driver_fails_only_if_a_volume_is_used(world: World):
     await world.create(HostConfig={"VolumeDriver": "elsewhere"})
     with pytest.raises(NotFound, match='plugin "elsewhere" not found'):
         await world.create("c2", HostConfig={"VolumeDriver": "elsewhere", "Binds": ["a:/a"]})
@@ -79,12 +79,12 @@ def test_old_clients_share_memory_unless_they_say_otherwise():
 
 
 @pytest.mark.parametrize("text", ["", "linux", "arm64", "linux/arm64", "linux/arm/v7"])
-def test_a_platform_that_can_be_one_is_taken(text):
+def test_a_valid_platform_is_accepted(text):
     assert check_platform(text) == text
 
 
 @pytest.mark.parametrize("text", ["foo", "a/b/c/d", "linux/", "li nux/arm"])
-def test_a_platform_that_cannot_be_one_is_refused_before_a_registry_is_asked(text):
+def test_an_invalid_platform_is_refused(text):
     with pytest.raises(InvalidParameter, match=r"unknown operating system|cannot parse"):
         check_platform(text)
 
@@ -121,6 +121,6 @@ async def test_the_runtime_field_of_docker_py_is_read(world: World):
         await world.create(Runtime="nosuch")
 
 
-async def test_a_host_that_left_its_swarm_may_prune_the_way_out(world: World):
+async def test_docker_gwbridge_can_be_pruned_outside_a_swarm(world: World):
     await world.engine.networks.create({"Name": "docker_gwbridge"})
     assert await world.engine.networks.prune() == {"NetworksDeleted": ["docker_gwbridge"]}

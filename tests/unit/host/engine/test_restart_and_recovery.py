@@ -92,14 +92,16 @@ async def test_stopping_between_two_runs_ends_the_restarts(world: World) -> None
     assert world.engine.table.find("c1").state.status == "exited"
 
 
-async def test_killing_a_container_that_always_restarts_ends_it(world: World) -> None:
+async def test_kill_overrides_the_restart_policy_always(world: World) -> None:
     await world.run(HostConfig=ALWAYS)
     await world.engine.containers.kill("c1")
     assert world.engine.table.find("c1").state.status == "exited"
 
 
 @pytest.mark.parametrize("politely", [True, False])
-async def test_a_running_container_is_taken_up_again(world: World, politely: bool) -> None:
+async def test_a_running_container_is_recovered_by_a_new_engine(
+    world: World, politely: bool
+) -> None:
     shim = await world.run()
     before = await world.engine.containers.inspect("c1")
     await world.reopen(politely=politely)
@@ -150,7 +152,7 @@ async def test_a_half_made_container_is_thrown_away(world: World) -> None:
     assert not world.snapshots.containers()
 
 
-async def test_groups_of_starts_that_came_to_nothing_go_and_others_stay(world: World) -> None:
+async def test_recovery_removes_only_the_cgroups_of_failed_starts(world: World) -> None:
     shim = await world.run()
     live = world.engine.table.find("c1").id
     world.runtime.cgroups.present = {"ab" * 32, live, "box-1"}
@@ -169,7 +171,7 @@ async def test_a_removal_that_was_interrupted_is_finished(world: World) -> None:
 
 
 @pytest.mark.parametrize("status", ["created", "running", "paused", "restarting", "exited"])
-async def test_a_removal_whose_record_a_loss_of_power_took_is_finished(
+async def test_a_removal_whose_record_was_lost_in_a_power_failure_is_finished(
     world: World, status
 ) -> None:
     await world.create()
@@ -215,7 +217,7 @@ async def test_an_exec_whose_start_was_not_recorded_is_ended(world: World) -> No
     assert world.engine.table.find("c1").state.status == "running"
 
 
-async def test_names_history_and_events_survive(world: World) -> None:
+async def test_history_and_events_survive_an_engine_restart(world: World) -> None:
     (await world.run()).exit(0)
     await world.ended()
     actions = world.actions()
@@ -235,7 +237,7 @@ async def test_restart_policies_are_honoured_by_a_new_engine(world: World) -> No
     await _until(world, "running")
 
 
-async def test_a_lab_that_was_moved_has_its_volumes(world: World) -> None:
+async def test_volume_paths_follow_a_moved_lab_home(world: World) -> None:
     """Records name a volume; where its files lie is known when it is mounted."""
     await world.create(HostConfig={"Binds": ["store:/v"]}, Volumes={"/anonymous": {}})
     await world.engine.close()

@@ -56,7 +56,7 @@ def test_a_fifo_for_passwd_does_not_hang_the_start(root: RootSpec) -> None:
     assert resolve_user(RootFiles(root), "12:13").gid == 13
 
 
-def test_a_missing_folder_is_made_in_the_upper_layer_with_what_lies_above(root: RootSpec) -> None:
+def test_a_missing_directory_is_created_in_the_upper_layer_with_its_parents(root: RootSpec) -> None:
     assert root.upper is not None
     (root.lowers[0] / "srv").mkdir(mode=0o700)
     (root.lowers[0] / "srv").chmod(0o711)

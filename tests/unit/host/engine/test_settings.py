@@ -59,7 +59,7 @@ def test_a_file_that_cannot_be_used_is_refused_by_name(
     assert "daemon.json" in caught.value.message
 
 
-def test_options_of_the_daemon_go_with_its_driver_only() -> None:
+def test_default_log_options_apply_only_to_the_default_driver() -> None:
     settings = Settings(log=LogConfig("json-file", {"max-size": "1m", "max-file": "2"}))
     assert with_log_defaults(settings, LogConfig("", None)) == settings.log
     explicit = with_log_defaults(settings, LogConfig("json-file", {"max-size": "9m"}))

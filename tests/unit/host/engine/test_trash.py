@@ -19,7 +19,7 @@ def full_folder(path: Path) -> Path:
     return path
 
 
-def test_a_folder_thrown_away_is_gone_at_once_and_its_files_soon(tmp_path: Path) -> None:
+def test_a_discarded_directory_vanishes_at_once_and_is_deleted_later(tmp_path: Path) -> None:
     trash = Trash(tmp_path / "trash")
     folder = full_folder(tmp_path / "folder")
     trash.discard(folder)
@@ -40,7 +40,7 @@ def test_trash_of_a_killed_engine_is_removed_at_the_next_start(tmp_path: Path) -
     assert list((tmp_path / "trash").iterdir()) == []
 
 
-def test_the_trash_is_of_use_again_after_it_was_closed(tmp_path: Path) -> None:
+def test_the_trash_can_be_reused_after_close(tmp_path: Path) -> None:
     trash = Trash(tmp_path / "trash")
     for _ in range(2):
         trash.discard(full_folder(tmp_path / "folder"))
@@ -67,7 +67,7 @@ def test_a_tree_deeper_than_pythons_stack_is_removed_too(tmp_path: Path) -> None
     assert list((tmp_path / "trash").iterdir()) == []
 
 
-async def test_a_container_cannot_make_its_volume_stay(world: World) -> None:
+async def test_a_volume_with_a_very_deep_tree_can_be_removed(world: World) -> None:
     engine = world.engine
     await engine.volumes.ensure("deep", {}, {})
     folder = deep_folder(engine.volumes.data_dir("deep"))
@@ -103,7 +103,7 @@ async def test_a_new_volume_never_has_the_files_of_a_removed_one(
     await world.engine.close()
 
 
-async def test_a_volume_made_while_one_of_its_name_goes_has_its_folder(world: World) -> None:
+async def test_a_volume_recreated_during_its_removal_keeps_its_directory(world: World) -> None:
     volumes = world.engine.volumes
     for _ in range(20):
         await volumes.ensure("data")

@@ -77,7 +77,7 @@ def test_every_field_of_the_api_is_known(kind):
     assert not set(API_1_50[kind].split()) - keys
 
 
-def test_every_field_within_is_looked_at():
+def test_every_nested_api_field_is_read():
     assert not set(WITHIN.split()) - set(used())
 
 
@@ -123,7 +123,7 @@ async def test_a_field_without_effect_is_warned_about_by_name(world: World, key)
     assert [text for text in created["Warnings"] if text.startswith(f"{key} ")]
 
 
-async def test_a_container_without_network_is_on_none(world: World):
+async def test_network_disabled_attaches_the_container_to_none(world: World):
     await world.create(NetworkDisabled=True)
     details = await world.engine.containers.inspect("c1")
     assert list(details["NetworkSettings"]["Networks"]) == ["none"]
@@ -140,7 +140,7 @@ async def test_an_unknown_network_option_is_warned_about(world: World):
         await world.engine.networks.create({"Name": "o", "Options": {mode: "isolated"}})
 
 
-async def test_a_network_names_the_interfaces_and_may_leave_the_host_out(world: World):
+async def test_the_interface_prefix_and_inhibit_ipv4_options_are_applied(world: World):
     options = {
         "com.docker.network.container_iface_prefix": "lan",
         "com.docker.network.bridge.inhibit_ipv4": "true",

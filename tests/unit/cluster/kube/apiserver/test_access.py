@@ -56,7 +56,7 @@ async def test_a_refusal_names_user_verb_and_resource():
     )
 
 
-async def test_a_token_is_good_for_its_account_and_its_time():
+async def test_a_token_is_invalid_once_altered_expired_or_its_account_is_deleted():
     instance, now = await cluster(), [1_700_000_000.0]
     key = new_key()
     tokens = Tokens(key, instance.view, lambda: now[0])

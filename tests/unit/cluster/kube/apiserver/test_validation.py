@@ -116,7 +116,7 @@ PODS = [
 
 
 @pytest.mark.parametrize(("path", "value", "args"), PODS, ids=[pod[0] for pod in PODS])
-def test_a_pod_names_the_field(path, value, args):
+def test_an_invalid_pod_gives_an_error_that_names_the_field(path, value, args):
     (error,) = field_errors("pods", put(POD, path, value))
     assert error.startswith(args)
 
@@ -129,7 +129,7 @@ def test_all_errors_are_reported_at_once():
     ]
 
 
-def test_a_selector_fits_its_template_and_stays():
+def test_a_selector_must_match_its_template_and_is_immutable():
     assert field_errors(
         "deployments.apps", put(DEPLOYMENT, "spec.selector.matchLabels.app", "x")
     ) == [
@@ -148,14 +148,14 @@ def test_a_selector_fits_its_template_and_stays():
     ]
 
 
-def test_a_running_pod_changes_its_image_and_little_else():
+def test_a_pod_update_may_change_the_image_but_not_the_ports():
     assert field_errors("pods", put(POD, C + "image", "other"), POD) == []
     (error,) = field_errors("pods", put(POD, C + "ports", [{"containerPort": 80}]), POD)
     assert error.startswith("spec: Forbidden: pod updates may not change fields other than")
     assert "+ spec.containers[0].ports" in error
 
 
-def test_names_of_services_are_stricter():
+def test_a_service_needs_a_dns_label_name_and_names_for_multiple_ports():
     (error,) = field_errors("services", put(SERVICE, "metadata.name", "nginx-NodePort"))
     assert error.startswith(
         'metadata.name: Invalid value: "nginx-NodePort": a lowercase RFC 1123 label must consist of'

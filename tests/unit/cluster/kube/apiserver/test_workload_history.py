@@ -82,7 +82,7 @@ async def test_an_incremental_query_returns_new_changes_and_pods_of_deleted_owne
     ]
 
 
-async def test_the_workload_that_was_asked_for_last_is_meant():
+async def test_history_defaults_to_the_most_recently_created_workload():
     sim = await world()
     assert sim.past() is None
     await sim.asks("pods", "one", spec=POD)
@@ -131,7 +131,7 @@ async def test_history_has_related_services_and_references_but_no_other_objects(
     assert sim.past("web", sim.cluster.view.revision)["around"]["keys"] == [keys[0], keys[2]]
 
 
-async def test_the_past_reaches_back_behind_the_start_of_the_process():
+async def test_history_includes_changes_from_before_a_restart():
     store = MemoryStore()
     sim = World(await Cluster.open(store, random.Random(7), lambda: 1_700_000_000.0))
     set_ = await sim.asks("replicasets.apps", "web", spec={"replicas": 1, "template": TEMPLATE,

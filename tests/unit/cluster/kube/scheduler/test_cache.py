@@ -13,7 +13,7 @@ def pod(name, node="", **status):
     return {"metadata": metadata, "spec": spec, "status": status}
 
 
-def test_nodes_are_the_same_whether_pods_are_added_or_counted():
+def test_incremental_node_info_equals_a_full_recount():
     view, scheduler = View(), Scheduler()
     for kind, index in Scheduler.indexes["pods"].items():
         view.index("pods", kind, index)

@@ -92,7 +92,7 @@ def test_a_label_that_comes_later_lets_the_pod_run():
     assert world.run().node_of("ssd") == "a"
 
 
-def test_pods_that_stay_apart_and_pods_that_stay_together():
+def test_pod_affinity_and_anti_affinity_decide_placement():
     world = World()
     world.node("a")
     world.node("b")
@@ -107,7 +107,7 @@ def test_pods_that_stay_apart_and_pods_that_stay_together():
     assert world.pod("web", **near("db", "podAffinity")) == alone
 
 
-def test_host_ports_are_given_once():
+def test_a_host_port_is_used_by_one_pod_per_node():
     world = World()
     world.node("a")
     ports = {"containers": [{"name": "c", "ports": [{"containerPort": 80, "hostPort": 80}]}]}
@@ -116,7 +116,7 @@ def test_host_ports_are_given_once():
     assert "free ports" in world.told[-1]
 
 
-def test_a_more_important_pod_takes_the_place_of_the_least_important():
+def test_a_high_priority_pod_preempts_the_lowest_priority_pod():
     world = World()
     world.node("a", cpu="2")
     world.pod("low", cpu="1", priority=1)

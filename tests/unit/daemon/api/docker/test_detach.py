@@ -20,7 +20,7 @@ def test_keys_that_do_not_exist_are_refused(text: str) -> None:
         parse_keys(text)
 
 
-def test_the_sequence_detaches_and_what_only_began_like_it_is_passed_on() -> None:
+def test_the_detach_sequence_detaches_and_a_partial_match_is_forwarded() -> None:
     keys = DetachKeys(DEFAULT_KEYS)
     assert keys.feed(b"ab\x10") == (b"ab", False)
     assert keys.feed(b"c\x10\x10") == (b"\x10c\x10", False)

@@ -34,7 +34,7 @@ async def test_any_supported_version_prefix_and_none_reach_the_same_endpoint(api
         ("2", "client version 2 is too old"),
     ],
 )
-async def test_other_versions_are_refused_in_dockers_words(
+async def test_unsupported_api_versions_get_dockers_error(
     api: Api, version: str, message: str
 ) -> None:
     status, body, _ = await api.ask("GET", f"/v{version}/version")
@@ -112,12 +112,12 @@ async def test_both_notations_of_filters_mean_the_same(api: Api) -> None:
 
 
 @pytest.mark.parametrize("text", ["[]", "1", '{"a":1}', '{"a":[1]}', "{"])
-async def test_filters_that_are_none_are_400(api: Api, text: str) -> None:
+async def test_invalid_filters_return_400(api: Api, text: str) -> None:
     status, body, _ = await api.ask("GET", f"/containers/json?filters={text}")
     assert (status, body) == (400, {"message": "invalid filter"})
 
 
-async def test_numbers_in_the_query_are_numbers(api: Api) -> None:
+async def test_integer_query_parameters_are_parsed_or_return_400(api: Api) -> None:
     assert (await api.ask("POST", "/containers/web/stop?t=-1"))[0] == 204
     assert api.engine.asked[-1] == ("stop", {"timeout": -1, "signal": None})
     status, body, _ = await api.ask("POST", "/containers/web/stop?t=soon")
@@ -150,13 +150,13 @@ async def test_wait_sends_its_headers_before_the_container_ends(api: Api) -> Non
     assert (await api.ask("POST", "/containers/web/wait?condition=never"))[0] == 400
 
 
-async def test_logs_of_no_stream_are_refused(api: Api) -> None:
+async def test_logs_without_stdout_or_stderr_return_400(api: Api) -> None:
     status, body, _ = await api.ask("GET", "/containers/web/logs")
     assert status == 400
     assert body["message"] == "Bad parameters: you must choose at least one stream"
 
 
-async def test_a_reader_of_logs_that_leaves_is_let_go_of(api: Api) -> None:
+async def test_a_log_stream_is_closed_when_its_client_disconnects(api: Api) -> None:
     async with api.session.get("http://docker/containers/web/logs?stdout=1&follow=1") as answer:
         assert answer.headers["Content-Type"] == "application/vnd.docker.multiplexed-stream"
         await answer.content.read(10)

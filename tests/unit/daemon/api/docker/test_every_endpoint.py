@@ -41,7 +41,7 @@ DELETE /nodes/x /services/x /secrets/x /configs/x
 
 
 @pytest.mark.parametrize("line", PATHS.split("\n")[1:-1])
-def test_each_path_is_answered(line):
+def test_every_api_path_has_a_route(line):
     router = Router(docker_routes())
     method, *paths = line.split()
     assert [path for path in paths if router.find(method, path) is None] == []

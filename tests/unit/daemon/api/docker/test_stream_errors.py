@@ -31,7 +31,7 @@ async def _answer(error: Exception) -> list[dict[str, Any]]:
         return [json.loads(line) for line in (await answer.text()).splitlines()]
 
 
-async def test_an_error_of_ours_is_the_last_line() -> None:
+async def test_a_labkit_error_becomes_the_last_line_of_the_stream() -> None:
     assert (await _answer(NotFound("no such layer")))[-1]["error"] == "no such layer"
 
 

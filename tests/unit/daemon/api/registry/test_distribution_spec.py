@@ -42,7 +42,7 @@ def files_below(folder: Path) -> list[Path]:
 # -- Determining Support -------------------------------------------------------------------------
 
 
-async def test_a_registry_says_that_it_is_one(client: Client) -> None:
+async def test_the_v2_endpoint_returns_the_api_version_header(client: Client) -> None:
     answer = await client.get("/v2/")
     assert answer.status == 200
     assert answer.headers["Docker-Distribution-Api-Version"] == "registry/2.0"
@@ -83,7 +83,7 @@ async def test_each_missing_object_has_its_error_code(client: Client, pusher: Pu
         assert (answer.status, await refusal(answer)) == (404, code), path
 
 
-async def test_words_that_name_nothing_are_refused(client: Client) -> None:
+async def test_invalid_names_tags_and_digests_are_refused(client: Client) -> None:
     for path, code in (
         ("/v2/Me/app/tags/list", "NAME_INVALID"),
         ("/v2/a/../../etc/manifests/x", "UNSUPPORTED"),
@@ -141,7 +141,7 @@ async def test_post_then_put_is_a_monolithic_push(client: Client) -> None:
     assert gone.status == 404
 
 
-async def test_one_post_with_a_digest_is_enough(client: Client) -> None:
+async def test_a_single_post_with_a_digest_uploads_a_blob(client: Client) -> None:
     answer = await client.post(
         "/v2/me/app/blobs/uploads/", params={"digest": sha256(DATA)}, data=DATA
     )
@@ -178,7 +178,7 @@ async def test_chunks_arrive_in_order_and_only_in_order(client: Client) -> None:
     assert await (await client.get(last.headers["Location"])).read() == DATA
 
 
-async def test_a_stream_needs_no_range(client: Client) -> None:
+async def test_a_streamed_upload_needs_no_content_range(client: Client) -> None:
     location = await begin(client)
 
     async def body() -> Any:
@@ -191,7 +191,9 @@ async def test_a_stream_needs_no_range(client: Client) -> None:
     assert answer.status == 201
 
 
-async def test_a_wrong_digest_keeps_nothing(client: Client, tmp_path: Path) -> None:
+async def test_an_upload_with_a_wrong_digest_is_refused_and_discarded(
+    client: Client, tmp_path: Path
+) -> None:
     location = await begin(client)
     answer = await client.put(location, params={"digest": sha256(b"other")}, data=DATA)
     assert (answer.status, await refusal(answer)) == (400, "DIGEST_INVALID")
@@ -199,7 +201,7 @@ async def test_a_wrong_digest_keeps_nothing(client: Client, tmp_path: Path) -> N
     assert not files_below(tmp_path)
 
 
-async def test_an_upload_can_be_called_off(client: Client) -> None:
+async def test_an_upload_can_be_cancelled(client: Client) -> None:
     location = await begin(client)
     await client.patch(location, data=DATA)
     assert (await client.delete(location)).status == 204
@@ -207,7 +209,7 @@ async def test_an_upload_can_be_called_off(client: Client) -> None:
     assert (await client.delete(location)).status == 404
 
 
-async def test_an_upload_goes_on_after_a_restart(client: Client, tmp_path: Path) -> None:
+async def test_an_upload_resumes_after_a_restart(client: Client, tmp_path: Path) -> None:
     location = await begin(client)
     await client.patch(location, data=DATA[:5000])
     second = build_registry_app(Storage(tmp_path / "registry"))
@@ -218,7 +220,7 @@ async def test_an_upload_goes_on_after_a_restart(client: Client, tmp_path: Path)
         assert answer.status == 201
 
 
-async def test_two_requests_of_one_upload_take_turns(client: Client) -> None:
+async def test_only_one_of_concurrent_requests_completes_an_upload(client: Client) -> None:
     location = await begin(client)
     digest = sha256(DATA)
     answers = await asyncio.gather(
@@ -242,7 +244,7 @@ async def test_a_blob_is_mounted_from_a_repository_that_has_it(
     assert await (await client.get(answer.headers["Location"])).read() == DATA
 
 
-async def test_a_mount_that_cannot_be_becomes_an_upload(client: Client) -> None:
+async def test_a_failed_blob_mount_falls_back_to_an_upload(client: Client) -> None:
     for params in (
         {"mount": sha256(DATA), "from": "nobody/has"},
         {"mount": sha256(DATA)},
@@ -263,7 +265,9 @@ async def test_a_blob_of_another_repository_is_not_in_this_one(
 # -- Push: manifests -----------------------------------------------------------------------------
 
 
-async def test_a_manifest_needs_what_it_names(client: Client, pusher: Pusher) -> None:
+async def test_a_manifest_that_references_missing_content_is_refused(
+    client: Client, pusher: Pusher
+) -> None:
     await pusher.blob("me/app", b"{}")
     status, body = await pusher.manifest("me/app", "1", manifest_of(DATA))
     assert status == 400
@@ -280,7 +284,7 @@ async def test_a_manifest_needs_what_it_names(client: Client, pusher: Pusher) ->
     assert (status, body["errors"][0]["code"]) == (400, "MANIFEST_BLOB_UNKNOWN")
 
 
-async def test_an_index_over_images_that_are_here_is_taken(client: Client, pusher: Pusher) -> None:
+async def test_an_index_of_existing_images_is_accepted(client: Client, pusher: Pusher) -> None:
     digest = await pusher.image("me/app", "amd64", DATA)
     index = json.dumps(
         {
@@ -409,7 +413,7 @@ async def test_referrers_are_listed_and_filtered(client: Client, pusher: Pusher)
     assert [item["digest"] for item in body["manifests"]] == [sha256(bill)]
 
 
-async def test_a_subject_may_come_later_or_never(client: Client, pusher: Pusher) -> None:
+async def test_a_referrer_is_accepted_without_its_subject(client: Client, pusher: Pusher) -> None:
     nowhere = {"mediaType": MANIFEST, "digest": "sha256:" + "1" * 64, "size": 3}
     await pusher.image("me/app", "note", b"n", subject=nowhere)
     body = await (await client.get(f"/v2/me/app/referrers/{nowhere['digest']}")).json(
@@ -435,7 +439,7 @@ async def test_referrers_listed_under_the_fallback_tag_count_too(
 # -- Content Management --------------------------------------------------------------------------
 
 
-async def test_deleting_a_manifest_takes_its_tags_along(client: Client, pusher: Pusher) -> None:
+async def test_deleting_a_manifest_deletes_its_tags(client: Client, pusher: Pusher) -> None:
     digest = await pusher.image("me/app", "1", DATA)
     await pusher.image("me/app", "2", DATA)
     other = await pusher.image("me/app", "3", b"x")

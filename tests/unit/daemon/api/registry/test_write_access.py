@@ -31,7 +31,7 @@ async def from_elsewhere(pusher: Pusher, monkeypatch):
 
 
 @pytest.mark.parametrize(("method", "path"), _CHANGES)
-async def test_another_machine_changes_nothing(from_elsewhere, method, path):
+async def test_a_remote_client_cannot_write(from_elsewhere, method, path):
     answer = await from_elsewhere.request(
         method, path, data=manifest_of(), headers={"Content-Type": MANIFEST}
     )
@@ -41,12 +41,12 @@ async def test_another_machine_changes_nothing(from_elsewhere, method, path):
     assert b"layers" in await response.read()
 
 
-async def test_another_machine_reads(from_elsewhere):
+async def test_a_remote_client_can_read(from_elsewhere):
     for path in ("/v2/", "/v2/_catalog", "/v2/library/nginx/tags/list"):
         assert (await from_elsewhere.get(path)).status == 200
 
 
-async def test_other_machines_write_where_they_were_asked_to(tmp_path, monkeypatch):
+async def test_a_remote_client_can_write_when_all_write_is_set(tmp_path, monkeypatch):
     monkeypatch.setattr(access, "is_local_client", lambda _: False)
     app = build_registry_app(Storage(tmp_path), access=Access(None, all_write=True))
     async with TestClient(TestServer(app)) as client:
@@ -66,7 +66,7 @@ async def test_other_machines_write_where_they_were_asked_to(tmp_path, monkeypat
         (None, None, False),
     ],
 )
-def test_a_client_of_this_machine_is_known_by_its_address(peer, local, here):
+def test_a_local_client_is_recognized_by_its_address(peer, local, here):
     class Request:
         def get_extra_info(self, name):
             return {"peername": peer, "sockname": local}[name]
@@ -83,7 +83,7 @@ def test_a_client_of_this_machine_is_known_by_its_address(peer, local, here):
         {"Host": "127.0.0.1:5000", "Origin": "null"},
     ],
 )
-async def test_a_web_page_reads_nothing_here(pusher: Pusher, headers):
+async def test_a_request_with_a_foreign_host_or_origin_is_denied(pusher: Pusher, headers):
     answer = await pusher.client.get("/v2/_catalog", headers=headers)
     assert answer.status in (403, 421)
     assert await refusal(answer) == "DENIED"
@@ -92,7 +92,7 @@ async def test_a_web_page_reads_nothing_here(pusher: Pusher, headers):
 @pytest.mark.parametrize(
     "host", ["registry:5000", "10.0.0.7:5000", "[::1]:5000", "lab.localhost", "Images.Example.org"]
 )
-async def test_names_that_a_page_cannot_have_are_answered(tmp_path, host):
+async def test_local_and_configured_host_names_are_accepted(tmp_path, host):
     access = Access(None, all_write=False, names=["images.example.org"])
     async with TestClient(
         TestServer(build_registry_app(Storage(tmp_path), access=access))
@@ -100,6 +100,6 @@ async def test_names_that_a_page_cannot_have_are_answered(tmp_path, host):
         assert (await client.get("/v2/", headers={"Host": host})).status == 200
 
 
-async def test_the_machines_own_name_is_answered(pusher: Pusher):
+async def test_the_machines_own_host_name_is_accepted(pusher: Pusher):
     headers = {"Host": f"{socket.getfqdn()}:5000"}
     assert (await pusher.client.get("/v2/", headers=headers)).status == 200
