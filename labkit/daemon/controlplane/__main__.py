@@ -75,6 +75,7 @@ def main() -> int:
         raise
     finally:
         with contextlib.suppress(OSError):
+            # The lock file must not keep naming a PID that another process may get.
             os.ftruncate(lock, 0)
 
 
@@ -94,6 +95,7 @@ async def _run(folder: ClusterDirectory, lock: int, ready: Callable[[], None]) -
 
     def settled() -> None:
         gc.collect()
+        # Later collections skip what was loaded at startup.
         gc.freeze()
         gc.set_threshold(*_GENERATIONS)
         ready()

@@ -152,6 +152,8 @@ class LocalStore:
                     try:
                         await self._compact()
                     except DiskFull:
+                        # The log is intact. Put off the next attempt, or every write would repeat
+                        # it.
                         self._compact_at_bytes = 2 * self._journal_bytes
         except Exception as error:  # memory and disk may differ now: no later write is safe
             self._end(Unavailable(f"the store has stopped: {error}"))
@@ -161,6 +163,7 @@ class LocalStore:
         size = count = 0
         for batch, _ in self._waiting:
             size += sum(len(op.value or b"") for op in batch.wishes)
+            # The first batch is always taken, however large it is.
             if count and size > _GROUP_BYTES:
                 break
             count += 1
@@ -226,6 +229,7 @@ class LocalStore:
         records = iter(self._disk.records())
         for record in records:
             plain = self._open(record)
+            # A snapshot's header is short, so longer records need not be decoded twice.
             if len(plain) < _HEAD_BYTES and (head := loads(plain))[0] == "snapshot":
                 _, revision, count = head
                 pieces = (self._open(piece) for piece in islice(records, count))
@@ -241,6 +245,7 @@ class LocalStore:
         started_at = time.monotonic()
         self._disk.write(record)
         self._disk.sync()
+        # An exponential moving average, in which the latest save has a weight of 1/8.
         self._average_save_s += (time.monotonic() - started_at - self._average_save_s) / 8
         self._journal_bytes += len(record)
 

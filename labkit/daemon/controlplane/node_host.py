@@ -81,6 +81,7 @@ class NodeHost:
             anchor = self._find()
             if anchor is not None:
                 pid, net = anchor
+                # Another network namespace means that the node itself was restarted.
                 same = os.fstat(net).st_ino == self._inode
                 os.close(net)
                 self._pid = pid

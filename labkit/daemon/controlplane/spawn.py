@@ -76,6 +76,7 @@ def spawn(
         process = subprocess.Popen(
             [
                 sys.executable,
+                # Keep the working directory off sys.path.
                 "-P",
                 "-m",
                 "labkit.daemon.controlplane",

@@ -102,6 +102,7 @@ class WatchCache:
         """Wait until the view has reached `revision`."""
         if self._view.revision < revision:
             future = asyncio.get_running_loop().create_future()
+            # The sequence number breaks ties, because futures cannot be compared.
             heapq.heappush(self._revision_waiters, (revision, next(self._sequence), future))
             await future
 

@@ -2,8 +2,6 @@
 
 The control process serves `POST /steering/METHOD` with the arguments as a JSON list. Injected
 faults can be persisted, so that they survive a restart of the process.
-
-The control process serves `POST /steering/METHOD` with the arguments as a JSON list.
 """
 
 from __future__ import annotations

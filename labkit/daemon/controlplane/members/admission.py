@@ -34,6 +34,7 @@ class Admission:
     def introduced(self, hello: Mapping[str, Any]) -> int:
         """Validate a peer's handshake and return its member ID. Raises LabkitError to reject it."""
         number = hello.get("node")
+        # `isinstance` would accept True as member 1.
         name = self._environment.names.get(number) if type(number) is int else None
         try:
             if hello.get("labkit") != 1 or hello.get("swarm") != self._environment.cluster:

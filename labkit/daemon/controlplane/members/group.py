@@ -3,9 +3,6 @@
 The store's directory holds members.json (members and clock), key (the encryption key) and, for each
 member, NAME/raft.sqlite with its snapshots, disk.json and peers.json. Reopening it restores the
 members, even after kill -9.
-
-The directory holds members.json, the encryption key and each member's raft.sqlite, snapshots,
-disk.json and peers.json. Reopening it restores the members, even after kill -9.
 """
 
 from __future__ import annotations
@@ -125,6 +122,7 @@ class Voters:
 
     def leader(self) -> Member | None:
         """Return the running leader with the highest term, if any."""
+        # A partitioned leader may not know yet that it was replaced.
         leading = [
             m
             for m in self._members.values()
@@ -169,6 +167,7 @@ class Voters:
             config = leader.node.config
             voters, learners = wanted(config.voters, config.learners)
             if not config.is_joint and (voters, learners) == (config.voters, config.learners):
+                # A configuration applies as soon as it is in the log, before it is committed.
                 return leader.node.config_history[-1][0] <= leader.node.commit
             with contextlib.suppress(ChangeInProgress, Unavailable):
                 leader.act(partial(Node.change_members, voters=voters, learners=learners))

@@ -36,6 +36,7 @@ def read_key(path: Path, lock: Cipher | None) -> bytes | None:
         return None
     except OSError as error:
         raise SystemFailure(f"cannot read {path}: {error.strerror}") from error
+    # An encrypted key is longer, by its nonce and tag.
     if len(content) == KEY_BYTES:
         return content
     if lock is None:

@@ -359,6 +359,7 @@ class Member:
         last, body = None, b""
         for target, message in messages:
             self._frames += 1
+            # A broadcast repeats one message, which is encoded once.
             if message != last:
                 last, body = message, encode_body(message)
             frame = encode_numbered(self._frames, body)

@@ -2,9 +2,6 @@
 
 Disk operations run one at a time in a thread. Effects that arise during a sync form the next batch,
 which is group commit. Only a leader's entries are sent in parallel with its own write.
-
-Effects that arise during a sync form the next batch, which is group commit. Only a leader's entries
-are sent in parallel with its own write.
 """
 
 from __future__ import annotations
@@ -68,6 +65,7 @@ class DiskWorker:
         self._busy.add_done_callback(lambda future: self._on_done(future, done))
 
     def _on_done(self, future: asyncio.Future[Any], done: Done) -> None:
+        # The estimate rises at once and falls by half, so one fast sync does not hide a slow disk.
         self._usual_s = max(future.get_loop().time() - self._began, self._usual_s / 2)
         self.is_busy, self._busy = False, None
         error = future.exception()

@@ -2,9 +2,6 @@
 
 A snapshot file is a sequence of chunks, encrypted like the log, each preceded by its encrypted and
 plain lengths. A large snapshot is therefore never in memory all at once.
-
-A file is a sequence of chunks, each preceded by its encrypted and plain lengths, so a large
-snapshot is never in memory all at once.
 """
 
 from __future__ import annotations
@@ -130,6 +127,7 @@ class SnapshotFiles:
 
     def find(self, name: str) -> SnapshotFile:
         """Open the snapshot with this name."""
+        # The name is read from the log, and must not lead out of the directory.
         return SnapshotFile(self._folder / Path(name).name, self._cipher)
 
     def keep_only(self, name: str) -> None:

@@ -132,12 +132,16 @@ class MemberStore:
         """
         if self._next_barrier is None:
             task = self._next_barrier = asyncio.create_task(self._confirm(self._barrier))
+            # All callers may have left; retrieving the error keeps asyncio from logging it.
             task.add_done_callback(lambda done: done.cancelled() or done.exception())
+        # One caller's cancellation must not cancel the barrier that the others share.
         await asyncio.shield(self._next_barrier)
 
     async def _confirm(self, earlier: asyncio.Task[None] | None) -> None:
         try:
             async with asyncio.timeout(self.patience_s):
+                # The running barrier began before these calls, so it may miss writes that they must
+                # see.
                 if earlier is not None:
                     await asyncio.wait([earlier])
                 self._barrier, self._next_barrier = self._next_barrier, None

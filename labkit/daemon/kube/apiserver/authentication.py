@@ -61,6 +61,7 @@ class Authenticator:
         kind, name, namespace = "users", impersonated, ""
         if impersonated.startswith("system:serviceaccount:") and impersonated.count(":") == 3:
             kind, namespace, name = "serviceaccounts", *impersonated.split(":")[2:]
+            # As in kube-apiserver, the account's own groups apply only if the client names none.
             groups = groups or ("system:serviceaccounts", f"system:serviceaccounts:{namespace}")
         check(self._view, user, AccessAttributes("impersonate", "", kind, "", namespace, name))
         for group in request.headers.getall("Impersonate-Group", ()):
@@ -88,6 +89,7 @@ class Authenticator:
         certificate = transport.get_extra_info("peercert")
         if not certificate:
             return ANONYMOUS
+        # The handshake does not check the time: see _NO_CHECK_TIME in credentials.py.
         if _expiry_time(certificate["notAfter"]) < time.time():
             raise StatusError("Unauthorized", "Unauthorized")
         attributes = [pair for rdn in certificate.get("subject", ()) for pair in rdn]
@@ -107,8 +109,10 @@ def action_of(request: web.Request, asked: RequestInfo) -> AccessAttributes:
             verb = "watch"
         elif not name:
             verb = "list"
+        # Selecting metadata.name lets a rule with resourceNames allow a list or a watch.
         name = name or selected_name(resource, query.get("fieldSelector", ""))
     elif verb == "delete" and not name:
         verb = "deletecollection"
+    # As in kube-apiserver, a Namespace counts as inside itself, so its own Roles apply to it.
     namespace = asked.name if resource.name == "namespaces" else asked.namespace
     return AccessAttributes(verb, resource.group, resource.plural, asked.part, namespace, name)

@@ -153,6 +153,7 @@ class ReadHandler:
             objects = islice(snapshot, bisect_right(snapshot, after, key=_key), None)
         if selector is not None:
             objects = (obj for obj in objects if selector(obj.value))
+        # One object beyond the limit shows whether another page follows.
         page = list(islice(objects, limit + 1 if limit else None))
         list_metadata: dict[str, Any] = {"resourceVersion": str(revision)}
         if limit and len(page) > limit:
@@ -178,6 +179,7 @@ class ReadHandler:
                 revision, after, began_at = int(fields[0]), str(fields[1]), float(fields[2])
             except (ValueError, TypeError, LookupError):
                 raise bad_request("continue key is not valid") from None
+            # Revision 0 marks the token of `_continue_expired`.
             if not revision:
                 return self._cluster.view.revision, after, now
             if now - began_at > _CONTINUE_S and revision != self._cluster.view.revision:

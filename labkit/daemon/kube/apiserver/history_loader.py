@@ -31,6 +31,7 @@ async def load_history(store: Store, registry: Registry) -> None:
     for entry in recover_entries(changes, registry.read):
         entries.append(entry)
         if len(entries) % _BATCH_SIZE == 0:
+            # Decoding a long history must not hold up requests.
             await asyncio.sleep(0)
     history.backfill(entries, after)
 

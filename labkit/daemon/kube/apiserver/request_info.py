@@ -33,6 +33,7 @@ __all__ = [
     "unknown_path",
 ]
 
+# kube-apiserver's MaxRequestBodyBytes.
 _BODY_MAX = 3 * 1024 * 1024
 _OPTION_KINDS = {"POST": "CreateOptions", "PUT": "UpdateOptions", "PATCH": "PatchOptions"}
 _PROPAGATION_POLICIES = ("Foreground", "Background", "Orphan")
@@ -84,6 +85,7 @@ def parse_request_info(catalog: Catalog, path: str) -> RequestInfo:
     else:
         raise unknown_path()
     namespace = ""
+    # `status` and `finalize` are subresources of the Namespace itself, not resources in it.
     if len(rest) > 2 and rest[0] == "namespaces" and rest[2] not in ("status", "finalize"):
         namespace, rest = rest[1], rest[2:]
     if not rest:
@@ -133,6 +135,7 @@ async def body_of(request: web.Request, catalog: Catalog | None = None) -> Any:
     media = request.content_type
     if media == protobuf.MEDIA_TYPE:
         return protobuf.decode_protobuf(catalog or Catalog(), text)
+    # kubectl labels a server-side apply as YAML, but sends JSON.
     if media.endswith("yaml") and not text.lstrip().startswith(b"{"):
         return _from_yaml(text)
     try:
@@ -251,6 +254,7 @@ def options_of(request: web.Request, body: Any = None) -> RequestOptions:
 
 
 def _user_agent_name(request: web.Request) -> str:
+    # A field manager's name has at most 128 characters (FieldManagerMaxLength).
     return request.headers.get("User-Agent", "").partition("/")[0][:128] or "unknown"
 
 

@@ -92,6 +92,7 @@ def token_request(view: View, tokens: Tokens, account: JsonDict, body: Any) -> J
     """Serve a TokenRequest (`kubectl create token`). Raises Invalid and NotFound."""
     spec = dict((body or {}).get("spec") or {})
     seconds = spec.get("expirationSeconds") or 3600
+    # The minimum is kube-apiserver's MinTokenAgeSec.
     if not isinstance(seconds, int) or seconds < 600:
         message = f"Invalid value: {seconds}: may not specify a duration less than 10 minutes"
         cause = errors.Cause("FieldValueInvalid", message, "spec.expirationSeconds")

@@ -104,6 +104,7 @@ class KubeApi:
             if verb != "get":
                 raise _method_not_allowed()
             return await check_health(self.cluster, request) if document is None else document
+        # resourceVersion=0 means that the client accepts stale data.
         if request.query.get("resourceVersion") != "0":
             await self.cluster.read_barrier()
         info = parse_request_info(self.cluster.registry.catalog, path)
@@ -114,6 +115,7 @@ class KubeApi:
         response = await self._serve_resource(request, info, action.verb, user)
         deprecation = API_DEPRECATIONS.get((info.resource.name, info.version))
         if deprecation and not response.prepared:
+            # client-go shows only warnings with the code 299.
             response.headers.add("Warning", f'299 - "{deprecation}"')
         return response
 
@@ -123,6 +125,7 @@ class KubeApi:
         view = self.cluster.view
         if info.resource.name == "bindings":
             return await self.parts.answer(request, info)
+        # The remaining create-only resources are the reviews, which are never stored.
         if info.resource.verbs == ("create",):
             negotiate_response_format(request.headers.get("Accept", ""), has_metadata=False)
             body = await body_of(request, self.cluster.registry.catalog)
@@ -207,6 +210,8 @@ class KubeApi:
         query: Mapping[str, str],
         value: Mapping[str, Any],
     ) -> web.Response:
+        # Like kube-apiserver, return the object while it terminates, and a pod in any case
+        # (ReturnDeletedObject).
         if self.cluster.registry.get_latest(info.key) is not None or info.resource.name == "pods":
             return self.reading.object_response(info, form, query, value)
         details = {"name": info.name, "group": info.resource.group, "kind": info.resource.plural}

@@ -79,6 +79,7 @@ class StoreSync:
         """
         if self._shared:
             try:
+                # Any small read will do: only the store's current revision is needed.
                 page = await self._store.read(f"{STORE_PREFIX}namespaces/default")
                 async with asyncio.timeout(_READ_BARRIER_TIMEOUT_S):
                     await self._cache.wait_for_revision(page.revision)

@@ -27,7 +27,9 @@ AUDIENCE = "https://kubernetes.default.svc.cluster.local"
 _KEY_SET_PATH = "/openid/v1/jwks"
 _LEGACY_ISSUER = "kubernetes/serviceaccount"
 _LEGACY_CLAIM = "kubernetes.io/serviceaccount/"
+# The bytes of a P-256 coordinate, and of each half of a signature.
 _SIZE = 32
+# The bounds of a TokenRequest's expirationSeconds in kube-apiserver.
 _LIFETIME_MIN_S = 600
 _LIFETIME_MAX_S = 1 << 32
 
@@ -69,6 +71,7 @@ class Tokens:
     def issue(
         self,
         account: Mapping[str, Any],
+        # What Kubernetes requests for a pod's default token (WarnOnlyBoundTokenExpirationSeconds).
         seconds: int = 3607,
         pod: Mapping[str, Any] | None = None,
         audiences: tuple[str, ...] = (AUDIENCE,),
@@ -116,6 +119,7 @@ class Tokens:
             + "."
             + _base64url_encode(orjson.dumps(claims))
         )
+        # ES256 signatures are r and s at a fixed width, not DER (RFC 7518, 3.4).
         r, s = decode_dss_signature(self._key.sign(text.encode(), ec.ECDSA(hashes.SHA256())))
         signature = r.to_bytes(_SIZE, "big") + s.to_bytes(_SIZE, "big")
         return f"{text}.{_base64url_encode(signature)}"
@@ -146,6 +150,7 @@ class Tokens:
         except (InvalidSignature, ValueError, KeyError, TypeError, binascii.Error):
             return None, []
         matching = [audience for audience in audiences if audience in claims["aud"]]
+        # kube-apiserver also allows a minute of clock skew (go-jose's DefaultLeeway).
         if not matching or not claims["nbf"] - 60 <= self._clock() < claims["exp"]:
             return None, []
         if not self._exists(f"serviceaccounts/{namespace}/{account['name']}", account["uid"]):
@@ -174,6 +179,7 @@ class Tokens:
 
     def _exists(self, key: str, uid: str) -> bool:
         obj = self._view.value(key)
+        # A new object of the same name must not revive the tokens of a deleted one.
         return obj is not None and obj["metadata"]["uid"] == uid
 
 

@@ -59,6 +59,7 @@ def _admit_new_csr(user: User, csr: JsonDict) -> JsonDict:
     if spec.get("signerName") == _CLIENT_SIGNER and MASTERS in subject.organizations:
         reason = f"use of {_CLIENT_SIGNER} signer with {MASTERS} group is not allowed"
         raise errors.forbidden(_CSR, name, reason)
+    # `user.info` may lack these two, and the client's own values must not remain.
     spec = {field: value for field, value in spec.items() if field not in ("uid", "extra")}
     return {**csr, "spec": spec | user.info}
 
@@ -91,6 +92,7 @@ def _admit_csr_status(
 
 def _check_signer(view: View, user: User, verb: str, csr: JsonDict) -> None:
     signer = csr["spec"].get("signerName", "")
+    # RBAC can grant all signers of a domain, as in `kubernetes.io/*`.
     for name in (signer, f"{signer.partition('/')[0]}/*"):
         if allows(view, user, AccessAttributes(verb, "certificates.k8s.io", "signers", name=name)):
             return

@@ -28,6 +28,7 @@ from labkit.kubeapi.errors import expired, status_of
 
 __all__ = ["WatchHandler"]
 
+# Both are kube-apiserver's: defaultBookmarkFrequency and --min-request-timeout.
 _BOOKMARK_S = 60.0
 _MIN_REQUEST_TIMEOUT_S = 1800.0
 _TOO_SLOW = "too old resource version: the watch was too slow"
@@ -79,6 +80,7 @@ class WatchHandler:
         wakeup = asyncio.Event()
         self._wakeups.setdefault(resource, set()).add(wakeup)
         try:
+            # Like kube-apiserver, pick a random timeout so that watchers do not reconnect together.
             async with asyncio.timeout(timeout_s or _MIN_REQUEST_TIMEOUT_S * (1 + random.random())):  # noqa: S311
                 await self._stream_events(response, watch, position, wakeup, query)
         except (TimeoutError, ConnectionError):
@@ -162,6 +164,8 @@ class _Watch:
             obj = update.now if matches_now else update.before
             assert obj is not None
             if not matches_now:
+                # A client resumes from the version of its last event, so the old object gets the
+                # revision of this change.
                 metadata = {**obj.value["metadata"], "resourceVersion": str(entry.revision)}
                 obj = obj._replace(value={**obj.value, "metadata": metadata})
             text = entry.texts[cache_key] = self.line(event_type, obj)

@@ -26,6 +26,7 @@ _SIGNERS = {
     "kubernetes.io/kubelet-serving": (True, False),
 }
 """For each signer, whether its certificates are valid for a server and for a client."""
+# The default of kube-controller-manager's --cluster-signing-duration.
 _YEAR_S = 365 * 86400
 
 

@@ -110,4 +110,5 @@ def remove_volume_directory(update: Update, volumes_dir: Path) -> None:
         task = asyncio.get_running_loop().run_in_executor(
             None, remove_directory, volumes_dir / directory
         )
+        # Nothing awaits the removal; retrieving its error keeps asyncio from logging it.
         task.add_done_callback(lambda done: done.exception())

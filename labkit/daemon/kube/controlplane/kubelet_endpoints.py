@@ -51,6 +51,7 @@ __all__ = ["CLUSTER_CIDR", "KUBELET_STATUS_FIELDS", "KubeletEndpoints", "json_ha
 
 CLUSTER_CIDR = ipaddress.IPv4Network("10.244.0.0/16")
 _LEASES = "leases.coordination.k8s.io/kube-node-lease"
+# The kubelet's default nodeLeaseDurationSeconds.
 _LEASE_S = 40
 _BOOKMARK_S = 5.0
 KUBELET_STATUS_FIELDS = (
@@ -283,6 +284,7 @@ class KubeletEndpoints:
         writes = []
         for key, uid, status in body.get("statuses") or ():
             pod = registry.get_latest(key)
+            # The report may be about an earlier pod of the same name.
             if pod is None or pod["metadata"]["uid"] != uid:
                 continue
             old_status = pod.get("status") or {}

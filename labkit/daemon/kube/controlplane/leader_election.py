@@ -31,6 +31,8 @@ async def run_as_leader(
             started_at = time.monotonic()
             is_leader = await _try_acquire_or_renew(cluster, candidate, started_at)
             if is_leader:
+                # Count from before the write: the other candidates may have seen it at any time
+                # since.
                 renewed_at = started_at
             if is_leader and work_task is None:
                 _LOG.info("%s became the leader of %s", candidate.identity, candidate.key)

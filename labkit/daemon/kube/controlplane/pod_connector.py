@@ -31,6 +31,7 @@ __all__ = ["EnginePodConnector"]
 _API = "/v1.50"
 _HEAD_MAX = 1 << 16
 _CHUNK_BYTES = 1 << 16
+# Docker's stream frames start with the channel, three zero bytes and a 32-bit length.
 _HEADER = 8
 
 
@@ -126,6 +127,7 @@ class _EngineClient:
 async def _read_chunk(reader: asyncio.StreamReader) -> bytes:
     """Read the next chunk of a chunked body, or b"" at its end."""
     size = int((await reader.readuntil(b"\r\n")).split(b";")[0], 16)
+    # Each chunk is followed by CRLF.
     data = await reader.readexactly(size + 2)
     return data[:size]
 
@@ -311,6 +313,7 @@ async def _execute(engine: _EngineClient, reference: str, request: Request) -> _
     reader, writer, _ = await engine.begin("POST", f"{path}/start", start)
 
     async def ended() -> int | None:
+        # The output can end before the engine has recorded the exit code.
         while (inspected := await engine.ask("GET", f"{path}/json"))["Running"]:  # noqa: ASYNC110
             await asyncio.sleep(0.01)
         code: int | None = inspected["ExitCode"]
@@ -324,6 +327,7 @@ async def _execute(engine: _EngineClient, reference: str, request: Request) -> _
 
 async def _open_port(engine: _EngineClient, pod: Json, port: int) -> _EngineStream:
     metadata = pod["metadata"]
+    # `POD` is the pause container, which holds the pod's network namespace.
     labels = [f"io.kubernetes.pod.uid={metadata['uid']}", "io.kubernetes.container.name=POD"]
     query = urlencode({"filters": json.dumps({"label": labels})})
     rows = await engine.ask("GET", f"/containers/json?{query}")

@@ -89,6 +89,7 @@ async def _open_control_plane(
                 state = store.capture()
         planes = HaControlPlane(context, credentials, addresses, state)
         await stack.enter_async_context(planes)
+        # Only now that the members have the state on their disks may the old store go.
         await asyncio.to_thread(shutil.rmtree, store_dir, ignore_errors=True)
         return planes
     store = await stack.enter_async_context(await _open_local_store(context.home))

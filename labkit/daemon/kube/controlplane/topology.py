@@ -184,6 +184,7 @@ class HaControlPlane:
             # The server's node has stopped. A read-only request can be retried on another server.
             has_started = getattr(request.writer, "output_size", 0) > 0
             if has_started and request.transport is not None:
+                # Part of a response was sent, so an error status can no longer reach the client.
                 request.transport.abort()
             if has_started or request.method not in ("GET", "HEAD"):
                 raise StoreTimeoutError

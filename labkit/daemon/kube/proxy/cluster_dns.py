@@ -25,6 +25,7 @@ __all__ = ["ClusterDns", "ClusterNames", "DnsTarget"]
 
 _DOMAIN = "cluster.local"
 _TTL_S = 30
+# ExternalName Services can point at each other in a loop.
 _ALIASES_MAX = 8
 
 
@@ -177,6 +178,7 @@ class ClusterDns(DnsServer):
 
     def answer(self, question: wire.Question, limit: int | None) -> bytes | None:
         """Answer a query from memory, or return None if it must be forwarded."""
+        # Classes 1 and 255 are IN and ANY (RFC 1035, 3.2.4 and 3.2.5).
         if question.opcode or question.cls not in (1, 255) or question.kind == wire.PTR:
             return super().answer(question, limit)
         if not is_cluster_name(question.name):

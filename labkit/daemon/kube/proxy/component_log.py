@@ -28,6 +28,7 @@ class ComponentLog:
 
     def write(self, message: str) -> None:
         """Append a line. A full disk loses the line, not the component."""
+        # A message can hold a name that a pod queried; escaping keeps it to one line.
         line = f"{_timestamp(datetime.now(UTC))} {message.encode('unicode_escape').decode()}\n"
         with contextlib.suppress(OSError):
             self.path.parent.mkdir(exist_ok=True)
@@ -60,11 +61,14 @@ class ComponentLogStream:
         request, is_first, offset = self._request, self._offset is None, self._offset or 0
         text = b""
         with contextlib.suppress(FileNotFoundError), self._path.open("rb") as file:
+            # An offset past the end means that the log was full and started again.
             offset = file.seek(offset if offset <= file.seek(0, 2) else 0)
             text = file.read()
+        # The last line may be half written; the next read gets it whole.
         text = text[: text.rfind(b"\n") + 1]
         self._offset = offset + len(text)
         since = _timestamp(datetime.fromtimestamp(max(request.since, 0), UTC)).encode()
+        # Lines start with a timestamp of fixed width, so they compare in order of time.
         lines = [line for line in text.splitlines(keepends=True) if line >= since]
         if is_first and request.tail >= 0:
             lines = lines[max(0, len(lines) - request.tail) :]

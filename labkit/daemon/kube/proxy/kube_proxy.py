@@ -36,6 +36,7 @@ __all__ = ["CLUSTER_DNS_IP", "KubeProxy", "Publish"]
 
 Publish: TypeAlias = Callable[[Sequence[PublishedPort]], Awaitable[None]]
 
+# RTN_LOCAL in linux/rtnetlink.h.
 _LOCAL = 2
 _LOGGED_CHANGES_MAX = 5
 

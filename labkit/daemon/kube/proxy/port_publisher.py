@@ -56,6 +56,7 @@ class PortPublisher:
             numbers: dict[PublishedPort, int] = {}
             for entrance, (via_node, proxy) in list(self._open.items()):
                 if via_node not in self._nodes or entrance not in self._nodes[via_node].entrances:
+                    # If another node takes over, clients keep using the same local port.
                     numbers[entrance] = proxy.port
                     del self._open[entrance]
                     await proxy.close()

@@ -61,6 +61,7 @@ def _is_service_port(port: Mapping[str, Any]) -> bool:
 
 
 def _is_endpoint(endpoint: Mapping[str, Any]) -> bool:
+    # As in kube-proxy, only an endpoint's first address is used.
     addresses = endpoint.get("addresses") or [None]
     return _is_ip(addresses[0]) and _is_dns_name(endpoint.get("hostname") or "")
 

@@ -30,6 +30,7 @@ __all__ = [
 
 _KUBE_DNS = "services/kube-system/kube-dns"
 """The kube-dns Service, which is not proxied: every node runs its own DNS server."""
+# kube-proxy leaves a Service with this label to the proxy that it names.
 _OTHER_PROXY_LABEL = "service.kubernetes.io/service-proxy-name"
 
 
@@ -84,6 +85,7 @@ def _proxied_services(objects: Mapping[str, Json]) -> Iterator[tuple[str, Json]]
 
 
 def _addresses(texts: Iterable[str]) -> list[ipaddress.IPv4Address]:
+    # "None" is the cluster IP of a headless Service, and the rules are for IPv4 only.
     return [ipaddress.IPv4Address(text) for text in texts if text != "None" and ":" not in text]
 
 

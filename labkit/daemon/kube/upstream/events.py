@@ -15,6 +15,7 @@ from labkit.daemon.kube.upstream.rest import RestClient
 
 __all__ = ["EventSink"]
 
+# client-go's maxQueuedEvents and maxLruCacheEntries.
 _QUEUED_MAX = 1000
 _REMEMBERED_MAX = 4096
 

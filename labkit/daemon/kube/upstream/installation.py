@@ -111,6 +111,7 @@ class Installation:
                 serialization.Encoding.PEM, serialization.PublicFormat.SubjectPublicKeyInfo
             )
             write_private(self._pki / "sa.pub", pem.decode())
+            # Last, because its presence is taken to mean that both files exist.
             write_private(self._pki / "sa.key", key.decode())
         if not (self._pki / "encryption.json").exists():
             secret = base64.b64encode(secrets.token_bytes(32)).decode()

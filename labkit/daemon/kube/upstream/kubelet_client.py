@@ -93,6 +93,7 @@ class UpstreamKubeletClient:
         self._address = address
         self._make_socket = make_socket
         self._cluster_id = authority.digest[:32]
+        # Node N gets the Nth /24 of the cluster's range, so no server has to allocate it.
         self._pod_cidr = str(ipaddress.IPv4Network((CLUSTER_CIDR[number << 8], 24)))
         tls = tls_context(own, authority.certificate)
         self._client = RestClient(api_address, tls, make_socket, "kubelet")
@@ -244,6 +245,7 @@ class UpstreamKubeletClient:
                 message, static_pods = node_set.take(), self._static.pods
                 pods = message["pods"].items()
                 message["pods"] = {
+                    # The kubelet runs a static pod from its manifest, not from its mirror pod.
                     **{uid: pod for uid, pod in pods if pod is None or not mirrored_uid(pod)},
                     **{uid: static_pods.get(uid) for uid in static_uids ^ static_pods.keys()},
                 }

@@ -41,6 +41,7 @@ within 3 s, and it cannot ask an old etcd. Newer ones lack this flag, but ignore
 _CONFIG = "/etc/kubernetes"
 _PKI = f"{_CONFIG}/pki"
 _LOOPBACK = "127.0.0.1"
+# The value of the PriorityClass system-node-critical.
 _SYSTEM_NODE_CRITICAL = 2_000_001_000
 
 
@@ -66,6 +67,7 @@ def control_plane_pod(
     ]
     names = _volume_names([target for _, target, _, _ in mounts])
     http_get = dict(zip(("host", "port", "path", "scheme"), health, strict=True))
+    # The timeout, and the liveness probe's period and threshold, are kubeadm's.
     probe = {"httpGet": http_get, "timeoutSeconds": 15}
     container = {
         "name": component,
@@ -104,6 +106,7 @@ def control_plane_pod(
 
 def _volume_names(paths: Sequence[str]) -> list[str]:
     """Return a distinct DNS label for each path, such as `etc-kubernetes-pki`."""
+    # A DNS label has at most 63 characters; 60 leave room for the index below.
     labels = ["".join(c if c.isalnum() else "-" for c in path.lower())[-60:] for path in paths]
     labels = [label.strip("-") for label in labels]
     return [f"{label}-{i}" if label in labels[:i] else label for i, label in enumerate(labels)]

@@ -18,6 +18,7 @@ from labkit.kubeapi.timestamps import micro_stamp
 
 __all__ = ["NodeRegistration"]
 
+# The kubelet's default nodeLeaseDurationSeconds.
 _LEASE_S = 40
 
 
@@ -68,6 +69,7 @@ class NodeRegistration:
         if not becomes_ready and pressures(before) == pressures(current):
             return
         own_types = {condition["type"] for condition in current}
+        # A merge patch replaces the whole list, so conditions that others set are sent too.
         others = [condition for condition in before if condition["type"] not in own_types]
         patch = {"status": {**await self._versioned_status(), "conditions": [*current, *others]}}
         await self._client.request("PATCH", f"{path_of(self._key)}/status", patch)

@@ -111,6 +111,7 @@ class StatusManager:
                         raise
 
     async def _delete(self, key: str, uid: str) -> None:
+        # The uid protects a new pod of the same name; the server then responds with Conflict.
         options = {"gracePeriodSeconds": 0, "preconditions": {"uid": uid}}
         try:
             await self._client.request("DELETE", path_of(key), options)
@@ -152,6 +153,7 @@ def _summary(status: Json) -> tuple[str | None, bool]:
 def _status_patch(pod: Json, status: Json, now: float) -> JsonDict:
     """Return the merge patch for a status. It fails if others' conditions changed meanwhile."""
     fields = {
+        # In a merge patch, null removes the fields that the kubelet no longer reports.
         **dict.fromkeys(KUBELET_STATUS_FIELDS),
         **with_times(status, pod.get("status"), now),
     }

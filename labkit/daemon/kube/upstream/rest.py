@@ -62,7 +62,10 @@ class RestClient:
         self._session = aiohttp.ClientSession(
             f"https://{address}:{API_PORT}",
             connector=aiohttp.TCPConnector(
-                ssl=tls, limit=0, socket_factory=lambda _: with_keepalive(make_socket())
+                # No connection limit: each watch holds a connection for as long as it runs.
+                ssl=tls,
+                limit=0,
+                socket_factory=lambda _: with_keepalive(make_socket()),
             ),
             headers={"User-Agent": name, "Accept": "application/json"},
             timeout=aiohttp.ClientTimeout(total=_REQUEST_TIMEOUT_S),

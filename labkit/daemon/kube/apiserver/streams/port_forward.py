@@ -46,6 +46,7 @@ async def _serve(connection: SpdyConnection, open_port: Open) -> None:
             if stream.headers.get("streamtype") == "error":
                 errors[name] = stream
                 continue
+            # kubectl opens the error stream first, so it is here when its data stream arrives.
             port_header, error_stream = stream.headers.get("port", ""), errors.pop(name, None)
             port = int(port_header) if port_header.isdecimal() else 0
             task = asyncio.create_task(_connect(connection, stream, error_stream, port, open_port))
@@ -127,6 +128,7 @@ async def _channels(request: web.Request, open_port: Open) -> web.StreamResponse
     async def forward_port(number: int, port: int) -> None:
         data, error_channel = bytes((2 * number,)), bytes((2 * number + 1,))
         for channel in (data, error_channel):
+            # Little-endian, as the kubelet sends it.
             await socket.send_bytes(channel + struct.pack("<H", port))
         try:
             pod_stream = await open_port(port)

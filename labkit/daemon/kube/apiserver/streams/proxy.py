@@ -34,6 +34,7 @@ _LINK = re.compile(
 _STRIPPED_HEADERS = frozenset(
     {
         "accept-encoding",  # links cannot be rewritten in a compressed page
+        # The pod must not receive the user's credentials for the API server.
         "authorization",
         "connection",
         "content-length",
@@ -161,6 +162,7 @@ def _rewrite_links(page: bytes, rewrite: Callable[[str], str]) -> bytes:
     def rewrite_tag(tag: re.Match[str]) -> str:
         return _LINK.sub(lambda link: link[1] + rewrite(link[2]), tag[1] or tag[0]) + (tag[2] or "")
 
+    # Latin-1 maps every byte to itself, so the page's real encoding does not matter.
     return _TAG.sub(rewrite_tag, page.decode("latin-1")).encode("latin-1")
 
 

@@ -29,7 +29,9 @@ _WEBSOCKETS = (
 )
 _CHANNELS = {"stdout": 1, "stderr": 2, "error": 3}
 _INPUT_CHANNELS = {0: "stdin", 4: "resize"}
+# v5's close signal; the next byte names the channel that the client closed.
 _CLOSED = 255
+# The kubelet's DefaultStreamCreationTimeout.
 _STREAM_CREATION_TIMEOUT_S = 30.0
 
 
@@ -158,6 +160,7 @@ class _SpdyClient:
         """Wait until the client has opened every stream that it requested."""
         names = {"error"} | {name for name in ("stdin", "stdout", "stderr") if wanted.get(name)}
         if wanted.get("tty"):
+            # A terminal merges stderr into stdout, so the kubelet expects no stream for it.
             names = (names | {"resize"}) - {"stderr"}
         streams: dict[str, SpdyStream] = {}
         with contextlib.suppress(TimeoutError):

@@ -74,6 +74,7 @@ class SpdyStream:
 
     def abort(self) -> None:
         """End the stream because it was reset or the connection was lost."""
+        # This method cannot wait, so unread data makes room for the end marker.
         while self._received.full():
             self._received.get_nowait()
         self._received.put_nowait(b"")
@@ -95,6 +96,8 @@ class SpdyConnection:
         """Process received bytes, split anywhere. Raises InvalidParameter if they are not SPDY."""
         self._buffer += data
         while len(self._buffer) >= 8:
+            # The first word is a stream id or, with its top bit set, a version (15 bits) and a
+            # control type (16). The second is flags (8 bits) and the length (24).
             first, second = struct.unpack_from(">II", self._buffer)
             size = second & 0xFFFFFF
             if len(self._buffer) < 8 + size:
@@ -121,8 +124,11 @@ class SpdyConnection:
     async def _control(self, kind: int, flags: int, body: bytes) -> None:
         if kind == _SYN_STREAM and len(body) >= 10:
             number = struct.unpack_from(">I", body)[0] & 0x7FFFFFFF
+            # The headers follow two stream ids, a priority and a slot.
             stream = SpdyStream(self, number, self._headers(body[10:]))
             self._streams[number] = stream
+            # The reply has no headers, but their count must still pass through the zlib stream that
+            # all frames of the connection share.
             block = self._deflate.compress(struct.pack(">I", 0))
             block += self._deflate.flush(zlib.Z_SYNC_FLUSH)
             await self._send(_frame(_SYN_REPLY, struct.pack(">I", number) + block))
@@ -140,6 +146,7 @@ class SpdyConnection:
 
     def _headers(self, block: bytes) -> dict[str, str]:
         try:
+            # The limit keeps a small frame from inflating into a huge one.
             text = self._inflate.decompress(block, _HEADERS_MAX)
             count, offset, fields = struct.unpack_from(">I", text)[0], 4, []
             for _ in range(2 * count):
@@ -152,6 +159,7 @@ class SpdyConnection:
 
     async def send_data(self, number: int, data: bytes, *, last: bool = False) -> None:
         """Send data frames on one stream."""
+        # Empty data still needs one round, to send FIN.
         for start in range(0, max(len(data), 1), _FRAME_MAX - 1):
             piece = data[start : start + _FRAME_MAX - 1]
             flags = _FIN if last and start + len(piece) >= len(data) else 0

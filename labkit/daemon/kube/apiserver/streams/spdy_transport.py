@@ -20,6 +20,7 @@ Serve = Callable[[SpdyConnection], Awaitable[None]]
 
 async def over_socket(request: web.Request, protocol: str, serve: Serve) -> web.StreamResponse:
     """Upgrade the connection to SPDY/3.1, with `protocol` as the stream protocol."""
+    # `hijack` requires that the body has been read.
     await request.read()
     headers = {"X-Stream-Protocol-Version": protocol} if protocol else {}
     tunnel = hijack(request, "", upgrade="SPDY/3.1", headers=headers)
