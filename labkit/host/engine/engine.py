@@ -239,6 +239,7 @@ class Engine:
             Records, data.parent / "engine.sqlite", DefinitionCipher(lab.run / "records.key")
         )
         engine = cls(lab, ports, node, records)
+        # Networks first: recovery reconnects the running containers to their bridges.
         await engine.networks.open()
         await engine._recovery.recover()
         return engine
@@ -256,6 +257,7 @@ class Engine:
         if self.plumbing is not None:
             self.plumbing.close()
             await asyncio.to_thread(self.plumbing.worker.close)
+        # Late, because the steps above queue writes, such as the rows of execs that still run.
         await self.records.close()
         await asyncio.to_thread(self.trash.close)
 

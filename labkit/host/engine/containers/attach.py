@@ -44,6 +44,8 @@ class Attachments:
         With `logs`, earlier output is replayed first.
         """
         container = self._containers.find(reference)
+        # Wait for a start in progress: it has already collected the pending attaches, and would
+        # miss this one.
         async with container.lock:
             if container.removing:
                 raise Conflict("container is marked for removal and cannot be attached to")

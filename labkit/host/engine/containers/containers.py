@@ -265,6 +265,7 @@ def _apply_update(container: Container, update: UpdateConfig) -> HostConfig:
         if getattr(update, field.name)
         and not isinstance(getattr(update, field.name), RestartPolicy)
     }
+    # In Docker's API, 0 and any negative value remove the limit; only null leaves it unchanged.
     if update.pids_limit is not None and update.pids_limit <= 0:
         changes["pids_limit"] = None
     policy = update.restart_policy

@@ -68,6 +68,7 @@ def _parse_create_request(
 ) -> tuple[ContainerConfig, HostConfig, NetworkingConfig]:
     if not isinstance(body, Mapping):
         raise InvalidParameter("invalid JSON: expected an object")
+    # Go's decoder matches keys in any letter case (go_json.py).
     folded = {str(key).lower(): value for key, value in body.items()}
     if not _CONFIG_KEYS & folded.keys():
         raise InvalidParameter("config cannot be empty in order to create a container")
@@ -141,6 +142,7 @@ class ContainerCreator:
         validate.check_host(host, requested)
         self._runtimes.check(host.runtime)
         config = merge_with_image(requested, image_config(image.config))
+        # Again, because the image's settings have been merged in and the image is untrusted.
         validate.check_config(config)
         argv = command_line(config)
         cgroup_v2 = host.privileged and find_layout().uses_unified
@@ -153,6 +155,7 @@ class ContainerCreator:
             config = changed(
                 config, hostname=specs.default_hostname(identifier, host, self._paths.node)
             )
+        # Claim the name before the first await, so that only one of two concurrent creates gets it.
         self._containers.claim_name(container_name, identifier)
         try:
             definition = Definition(
@@ -222,6 +225,7 @@ class ContainerCreator:
                 row, *other_rows, *networking.endpoint_rows(container.id, endpoints)
             )
         except BaseException:
+            # The thread cannot be cancelled; it would create files after they had been deleted.
             await asyncio.wait({files})
             with contextlib.suppress(OSError):
                 await asyncio.to_thread(self._deleter.delete_files, definition.id)

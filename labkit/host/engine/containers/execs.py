@@ -3,10 +3,6 @@
 Most execs last a few milliseconds, and the client then asks for the exit code. Work that no client
 waits for is therefore deferred. An exec that has exited by then needs no database row, because the
 row only lets the next engine find execs that are still running.
-
-Most execs last a few milliseconds, and the client then asks for the exit code. Work that no client
-waits for is therefore deferred. An exec that has exited by then needs no database row, because the
-row only lets the next engine find execs that are still running.
 """
 
 from __future__ import annotations
@@ -274,6 +270,7 @@ class Execs:
             files = RootFiles(await root_of(self._snapshots, container))
             if not is_user_cached(files, config.user):
                 await asyncio.to_thread(resolve_user, files, config.user)
+            # The container may have stopped during the awaits.
             require_running(container, reference)
         process = Exec(new_id(), container, config)
         container.execs[process.id] = process
@@ -299,6 +296,7 @@ class Execs:
         if process.started:
             raise Conflict(f"Error: Exec command {exec_id} is already running")
         require_running(container)
+        # Set before the first await, so that a concurrent start of the same exec is refused.
         process.started = True
         session: Attachment | None = None
         size = options.console_size or process.config.console_size
@@ -331,6 +329,7 @@ class Execs:
                     size,
                     stdin=config.attach_stdin,
                     stdout=config.attach_stdout or config.tty,
+                    # A terminal has one output stream, which carries stderr too.
                     stderr=config.attach_stderr and not config.tty,
                 )
         return session

@@ -33,6 +33,7 @@ if TYPE_CHECKING:
 
 __all__ = ["HealthChecks", "initial_health", "probe_command", "stop_health"]
 
+# The defaults of HEALTHCHECK (moby's daemon/health.go).
 _INTERVAL_NS = 30_000_000_000
 _TIMEOUT_NS = 30_000_000_000
 _START_INTERVAL_NS = 5_000_000_000
@@ -215,7 +216,9 @@ async def _collect_output(session: Attachment, output: bytearray) -> None:
     frames = bytearray()
     while chunk := await session.reader.read(65536):
         frames += chunk
+        # A frame's 8-byte header ends with the size of its payload (Engine API, "Stream format").
         while len(frames) >= 8 and len(frames) >= 8 + (size := int.from_bytes(frames[4:8], "big")):
+            # Keep more than the limit, so that _decode_output can tell that there was more.
             if len(output) <= _OUTPUT_BYTES:
                 output += frames[8 : 8 + size]
             del frames[: 8 + size]

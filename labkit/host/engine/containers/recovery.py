@@ -100,9 +100,11 @@ class ContainerRecovery:
                 for container in tuple(self._containers.by_id.values())
             )
         )
+        # Only now is it known which containers are live: an unrecorded start may have been adopted.
         await asyncio.to_thread(self._remove_orphan_cgroups)
         for body in running_execs:
             await self._exec_monitor.restore(body)
+        # After the recorded execs have been restored, or they would be killed as orphans.
         for identifier, names in directories.items():
             await self._remove_orphan_execs(identifier, names)
         self._tasks.spawn(asyncio.to_thread(specs.warm_up), "warm up")
@@ -202,6 +204,7 @@ class ContainerRecovery:
             await self._sandboxes.restore(container, recovered)
         except (LabkitError, OSError) as error:
             _LOG.warning("cannot restore the network of container %s: %s", container.name, error)
+        # The engine died before it recorded this start, and the process may still be held.
         if not container.state.is_live:
             await recovered.release()
             state = container.state.changed(
@@ -225,6 +228,7 @@ class ContainerRecovery:
     async def _start(self, container: Container) -> None:
         async with container.lock:
             if container.state.status in ("exited", "restarting"):
+                # The failure is stored in the container's state; no client is waiting.
                 with contextlib.suppress(LabkitError):
                     await self._starter.launch(
                         container, again=container.state.status == "restarting"
@@ -234,6 +238,7 @@ class ContainerRecovery:
 class _LostExitStatus:
     """The exit status of a process that left no trace, not even its shim's directory."""
 
+    # 128 + SIGKILL, as for a process that was killed.
     code = 137
     oom_killed = False
     error = "the container's processes and their records are gone"

@@ -75,6 +75,7 @@ class ContainerRemover:
             if container.state.is_running and force:
                 await self._stopper.force_kill(container)
             async with container.lock:
+                # AutoRemove may have deleted it while we waited for the lock.
                 if self._containers.by_id.get(container.id) is not container:
                     raise NotFound(f"No such container: {reference}")
                 if container.state.is_running:

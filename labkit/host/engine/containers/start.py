@@ -145,6 +145,8 @@ class ContainerStarter:
         with self._namespaces.open_for_start(definition) as namespaces:
             attaches = [pending for pending in container.pending if not pending.is_closed]
             subpaths = await expected_subpaths(self._paths, definition.mounts)
+            # The process must wait before its exec if anything has to happen first: attaching more
+            # than the one client that IoSpec connects, verifying subpaths, or joining networks.
             hold = len(attaches) > 1 or bool(subpaths) or connect is not None
             client = None
             if attaches and not definition.config.tty:
@@ -192,6 +194,7 @@ class ContainerStarter:
             pid=0,
             finished_at_ns=container.state.finished_at_ns,
         )
+        # A restarting container counts as running, so `docker wait` may still be waiting for it.
         was_restarting = container.state.status == "restarting"
         await self._containers.transit(container, "start-failed", state)
         if was_restarting:
@@ -238,6 +241,7 @@ class ContainerStarter:
             backoff_ms=decision.wait_ms,
         )
         events = []
+        # If the flag was already set, an exec was killed earlier and has reported the event.
         if status.oom_killed and not before.oom_killed:
             events.append(
                 self._events.make("container", "oom", container.id, container.attributes())

@@ -61,6 +61,7 @@ class ContainerStopper:
                 return True
             if not container.state.is_live:
                 return False
+            # Before the signal, so that the restart policy does not undo the stop.
             container.state = container.state.changed(manually_stopped=True)
             await self._send_signal(container, signum)
         grace_s = _grace_s(container, timeout_s)
@@ -116,6 +117,8 @@ class ContainerStopper:
                     hint=f"`docker start {container.name}` starts it again",
                 )
             stop_signal = container.config.stop_signal
+            # As in moby's daemon/kill.go, any signal suspends the restart policy, unless the
+            # container has a StopSignal and this is neither that signal nor SIGKILL.
             if signum == signals.SIGKILL or not stop_signal or parse_signal(stop_signal) == signum:
                 container.state = container.state.changed(manually_stopped=True)
             if signum != signals.SIGKILL and container.state.status == "paused":

@@ -28,6 +28,7 @@ __all__ = [
     "with_defaults",
 ]
 
+# Docker's limit, not the kernel's: it leaves room for the overhead of a start.
 _MIN_MEMORY = 6 << 20
 _MIN_HEALTH_NS = 1_000_000
 _PRIVATE = frozenset({"", "private"})
@@ -278,10 +279,12 @@ def _check_unsupported(host: HostConfig) -> None:
             f"[[{capabilities}]]"
         )
     for option in host.security_opt or ():
+        # Docker still accepts the deprecated separator, as in `seccomp:unconfined`.
         key = option.partition("=")[0].partition(":")[0]
         if key not in (
             "seccomp", "apparmor", "label", "no-new-privileges", "systempaths", "writable-cgroups",
         ):  # fmt: skip
+            # The "2" is part of dockerd's message (parseSecurityOpt in daemon/daemon_unix.go).
             raise InvalidParameter(f'invalid --security-opt 2: "{option}"')
         if key in ("no-new-privileges", "writable-cgroups") and (
             option[len(key) + 1 :].lower() not in ("", "0", "1", "f", "t", "false", "true")
@@ -304,6 +307,7 @@ def _runtime_name(requested: str) -> str:
 
 def with_defaults(host: HostConfig, *, cgroup_v2: bool = False) -> HostConfig:
     """Return the HostConfig with Docker's defaults filled in, as `docker inspect` shows them."""
+    # MemorySwap is memory plus swap, so Docker's default allows as much swap as memory.
     swap = host.memory_swap or (2 * host.memory if host.memory > 0 else 0)
     network = "bridge" if host.network_mode in ("", "default") else host.network_mode
     swappiness = None if host.memory_swappiness == -1 else host.memory_swappiness
@@ -322,6 +326,7 @@ def with_defaults(host: HostConfig, *, cgroup_v2: bool = False) -> HostConfig:
         memory_swappiness=swappiness,
         network_mode=network,
         ipc_mode=host.ipc_mode or "private",
+        # As in Docker, a privileged container shares the cgroup namespace only on cgroup v1.
         cgroupns_mode=host.cgroupns_mode
         or ("host" if host.privileged and not cgroup_v2 else "private"),
         shm_size=host.shm_size or DEFAULT_SHM_BYTES,

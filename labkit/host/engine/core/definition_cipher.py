@@ -92,6 +92,7 @@ class DefinitionCipher:
                 os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb"
             ) as file:
                 file.write(key)
+            # Unlike a rename, a link never replaces a key that is already in use.
             with contextlib.suppress(FileExistsError):  # another host created it first
                 os.link(temporary, self._file)
         finally:

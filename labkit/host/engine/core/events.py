@@ -134,6 +134,7 @@ class EventLog:
                 queue.get_nowait()
             queue.put_nowait(event)
 
+        # As in Docker, a request without `since` and `until` gets no past events.
         history = [
             event
             for event in self._history
@@ -235,4 +236,5 @@ def _same_image(pattern: str, image: str) -> bool:
     repository = image.partition("@")[0]
     slash = repository.rfind("/")
     colon = repository.rfind(":")
+    # A colon before the last slash belongs to a registry's port, not to a tag.
     return pattern == (repository[:colon] if colon > slash else repository)

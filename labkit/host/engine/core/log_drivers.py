@@ -38,6 +38,7 @@ DEFAULT_LOG_LIMITS = (200 << 20, 2)
 student's disk within minutes. `--log-opt max-size=-1` restores Docker's default.
 """
 
+# The defaults of Docker's `local` driver.
 _LOCAL_LIMITS = (20 << 20, 5)
 _FILES_MAX = 10_000
 _FILE_OPTIONS = frozenset({"max-file", "max-size", "compress"})
@@ -229,6 +230,7 @@ def log_tag(template: str, source: LogSource | None) -> str:
 
 # -- forwarding drivers -----------------------------------------------------------------------
 
+# The order matters: a name's position is its facility code, 0 to 23 (RFC 5424, 6.2.1).
 _FACILITIES_TEXT = (
     "kern user mail daemon auth syslog lpr news uucp cron authpriv ftp ntp audit alert clock "
     "local0 local1 local2 local3 local4 local5 local6 local7"

@@ -220,6 +220,8 @@ class Records:
                 return
             _complete_job(jobs[0], error)
             return
+        # In a lab with its own kernel, the page cache dies with a kill -9, so flush before
+        # answering.
         if any(job.done for job in jobs):
             with contextlib.suppress(OSError):  # already committed; a failing disk stops the lab
                 sync_to_host(self._path.parent)
@@ -262,6 +264,8 @@ class Records:
     def _transaction(self, writes: Iterable[Write]) -> None:
         self._connection.execute("BEGIN IMMEDIATE")
         try:
+            # Older changes first: a new container may take the name of one whose removal is
+            # unwritten.
             for statement, values in (*self._unwritten, *writes):
                 self._connection.execute(statement, values)
             self._connection.execute("COMMIT")

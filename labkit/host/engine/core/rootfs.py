@@ -31,6 +31,8 @@ async def root_of(snapshots: Snapshotter, container: Container) -> RootSpec:
 
 def exit_code_of_failure(message: str) -> int:
     """Return the exit code that Docker records for a process that failed to start."""
+    # 127 and 126 are the shell's codes for "not found" and "cannot be run". dockerd too derives
+    # them from the error's text (daemon/errors.go).
     lowered = message.lower()
     if "executable file not found" in lowered or "no such file or directory" in lowered:
         return 127
@@ -48,6 +50,7 @@ def root_of_process(shim: ShimPort) -> int:
         # An open /proc/PID directory stays bound to this process even if the PID is reused.
         process = os.open(f"/proc/{pid}", os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
         try:
+            # Checked after the open: the PID may already have belonged to another process then.
             if pid not in shim.pids():
                 raise ProcessLookupError
             flags = os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC

@@ -1,8 +1,6 @@
 """The server side of `docker cp`: HEAD, GET and PUT /containers/X/archive.
 
 Paths are taken as the user wrote them: `/etc/` and `/etc/.` follow a symlink, `/etc` does not.
-
-Paths are taken as the user wrote them: `/etc/` and `/etc/.` follow a symlink, `/etc` does not.
 """
 
 from __future__ import annotations

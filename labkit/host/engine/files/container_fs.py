@@ -122,6 +122,7 @@ class ContainerFiles:
         readonly = root.readonly or container.host.readonly_rootfs
         spec = ContainerSpec(
             id=identifier,
+            # A placeholder: the process is killed before its exec.
             process=ProcessSpec(args=("/",)),
             root=replace(root, readonly=readonly),
             mounts=(*files, *mounts),

@@ -67,6 +67,7 @@ def unpack(where: ExtractOptions, source: ByteSource) -> None:
     except InvalidParameter as error:
         message = error.message.replace("cannot read the layer archive", "cannot read the archive")
         raise InvalidParameter(message, hint=error.hint) from None
+    # Directories get their times last, because creating a file in one changes its mtime.
     for path, mtime_ns in reversed(directories):
         with contextlib.suppress(OSError):
             directory_fd = _open_directory(where, path)
@@ -206,6 +207,8 @@ def _extract_file(
     content: Iterable[tuple[int, bytes]],
     options: ExtractOptions,
 ) -> None:
+    # The old file has been removed. If the name exists again, the container has put something
+    # there, which must not be written through.
     flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC
     descriptor = os.open(name, flags, 0o600, dir_fd=parent)
     try:
@@ -217,6 +220,7 @@ def _extract_file(
             while view:
                 view = view[os.write(descriptor, view) :]
             position = offset + len(data)
+        # A sparse file may end in a hole, for which the archive has no data.
         if position < entry.size:
             os.ftruncate(descriptor, entry.size)
         _set_metadata(descriptor, entry, options)

@@ -289,6 +289,7 @@ class ContainerRunner:
         host = validate.with_defaults(read(HostConfig, body, name="HostConfig"))
         validate.check_host_files(host)
         mounts = tuple(
+            # Without `exec`, a tmpfs would get the noexec of `docker run --tmpfs`.
             MountRecord("tmpfs", "", mount.target, options=f"exec,{mount.options}".rstrip(","))
             if mount.source is None
             else MountRecord("bind", str(mount.source), mount.target, not mount.readonly)

@@ -44,8 +44,10 @@ if TYPE_CHECKING:
 
 __all__ = ["LogEntry", "LogForwarder", "encode_message"]
 
+# Syslog severities (RFC 5424, 6.2.1), which journald uses too.
 _INFO, _ERROR = 6, 3
 _RETRY_S = 1.0
+# Below UDP's limit of about 65,500 bytes: a longer line would fail and be retried forever.
 _DATAGRAM_BYTES = 60_000
 
 
@@ -93,6 +95,8 @@ def encode_message(container: Container, record: LogEntry) -> bytes:
     syslog_format = options.get("syslog-format", "")
     if syslog_format.startswith("rfc5424"):
         timestamp = _rfc3339(record.at_ns, micro=syslog_format.endswith("micro"))
+        # As in Docker, the tag is both APP-NAME and MSGID; rsyslog takes its %syslogtag% from the
+        # first.
         line = f"{priority}1 {timestamp} {os.uname().nodename} {tag} {os.getpid()} {tag} - {text}\n"
         return line.encode("utf-8", "replace")
     local = time.localtime(record.at_ns // 1_000_000_000)
@@ -121,6 +125,7 @@ def _journal_field(name: str, value: str) -> bytes:
     data = value.encode("utf-8", "replace")
     if b"\n" not in data:
         return name.encode() + b"=" + data + b"\n"
+    # journald's native protocol has a binary form, with a length, for values with a newline.
     return name.encode() + b"\n" + len(data).to_bytes(8, "little") + data + b"\n"
 
 
@@ -146,6 +151,7 @@ def _connect(paths: HostPaths, log: LogConfig) -> socket.socket:
             with contextlib.suppress(OSError):
                 name = f"/proc/self/fd/{directory_fd}/{os.path.basename(path)}"
                 return _connect_socket(socket.socket(socket.AF_UNIX, kind), name)
+        # Report a missing socket as such, and not as a refused connection.
         os.stat(path)
         raise ConnectionRefusedError(111, "Connection refused")
     finally:
@@ -207,6 +213,8 @@ class LogForwarder:
         try:
             await asyncio.to_thread(sender.open)
             while container.id in self._containers.by_id:
+                # Both come before the read, so that neither the last lines nor a change during it
+                # are missed.
                 has_exited = not container.state.is_live
                 log_changed.clear()
                 try:
@@ -269,10 +277,12 @@ class _LogSender:
         except OSError:
             self._close_socket()
             self._files.close()
+            # Rewind, so that the retry sends this block again: lines may repeat, but none is lost.
             self._files.open_at(*before)
             raise
         inode, offset = self._files.position()
         temporary = self._cursor.with_suffix(".new")
+        # A position that cannot be saved only makes the next daemon repeat lines.
         with contextlib.suppress(OSError):
             temporary.write_text(json.dumps({"inode": inode, "offset": offset}))
             temporary.replace(self._cursor)

@@ -133,6 +133,8 @@ class Logs:
         try:
             await asyncio.to_thread(reader.open, options.tail, follow=follow)
             while not render.ended:
+                # Both come before the read, so that neither the last lines nor a change during it
+                # are missed.
                 has_exited = not container.state.is_live
                 log_changed.clear()
                 chunk = await asyncio.to_thread(_next_chunk, reader, render)
@@ -250,6 +252,7 @@ async def _wait_for_change(
         asyncio.ensure_future(log_changed.wait()),
         asyncio.ensure_future(container.exited.wait()),
     ]
+    # The extra millisecond makes the caller's check find that `until` has passed.
     timeout_s = None if until_ns is None else max((until_ns - time.time_ns()) / 1e9, 0) + 0.001
     try:
         await asyncio.wait(waits, timeout=timeout_s, return_when=asyncio.FIRST_COMPLETED)

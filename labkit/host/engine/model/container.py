@@ -157,7 +157,7 @@ class Container:
     health: asyncio.Task[None] | None = None
     """The health check task, while the container runs and has a HEALTHCHECK."""
     endings: int = 0
-    """The number of stop and kill requests so far. A restart in progress aborts if it changes."""
+    """The number of stop requests so far. A restart in progress aborts if it changes."""
     removing: bool = False
     keep: bool = False
     """Set during a restart, when AutoRemove must not act."""

@@ -101,6 +101,7 @@ class CaptureListener:
                 if candidate not in members
             ]
             live = [candidate for candidate in (*members, *others) if candidate.state.is_live]
+            # A container with `--network host` is already covered by the host's socket.
             seen_namespaces = {os.fstat(host).st_ino} if host is not None else set()
             for container in live[:_WATCHED_MAX]:
                 if container.shim is None:
@@ -421,6 +422,7 @@ class Captures:
                 {"table": rule.table, "chain": rule.chain, "text": rule.text,
                  "packets": rule.packets, "bytes": rule.bytes}
                 for rule in rules
+                # These tables are the captures' own (capture/nft_trace.py).
                 if not rule.table.startswith("labkit_trace_")
             ],
         }  # fmt: skip

@@ -188,6 +188,7 @@ class NetworkConnector:
             leaving = [(network, endpoint)]
             gateway_endpoint = endpoints.get(GATEWAY_BRIDGE)
             if gateway_endpoint is not None and network.name != GATEWAY_BRIDGE:
+                # Take it out for a moment, to ask whether the remaining networks need the bridge.
                 removed = endpoints.pop(network.name)
                 if not needs_gateway_bridge(self._networks, container.id):
                     leaving.append(
@@ -237,6 +238,7 @@ class NetworkConnector:
         finally:
             if namespace is not None:
                 os.close(namespace)
+        # The ports led to the endpoint that has just gone; move them to a remaining network.
         if had_ports:
             with contextlib.suppress(LabkitError):
                 await self._publish_live(container)

@@ -30,6 +30,7 @@ __all__ = [
     "unregister_dns_names",
 ]
 
+# In the second file, systemd-resolved lists the servers behind its stub at 127.0.0.53.
 _RESOLV_CONF = ("/etc/resolv.conf", "/run/systemd/resolve/resolv.conf")
 _DOCKER_FALLBACK = ("8.8.8.8", "8.8.4.4")
 
@@ -133,6 +134,8 @@ class ContainerNames:
         """Return the addresses of a name on the first of the container's networks that has it."""
         for network, endpoint in self._dns_endpoints():
             key = name
+            # Docker also resolves NAME.NETWORK. Names may contain dots, so the whole name is tried
+            # first.
             suffix = f".{network.name.lower()}"
             if key not in network.directory and key.endswith(suffix):
                 key = key.removesuffix(suffix)

@@ -96,9 +96,11 @@ def _resolv_conf(host: HostConfig, view: NetworkView) -> str:
     if view.has_resolver:
         has_ndots = any(option.startswith("ndots:") for option in options)
         text += "nameserver 127.0.0.11\n"
+        # As Docker does: with ndots:0, a bare container name is tried before the search domains.
         options = options if has_ndots else [*options, "ndots:0"]
     else:
         text += "".join(f"nameserver {server}\n" for server in servers)
+    # `--dns-search .` is Docker's way to ask for no search domain.
     if search and search != ["."]:
         text += "search " + " ".join(search) + "\n"
     if options:

@@ -74,5 +74,6 @@ def _variables(link: Link, name: str) -> Iterator[str]:
         yield f"{port_prefix}_PROTO={protocol}"
     yield f"{prefix}_NAME=/{name}/{alias}"
     for entry in other.config.env or ():
+        # Docker leaves these two out, as irrelevant to a linked container (daemon/links).
         if "=" in entry and entry.partition("=")[0] not in ("HOME", "PATH"):
             yield f"{prefix}_ENV_{entry}"

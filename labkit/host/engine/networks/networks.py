@@ -3,10 +3,6 @@
 A network is stored before its bridge is created and deleted after the bridge is removed, so a crash
 in between never leaves a bridge without an owner. NetworkSandboxes and NetworkConnector attach
 containers to networks.
-
-A network is stored before its bridge is created and deleted after the bridge is removed, so a crash
-in between never leaves a bridge without an owner. NetworkSandboxes and NetworkConnector attach
-containers to networks.
 """
 
 from __future__ import annotations

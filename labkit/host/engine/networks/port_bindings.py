@@ -111,6 +111,7 @@ def port_requests(host: HostConfig, config: ContainerConfig) -> list[PortRequest
         for port, protocol in sorted(exposed_ports(config.exposed_ports)):
             if (port, protocol) not in bound:
                 requests.append(PortRequest(port, protocol))
+    # Fixed host ports first, so that an automatic choice cannot take one of them.
     return sorted(
         requests, key=lambda item: (item.first == 0, item.port, item.protocol, item.first)
     )

@@ -152,6 +152,7 @@ class NetworkSandboxes:
             try:
                 self.write_files(container)
             except BaseException:
+                # Wait for the worker, so that _undo_join knows which links to remove.
                 veths, sockets = await attaching
                 if sockets is not None:
                     sockets.close()
@@ -287,6 +288,7 @@ class NetworkSandboxes:
             for network in networks
             if network is not None
         ]  # fmt: skip
+        # The container has left even if the disk is full; the caller must go on cleaning up.
         with contextlib.suppress(SystemFailure):
             await self._records.write(
                 *self._endpoint_rows(container), *(self._events.insert_statement(e) for e in events)

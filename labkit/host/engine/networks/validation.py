@@ -114,6 +114,7 @@ def _check_options(driver: str, options: Mapping[str, str]) -> None:
     mtu = options.get("com.docker.network.driver.mtu", "")
     if mtu and not mtu.isdecimal():
         raise InvalidParameter(f'strconv.Atoi: parsing "{mtu}": invalid syntax')
+    # 68 bytes is the smallest MTU that IPv4 allows (RFC 791); 0 means the default.
     if mtu and int(mtu) and not 68 <= int(mtu) <= 65535:
         raise InvalidParameter(f"invalid MTU {mtu}", hint="use 68 to 65535; 1500 is usual")
     name = options.get("com.docker.network.bridge.name", "")

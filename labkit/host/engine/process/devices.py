@@ -13,6 +13,7 @@ from labkit.host.isolation.spec import Device
 
 __all__ = ["devices_of"]
 
+# The names with a dot are private directories of LXC, LXD and udev, which Docker skips too.
 _EXCLUDED_NAMES = frozenset(
     {"pts", "shm", "fd", "mqueue", "console", "ptmx", ".lxc", ".lxd-mounts", ".udev"}
 )

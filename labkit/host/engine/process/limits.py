@@ -61,6 +61,7 @@ def limits_of(host: HostConfig | UpdateConfig) -> ResourceLimits:
 def _device_rules(host: HostConfig) -> tuple[str, ...]:
     rules = list(host.device_cgroup_rules or ())
     if host.privileged:
+        # The device cgroup's rule for all devices: read, write and mknod.
         rules.append("a *:* rwm")
     for device in host.devices or ():
         with contextlib.suppress(OSError):

@@ -65,6 +65,7 @@ __all__ = [
 ]
 
 _SHM, _MQUEUE = "/dev/shm", "/dev/mqueue"  # noqa: S108 - paths inside the container
+# The length of the initial user namespace's only mapping (user_namespaces(7)).
 _WHOLE_ID_RANGE = 4_294_967_295
 
 
@@ -313,6 +314,8 @@ class SpecBuilder:
             root=replace(
                 root,
                 readonly=root.readonly or host.readonly_rootfs,
+                # The layer of a `--rm` container is deleted at its exit, so syncing it would be
+                # wasted.
                 volatile=host.auto_remove and root.upper is not None,
             ),
             mounts=self._all_mounts(definition, joined),
@@ -414,6 +417,7 @@ def _default_sysctls(
     sysctls = {"net.ipv4.ip_unprivileged_port_start": "0"}
     if namespaces["user"] is not NamespaceChoice.HOST:
         return sysctls
+    # The kernel refuses a range whose ends are not mapped; Docker too omits it in a user namespace.
     if _maps_all_groups():
         sysctls["net.ipv4.ping_group_range"] = "0 2147483647"
     return sysctls

@@ -29,6 +29,7 @@ __all__ = ["IdMapping", "UserRemapping", "ids_of_process"]
 _RANGE = re.compile(r"range:([1-9][0-9]{5,8}|1[0-9]{9})")
 """The UsernsMode of a container with IDs of its own, which kubelets use: the first host ID."""
 _RANGES_OPEN_MAX = 64
+# The kernel's default overflow ID, which it shows for an unmapped one (user_namespaces(7)).
 _NOBODY = 65_534
 _PR_SET_SECUREBITS, _SECBIT_NO_SETUID_FIXUP = 28, 4
 

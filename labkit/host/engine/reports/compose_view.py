@@ -31,7 +31,6 @@ __all__ = ["compose_view"]
 
 
 _PREFIX = "com.docker.compose."
-"""A limit on `depends_on` entries, because the label may come from an untrusted image."""
 
 
 async def compose_view(

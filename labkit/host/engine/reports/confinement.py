@@ -84,6 +84,7 @@ def _usage_and_limits(counters: CgroupStats, definition: Definition) -> JsonDict
     host = definition.host
     cpus = host.nano_cpus / 1e9
     if not cpus and host.cpu_quota > 0:
+        # The kernel's default period is 100 ms.
         cpus = host.cpu_quota / (host.cpu_period or 100_000)
     usage: JsonDict = {"version": counters.version, "controllers": sorted(counters.controllers)}
     if "memory" in counters.controllers:

@@ -259,6 +259,7 @@ class _ContainerFilter:
             container.state.status == "exited" and container.state.exit_code in self._exited
         ):
             return False
+        # Docker's names start with a slash, so scripts filter with both `^web$` and `^/web$`.
         names = (container.name, f"/{container.name}")
         health = str((container.state.health or {}).get("Status", "none"))
         return (

@@ -129,6 +129,7 @@ def _process_row(pid: int, boot_s: float, uptime: float) -> list[str] | None:
         uid = os.stat(f"/proc/{pid}").st_uid
     except (FileNotFoundError, ProcessLookupError):
         return None
+    # A process chooses its own name, which may contain spaces and parentheses.
     name, _, rest = text.partition("(")[2].rpartition(")")
     # proc_pid_stat(5), from field 3: [1] ppid, [4] tty_nr, [11] utime, [12] stime, [19] starttime.
     fields = rest.split()
@@ -226,6 +227,7 @@ def interface_counters(pid: int) -> JsonDict:
         name, _, rest = line.partition(":")
         numbers = [int(column) for column in rest.split()]
         if name.strip() != "lo" and len(numbers) >= 16:
+            # A line has eight columns for receiving, then eight for sending; both start with these.
             keys = ("bytes", "packets", "errors", "dropped")
             counters[name.strip()] = {
                 **{f"rx_{key}": value for key, value in zip(keys, numbers, strict=False)},

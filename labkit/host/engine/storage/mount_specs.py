@@ -75,6 +75,7 @@ def bind_record(spec: str) -> MountRecord:
         "",
         posixpath.normpath(target),
         writable,
+        # Docker reports the mode `z` for a volume that was given none (setBindModeIfNull).
         mode or "z",
         name=source,
         options="nocopy" if "nocopy" in options else "",

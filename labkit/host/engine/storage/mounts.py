@@ -55,6 +55,7 @@ class Mounts:
     async def resolve(self, config: ContainerConfig, host: HostConfig) -> tuple[MountRecord, ...]:
         """Return all mounts of a new container, creating any missing volumes."""
         by_target: dict[str, MountRecord] = {}
+        # At one target, an explicit mount replaces an inherited one, and both win over a VOLUME.
         for reference in host.volumes_from or ():
             name, _, mode = reference.partition(":")
             options = check_mode(mode)

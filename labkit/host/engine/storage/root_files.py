@@ -22,6 +22,7 @@ from labkit.host.isolation.spec import RootSpec
 
 __all__ = ["RootFiles"]
 
+# The image is untrusted: a huge /etc/passwd must not fill the daemon's memory.
 _MAX_READ_BYTES = 4 << 20
 _DIRECTORY = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
 
@@ -156,6 +157,7 @@ def _resolve_components(union: UnionView, path: str) -> Iterator[tuple[str, os.s
             raise InvalidParameter(f"Cannot mkdir: {path} is not a directory") from None
         if stat.S_ISLNK(entry.stat.st_mode):
             links += 1
+            # The kernel's limit for one lookup (path_resolution(7)); an image may contain a loop.
             if links > 40:
                 raise InvalidParameter(f"mkdir {path}: too many levels of symbolic links")
             target = os.readlink(entry.name, dir_fd=entry.dir_fd)
@@ -175,6 +177,7 @@ def _resolve_components(union: UnionView, path: str) -> Iterator[tuple[str, os.s
 
 
 def _set_metadata(descriptor: int, source_stat: os.stat_result) -> None:
+    # A rootless lab cannot chown to an ID outside its map.
     with contextlib.suppress(OSError):
         os.fchown(descriptor, source_stat.st_uid, source_stat.st_gid)
     # Set the mode after the owner, because chown clears the setuid bits.

@@ -1,8 +1,8 @@
 """`--mount type=volume,volume-subpath=…`: safely mounting one subdirectory of a volume.
 
 Another container with the same volume may swap the directory for a symlink while this one starts
-(races related to CVE-2023-36109; see Docker's daemon/volume/safepath). The core opens the source by
-path. So the directory is first opened beneath the volume, and is compared with what the core
+(as in Kubernetes' CVE-2021-25741; see Docker's daemon/volume/safepath). The core opens the source
+by path. So the directory is first opened beneath the volume, and is compared with what the core
 mounted while the new process is still held.
 """
 

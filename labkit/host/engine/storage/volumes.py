@@ -216,6 +216,7 @@ class Volumes:
                 f"remove {name}: volume is in use - [{', '.join(users)}]",
                 hint="remove those containers first",
             )
+        # Before the first await, so that a concurrent removal finds no such volume.
         del self._volumes[name]
         await asyncio.to_thread(self._trash.discard, self.data_dir(name).parent)
         await self._records.write_irreversible(("DELETE FROM volumes WHERE name = ?", (name,)))
