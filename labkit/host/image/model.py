@@ -65,6 +65,7 @@ def parse_time(text: str) -> int:
     seconds = calendar.timegm((year, month, day, hour, minute, second))
     zone = match[8]
     if zone not in ("Z", "z"):
+        # A zone east of Greenwich is ahead of UTC, so its offset is subtracted.
         sign = -1 if zone[0] == "+" else 1
         seconds += sign * (int(zone[1:3]) * 3600 + int(zone[4:6]) * 60)
     fraction = int(((match[7] or "") + "0" * 9)[:9])
@@ -92,6 +93,7 @@ def check_config(document: Any) -> list[str]:
         for diff_id in diff_ids
     ):
         raise InvalidParameter("invalid image config: rootfs.diff_ids is not a list of digests")
+    # The limit of some of Docker's storage drivers (see maxLayerDepth in moby's layer store).
     if len(diff_ids) > 127:
         raise InvalidParameter(f"max depth exceeded: {len(diff_ids)} layers, 127 can be stacked")
     for key, kind in (("config", Mapping), ("history", list)):

@@ -55,6 +55,7 @@ def save(store: ImageStore, names: Sequence[str], write: Callable[[bytes], objec
     for name in names:
         image = store.get(name)
         _, tags = images.setdefault(image.id, (image, []))
+        # An image that is named by its ID is saved without a tag.
         if not image.id.removeprefix("sha256:").startswith(name.removeprefix("sha256:")):
             parsed = parse(name)
             if not parsed.digest and parsed.familiar not in tags:
@@ -90,6 +91,7 @@ def _plan(
         media_type, manifest = manifest_of(store, image, types=OCI_TYPES)
         layers = [layer["digest"] for layer in json.loads(manifest)["layers"]]
         blobs[digest_of(manifest)] = manifest
+        # Empty bytes make _add_blob stream the blob from the store.
         blobs.update(dict.fromkeys([image.id, *layers], b""))
         docker.append(
             {
@@ -149,6 +151,7 @@ def load(store: ImageStore, source: _Source, *, platform: str = "") -> Iterator[
     Raises InvalidParameter if it is not an image archive, and NotFound for an image that does not
     match `platform`. Images loaded before the error are kept.
     """
+    # On the store's disk, so that layers become blobs by a hard link; a leftover is swept at start.
     spool_dir = store.root / "blobs" / "ingest" / f"load-{new_id()}"
     spool_dir.mkdir()
     try:
@@ -321,6 +324,7 @@ class _Archive:
                 is_done = False
                 while not is_done:
                     is_done = bool(wait((future,), _PROGRESS_INTERVAL_S).done)
+                    # The worker reads from the same descriptor, so its offset is the progress.
                     progress = {"current": os.lseek(fd, 0, os.SEEK_CUR), "total": member.size}
                     yield {"status": "Loading layer", "progressDetail": progress, "id": short}
             return future.result()

@@ -48,6 +48,7 @@ from labkit.host.image.tar.reader import ByteSource
 __all__ = ["build"]
 
 _MAX_EXCERPT_BYTES = 1 << 16
+# In order of precedence; only the first that exists is used.
 _IGNORE_FILES = ("{dockerfile}.dockerignore", ".dockerignore")
 _PREDEFINED_ALWAYS = frozenset(
     {"HTTP_PROXY", "HTTPS_PROXY", "FTP_PROXY", "NO_PROXY", "ALL_PROXY", "SOURCE_DATE_EPOCH"}
@@ -138,6 +139,7 @@ def _parse_tag(text: str) -> Reference:
 def _dockerfile_bytes(tree: SpooledTree, options: BuildOptions) -> bytes:
     name = options.dockerfile.strip("/") or "Dockerfile"
     node = tree.find(name)
+    # Docker falls back to the lowercase name too (builder/remotecontext/detect.go).
     if node is None and name == "Dockerfile":
         node = tree.find("dockerfile")
     if node is None or node.is_dir:
@@ -153,6 +155,7 @@ def _dockerfile_bytes(tree: SpooledTree, options: BuildOptions) -> bytes:
 
 def _read_dockerfile(tree: SpooledTree, options: BuildOptions) -> Dockerfile:
     """Parse the Dockerfile, and remove the files that .dockerignore excludes from the context."""
+    # Read it before applying the rules, which may exclude the Dockerfile itself.
     dockerfile = parse(_dockerfile_bytes(tree, options))
     name = options.dockerfile.strip("/") or "Dockerfile"
     for pattern in _IGNORE_FILES:
@@ -175,6 +178,7 @@ def _prepare_build(
 ) -> tuple[BuildState, BuildPlan]:
     arguments = _global_arguments(dockerfile, options)
     stages = tuple(
+        # `--build-context` replaces a stage of the same name: only a FROM of that context remains.
         Stage(stage.number, replace(stage.base, image=stage.base.name), ())
         if stage.base.name in options.contexts
         else stage
@@ -198,6 +202,7 @@ def _prepare_build(
     may_use = not options.no_cache and bool(sources or not options.cache_from)
     cache = BuildCache(ports.store, enabled=may_use, sources=sources)
     if options.buildkit:
+        # BuildKitStage applies --no-cache and --cache-from itself, step by step.
         cache = BuildCache(ports.store)
     consumed = {name for step in dockerfile.arguments for name, _ in step.pairs}
     work = BuildState(
@@ -230,6 +235,7 @@ def _check_base_name(
     try:
         parse_reference(name)
     except InvalidParameter as error:
+        # A full image ID is not a valid reference, but it is a valid base.
         if not re.fullmatch(r"(sha256:)?[0-9a-f]{64}", name):
             raise InvalidParameter(
                 f'failed to parse stage name "{name}": {error.message}',

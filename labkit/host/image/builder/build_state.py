@@ -71,6 +71,7 @@ async def in_thread(work: Callable[..., T], *args: Any) -> T:
     except asyncio.CancelledError:
         await asyncio.wait([future])
         if not future.cancelled():
+            # Retrieve it, or asyncio logs that it was never retrieved.
             future.exception()
         raise
 
@@ -200,9 +201,11 @@ class BuildState:
     async def _find_or_pull(self, reference: str, platform: str, emit: Emit) -> Image:
         from labkit.host.image.registry.pull_options import PullOptions
 
+        # Stages run concurrently; those with the same base share one pull.
         async with self.pulling.setdefault(reference, asyncio.Lock()):
             try:
                 image = self.store.get(reference)
+                # An image without a tag has no name under which --pull could find a newer one.
                 if not self.options.pull or not image.repo_tags:
                     return require_platform(image, reference, platform)
             except NotFound:

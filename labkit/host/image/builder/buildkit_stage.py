@@ -119,6 +119,7 @@ class BuildKitStage(StageBuild):
             with suppress(InvalidParameter):  # the step itself reports it
                 text = f" {self.expand(text.strip())}"
             return keyword.upper() + text
+        # A secret's variable hides an ENV or ARG of that name, and its value is never shown.
         variables = self.variables() | {mount.env: "****" for mount in step.mounts if mount.env}
         text = _VARIABLE.sub(lambda match: variables.get(match[1] or match[2], match[0]), text)
         if len(step.heredocs) == 1 and step.command.words[0].startswith("<<"):
@@ -138,6 +139,7 @@ class BuildKitStage(StageBuild):
         for origin in ins.origins_of(step):
             source = find_stage(self.work.stages, origin, before=self.stage.number)
             if source is not None:
+                # Shielded, so that cancelling this stage does not cancel one that others share.
                 await asyncio.shield(self.work.result_of(source, self.emit))
         self._inputs = ()
         if isinstance(step, ins.Run):
@@ -256,6 +258,7 @@ class BuildKitStage(StageBuild):
             "history": [*inherited, *reversed(history)],
             _INLINE_CACHE: self.layer_keys,
         }
+        # Add and lease under one lock, or a prune could remove the untagged image in between.
         with store.lock:
             blobs = store.index.image_blobs(layers.id) if layers is not None else []
             image_id = store.add_image(

@@ -54,6 +54,7 @@ class BuildCache:
         for row in self._store.index.child_rows(parent.id if parent is not None else ""):
             if row.origin != "build" or (best is not None and row.created_ns <= best.created_ns):
                 continue
+            # An image from after SOURCE_DATE_EPOCH would bring in timestamps that exceed it.
             if epoch_s is not None and row.created_ns > epoch_s * 1_000_000_000:
                 continue
             try:

@@ -55,6 +55,7 @@ class CacheMounts:
             await stack.enter_async_context(self._locks.setdefault(key, asyncio.Lock()))
         private = mount.sharing == "private" and self._users.get(key, 0) > 0
         if private:
+            # The cache is in use, so this step gets a directory that is discarded afterwards.
             directory = base or scratch
         else:
             self._users[key] = self._users.get(key, 0) + 1
@@ -164,6 +165,7 @@ class CacheMounts:
 
 
 def _key(mount: RunMount) -> str:
+    # The ID comes from the Dockerfile and is often a path, so it cannot be a directory's name.
     return hashlib.sha256(mount.id.encode()).hexdigest()[:32]
 
 

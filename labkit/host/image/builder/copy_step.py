@@ -217,6 +217,7 @@ def _clone_repository(
 def _absolute(workdir: str, path: str) -> str:
     """Return an absolute destination that ends in a slash if `path` denotes a directory."""
     is_dir = path.endswith(("/", "/.", "/..")) or path in (".", "..")
+    # normpath keeps exactly two leading slashes, as POSIX allows.
     absolute = posixpath.normpath(posixpath.join("/", workdir, path)).replace("//", "/")
     return absolute if absolute == "/" or not is_dir else f"{absolute}/"
 
@@ -269,10 +270,11 @@ def _expanded_text(text: str, variables: dict[str, str], escape: str) -> str:
 def _download(
     build: StageState, url: str, destination: str, opened: list[SpooledTree | UnionTree]
 ) -> CopySource:
-    """Download an ADD source. It gets mode 0600 and the server's mtime, and is never unpacked."""
+    """Download an ADD source. It gets mode 0600 and the server's mtime."""
     name = unquote(urlsplit(url).path.rpartition("/")[2])
     if not name and destination.endswith("/"):
         raise InvalidParameter(f"cannot determine filename for source {url}")
+    # An encoded slash (%2F) in the URL must not turn the name into a path.
     name = name.replace("/", "_") or "download"
     temp_dir = build.work.make_step_dir()
     fetched = build.work.ports.fetch(url, temp_dir)
@@ -301,6 +303,7 @@ async def workdir_step(build: StageState, step: Workdir) -> None:
     build.summary = f"WORKDIR {path}"
     if await build.use_cache(created_by, config):
         return
+    # No container runs; the ID only fills the lines that the classic builder prints.
     container = short_id(new_id())
     await build.emit_stream(f" ---> Running in {container}\n")
     owner = await _owner(build, config.get("User") or "")

@@ -176,4 +176,6 @@ def argument_prefix(told: Mapping[str, str], silent: Mapping[str, str]) -> str:
     if not told:
         return "|0 " if silent else ""
     assignments = " ".join(f"{name}={told[name]}" for name in sorted(told))
+    # No command starts with `|`, and the count separates the arguments from a command that starts
+    # with `x=y` (moby's prependEnvOnCmd).
     return f"|{len(told)} {assignments} "

@@ -65,6 +65,7 @@ def secret_file(mount: RunMount, content: bytes, folder: Path) -> BuildMount:
     fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
     with os.fdopen(fd, "wb") as file:
         file.write(content)
+        # A rootless lab cannot chown to an ID outside its map.
         with suppress(OSError):
             os.chown(fd, mount.uid, mount.gid)
         os.fchmod(fd, 0o400 if mount.mode is None else mount.mode)
@@ -105,6 +106,7 @@ def _missing(layers: list[Path], targets: list[str]) -> list[str]:
 def _remove_empty(root_fd: int, path: str) -> None:
     parent_path, _, name = path.rpartition("/")
     with suppress(OSError):
+        # The step may have replaced a parent with a symlink that leads out of its root.
         parent = open_in_root(root_fd, parent_path or ".", os.O_RDONLY | os.O_DIRECTORY)
         try:
             status = os.stat(name, dir_fd=parent, follow_symlinks=False)

@@ -113,6 +113,7 @@ async def run_step(build: StageState, step: Run) -> None:
                 raise StepFailed(f"{process}: exit code: {code}", 1)
             raise StepFailed(f"The command '{command_text}' returned a non-zero code: {code}", code)
         layer = await in_thread(_layer_of, build, identifier)
+        # No image refers to the layer yet, so only the lease protects it from garbage collection.
         with build.work.store.lease(layer.digest, layer.diff_id):
             await build.commit(layer, created_by, build.config)
         if build.image is not None and not (build.work.options.is_tidy or mounts):

@@ -3,10 +3,6 @@
 The context is never unpacked. Its archive is read once, the file contents are hashed and appended
 to one unnamed spool file, and a COPY reads only what it needs. Links are followed only inside the
 tree.
-
-The context is never unpacked. Its archive is read once, the file contents are hashed and appended
-to one unnamed spool file, and a COPY reads only what it needs. Links are followed only inside the
-tree.
 """
 
 from __future__ import annotations
@@ -40,6 +36,7 @@ __all__ = [
 ]
 
 
+# The kernel's limit for one lookup (path_resolution(7)).
 _MAX_LINKS = 40
 _CHUNK = 1 << 18
 
@@ -170,6 +167,7 @@ class SpooledTree:
         digest, position = hashlib.sha256(), 0
         fd = self._spool_file.fileno()
         for offset, data in content:
+            # Holes count as zeros, so that a sparse file has the same digest as a dense copy.
             _hash_zeros(digest, offset - position)
             view, spool_offset = memoryview(data), self._end + offset
             while view:
@@ -179,6 +177,7 @@ class SpooledTree:
             position = offset + len(data)
         _hash_zeros(digest, size - position)
         self._end += size
+        # A file that ends in a hole would otherwise be read back short.
         os.ftruncate(fd, self._end)
         return digest.hexdigest()
 

@@ -114,12 +114,14 @@ class StageBuild(StageState):
             self.platform = self.work.platform_of(self.stage)
             if name.lower() != "scratch":
                 self.image = await self.work.image(name, self.platform, self.emit)
+                # A deep copy: the store caches the image's configuration for all its users.
                 self.config = json.loads(json.dumps(dict(self.image.defaults)))
                 self.author = str(self.image.config.get("author") or "")
         if not image_config.environment_of(self.config).get("PATH"):
             self.config = image_config.set_environment(
                 self.config, {"PATH": image_config.DEFAULT_PATH}
             )
+        # Removed, because triggers run in the image's children but not in its grandchildren.
         triggers = self.config.pop("OnBuild", None) or []
         if triggers:
             await self._triggers(triggers)
@@ -147,6 +149,7 @@ class StageBuild(StageState):
             return
         if await self.use_cache(created_by, config):
             return
+        # No container runs; the ID only fills the lines that the classic builder prints.
         container = short_id(new_id())
         await self.emit_stream(f" ---> Running in {container}\n")
         await self.commit(None, created_by, config)

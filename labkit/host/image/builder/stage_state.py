@@ -17,6 +17,7 @@ from labkit.host.image.store.index import LayerBlob
 
 __all__ = ["StageState"]
 
+# Docker passes these to RUN without an ARG, and keeps their values out of the history.
 _PREDEFINED = frozenset(
     {"HTTP_PROXY", "HTTPS_PROXY", "FTP_PROXY", "NO_PROXY", "ALL_PROXY"}
     | {"http_proxy", "https_proxy", "ftp_proxy", "no_proxy", "all_proxy"}
@@ -113,6 +114,7 @@ class StageState:
 
     def _add(self, layer: LayerBlob | None, created_by: str, config: Mapping[str, Any]) -> Image:
         store, base = self.work.store, self.image
+        # Add and lease under one lock, or a prune could remove the untagged image in between.
         with store.lock:
             if base is not None and store.index.image(base.id) is None:
                 raise Conflict(

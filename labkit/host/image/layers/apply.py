@@ -67,6 +67,7 @@ class LayerApplier:
         """Apply one entry."""
         parts = clean_name(entry.name)
         self.result.entries += 1
+        # Only here, between entries: while one is applied, its parent's descriptor must stay open.
         if len(self._parents) >= _CACHED_PARENTS:
             self._close_parents()
         try:

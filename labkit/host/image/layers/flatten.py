@@ -45,6 +45,7 @@ def _merge(layer: Path, target_fd: int) -> None:
                 writer = TarWriter(pipe.write)
                 write_upper(source_fd, writer)
                 writer.close()
+        # The reader has failed, and raises its own error.
         except BrokenPipeError:
             pass
         except BaseException as error:  # noqa: BLE001 - handed to the reading side

@@ -54,6 +54,7 @@ INDEX_TYPES = (
 _ACCEPT = ", ".join((*MANIFEST_TYPES, *INDEX_TYPES))
 _DIGEST = re.compile(r"sha256:[0-9a-f]{64}\Z")
 _MAX_MANIFEST = 4 << 20
+# A registry's `next` links could go on forever.
 _PAGES_MAX = 1000
 
 
@@ -123,6 +124,7 @@ class RegistryClient:
             aiohttp.ClientSession(
                 timeout=aiohttp.ClientTimeout(total=None, sock_connect=timeout_s, sock_read=60),
                 trust_env=not endpoint.is_local,
+                # A digest covers the bytes as they are stored, whatever Content-Encoding says.
                 auto_decompress=False,
                 # A storage service's signature covers the URL exactly as the registry wrote it.
                 requote_redirect_url=False,
@@ -139,6 +141,7 @@ class RegistryClient:
                 async with session.get(url, ssl=ssl_context) as response:
                     if response.status == 429:
                         raise rate_limited((await read_error(response))[1])
+                    # A 401 proves that it is a registry too; authentication happens per request.
                     if response.status not in (200, 401):
                         raise Unavailable(f'Get "{url}": unexpected status {response.status}')
         except (aiohttp.ClientError, TimeoutError, OSError, ValueError) as error:
@@ -333,6 +336,7 @@ class RegistryClient:
             data = await read_limited(response, _MAX_MANIFEST, "manifest")
             media_type = response.headers.get("Content-Type", "").partition(";")[0].strip()
         digest = digest_of(data)
+        # Only a digest contains a colon; a tag has nothing to be verified against.
         if ":" in reference and (actual_digest := digest_of(data, reference)) != reference:
             raise SystemFailure(
                 f"manifest verification failed for digest {reference}: got {actual_digest}",
@@ -342,6 +346,7 @@ class RegistryClient:
 
     async def small_blob(self, digest: str, limit: int) -> bytes:
         """Fetch and verify a blob that fits in memory, such as an image config."""
+        # It comes from a manifest, and becomes part of a URL.
         validate_digest(digest)
         async with self.request("GET", f"blobs/{digest}") as response:
             if response.status != 200:
@@ -358,6 +363,7 @@ class RegistryClient:
         """
         headers = {"Range": f"bytes={offset}-"} if offset else {}
         async with self.request("GET", f"blobs/{digest}", headers=headers) as response:
+            # On 416 (range not satisfiable), the caller drops its partial download.
             if response.status not in (200, 206, 416):
                 raise await self.failure(response, f"blob {digest}")
             yield response

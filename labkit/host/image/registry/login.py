@@ -33,6 +33,8 @@ async def check_login(auth: Mapping[str, Any]) -> dict[str, str]:
     options = options_from_auth(auth)
     placeholder = Reference(domain, "library/none")
     try:
+        # As for a push, mirrors are skipped: they never get the credentials, so they cannot check
+        # them.
         async with RegistryClient(placeholder, options, is_push=True) as client:
             await _attempt_login(client)
     except Unavailable as error:

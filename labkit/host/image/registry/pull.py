@@ -35,6 +35,7 @@ _BATCH = 1 << 20
 _MIN_PROGRESS_BYTES = 1 << 16
 _PROGRESS_INTERVAL_S = 0.1
 _DISK_FULL_ERRNOS = (errno.ENOSPC, errno.EDQUOT, errno.EROFS)
+# One lock per store and layer, which disappears when no pull holds it.
 _locks: WeakValueDictionary[tuple[str, str], asyncio.Lock] = WeakValueDictionary()
 
 
@@ -193,6 +194,7 @@ class _LayerDownloader:
         """Download all layers and yield progress lines. The first failure cancels the rest and is
         raised.
         """
+        # An image may list the same layer more than once.
         distinct = list({layer.digest: layer for layer in layers}.values())
         missing = [layer for layer in distinct if not self._is_stored(layer)]
         for layer in distinct:
@@ -210,6 +212,7 @@ class _LayerDownloader:
         blob = index.layer_by_blob(layer.digest)
         return (
             blob is not None
+            # A hostile config could pair a stored blob with the diff ID of another layer.
             and blob.diff_id == layer.diff_id
             and index.layer(layer.diff_id) is not None
             and self._store.blobs.find(layer.digest) is not None
@@ -284,6 +287,7 @@ class _LayerDownloader:
         if writer.size > layer.size:
             writer.restart()
         async with self._client.blob(layer.digest, writer.size) as response:
+            # A server that ignores Range sends the blob from its beginning.
             if writer.size and response.status != 206:
                 writer.restart()
                 if response.status == 416:

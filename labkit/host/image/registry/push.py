@@ -150,6 +150,7 @@ async def _push_one(
         sender = _BlobUploader(store, client, reference, options)
         async for line in sender.run(distinct):
             yield line
+        # The manifest goes last: a registry rejects one whose blobs it does not have.
         await sender.blob(_Blob(config["digest"], config["size"], ""))
         digest = await _put_manifest(client, reference, media_type, manifest)
     store.index.set_digest(reference.name, digest, image.id)
@@ -234,6 +235,7 @@ class _BlobUploader:
         async with self._client.request(
             "POST", "blobs/uploads/", actions="pull,push", params=params, also_pull=source
         ) as response:
+            # A registry that cannot mount the blob answers 202 and starts an ordinary upload.
             if source and response.status == 201:
                 return f"Mounted from {source}"
             if response.status != 202:
@@ -243,6 +245,7 @@ class _BlobUploader:
             "Content-Type": "application/octet-stream",
             "Content-Length": str(blob.size),
         }
+        # The upload's URL may already have a query, in which the registry keeps its state.
         separator = "&" if "?" in location else "?"
         async with self._client.request(
             "PUT",

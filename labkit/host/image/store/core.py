@@ -92,6 +92,7 @@ class ImageStoreCore:
 
         Raises NotFound with Docker's `No such image: …`, or InvalidParameter for a malformed name.
         """
+        # Read the counter first: a change during the lookup then invalidates what is cached below.
         changes = self.index.changes
         cached = self._recent.get(reference)
         if cached is not None and cached[0] == changes:
@@ -118,6 +119,7 @@ class ImageStoreCore:
             if is_id_prefix(reference):
                 return self._by_prefix(reference)
             raise
+        # A name such as `cafe` is also an ID prefix; the name takes precedence.
         image_id = self._by_reference(parsed)
         if image_id is None and is_id_prefix(reference):
             image_id = self._by_prefix(reference)

@@ -2,9 +2,6 @@
 
 Every change is one transaction, durable before the call returns (WAL, synchronous=FULL). Repository
 names are canonical (`docker.io/library/alpine`); the familiar form is derived for display.
-
-Every change is one transaction, durable before the call returns (WAL, synchronous=FULL). Repository
-names are canonical (`docker.io/library/alpine`); the familiar form is derived for display.
 """
 
 from __future__ import annotations
@@ -247,6 +244,8 @@ class ImageIndex:
         """Return up to two image IDs that begin with the hex `prefix`, enough to detect
         ambiguity.
         """
+        # "g" sorts after every hex digit, so the range is a prefix search that uses the primary
+        # key.
         low = f"sha256:{prefix}"
         return [
             row[0]
@@ -483,6 +482,7 @@ def _open_readonly(path: Path) -> sqlite3.Connection:
             last_error = error
             continue
         try:
+            # SQLite reads the file only at the first query, so connecting proves nothing.
             database.execute("SELECT count(*) FROM images").fetchone()
         except sqlite3.Error as error:
             last_error = error

@@ -171,6 +171,7 @@ class LayerStore:
         row = self._index.layer(diff_id)
         if row is None:
             return 0
+        # The row goes first: a crash then leaves a directory to sweep, not a row without files.
         self._index.remove_layer(diff_id)
         if row.root:
             self.returned(row)
@@ -185,6 +186,7 @@ class LayerStore:
             trash_name = name
             if not name.startswith(_TEMPORARY):
                 trash_name = name + REMOVING
+                # An interrupted removal may have left this name, on which the rename would fail.
                 remove_tree(trash_name, dir_fd=fd)
                 os.rename(name, trash_name, src_dir_fd=fd, dst_dir_fd=fd)
             remove_tree(trash_name, dir_fd=fd)

@@ -42,6 +42,7 @@ def borrow(store: ImageStoreCore, image_id: str, name: Reference) -> None:
         lender_layers = [layer.diff_id for layer in layers if not layer.root]
         missing = [diff_id for diff_id in lender_layers if store.index.layer(diff_id) is None]
         if missing:
+            # Record the loan before using the layers, so that the lender cannot remove them.
             lender.index.lend(missing, _relative_root(lender, store.root))
         for digest, _, _ in lender.index.image_blobs(image_id):
             _link_blob(store, lender, digest)

@@ -45,6 +45,7 @@ def _restore(layer: int, path: str, metadata: dict[str, Any]) -> bool:
     except OSError:
         return False
     try:
+        # The paths come from a layer's archive, and this one could name a directory outside it.
         if name == "..":
             return False
         mode = os.stat(name, dir_fd=parent, follow_symlinks=False).st_mode

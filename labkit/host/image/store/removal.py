@@ -168,6 +168,7 @@ class _Remover:
         index = self._store.index
         current, first = image_id, True
         while True:
+            # `force` applies to the image that was named, never to its parents.
             conflict = self._conflict(current, force=force if first else False)
             if conflict is not None:
                 # The request was to remove a name; an image that is in use may stay.
@@ -240,6 +241,7 @@ def prune(
     deleted: _Records = []
     before = sum(row.size for row in store.index.layers() if not row.root)
     for image in presentation.filter_images(store, store.all_images(), other_filters):
+        # An earlier round may have removed this image, as a parent.
         if store.index.image(image.id) is None or (dangling and not image.is_dangling):
             continue
         if in_use(image.id) or store.is_leased(image.id):

@@ -18,6 +18,7 @@ def import_shared(index: ImageIndex, root: Path, now_ns: Callable[[], int]) -> N
     other = ImageIndex(path, readonly=True)
     try:
         for row in other.images():
+            # An image that the user has removed must not come back at the next start.
             if index.was_shared_seen(str(root), row.id):
                 continue
             with index.transaction():

@@ -113,6 +113,7 @@ class Snapshotter:
             (snapshot_dir / "work").mkdir(mode=0o700)
             (snapshot_dir / "diff").mkdir(mode=0o755)
             if lowers:
+                # overlayfs takes the owner and mode of `/` from the upper directory.
                 _copy_dir_metadata(os.stat(lowers[0]), snapshot_dir / "diff")
             return
         from labkit.host.image.layers.flatten import copy_stack
@@ -228,6 +229,7 @@ class Snapshotter:
     # -- helpers ---------------------------------------------------------------------------
 
     def _snapshot_dir(self, container_id: str) -> Path:
+        # It becomes a directory's name.
         assert container_id.isalnum(), container_id
         return self._store.layers.folder / container_id
 
@@ -287,6 +289,7 @@ class Snapshotter:
                 _add_mount_point(image, temporary / "diff", path, kind)
             for directory in ("etc", "dev"):
                 _restore_times(image, temporary / "diff", directory)
+            # Again, because adding the mount points has changed the directory's times.
             _copy_dir_metadata(image.root.stat, temporary / "diff")
         try:
             os.rename(temporary, target)
@@ -337,6 +340,7 @@ def _add_mount_point(image: UnionView, target: Path, path: str, kind: str) -> No
     elif kind == "link":
         (directory / name).symlink_to("/proc/mounts")
     else:
+        # 0755 as in Docker's init layer; the chmod undoes the daemon's umask.
         (directory / name).touch(mode=0o755)
         (directory / name).chmod(0o755)
 

@@ -209,6 +209,8 @@ class TarReader:
                 f"{entry.name!r}: no such device number {entry.major}:{entry.minor}"
             )
         bound = _MAX_SECONDS * 1_000_000_000
+        # ext4 stores times from -2^31 to about 2^34 seconds. An absurd time does not fail the
+        # layer.
         if not -bound // 8 <= entry.mtime_ns < bound:
             entry.mtime_ns = 0
 
@@ -216,6 +218,7 @@ class TarReader:
 
     def _old_gnu_sparse(self, header: bytes, entry: Entry) -> None:
         extents: list[tuple[int, int]] = []
+        # GNU's old header has four entries of 24 bytes (offset, length); each further block has 21.
         table, is_extended = header[386:482], header[482]
         real_size = checked_size(number_field(header[483:495], "a sparse size"), "a sparse size")
         while True:

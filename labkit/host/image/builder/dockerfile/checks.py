@@ -25,6 +25,7 @@ __all__ = ["CheckOptions", "Finding", "StageScope", "check_sources", "check_stag
 _SECRET = re.compile(
     r"(?i)(_|^)(apikey|auth|credentials?|key|passwd|password|pword|secret|token)(_|$)"
 )
+# Each undefined name is compared with the known ones, which would otherwise take quadratic time.
 _MAX_CANDIDATES = 100
 _EXPERIMENTAL = frozenset({"InvalidDefinitionDescription"})
 _NOT_SECRET = re.compile(r"(?i)(_|^)(public|file|version)(_|$)")

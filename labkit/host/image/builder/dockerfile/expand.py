@@ -20,7 +20,9 @@ from labkit.host.image.builder.dockerfile.patterns import (
 
 __all__ = ["expand", "expand_words", "variable_names"]
 
+# The shell's special and positional parameters, whose names are one character.
 _SPECIAL = frozenset("@*#?-$!0123456789")
+# Limits for a hostile Dockerfile: nesting recurses, and each `ENV A=$A$A` doubles a value.
 _MAX_DEPTH = 50
 _MAX_CHARS = 1 << 20
 

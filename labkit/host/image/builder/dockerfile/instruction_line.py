@@ -144,6 +144,7 @@ def json_words(text: str) -> tuple[str, ...] | None:
         return None
     if not isinstance(args, list) or not all(isinstance(arg, str) for arg in args):
         return None
+    # JSON escapes can spell a NUL or a lone surrogate, which no argument of a process can hold.
     if any("\0" in arg or not _is_unicode(arg) for arg in args):
         return None
     return tuple(args)

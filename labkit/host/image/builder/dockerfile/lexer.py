@@ -129,6 +129,7 @@ def _directives(lines: _Lines) -> dict[str, str]:
 
 
 def _logical(lines: _Lines, escape: str) -> Iterator[LogicalLine]:
+    # An escape character that follows another does not continue the line.
     continued = re.compile(rf"(?:(?<=[^{re.escape(escape)}])|\A){re.escape(escape)}[ \t]*\Z")
     comment = ""
     while (line := lines.next()) is not None:

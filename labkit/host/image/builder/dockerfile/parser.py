@@ -55,6 +55,7 @@ __all__ = ["parse", "parse_copy", "parse_trigger"]
 _COMMON = ("chown", "chmod")
 _REPEATABLE = ("exclude",)
 _FROM_HINT = "put the ARG before the first FROM, add `FROM $NAME AS source`, and use that stage"
+# A value with a variable is known only when the step runs.
 _CHECKSUM = re.compile(r"sha256:[0-9a-f]{64}|.*\$.*")
 
 
@@ -251,6 +252,7 @@ def _onbuild(line: InstructionLine) -> Instruction:
         raise line.fail(f"{word} isn't allowed as an ONBUILD trigger")
     for heredoc in line.heredocs:
         trigger += f"\n{heredoc.content}{heredoc.name}"
+    # Only to validate it: a mistake is reported now, not in the build of a derived image.
     parse_trigger(trigger, line.number, line.escape)
     return OnBuild(line.number, line.source, trigger)
 

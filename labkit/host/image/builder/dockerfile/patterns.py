@@ -13,6 +13,7 @@ from labkit.base.errors import InvalidParameter
 
 __all__ = ["replace_pattern", "without_prefix", "without_suffix"]
 
+# Two characters each, so that they differ from an escaped, literal `*` or `?`.
 _STAR, _ANY = "**", "??"
 _STEPS_MAX, _RESULT_MAX = 1 << 18, 1 << 20
 _VARIABLE = re.compile(r"\$(?:\{[^{}]*\}|[A-Za-z_][A-Za-z0-9_]*)")
