@@ -303,6 +303,7 @@ def _config(entry: CatalogEntry, chain: Sequence[StandIn], layers: Sequence[Buil
     newest = 0
     for stand_in, layer in zip(chain, layers, strict=True):
         newest = max(newest, stand_in.root.newest_ns)
+        # The time of the newest file, not of the build, so that the digest is reproducible.
         created = format_time(newest // 1_000_000_000 * 1_000_000_000)
         added = f"/bin/sh -c #(nop) ADD file:{layer.diff_id[7:]} in / "
         history.append(
@@ -333,6 +334,7 @@ def _store_layer(
     """Return a stand-in's layer under a lease, packing it unless it is already in the store."""
     content = stand_in.root.content()
     if (names := lookup_layer(content)) is not None:
+        # Take the lease first, or a prune could remove the layer right after the checks.
         leases.enter_context(store.lease(*names))
         blob = store.index.layer_by_blob(names[1])
         is_unpacked = store.index.layer(names[0]) is not None
@@ -355,6 +357,7 @@ def _pack_layer(
         try:
             return store.layers.unpack(tree, None)
         finally:
+            # After a failed unpack, the writer would otherwise wait forever for the pipe to drain.
             tree.close_reader()
 
     done = size = 0

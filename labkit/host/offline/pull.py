@@ -55,6 +55,7 @@ async def pull(
             yield line
         return
     source_state = availability.state(options.offline)
+    # Without a recorded failure, the cause is the configuration or a missing route.
     is_offline = source_state.source == "stand-in" and source_state.failure is None
     # Trying is cheap, except after a timeout: each new image would wait for it again.
     skips_timeout = (
@@ -70,6 +71,8 @@ async def pull(
                 has_started = True
                 yield line
         except Unavailable as error:
+            # The registry has answered and the client has seen its progress: too late for a
+            # stand-in.
             if has_started:
                 raise
             reason = (

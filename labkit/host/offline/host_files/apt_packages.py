@@ -176,6 +176,7 @@ def _run(argv: Sequence[str], cwd: Path) -> subprocess.CompletedProcess[str]:
         timeout=_APT_TIMEOUT_S,
         check=False,
         stdin=subprocess.DEVNULL,
+        # apt's messages are parsed, so they must not be translated.
         env={**os.environ, "LC_ALL": "C", "DEBIAN_FRONTEND": "noninteractive"},
     )
 
@@ -200,6 +201,7 @@ def _resolve(image: str, names: Sequence[str]) -> list[tuple[str, str]]:
     """Return (package, version) for everything that apt would install for `names`."""
     if shutil.which("apt-get") is None or shutil.which("dpkg-deb") is None:
         raise _unavailable_error(image, names, "this machine has no apt")
+    # They become arguments of apt-get, which must not take one for an option.
     assert all(_NAME.match(name) for name in names)
     with tempfile.TemporaryDirectory(prefix="labkit-apt-") as empty:
         Path(empty, "partial").mkdir()
@@ -239,6 +241,7 @@ def _download_locked(
     packages = []
     missing = []
     for name, version in resolved:
+        # An epoch's colon is written as in apt's own file names.
         tree = trees / f"{name}_{version.replace(':', '%3a')}"
         packages.append(DebianPackage(name, version, tree, name in requested))
         if not tree.is_dir():
@@ -274,4 +277,5 @@ def _extract(image: str, archive: Path, tree: Path, label: str) -> None:
     shutil.rmtree(control, ignore_errors=True)
     control.parent.mkdir(exist_ok=True)
     _run(["dpkg-deb", "--control", str(archive), str(control)], archive.parent)
+    # Last, because an existing tree is taken as a complete package.
     temporary.rename(tree)

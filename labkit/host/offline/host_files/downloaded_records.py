@@ -95,4 +95,5 @@ def _conffile_digests(package: DebianPackage) -> Iterator[tuple[str, str]]:
     for path in paths:
         file = package.root / path.strip("/")
         if path.startswith("/") and file.is_file():
+            # dpkg records conffiles by MD5, to notice local changes.
             yield path, hashlib.md5(file.read_bytes(), usedforsecurity=False).hexdigest()

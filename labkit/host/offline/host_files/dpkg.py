@@ -82,6 +82,7 @@ class DpkgRecord:
         return (_DPKG / f"info/{self.stem}.list").read_text(errors="replace").splitlines()
 
 
+# The unused argument is the cache key: the result is read again when dpkg's files change.
 @lru_cache(maxsize=1)
 def _records(_changed_ns: int) -> tuple[dict[str, DpkgRecord], dict[str, str]]:
     """Return the installed packages by name, and the provider of each virtual package."""
@@ -219,6 +220,7 @@ def add_records(
         paragraphs.append(add_files(root, package, left_out, all_names))
         for kind, data, mode in control_files(package):
             root.data(f"var/lib/dpkg/info/{package.stem}.{kind}", data, mode)
+    # Format 1 tells dpkg that the names in `info` may have an architecture, as in `libc6:amd64`.
     root.text("var/lib/dpkg/info/format", "1\n")
     root.text("var/lib/dpkg/status", "".join(f"{text}\n\n" for text in paragraphs))
     root.text("var/lib/dpkg/available", "")

@@ -42,6 +42,7 @@ def read_program(path: Path) -> ElfInfo | None:
     return _read(path, file_stat.st_mtime_ns, file_stat.st_size)
 
 
+# The unused arguments are part of the cache key, so that an upgraded file is read again.
 @lru_cache(maxsize=4096)
 def _read(path: Path, _mtime_ns: int, _size: int) -> ElfInfo | None:
     try:
@@ -69,6 +70,7 @@ def _parse(data: mmap.mmap, path: Path) -> ElfInfo:
     interpreter = ""
     for number in range(count):
         position = table + number * size
+        # Elf64_Phdr has p_flags right after p_type; Elf32_Phdr has it near the end.
         if is_64_bit:
             kind, _, offset, address, _, length = struct.unpack_from(
                 f"{order}IIQQQQ", data, position
@@ -106,6 +108,7 @@ def _dynamic(
     strings = 0
     for position in range(segment[0], segment[0] + segment[1], 2 * width):
         tag, value = struct.unpack_from(form, data, position)
+        # DT_NULL ends the section.
         if tag == 0:
             break
         if tag == _DT_NEEDED:
@@ -114,6 +117,7 @@ def _dynamic(
             search.append(value)
         elif tag == _DT_STRTAB:
             strings = value
+    # DT_STRTAB is a virtual address; the segment that contains it gives its offset in the file.
     base = next(
         (
             strings - address + offset
@@ -164,6 +168,7 @@ def _find(name: str, program: ElfInfo, extra: tuple[str, ...]) -> Path | None:
     for directory in (*program.search, *extra, *library_directories()):
         path = Path(directory, name)
         candidate = read_program(path)
+        # A multiarch host has libraries of the same name for other architectures.
         if candidate is not None and (candidate.machine, candidate.bits) == (
             program.machine,
             program.bits,

@@ -66,6 +66,7 @@ def packages_changed_ns() -> int:
         return 0
 
 
+# The unused argument is the cache key: the result is read again when dpkg's status changes.
 @lru_cache(maxsize=1)
 def _versions_at(_changed_ns: int) -> dict[str, str]:
     """Return the versions of the installed Debian packages."""
@@ -98,7 +99,9 @@ def _diversions_at(_changed_ns: int) -> dict[str, tuple[str, str]]:
     except OSError:
         return {}
     return {
-        lines[index]: (lines[index + 1], lines[index + 2]) for index in range(0, len(lines) - 2, 3)
+        # Each diversion is three lines: the path, its new path and the package.
+        lines[index]: (lines[index + 1], lines[index + 2])
+        for index in range(0, len(lines) - 2, 3)
     }
 
 

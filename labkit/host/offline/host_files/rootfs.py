@@ -153,6 +153,7 @@ class RootBuilder:
 
     def write(self, writer: TarWriter) -> None:
         """Write all members, sorted; hard links last, since a link needs its target."""
+        # One time for all members, taken from the inputs, so that the archive is reproducible.
         created = self.newest_ns // 1_000_000_000 * 1_000_000_000
         ordered = sorted(self._members, key=os.fsencode)
         for links in (False, True):

@@ -29,6 +29,7 @@ class ForbiddenAddress(OSError):
 def _address_locality(address: str) -> int:
     """Return 0 for a public address, 1 for a private one, and 2 for loopback or link-local."""
     ip = ipaddress.ip_address(address.partition("%")[0])
+    # Otherwise ::ffff:127.0.0.1 would not count as loopback in every version of Python.
     ip = getattr(ip, "ipv4_mapped", None) or ip
     if ip.is_loopback or ip.is_link_local or ip.is_unspecified:
         return 2
@@ -92,6 +93,8 @@ class IndexConnections:
                 error = connect_error
                 continue
             if is_index:
+                # The minimum, so that an index cannot gain access by later resolving to a local
+                # address.
                 self._known[host] = min(locality, self._known.get(host, locality))
             return sock
         raise error

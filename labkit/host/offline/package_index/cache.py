@@ -27,6 +27,7 @@ __all__ = ["Download", "PackageCache"]
 _CHUNK = 1 << 18
 _MAX_CACHED_BYTES = 256 << 20
 """Larger files are streamed but not cached, because students have little disk space."""
+# No leading dot: such names are downloads in progress (`temporary_path`).
 _FILE = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.!+-]{0,250}\Z")
 
 
@@ -48,6 +49,7 @@ class PackageCache:
     def folder(self, name: str) -> Path:
         """Return the directory of one package's files, which may not exist."""
         encoded = quote(name, safe="@")
+        # quote() leaves dots alone, so `..` would lead out of the cache.
         if encoded.strip(".") == "" or len(encoded) > 250:
             raise InvalidParameter(f"{name!r} is not a valid package name")
         return self._directory / encoded

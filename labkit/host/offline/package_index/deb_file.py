@@ -11,6 +11,7 @@ from labkit.base.errors import InvalidParameter
 
 __all__ = ["read_control", "without_fields"]
 
+# A package may come from an untrusted bundle, so the reads are bounded.
 _CONTROL_MAX = 16 << 20
 _TEXT_MAX = 1 << 20
 _LINES = re.MULTILINE | re.IGNORECASE
@@ -31,6 +32,7 @@ def read_control(path: Path) -> str:
                     if not 0 <= size <= _CONTROL_MAX:
                         raise ValueError("its control archive is too large")
                     return _control(name, file.read(size))
+                # ar pads each member to an even length.
                 file.seek(size + size % 2, io.SEEK_CUR)
         raise ValueError("it has no control archive")
     except (OSError, EOFError, ValueError, KeyError, tarfile.TarError) as error:

@@ -59,6 +59,8 @@ _ALWAYS = ("ca-certificates", "curl", "gcc", "iputils-ping", "libc6-dev", "make"
 """Packages that Dockerfiles commonly install, offered offline if the host has them installed."""
 _SHA256 = re.compile(r"[0-9a-f]{64}\Z")
 _PACKAGE = re.compile(r"[a-z0-9][a-z0-9+.-]{1,120}\Z")
+# A container chooses this path, and it is appended to an archive's URL: the lookahead rejects
+# empty, `.` and `..` segments.
 _POOL_PATH = re.compile(r"(?!.*(?:\A|/)\.{0,2}(?:/|\Z))[A-Za-z0-9_.+~:%/-]{1,400}\.deb\Z")
 
 
@@ -214,6 +216,8 @@ class DebianIndex:
             with contextlib.suppress(Unavailable):
                 for package, archive in self._packages(self._apt.indexes()):
                     size = files.get(file_name(package))
+                    # Only the size is compared here; the hash is checked when the file is
+                    # requested.
                     if size is not None and b"\nSize: %d\n" % size in package:
                         packages.append(relocate_paragraph(package, archive))
             self._host_packages = (changed, packages)
@@ -249,10 +253,12 @@ def _paragraph(path: Path) -> bytes:
     except (InvalidParameter, OSError):
         return b""
     fields = dict(re.findall(r"^(Package|Version|Architecture): *(\S+)", text, re.MULTILINE))
+    # File names in a Debian pool omit the version's epoch.
     version = fields.get("Version", "").rpartition(":")[2]
     filename = f"{fields.get('Package')}_{version}_{fields.get('Architecture')}.deb"
     if "/" in filename or not _POOL_PATH.match(filename):
         return b""
+    # The package's own control file must not be able to supply its location or hashes.
     text = without_fields(text, "Filename|Size|MD5sum|SHA1|SHA256|SHA512")
     return (
         f"{text}Filename: pool/kept/{path.name}/{filename}\nSize: {size}\nSHA256: {path.name}\n\n"

@@ -109,6 +109,7 @@ class HostApt:
         # Generating apt's binary cache would take most of the time, and it is never read.
         process = self._run("apt-get", "-o", "pkgCacheFile::Generate=false", "-q", "update",
                          timeout_s=_UPDATE_TIMEOUT_S)  # fmt: skip
+        # The exit status does not tell: apt-get only warns about an archive that it cannot reach.
         if not any(line.startswith(("Hit:", "Get:")) for line in process.stdout.splitlines()):
             errors = [line for line in process.stderr.splitlines() if line[:3] in ("E: ", "W: ")]
             raise Unavailable(errors[0][3:] if errors else "this machine's apt has no sources")

@@ -117,6 +117,7 @@ class NodeIndex:
             raise NotFound(f"{name} has no file {file}")
         registry = self._source or npm_source()
         source = self._fetcher.open(url, cert=registry.cert, named_by=registry.registry)
+        # Subresource Integrity: a list of ALGORITHM-BASE64 separated by spaces; the first is used.
         algorithm, _, text = integrity.partition(" ")[0].partition("-")
         try:
             digest = base64.b64decode(text, validate=True)

@@ -68,6 +68,7 @@ class _LinkParser(HTMLParser):
                 url,
                 digest if kind == "sha256" else "",
                 attributes.get("data-requires-python") or "",
+                # The attribute alone marks a file as yanked; a value gives the reason (PEP 592).
                 (attributes["data-yanked"] or "") if "data-yanked" in attributes else None,
                 self.page,
             )
@@ -264,6 +265,7 @@ def _digest_in_url(url: str) -> str:
 @lru_cache(maxsize=1024)
 def _hash(path: Path, _size: int) -> str:
     with open(path, "rb") as file:
+        # The paths on PyPI's file server are made of the file's BLAKE2b-256, not of its SHA-256.
         return hashlib.file_digest(file, lambda: hashlib.blake2b(digest_size=32)).hexdigest()
 
 

@@ -48,6 +48,8 @@ def _write_member(
     end = out.tell()
     size = end - start - 60
     out.seek(start)
+    # ar's header: name, time, owner, group, octal mode and size. Members are padded to an even
+    # length.
     out.write(f"{name:<16}{0:<12}{0:<6}{0:<6}{100644:<8}{size:<10}`\n".encode())
     out.seek(end)
     out.write(b"\n" * (size % 2))

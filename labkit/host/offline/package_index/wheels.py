@@ -181,6 +181,7 @@ def pack_wheel(found: InstalledDistribution, folder: Path) -> Path:
 
     def add(archive: zipfile.ZipFile, arcname: str, data: bytes, mode: int) -> None:
         member = zipfile.ZipInfo(arcname)  # dated 1980, the zip epoch
+        # A zip keeps the Unix file type and mode in the upper 16 bits.
         member.external_attr = (0o100000 | mode) << 16
         archive.writestr(member, data, zipfile.ZIP_DEFLATED, 1)
         digest = base64.urlsafe_b64encode(hashlib.sha256(data).digest()).rstrip(b"=").decode()
@@ -191,10 +192,12 @@ def pack_wheel(found: InstalledDistribution, folder: Path) -> Path:
             for arcname, path in _files(found.distribution):
                 data = path.read_bytes()
                 if ".data/scripts/" in arcname:
+                    # An installer replaces `#!python` with the path of its own interpreter.
                     data = _SHEBANG.sub(b"#!python", data, count=1) if data[:2] == b"#!" else data
                 add(archive, arcname, data, path.stat().st_mode & 0o755 | 0o644)
             for name, data in _metadata(found.distribution):
                 add(archive, f"{dist_info}/{name}", data, 0o644)
+            # RECORD cannot contain its own hash.
             lines = "".join(record) + f"{dist_info}/RECORD,,\n"
             archive.writestr(zipfile.ZipInfo(f"{dist_info}/RECORD"), lines)
         temporary.rename(folder / found.filename)

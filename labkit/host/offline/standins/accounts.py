@@ -105,5 +105,7 @@ def add_accounts(root: RootBuilder, family: DistroAccounts, extra: Sequence[Acco
     )
     root.text("etc/passwd", passwd)
     root.text("etc/group", "".join(f"{name}:x:{number}:\n" for name, number in gids.items()))
+    # shadow(5): `*` matches no password, and a fixed day of last change keeps the layer
+    # reproducible.
     shadow = "".join(f"{name}:*:19000:0:99999:7:::\n" for name, *_ in users)
     root.text("etc/shadow", shadow, 0o640, gid=gids.get("shadow", 0))

@@ -202,6 +202,7 @@ def _write(root: RootBuilder, file: Path, level: int) -> int:
     """
     temporary = file.with_name(f".{new_id()}")
     size = 0
+    # wbits=31 selects the gzip format.
     deflate = zlib.compressobj(level, wbits=31)
     try:
         with open(temporary, "xb") as out:

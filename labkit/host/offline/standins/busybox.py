@@ -66,6 +66,7 @@ def _find_applet_table(binary: bytes) -> tuple[int, int]:
 
     Raises ValueError if there is no table in the format that busybox has used since 1.00.
     """
+    # The table starts with `[` and `[[`, or with an early name in a build that lacks those.
     for match in re.finditer(rb"\0\[\0\[\[\0|\0(?:acpid|addgroup|adduser|arch|ash)\0", binary):
         names = re.match(
             rb"(?:[][a-z0-9._-]{1,30}\0)+", binary[match.start() + 1 : match.start() + 8192]
@@ -73,12 +74,14 @@ def _find_applet_table(binary: bytes) -> tuple[int, int]:
         if names is None:
             continue
         entries = names[0].split(b"\0")[:-1]
+        # Other strings in the binary can match too; only the table is this long and has these two.
         if len(entries) > 20 and b"sh" in entries and b"ls" in entries:
             start = match.start() + 1
             return start, start + len(names[0])
     raise ValueError("no table of applets")
 
 
+# Each new name has the old one's length, so that no offset in the binary moves.
 _RENAMED = {"busybox": "busyboX", "nc": "nd", "wget": "wgeT"}
 _SCRIPTS = {
     "accounts.sh": ("addgroup", "adduser", "delgroup", "deluser"),

@@ -41,6 +41,7 @@ session required pam_unix.so
 """
 _PAM_MODULES = ("pam_rootok.so", "pam_unix.so")
 _ZONES = Path("/usr/share/zoneinfo")
+# 100 is apt's exit status for an error.
 _APT = """#!/bin/sh
 # Part of labkit's stand-in image.
 echo "E: this stand-in was made on a machine without apt; it cannot install packages" >&2

@@ -13,6 +13,7 @@ __all__ = ["add_apt_settings", "add_debian_accounts", "add_pam_settings", "add_p
 
 _MASTERS = Path("/usr/share/base-passwd")
 _DEFAULTS = Path("/usr/share/base-files")
+# The IDs of these groups, which base-passwd fixes on every Debian system.
 _MAIL, _UTMP = 8, 43
 _DIRECTORIES = (
     "etc/opt media var/opt usr/local/etc usr/local/games usr/local/include usr/local/lib "

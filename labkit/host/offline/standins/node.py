@@ -86,6 +86,8 @@ def _unpack(root: RootBuilder, tarball: Path, directory: str) -> None:
     with tarfile.open(tarball, "r:gz") as archive:
         for member in archive:
             relative = member.name.partition("/")[2]
+            # The tarball is downloaded, so links and paths that could leave `directory` are
+            # skipped.
             file = archive.extractfile(member) if member.isfile() and ".." not in relative else None
             if file is not None:
                 root.data(f"{directory}/{relative}", file.read(), member.mode & 0o755 | 0o644)

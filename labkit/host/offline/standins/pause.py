@@ -24,6 +24,7 @@ def build_pause() -> StandIn:
             ('ENTRYPOINT ["/pause"]',),
         )
     stand_in = build_busybox()
+    # The largest signed 32-bit number of seconds: 68 years.
     stand_in.defaults = {"Env": [PATH], "Entrypoint": ["sleep", "2147483647"], "WorkingDir": "/"}
     stand_in.steps = ('ENTRYPOINT ["sleep" "2147483647"]',)
     return stand_in

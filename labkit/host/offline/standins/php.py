@@ -45,6 +45,7 @@ def _enable_modules(root: RootBuilder, version: str) -> None:
             # Extensions that others depend on load first.
             priority = 10 if name in ("mysqlnd", "opcache", "pdo", "xml") else 20
             ini_files[f"{priority}-{name}"] = (
+                # OPcache hooks into the engine, and PHP loads it only as a zend_extension.
                 f"{'zend_' if name == 'opcache' else ''}extension={name}.so\n"
             )
     for name, text in ini_files.items():

@@ -79,6 +79,8 @@ def script(name: str) -> str:
     return files("labkit.host.offline.standins").joinpath("files", name).read_text()
 
 
+# The unused argument is part of the cache key: a base is built again when the host's packages
+# change.
 @lru_cache(maxsize=4)
 def _base(name: str, _changed_ns: int) -> StandIn:
     return {"debian": build_debian, "alpine": build_alpine, "buildpack": build_buildpack}[name]()
