@@ -30,7 +30,7 @@ INTERNAL = {
 }
 
 
-def test_the_page_of_magics_is_made_of_the_code() -> None:
+def test_the_magics_page_matches_the_generated_reference() -> None:
     """To update the page: `python -m labkit.reference > docs/magics.md`."""
     assert (ROOT / "docs/magics.md").read_text(encoding="utf-8") == magics_page()
 

@@ -71,7 +71,7 @@ def test_missing_and_released_names_do_not_resolve() -> None:
     assert not resolves("labkit.daemon.swarm_cluster.swarm:Swarm")
 
 
-def test_subcommands_of_labkit() -> None:
+def test_labkit_subcommand_handlers_resolve() -> None:
     assert_all_resolve([f"labkit.{handler.split()[0]}" for _, handler in cli.COMMANDS.values()])
 
 
@@ -82,7 +82,7 @@ def test_every_command_tree_is_listed() -> None:
 
 
 @pytest.mark.parametrize(("module", "package"), COMMAND_TREES.items())
-def test_command_handlers(module: str, package: str) -> None:
+def test_command_tree_handlers_resolve(module: str, package: str) -> None:
     namespace = vars(import_module(f"labkit.{module}"))
     # kubectl builds its tree on demand.
     values = [namespace["command_tree"]()] if "command_tree" in namespace else namespace.values()
@@ -93,7 +93,7 @@ def test_command_handlers(module: str, package: str) -> None:
     assert [target for target in targets if not resolves(target)] == []
 
 
-def test_control_process_and_packaging_entry_points() -> None:
+def test_control_process_and_packaging_entry_points_resolve() -> None:
     texts = {**sources(), "pyproject": (ROOT / "pyproject.toml").read_text(encoding="utf-8")}
     assert_all_resolve(
         [
@@ -104,11 +104,11 @@ def test_control_process_and_packaging_entry_points() -> None:
     )
 
 
-def test_lazy_exports() -> None:
+def test_lazy_exports_resolve() -> None:
     assert_all_resolve([":".join(target) for target in labkit._LAZY_EXPORTS.values()])
 
 
-def test_views() -> None:
+def test_view_factories_resolve() -> None:
     assert_all_resolve(
         [
             f"labkit.notebook.widgets.{name}.{target}"
@@ -118,7 +118,7 @@ def test_views() -> None:
     )
 
 
-def test_catalog_builders() -> None:
+def test_catalog_builders_resolve() -> None:
     entries = (*catalog._ENTRIES, catalog.PAUSE)
     assert_all_resolve(
         [f"{catalog._STANDINS}.{entry.module}:{entry.function}" for entry in entries]
@@ -134,7 +134,7 @@ def run_targets() -> Iterator[str]:
         )
 
 
-def test_python_m_targets() -> None:
+def test_python_m_targets_are_runnable() -> None:
     targets = set(run_targets())
     assert {"labkit.daemon", "labkit.daemon.controlplane", "labkit.cli"} <= targets
     not_runnable = [

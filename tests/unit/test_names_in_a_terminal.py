@@ -38,14 +38,14 @@ def is_obeyed(text: str) -> bool:
 
 
 @pytest.mark.parametrize("kind", ERRORS)
-def test_every_error_spells_the_name_out(kind):
+def test_every_error_escapes_control_characters(kind):
     error = kind(f"cannot mount {RED}", hint=f"look at {RED}")
     for text in (error.message, str(error), error.hint):
         assert SPELT in text
         assert not is_obeyed(text)
 
 
-def test_a_still_picture_says_it_in_text(monkeypatch):
+def test_the_text_of_a_static_view_escapes_control_characters(monkeypatch):
     class Picture:
         @staticmethod
         def picture(client, args):
@@ -56,7 +56,7 @@ def test_a_still_picture_says_it_in_text(monkeypatch):
         assert widgets.render_static(name, None)[1] == f"place {SPELT}\n\tin two lines"
 
 
-def test_tables_spell_it_out_and_keep_their_columns():
+def test_tables_escape_control_characters_and_stay_aligned():
     view = ListingFormat("t", {"Name": "NAME", "Driver": "DRIVER"}, "{{.Name}}\t{{.Driver}}")
     table = listing(view, [{"Name": RED, "Driver": "bridge"}, {"Name": "b", "Driver": "x"}])
     heading, first, second, _ = table.text.split("\n")
@@ -85,7 +85,7 @@ def test_a_containers_own_output_is_left_alone():
     assert listing(view, [{"Name": "a"}], "\x1b[1m{{.Name}}").text == "\x1b[1ma\n"
 
 
-def test_the_daemons_log_spells_it_out(tmp_path):
+def test_the_daemon_log_escapes_control_characters(tmp_path):
     root = logging.getLogger()
     before, level = list(root.handlers), root.level
     try:
@@ -101,11 +101,11 @@ def test_the_daemons_log_spells_it_out(tmp_path):
     assert second.startswith("    ")
 
 
-def test_ordinary_text_is_the_same():
+def test_ordinary_text_is_unchanged():
     for text in ("", "web", "Málaga 日本 👍🏽", "two\nlines\tand a tab", "עברית"):
         assert for_terminal(text) == text
         assert replace_surrogates({"a": [text, 1, None]}) == {"a": [text, 1, None]}
 
 
-def test_half_a_character_becomes_the_mark_for_it():
+def test_a_lone_surrogate_becomes_the_replacement_character():
     assert replace_surrogates({"\ud800": ["a\udfffb", True]}) == {"\ufffd": ["a\ufffdb", True]}

@@ -16,7 +16,7 @@ LINES = Path(__file__).with_name("released_functions.txt").read_text().splitline
 
 
 @pytest.mark.parametrize("line", LINES)
-def test_a_call_of_the_first_release_still_fits(line: str) -> None:
+def test_a_call_written_for_the_first_release_still_binds(line: str) -> None:
     name, _, parameters = line.removesuffix(")").partition("(")
     module, _, function = name.partition(":")
     now = inspect.signature(getattr(importlib.import_module(module), function))

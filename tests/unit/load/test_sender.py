@@ -40,7 +40,7 @@ def test_answers_are_counted_by_their_first_line() -> None:
     assert served(b"HTTP/1.0 404 Not Found\r\n\r\n").answers["404 Not Found"] == 1
 
 
-def test_errors_of_the_server_and_broken_answers_have_failed() -> None:
+def test_server_errors_and_malformed_responses_count_as_failures() -> None:
     for answer, reason in (
         (b"HTTP/1.1 503 Busy\r\n\r\n", "answered 503 Busy"),
         (b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\none", "the connection was interrupted"),

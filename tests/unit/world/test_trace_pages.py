@@ -48,7 +48,7 @@ def test_a_rolling_trace_counts_dropped_events_and_keeps_its_states() -> None:
     assert folded(piece) == {"1": {"n": 49, "still": "here"}}
 
 
-def test_asking_for_what_is_to_come_gives_nothing_and_the_same_cursor() -> None:
+def test_paging_at_the_end_returns_no_events_and_the_same_cursor() -> None:
     trace = RollingTrace()
     trace.record(0, "boot", 1, None, {"up": True})
     piece = trace.page(0)

@@ -178,7 +178,7 @@ def test_an_imported_tree_is_an_image_of_one_layer(
         import_image(store, io.BytesIO(b"x" * 4096))
 
 
-def test_a_container_of_an_earlier_release_is_mounted_as_it_was_begun(
+def test_a_container_of_an_earlier_release_keeps_the_kernels_overlay_defaults(
     store: ImageStore, make_image: MakeImage
 ) -> None:
     make_image(store, "app", layers=[BASE])

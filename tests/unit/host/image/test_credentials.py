@@ -47,7 +47,7 @@ async def stranger():
 
 @pytest.mark.parametrize("auth", ["basic", "bearer"])
 @pytest.mark.parametrize("status", [200, 401])
-async def test_an_address_that_a_registry_names_learns_no_password(stranger, auth, status):
+async def test_no_credentials_go_to_another_host_that_a_registry_names(stranger, auth, status):
     stranger.status = status
     fake = FakeRegistry(auth=auth)
     server = await serve(fake)
@@ -62,7 +62,7 @@ async def test_an_address_that_a_registry_names_learns_no_password(stranger, aut
     assert stranger.heard == [None, None]
 
 
-async def test_nor_does_one_to_which_a_registry_redirects(stranger):
+async def test_no_credentials_go_to_a_redirect_target(stranger):
     """Blobs often lie elsewhere; the next page of a list may be said to."""
     fake = FakeRegistry(auth="basic")
 
@@ -98,7 +98,7 @@ async def test_a_mirror_does_not_get_the_docker_hub_password(stranger):
     assert stranger.heard == [None, None]
 
 
-def test_a_password_in_a_repositorys_address_is_no_word_of_a_command(tmp_path, monkeypatch):
+def test_a_password_in_a_git_url_is_not_in_argv_or_the_git_config(tmp_path, monkeypatch):
     """Every user of the machine can read the words of every process."""
     commands = []
     really = subprocess.run

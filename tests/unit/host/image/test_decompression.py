@@ -29,7 +29,7 @@ def test_compressed_data_round_trips(pack: type[bytes]) -> None:
 
 
 @pytest.mark.parametrize("pack", [bz2.compress, lzma.compress])
-def test_streams_follow_each_other_and_a_cut_one_is_an_error(pack: type[bytes]) -> None:
+def test_concatenated_streams_are_read_and_a_truncated_one_is_an_error(pack: type[bytes]) -> None:
     assert _read(pack(b"first") + pack(CONTENT)) == b"first" + CONTENT
     with pytest.raises(InvalidParameter, match="compression is damaged"):
         _read(pack(CONTENT)[:-1000])

@@ -119,7 +119,7 @@ async def test_a_broken_download_is_continued(
     assert store.get(f"{host}/app:1").size == 3 << 20
 
 
-async def test_a_line_that_breaks_often_is_slow_and_not_broken(
+async def test_a_download_survives_many_interruptions_while_it_makes_progress(
     store: ImageStore, registry: tuple[FakeRegistry, str]
 ) -> None:
     fake, host = registry
@@ -208,7 +208,7 @@ async def test_an_image_config_must_match_its_digest(
     assert store.images() == []
 
 
-async def test_a_manifest_must_be_what_its_digest_says(
+async def test_a_manifest_must_match_its_digest(
     store: ImageStore, registry: tuple[FakeRegistry, str]
 ) -> None:
     fake, host = registry
@@ -233,7 +233,7 @@ async def test_unknown_tags_and_dead_registries_give_dockers_errors(
 
 
 @pytest.mark.parametrize("auth", ["basic", "bearer"])
-async def test_credentials_open_a_closed_registry(
+async def test_a_pull_authenticates_with_basic_or_bearer_auth(
     store: ImageStore, registry: tuple[FakeRegistry, str], auth: str
 ) -> None:
     fake, host = registry
@@ -281,7 +281,9 @@ async def test_layers_in_zstd_and_uncompressed_are_read(
         assert store.get(f"{host}/app:{number}").size == 9
 
 
-async def test_leaving_a_client_closes_its_connections(registry: tuple[FakeRegistry, str]) -> None:
+async def test_a_registry_client_opens_and_closes_cleanly(
+    registry: tuple[FakeRegistry, str],
+) -> None:
     _, host = registry
     async with RegistryClient(parse(f"{host}/app"), QUICK):
         pass
@@ -309,7 +311,9 @@ def test_only_this_machine_and_listed_registries_may_be_insecure() -> None:
     assert [endpoint.url for endpoint in endpoints("ghcr.io", QUICK)] == ["https://ghcr.io"]
 
 
-async def test_login_is_asked_of_the_registry(registry: tuple[FakeRegistry, str]) -> None:
+async def test_login_checks_the_credentials_with_the_registry(
+    registry: tuple[FakeRegistry, str],
+) -> None:
     fake, host = registry
     fake.auth = "basic"
     good = {"username": "ali", "password": "sesame", "serveraddress": host}
@@ -331,7 +335,7 @@ async def test_login_is_asked_of_the_registry(registry: tuple[FakeRegistry, str]
         options_from_auth({"auth": "%%%"})
 
 
-async def test_the_catalog_answers_where_no_registry_does(
+async def test_a_pull_without_a_route_falls_back_to_a_stand_in(
     store: ImageStore, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(availability, "has_route", lambda: False)

@@ -18,7 +18,7 @@ def packed(pieces: list[bytes]) -> bytes:
     return b"".join(chunks)
 
 
-def test_the_same_bytes_give_the_same_file_and_come_back_whole() -> None:
+def test_gzip_output_is_deterministic_and_round_trips() -> None:
     pieces = [random.Random(number).randbytes(1 << 10) * 700 for number in range(20)]
     assert packed(pieces) == packed(pieces)
     assert gzip.decompress(packed(pieces)) == b"".join(pieces)

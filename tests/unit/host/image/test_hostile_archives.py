@@ -29,7 +29,9 @@ def untouched(outside: Path) -> bool:
 
 
 @pytest.mark.parametrize("name", ["../outside/x", "a/../../outside/x", "/../outside/x", ".."])
-def test_a_name_with_dots_does_not_climb_out(tmp_path: Path, outside: Path, name: str) -> None:
+def test_a_member_name_with_path_traversal_is_refused(
+    tmp_path: Path, outside: Path, name: str
+) -> None:
     with pytest.raises(InvalidParameter, match="leads out of it"):
         apply(members((Entry(name), b"x")), tmp_path / "root")
     assert untouched(outside)
@@ -108,7 +110,7 @@ def test_a_hard_link_to_a_symbolic_link_does_not_follow_it(tmp_path: Path, outsi
     assert untouched(outside)
 
 
-def test_a_folder_that_becomes_a_link_gets_no_time_set_behind_it(
+def test_a_directory_replaced_by_a_symlink_does_not_set_the_targets_mtime(
     tmp_path: Path, outside: Path
 ) -> None:
     before = outside.stat().st_mtime_ns
@@ -118,13 +120,13 @@ def test_a_folder_that_becomes_a_link_gets_no_time_set_behind_it(
 
 
 @pytest.mark.parametrize("name", [".wh...", ".wh..", ".wh."])
-def test_a_deletion_of_dots_deletes_nothing(tmp_path: Path, outside: Path, name: str) -> None:
+def test_a_whiteout_of_a_dot_name_is_refused(tmp_path: Path, outside: Path, name: str) -> None:
     with pytest.raises(InvalidParameter):
         apply(members(Entry(f"d/{name}")), tmp_path / "root", "overlay")
     assert untouched(outside)
 
 
-def test_a_deletion_through_a_link_stays_inside(tmp_path: Path, outside: Path) -> None:
+def test_a_whiteout_through_a_symlink_stays_inside(tmp_path: Path, outside: Path) -> None:
     layer = members(Entry("out", "symlink", link=str(outside)), Entry("out/.wh.secret"))
     apply(layer, tmp_path / "root")
     assert untouched(outside)
@@ -143,7 +145,7 @@ def test_the_root_itself_cannot_become_a_link(tmp_path: Path) -> None:
         apply(members(Entry("./", "symlink", link="/")), tmp_path / "root")
 
 
-def test_the_overlays_mark_for_deleted_cannot_be_smuggled_in(tmp_path: Path) -> None:
+def test_a_raw_overlay_whiteout_device_is_refused(tmp_path: Path) -> None:
     with pytest.raises(InvalidParameter, match="device 0:0"):
         apply(members(Entry("f", "char")), tmp_path / "root")
 
@@ -213,7 +215,7 @@ def read_all(data: bytes, limits: TarLimits | None = None) -> list[Entry]:
         (_header()[:300], "ends in the middle of a header"),
     ],
 )
-def test_a_lying_header_is_refused(data: bytes, sentence: str) -> None:
+def test_an_invalid_tar_header_is_refused(data: bytes, sentence: str) -> None:
     with pytest.raises(InvalidParameter, match=sentence):
         read_all(data)
 
@@ -228,7 +230,7 @@ def test_an_archive_may_end_with_its_last_files_last_byte() -> None:
         read_all(complete[: end - 1])
 
 
-def test_a_bomb_of_members_or_bytes_is_stopped() -> None:
+def test_an_archive_beyond_the_member_or_size_limit_is_refused() -> None:
     many = b"".join(header_bytes(Entry(f"f{number}")) for number in range(20))
     with pytest.raises(InvalidParameter, match="more than 10 members"):
         read_all(many + bytes(1024), TarLimits(entries=10))
@@ -246,7 +248,7 @@ def test_endless_padding_is_stopped() -> None:
         list(TarReader(Zeros(), TarLimits(trailing_bytes=1 << 20)))
 
 
-def test_a_sparse_table_that_lies_is_refused() -> None:
+def test_an_inconsistent_sparse_map_is_refused() -> None:
     block = bytearray(_header(flag=b"S", size=b"00000000003\0"))
     block[386:410] = b"00000000000\0" + b"00000001000\0"  # 512 bytes of data, 3 stored
     block[483:495] = b"00000002000\0"

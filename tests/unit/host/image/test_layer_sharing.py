@@ -65,7 +65,7 @@ def test_a_borrowed_image_is_read_in_place(default, node):
     assert node.inspect("web:2")["Id"] == image_id
 
 
-def test_a_layer_stays_until_its_last_user_has_let_go(default, node):
+def test_a_shared_layer_is_kept_until_its_last_image_is_removed(default, node):
     lending.borrow(node, build(default, "web:2", b"one"), WEB)
     (path,) = node.layer_paths(node.get("web:2"))
     default.remove("web:2")
@@ -126,7 +126,7 @@ def test_an_image_outlives_the_host_that_built_it(tmp_path, default, node):
     assert default.verify("web:2") == []
 
 
-def test_no_index_is_read_during_a_transaction_of_another(default, node):
+def test_no_index_is_queried_during_another_indexs_transaction(default, node):
     """With one transfer in each direction, that deadlocked the daemon."""
     image_id = build(node, "web:2", b"one")
     nested_queries = []
@@ -141,7 +141,7 @@ def test_no_index_is_read_during_a_transaction_of_another(default, node):
     assert nested_queries == []
 
 
-def test_a_lab_that_was_moved_has_its_borrowed_images(tmp_path):
+def test_borrowed_images_survive_a_move_of_the_lab(tmp_path):
     """Where the lender lies is written down as the way there."""
     lab = tmp_path / "lab"
     default = ImageStore(lab / "default")

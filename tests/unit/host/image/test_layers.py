@@ -29,7 +29,7 @@ _slow = examples(40)
 
 @_slow
 @given(trees())
-def test_a_tree_survives_the_way_through_an_archive(tree: Tree) -> None:
+def test_a_tree_round_trips_through_an_archive(tree: Tree) -> None:
     with tempfile.TemporaryDirectory() as scratch:
         left, other = Path(scratch, "one"), Path(scratch, "other")
         make(left, tree)
@@ -43,7 +43,7 @@ def test_a_tree_survives_the_way_through_an_archive(tree: Tree) -> None:
 
 @_slow
 @given(trees(), trees())
-def test_applying_a_difference_gives_the_second_tree(before: Tree, after: Tree) -> None:
+def test_applying_a_diff_layer_gives_the_new_tree(before: Tree, after: Tree) -> None:
     with tempfile.TemporaryDirectory() as scratch:
         a, b = Path(scratch, "a"), Path(scratch, "b")
         make(a, before)
@@ -112,7 +112,7 @@ def test_a_tree_does_not_differ_from_itself(tree: Tree) -> None:
 
 @_slow
 @given(trees())
-def test_python_reads_what_we_write_and_we_read_what_python_writes(tree: Tree) -> None:
+def test_our_archives_interoperate_with_tarfile(tree: Tree) -> None:
     with tempfile.TemporaryDirectory() as scratch:
         first, other = Path(scratch, "one"), Path(scratch, "other")
         make(first, tree, mtime_ns=1_600_000_000_500_000_000)
@@ -134,7 +134,7 @@ def test_python_reads_what_we_write_and_we_read_what_python_writes(tree: Tree) -
 
 @examples(150)
 @given(st.binary(max_size=3000))
-def test_any_bytes_are_an_archive_or_one_clear_error(data: bytes) -> None:
+def test_reading_arbitrary_bytes_raises_only_invalid_parameter(data: bytes) -> None:
     with contextlib.suppress(InvalidParameter):
         for _ in TarReader(io.BytesIO(data)):
             pass
@@ -195,13 +195,13 @@ def test_holes_stay_holes_and_read_as_zeros(tmp_path: Path) -> None:
     assert (tmp_path / "0/big").stat().st_blocks < 1000
 
 
-def test_attributes_travel_and_the_stacks_own_marks_do_not(tmp_path: Path) -> None:
+def test_xattrs_are_applied_except_those_of_overlayfs(tmp_path: Path) -> None:
     entry = Entry("f", xattrs={"user.kept": b"yes", "user.overlay.opaque": b"y"})
     apply(members((entry, b"")), tmp_path / "r")
     assert os.listxattr(tmp_path / "r/f") == ["user.kept"]
 
 
-def test_a_file_larger_than_octal_can_say_is_announced_in_pax() -> None:
+def test_a_size_beyond_the_octal_field_uses_a_pax_header() -> None:
     from labkit.host.image.tar.writer import header_bytes
 
     header = header_bytes(Entry("f", size=9 << 30))
@@ -211,7 +211,7 @@ def test_a_file_larger_than_octal_can_say_is_announced_in_pax() -> None:
 
 
 @pytest.mark.parametrize("deletions", ["merge"])
-def test_a_deletion_spares_what_its_own_layer_brings(tmp_path: Path, deletions: str) -> None:
+def test_a_whiteout_does_not_delete_files_of_its_own_layer(tmp_path: Path, deletions: str) -> None:
     root = tmp_path / "r"
     make(root, {"d": ("dir", 0o755), "d/old": ("file", b"1", 0o644)})
     layer = members(
@@ -224,7 +224,7 @@ def test_a_deletion_spares_what_its_own_layer_brings(tmp_path: Path, deletions: 
     assert sorted(os.listdir(root / "d")) == ["new"]
 
 
-def test_a_damaged_zstd_stream_is_the_one_clear_error() -> None:
+def test_a_damaged_zstd_stream_raises_only_invalid_parameter() -> None:
     zstandard = pytest.importorskip("zstandard")
     complete = zstandard.ZstdCompressor().compress(os.urandom(5000))
     for at in range(4, len(complete), 97):

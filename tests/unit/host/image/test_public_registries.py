@@ -76,7 +76,7 @@ async def test_a_rate_limit_is_named_with_the_way_out(store, hub, path):
 
 
 @pytest.mark.parametrize(("path", "status"), [("/latest", 401), ("/token", 403)])
-async def test_a_mistyped_repository_may_not_exist(store, hub, path, status):
+async def test_access_denied_suggests_that_the_repository_does_not_exist(store, hub, path, status):
     hub.failing_path, hub.status = path, status
     with pytest.raises(Forbidden, match="repository does not exist"):
         await pull_output(store, "ngnix")

@@ -75,7 +75,7 @@ def test_a_name_is_completed_and_shown_in_its_short_form(
         "ex_ample.com/a:b c",
     ],
 )
-def test_nonsense_is_an_invalid_reference_format(typed: str) -> None:
+def test_a_malformed_reference_gives_invalid_reference_format(typed: str) -> None:
     with pytest.raises(InvalidParameter, match=r"^invalid reference format$"):
         parse(typed)
 
@@ -108,7 +108,7 @@ def test_a_name_of_256_characters_is_too_long() -> None:
         ("md5:" + "a" * 32, "unsupported digest algorithm"),
     ],
 )
-def test_a_digest_must_be_one(digest: str, sentence: str) -> None:
+def test_an_invalid_digest_is_refused(digest: str, sentence: str) -> None:
     with pytest.raises(InvalidParameter, match=sentence):
         parse(f"alpine@{digest}")
 
@@ -133,14 +133,14 @@ def test_a_formatted_reference_parses_back_unchanged(
 
 
 @given(st.text(max_size=40))
-def test_any_text_is_a_reference_or_one_clear_error(text: str) -> None:
+def test_any_text_parses_or_raises_invalid_parameter(text: str) -> None:
     with contextlib.suppress(InvalidParameter):
         reference = parse(text)
         assert parse(reference.canonical).canonical == reference.canonical
 
 
 @pytest.mark.parametrize("text", ["Foo", "a b", "x@sha256:12", "ab/c:", "f" * 64, "a" * 300])
-def test_client_and_engine_refuse_a_name_in_the_same_words(text):
+def test_client_and_engine_give_the_same_error_for_an_invalid_name(text):
     with pytest.raises(InvalidParameter) as engine:
         parse(text)
     with pytest.raises(CommandError) as client:

@@ -53,7 +53,7 @@ async def fetched(store, name):
 
 
 @pytest.mark.parametrize("after", ["", "0"])
-async def test_a_pull_waits_for_a_registry_that_is_asked_too_much(store, busy, after):
+async def test_a_rate_limited_pull_is_retried(store, busy, after):
     busy.put_image("1", members((Entry("f"), b"1")))
     busy.refusals, busy.after = 2, after
     assert "Downloaded newer image" in (await fetched(store, f"{busy.name}:1"))[-1]

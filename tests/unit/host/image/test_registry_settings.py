@@ -49,7 +49,7 @@ async def lines_of(store: ImageStore, name: str, **options: Any) -> list[Any]:
 # -- daemon.json -----------------------------------------------------------------------------------
 
 
-def test_dockers_own_keys_are_read_and_the_variables_come_first(
+def test_daemon_json_keys_are_read_and_environment_variables_come_first(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("LABKIT_INSECURE_REGISTRIES", "first.lan:5000")
@@ -179,7 +179,7 @@ def certs(tmp_path: Path) -> Path:
     return folder
 
 
-async def test_an_authority_in_certs_d_is_believed_and_no_other(
+async def test_a_private_ca_is_trusted_only_if_it_is_in_certs_d(
     authority: Authority, certs: Path, strict: None
 ) -> None:
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
@@ -205,7 +205,7 @@ async def test_an_authority_in_certs_d_is_believed_and_no_other(
         await server.close()
 
 
-def test_a_daemon_believes_the_machines_authorities_though_aiohttp_has_not_read_them(
+def test_the_daemon_trusts_the_system_cas_despite_its_lazy_aiohttp_setup(
     authority: Authority,
 ) -> None:
     script = """if True:
@@ -218,7 +218,7 @@ def test_a_daemon_believes_the_machines_authorities_though_aiohttp_has_not_read_
     assert b"a test's authority" in subprocess.check_output([sys.executable, "-c", script], env=env)
 
 
-async def test_a_clients_own_certificate_is_shown(
+async def test_a_client_certificate_from_certs_d_is_presented(
     authority: Authority, certs: Path, strict: None
 ) -> None:
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=str(authority.file))
@@ -340,7 +340,7 @@ async def test_a_mirror_that_lacks_the_image_is_passed_over_and_gets_no_password
             pass
 
 
-async def test_an_index_without_this_platform_is_refused_in_dockers_words(
+async def test_an_index_without_this_platform_gives_dockers_error(
     store: ImageStore, registry: tuple[FakeRegistry, str]
 ) -> None:
     fake, host = registry
@@ -360,7 +360,7 @@ async def test_an_index_without_this_platform_is_refused_in_dockers_words(
 # -- pushing ---------------------------------------------------------------------------------------
 
 
-async def test_pushing_says_where_to_before_it_says_what_is_wrong(store: ImageStore) -> None:
+async def test_push_prints_its_target_before_reporting_a_missing_image(store: ImageStore) -> None:
     lines = push(store, "127.0.0.1:9/none:1")
     assert await anext(lines) == {"status": "The push refers to repository [127.0.0.1:9/none]"}
     with pytest.raises(NotFound, match=r"not exist locally with the tag: 127\.0\.0\.1:9/none"):

@@ -18,7 +18,7 @@ PATHS = st.lists(NAMES, min_size=1, max_size=3).map("/".join)
     st.lists(PATHS, max_size=4),
     PATHS,
 )
-def test_a_path_comes_to_what_the_kernel_would_find_in_that_tree(links, folders, path):
+def test_resolve_in_root_agrees_with_the_kernels_path_resolution(links, folders, path):
     """Beside a twin whose absolute links begin with its own place, which the kernel can follow."""
     with tempfile.TemporaryDirectory() as name:
         tree, twin = Path(name, "tree"), Path(name, "twin")

@@ -78,7 +78,7 @@ def test_a_digest_reference_cannot_be_a_tag(store: ImageStore, make_image: MakeI
         store.tag("app", "x@sha256:" + "a" * 64)
 
 
-def test_inspect_says_what_docker_says(store: ImageStore, make_image: MakeImage) -> None:
+def test_inspect_returns_dockers_image_fields(store: ImageStore, make_image: MakeImage) -> None:
     image_id = make_image(
         store, "app:1", layers=[BASE, TOP], Cmd=["sh"], Labels={"a": "b"}, Env=["X=1"]
     )
@@ -159,7 +159,7 @@ def test_a_shared_layer_stays_for_the_other_image(store: ImageStore, make_image:
     assert (store.layer_paths(store.get("one"))[0] / "base").read_text() == "base"
 
 
-def test_an_image_in_use_is_refused_by_name_with_dockers_sentence(
+def test_removing_an_image_in_use_by_name_gives_dockers_conflict(
     store: ImageStore, make_image: MakeImage
 ) -> None:
     image_id = make_image(store, "app", layers=[BASE])
@@ -172,7 +172,7 @@ def test_an_image_in_use_is_refused_by_name_with_dockers_sentence(
     assert store.get("app")
 
 
-def test_force_by_name_untags_what_a_running_container_keeps(
+def test_forced_removal_by_name_only_untags_an_image_in_use(
     store: ImageStore, make_image: MakeImage
 ) -> None:
     image_id = make_image(store, "app", layers=[BASE])
@@ -267,7 +267,7 @@ def test_partial_files_of_a_crash_are_removed_at_the_next_start(
         store.close()
 
 
-def test_a_root_has_one_owner(tmp_path: Path) -> None:
+def test_a_store_directory_cannot_be_opened_twice(tmp_path: Path) -> None:
     store = ImageStore(tmp_path / "docker")
     try:
         with pytest.raises(Conflict, match="in use by another process"):
@@ -332,7 +332,7 @@ def test_a_shared_store_on_a_read_only_folder_can_be_read(
         subprocess.run(["chmod", "-R", "u+w", tmp_path / "copy"], check=True)
 
 
-def test_a_layer_that_is_not_what_its_config_says_is_refused(store: ImageStore) -> None:
+def test_a_layer_that_does_not_match_its_diff_id_is_refused(store: ImageStore) -> None:
     import io
 
     with pytest.raises(SystemFailure, match="does not match its diff-id"):

@@ -43,7 +43,7 @@ def member(name, **fields):
     return json.dumps(["", asdict(Entry(name, **{**ME, **fields}))]).encode() + b"\n"
 
 
-def test_a_copy_lacks_nothing(opened):
+def test_a_streamed_tree_keeps_contents_metadata_links_and_holes(opened):
     (source, source_root), (target, other) = opened("source"), opened("target")
     (source / "folder").mkdir(mode=0o750)
     (source / "folder" / ".wh.name").write_bytes(os.urandom(700_000))
@@ -65,7 +65,7 @@ def test_a_copy_lacks_nothing(opened):
     assert (target / "second").samefile(target / "folder" / ".wh.name")
 
 
-def test_overlays_marks_mean_the_same(opened):
+def test_whiteouts_and_opaque_directories_are_preserved(opened):
     (source, source_root), (target, other) = opened("source"), opened("target")
     set_opaque(opened("source/anew")[1])
     (source / "merged").mkdir()
@@ -106,7 +106,7 @@ def test_an_owner_that_cannot_be_given_is_named(opened, monkeypatch):
 
 
 @pytest.mark.root
-def test_a_file_whose_content_lies_in_a_lower_layer_is_not_sent_as_zeros(opened):
+def test_a_metacopy_file_is_refused(opened):
     source, source_root = opened("source")
     (source / "file").touch()
     try:
@@ -117,7 +117,7 @@ def test_a_file_whose_content_lies_in_a_lower_layer_is_not_sent_as_zeros(opened)
         streamed(source_root)
 
 
-def test_a_stream_that_breaks_off_anywhere_is_no_tree(opened):
+def test_a_truncated_stream_raises_eof_error(opened):
     source, source_root = opened("source")
     (source / "file").write_text("content")
     stream = streamed(source_root)
@@ -142,7 +142,7 @@ def test_an_invalid_stream_is_refused(opened, stream):
         receive_tree(io.BytesIO(stream), opened("target")[1])
 
 
-def test_a_link_in_the_stream_leads_nothing_out(opened):
+def test_a_symlink_in_the_stream_cannot_redirect_writes_outside(opened):
     (outside, _), (_, other) = opened("outside"), opened("target")
     stream = member("way", kind="symlink", link=str(outside)) + member("way/in", kind="dir")
     with pytest.raises(NotADirectoryError):

@@ -65,7 +65,7 @@ def test_a_command_line_is_split_as_a_shell_would() -> None:
     ("operation", "arguments"),
     [("fly", {}), ("chroot", {}), ("chroot", {"nowhere": 1}), ("run", {"argv": ""})],
 )
-def test_a_request_that_means_nothing_is_refused(
+def test_an_unknown_operation_or_invalid_argument_is_refused(
     operation: str, arguments: dict[str, object]
 ) -> None:
     with pytest.raises(InvalidParameter):

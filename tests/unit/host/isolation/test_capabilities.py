@@ -69,7 +69,7 @@ def test_the_inheritable_set_stays_empty() -> None:
         assert sets.ambient == frozenset()
 
 
-def test_an_ordinary_user_holds_nothing_but_keeps_the_bound() -> None:
+def test_a_non_root_user_has_only_the_bounding_set() -> None:
     sets = capability_sets(uid=1000)
     assert sets.effective == sets.permitted == frozenset()
     assert sets.bounding == frozenset(DEFAULT_CAPABILITIES)

@@ -72,7 +72,7 @@ def test_an_explicit_period_without_quota_lifts_the_limit() -> None:
 @pytest.mark.parametrize(
     ("shares", "weight"), [(2, 1), (1024, 100), (262_144, 10_000), (1, 1), (999_999, 10_000)]
 )
-def test_shares_and_weight_meet_at_their_defaults_and_ends(shares: int, weight: int) -> None:
+def test_cpu_shares_map_to_weight_at_the_default_and_the_bounds(shares: int, weight: int) -> None:
     assert shares_to_weight(shares) == weight
 
 
@@ -81,7 +81,7 @@ def test_weight_grows_with_shares() -> None:
     assert weights == sorted(weights)
 
 
-def test_the_rest_goes_where_each_version_keeps_it() -> None:
+def test_other_limits_map_to_their_v1_and_v2_files() -> None:
     throttle = (ThrottleDevice("/dev/vda", 1000),)
     limits: dict[str, object] = {
         "memory_reservation_bytes": MIB,
@@ -119,7 +119,7 @@ def test_a_throttle_on_something_else_than_a_block_device_is_refused() -> None:
         settings_v2(ResourceLimits(read_bps=(ThrottleDevice("/dev/nothing", 1),)))
 
 
-def test_without_cgroups_every_limit_is_a_sentence() -> None:
+def test_without_cgroups_every_limit_draws_a_warning() -> None:
     limits = ResourceLimits(memory_bytes=1, nano_cpus=1, pids=1, cpu_shares=2, cpuset_cpus="0")
     unenforced = unenforceable(limits, (), version=None)
     assert len(unenforced) == 5

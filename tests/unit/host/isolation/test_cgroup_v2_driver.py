@@ -99,7 +99,7 @@ def test_a_group_that_is_gone_reads_as_zeros(driver: CgroupDriver) -> None:
 
 
 @pytest.mark.parametrize("name", ["", ".", "..", "a/b"])
-def test_a_name_cannot_lead_elsewhere(driver: CgroupDriver, name: str) -> None:
+def test_an_invalid_cgroup_name_is_refused(driver: CgroupDriver, name: str) -> None:
     with pytest.raises(InvalidParameter):
         driver.open(name)
 
@@ -115,7 +115,7 @@ def test_joining_a_group_that_is_gone_fails_by_name(driver: CgroupDriver) -> Non
         driver.open("never").join()
 
 
-def test_without_any_hierarchy_groups_exist_in_name_only(tmp_path: Path) -> None:
+def test_without_a_hierarchy_a_cgroup_is_a_no_op_with_a_warning(tmp_path: Path) -> None:
     driver = CgroupDriver("test", root=tmp_path)
     assert driver.kind == "none"
     group = driver.create("abc", ResourceLimits(memory_bytes=1 << 20))

@@ -28,13 +28,13 @@ def test_a_call_reserved_for_a_capability_names_it() -> None:
     assert ask("mount", add=frozenset({"CAP_SYS_ADMIN"}))["allowed"]
 
 
-def test_a_call_on_no_list_gets_the_answer_for_everything_else() -> None:
+def test_an_unlisted_syscall_is_denied_by_default() -> None:
     verdict = ask("keyctl")
     assert not verdict["allowed"]
     assert "not on the list" in str(verdict["because"])
 
 
-def test_arguments_decide_where_the_policy_looks_at_them() -> None:
+def test_syscall_arguments_decide_where_the_profile_filters_them() -> None:
     assert ask("socket", 2)["allowed"]  # AF_INET
     refused = ask("socket", 40)  # AF_VSOCK
     assert not refused["allowed"]

@@ -61,7 +61,7 @@ def string_literals():
     return set(re.findall(r"""["'](\w+)["']""", text))
 
 
-def test_no_field_is_passed_over_in_silence():
+def test_every_oci_field_is_read_or_listed_as_unsupported():
     vocabulary = string_literals()
     silent = [
         field_path

@@ -18,7 +18,7 @@ def paths(lab_paths, monkeypatch):
     return lab_paths
 
 
-def test_a_range_granted_after_the_start_is_gained(paths, monkeypatch):
+def test_an_id_range_granted_after_the_start_is_reported_as_gained(paths, monkeypatch):
     features.record_features(paths, ROOTLESS)
     assert features.gained_features(paths) == []
     monkeypatch.setattr(features, "has_subordinate_ids", lambda: True)

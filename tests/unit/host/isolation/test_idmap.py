@@ -13,5 +13,5 @@ def test_only_the_users_own_well_formed_lines_count(tmp_path: Path) -> None:
     assert subordinate_ranges("uid", user="ann", file=file) == [(100000, 65536), (300000, 10)]
 
 
-def test_no_file_is_no_range(tmp_path: Path) -> None:
+def test_a_missing_file_gives_no_subordinate_ranges(tmp_path: Path) -> None:
     assert subordinate_ranges("uid", user="ann", file=tmp_path / "none") == []

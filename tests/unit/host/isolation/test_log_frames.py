@@ -35,7 +35,7 @@ def both(block: bytes, *, raw: bool = False, timestamps: bool = False) -> tuple[
 
 
 @given(st.lists(st.tuples(TEXTS, STREAMS, st.booleans()), max_size=6))
-def test_every_record_becomes_what_json_would_make_of_it(
+def test_every_json_log_record_becomes_the_expected_frame(
     rows: list[tuple[str, str, bool]],
 ) -> None:
     block = b"".join(line(text, stream, ascii_only=plain) for text, stream, plain in rows)
@@ -50,7 +50,7 @@ def test_every_record_becomes_what_json_would_make_of_it(
 
 
 @given(TEXTS, STREAMS, st.binary(max_size=30), st.integers(0, 80), st.booleans())
-def test_broken_bytes_never_give_more_than_they_were(
+def test_corrupt_input_never_yields_more_bytes_than_it_has(
     text: str, stream: str, noise: bytes, where: int, timestamps: bool
 ) -> None:
     good = line(text, stream)

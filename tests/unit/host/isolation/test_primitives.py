@@ -58,7 +58,7 @@ def test_the_default_policy_denies_mount_and_names_the_capability() -> None:
 
 @pytest.mark.root
 @pytest.mark.namespaces
-def test_a_name_of_its_own_and_a_visit_to_another() -> None:
+def test_unshare_and_setns_switch_the_uts_namespace() -> None:
     output = in_a_process_of_its_own(
         "before = isolation.namespaces()['uts']\n"
         "isolation.unshare('uts'); isolation.sethostname('box')\n"
@@ -70,7 +70,7 @@ def test_a_name_of_its_own_and_a_visit_to_another() -> None:
 
 
 @pytest.mark.root
-def test_a_capability_given_up_is_out_of_reach() -> None:
+def test_drop_capabilities_and_no_new_privileges_take_effect() -> None:
     output = in_a_process_of_its_own(
         "isolation.drop_capabilities('net_raw')\n"
         "print('CAP_NET_RAW' in isolation.capabilities()['bounding'])\n"

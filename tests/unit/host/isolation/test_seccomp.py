@@ -61,7 +61,9 @@ def test_calls_that_act_on_the_whole_machine_are_refused(name: str) -> None:
     [*((family, ALLOW) for family in (1, 2, 10, 16, 37, 39, 41)), (38, REFUSE), (40, REFUSE)],
 )
 @pytest.mark.parametrize("table", ["x86_64", "i386", "aarch64"])
-def test_sockets_of_every_family_but_alg_and_vsock(family: int, expected: int, table: str) -> None:
+def test_all_socket_families_but_alg_and_vsock_are_allowed(
+    family: int, expected: int, table: str
+) -> None:
     assert decide("socket", family, table=table) == expected
 
 
@@ -159,7 +161,7 @@ def _random_profile(rng: random.Random, names: list[str]) -> str:
 
 
 @pytest.mark.parametrize("seed", range(25))
-def test_a_random_profile_compiles_to_what_direct_reading_says(seed: int) -> None:
+def test_a_compiled_random_profile_agrees_with_direct_evaluation(seed: int) -> None:
     rng = random.Random(seed)
     numbers = seccomp.syscall_numbers("x86_64")
     names = sorted(numbers)
@@ -216,7 +218,7 @@ def test_an_inline_profile_and_a_file_read_the_same(tmp_path: Path) -> None:
         ),
     ],
 )
-def test_a_profile_that_means_nothing_is_refused_with_the_reason(text: str, sentence: str) -> None:
+def test_an_invalid_profile_is_refused_with_the_reason(text: str, sentence: str) -> None:
     with pytest.raises(InvalidParameter, match=sentence):
         parse_profile(text)
 

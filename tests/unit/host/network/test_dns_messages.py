@@ -36,7 +36,7 @@ def test_a_name_without_aaaa_is_no_error_and_no_data() -> None:
     assert (message.rcode, message.answers) == (wire.NOERROR, ())
 
 
-def test_an_answer_too_long_for_udp_says_so() -> None:
+def test_an_answer_too_long_for_udp_is_truncated_with_the_tc_flag() -> None:
     question = wire.read_question(QUERY)
     many = [
         wire.address_record(ipaddress.ip_address(f"10.0.{n // 250}.{n % 250 + 1}"))
@@ -56,12 +56,12 @@ def test_the_udp_size_comes_from_the_edns_record() -> None:
 
 
 @pytest.mark.parametrize("text", ["172.18.0.2", "fd00::2"])
-def test_reverse_names_lead_back(text: str) -> None:
+def test_reverse_names_round_trip_to_addresses(text: str) -> None:
     address = ipaddress.ip_address(text)
     assert wire.reverse_address(wire.reverse_name(address)) == address
 
 
-def test_names_that_are_no_reverse_names() -> None:
+def test_an_invalid_reverse_name_gives_no_address() -> None:
     for name in ("web", "1.2.in-addr.arpa", "x.0.18.172.in-addr.arpa", "a.ip6.arpa"):
         assert wire.reverse_address(name) is None
 
@@ -73,7 +73,7 @@ LOOP = QUERY[:12] + b"\xc0\x0c\0\1\0\1"
 @example(LOOP)
 @example(QUERY[:-3])
 @example(QUERY[:12] + b"\x3f" + b"a" * 20)
-def test_noise_is_refused_and_never_surprises(data: bytes) -> None:
+def test_arbitrary_bytes_raise_only_dns_error(data: bytes) -> None:
     for read in (wire.read_question, wire.decode):
         try:
             read(data)

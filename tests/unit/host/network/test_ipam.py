@@ -37,7 +37,7 @@ def test_an_overlapping_pool_is_skipped() -> None:
     assert str(choose_subnet(used)) == "172.19.0.0/16"
 
 
-def test_thirty_one_networks_and_then_a_sentence() -> None:
+def test_the_default_pools_are_exhausted_after_31_networks() -> None:
     used: list[ipaddress.IPv4Network] = []
     for _ in DEFAULT_POOLS:
         used.append(choose_subnet(used))
@@ -53,7 +53,7 @@ def test_the_gateway_is_the_first_address_and_the_next_ones_go_to_containers() -
     assert [str(addresses.allocate(name)) for name in "abc"] == ["10.9.0.2", "10.9.0.3", "10.9.0.4"]
 
 
-def test_an_address_given_back_is_given_out_again() -> None:
+def test_a_released_address_is_reused() -> None:
     addresses = pool()
     first, _ = addresses.allocate("a"), addresses.allocate("b")
     addresses.release(first, "a")
@@ -79,7 +79,7 @@ def test_an_address_is_released_only_by_its_owner() -> None:
     assert addresses.allocate("c") != address
 
 
-def test_a_range_bounds_what_is_given_out_but_not_what_is_asked_for() -> None:
+def test_an_ip_range_limits_automatic_but_not_requested_addresses() -> None:
     addresses = pool(ip_range=ipaddress.ip_network("10.9.0.128/30"))
     # The gateway is the first of the range, as in Docker; three are left.
     assert str(addresses.gateway) == "10.9.0.128"

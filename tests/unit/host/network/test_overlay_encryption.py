@@ -23,7 +23,7 @@ def two_nodes() -> tuple[Outbound, Inbound]:
     return Outbound(KEY, 7, ALPHA.packed, BETA.packed), inbound
 
 
-def test_a_packet_is_unreadable_on_its_way_and_whole_at_its_end() -> None:
+def test_a_packet_is_encrypted_and_decrypts_to_the_original() -> None:
     here, remote = two_nodes()
     for size in range(9):
         plain = packet(b"open-letter" + bytes(size))

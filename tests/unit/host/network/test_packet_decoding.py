@@ -68,13 +68,15 @@ SIX = ethernet(
         (SIX, "ICMPv6 fd00::1 → fd00::2 echo request seq 2", ["Ethernet", "IPv6", "ICMPv6"]),
     ],
 )
-def test_a_packet_has_these_layers(data: bytes, summary: str, layers: list[str]) -> None:
+def test_a_packet_decodes_to_its_summary_and_layers(
+    data: bytes, summary: str, layers: list[str]
+) -> None:
     packet = decode_packet(data)
     assert packet.summary == summary
     assert [layer.name for layer in packet.layers] == layers
 
 
-def test_fields_are_where_the_bytes_say() -> None:
+def test_a_decoded_layer_has_its_offset_length_and_fields() -> None:
     layer = decode_packet(SYN).layer("TCP")
     assert layer is not None
     assert (layer.offset, layer.length) == (34, 20)
@@ -114,14 +116,14 @@ def test_any_packet_is_decoded_or_marked_malformed(data: bytes) -> None:
         ("host fd00::2", (SIX,)),
     ],
 )
-def test_the_filter_means_what_tcpdump_s_does(text: str, takes: tuple[bytes, ...]) -> None:
+def test_filter_expressions_match_as_in_tcpdump(text: str, takes: tuple[bytes, ...]) -> None:
     test = parse_filter(text)
     everything = (SYN, QUESTION, PING, ARP, VXLAN, SIX)
     assert tuple(data for data in everything if test(decode_packet(data))) == takes
 
 
 @pytest.mark.parametrize("text", ["tpc", "port x", "tcp and", "(tcp", "host", "net 1.2.3.4/99"])
-def test_a_filter_that_means_nothing_names_the_word(text: str) -> None:
+def test_an_invalid_filter_is_refused(text: str) -> None:
     with pytest.raises(InvalidParameter, match="cannot understand the filter"):
         parse_filter(text)
 

@@ -53,7 +53,7 @@ LARGE = ("httpd", "mariadb", "mysql", "node", "php", "postgres", "python", "word
         for name in Catalog().names()
     ],
 )
-def test_a_stand_in_says_what_it_is(store: ImageStore, name: str) -> None:
+def test_a_stand_in_is_identified_by_its_labels_and_history(store: ImageStore, name: str) -> None:
     catalog = Catalog()
     entry = catalog.resolve(parse(name))
     assert entry is not None
@@ -92,7 +92,7 @@ def test_building_twice_gives_the_same_digests(tmp_path: Path, name: str) -> Non
     assert built[0] == built[1]
 
 
-async def test_a_pull_speaks_as_dockers_does(store: ImageStore) -> None:
+async def test_pulling_a_stand_in_prints_dockers_progress_lines(store: ImageStore) -> None:
     lines = await lines_of(store, "alpine:3.7")
     assert lines[0] == {"status": "Pulling from library/alpine", "id": "3.7"}
     args = [line["status"] for line in lines]
@@ -211,7 +211,7 @@ def test_libraries_are_found_by_reading_headers(tmp_path: Path) -> None:
         assert elf.read_program(tmp_path / "junk") is None
 
 
-def test_the_compiled_greeting_is_the_scripts() -> None:
+def test_the_greeting_in_hello_c_matches_the_python_one() -> None:
     source = (Path(__file__).parents[4] / "native/hello.c").read_text()
     body = source[source.index("greeting[] =") : source.index(";\n\nint main")]
     text = "".join(re.findall(r'"((?:[^"\\]|\\.)*)"', body))

@@ -36,7 +36,7 @@ def test_the_page_in_docs_is_what_the_command_prints() -> None:
     assert page == catalog_page(table), "write it again: labkit images catalog --markdown"
 
 
-def test_every_image_of_the_course_is_something_or_refused_with_a_sentence() -> None:
+def test_every_course_image_has_a_kind_and_a_description() -> None:
     for image in course_images():
         assert image.kind in ("stand-in", "built", "refused")
         assert image.what

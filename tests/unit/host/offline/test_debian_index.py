@@ -119,7 +119,7 @@ def listed(index: DebianIndex) -> dict[str, tuple[str, str, str]]:
     return packages
 
 
-def test_all_that_the_machines_archives_offer_is_listed_but_what_has_no_hash(
+def test_the_index_lists_only_packages_that_have_a_hash(
     index: DebianIndex,
 ) -> None:
     assert list(listed(index)) == ["toy", "ball"]
@@ -173,7 +173,7 @@ DIGEST = "0" * 64
         ("kept", "0" * 65, "toy_1_all.deb"),
     ],
 )
-def test_absurd_places_are_refused_and_leave_nothing(
+def test_invalid_package_paths_are_refused_and_create_nothing(
     index: DebianIndex, tmp_path: Path, archive: str, sha256: str, where: str
 ) -> None:
     with pytest.raises(InvalidParameter, match="is not a valid package path"):
@@ -205,7 +205,7 @@ def test_a_kept_file_that_is_no_package_is_not_listed(
     assert listed(index) == {}
 
 
-def test_a_package_cannot_speak_for_the_repository(
+def test_a_package_cannot_override_its_index_filename_or_hash(
     index: DebianIndex, apt: Apt, tmp_path: Path
 ) -> None:
     apt.answers = False

@@ -26,7 +26,7 @@ def test_variables_of_the_environment_are_filled_in_and_nginx_keeps_its_own(tmp_
     assert fill(tmp_path, text, PORT="8080") == expected
 
 
-def test_a_filter_says_which_variables_are_meant(tmp_path):
+def test_the_envsubst_filter_selects_the_variables_to_substitute(tmp_path):
     env = {"SITE_PORT": "80", "host": "no", "NGINX_ENVSUBST_FILTER": "^SITE_"}
     assert fill(tmp_path, "$host $SITE_PORT\n", **env) == "$host 80\n"
 

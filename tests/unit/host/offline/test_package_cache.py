@@ -71,7 +71,7 @@ def leading_to(address: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(socket, "getaddrinfo", look_up)
 
 
-def test_a_name_that_leads_to_this_machine_after_it_was_checked_is_not_followed(
+def test_dns_rebinding_to_this_machine_is_refused_at_connect(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     with socket.create_server(("127.0.0.1", 0)) as server:
@@ -92,7 +92,7 @@ def test_a_name_that_leads_to_this_machine_after_it_was_checked_is_not_followed(
 
 
 @pytest.mark.parametrize("scheme", ["http", "https"])
-def test_a_download_does_not_follow_such_a_name_either(
+def test_dns_rebinding_to_this_machine_is_refused_in_a_download(
     scheme: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("no_proxy", "*")

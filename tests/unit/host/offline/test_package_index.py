@@ -77,7 +77,7 @@ def index_of(folder: Path, project: str, files: dict[str, bytes], digests: bool 
     return folder.as_uri()
 
 
-def test_a_file_is_passed_on_and_kept_for_the_day_its_index_is_silent(
+def test_a_downloaded_file_is_cached_and_served_when_the_index_is_down(
     tmp_path: Path, nowhere: PipSources
 ) -> None:
     name = "toy_box-1.0-py3-none-any.whl"
@@ -94,7 +94,7 @@ def test_a_file_is_passed_on_and_kept_for_the_day_its_index_is_silent(
     assert cached.read_bytes() == b"a wheel"
 
 
-def test_a_file_that_is_not_what_was_announced_is_not_kept(tmp_path: Path) -> None:
+def test_a_file_with_a_wrong_hash_is_not_cached(tmp_path: Path) -> None:
     name = "toy-1.0.tar.gz"
     address = index_of(tmp_path / "index", "toy", {name: b"good"})
     index = PythonIndex(PipSources((address,)), PackageCache("pypi", tmp_path))
@@ -154,7 +154,7 @@ def test_an_unknown_project_is_unknown_with_and_without_a_network(
 
 
 @pytest.mark.parametrize("name", ["..", "a/b", "", ".x", "a b", "é"])
-def test_names_that_are_none_reach_neither_disk_nor_network(
+def test_invalid_package_names_are_refused(
     tmp_path: Path, name: str, silent: str, nowhere: PipSources
 ) -> None:
     with pytest.raises(InvalidParameter):
@@ -259,7 +259,7 @@ def test_kept_packages_travel_in_a_bundle_and_nothing_else_does(
     assert store.images() == []
 
 
-def test_a_hostile_bundle_puts_files_into_the_catalogs_shelves_only(
+def test_a_hostile_bundle_can_add_only_regular_package_files(
     tmp_path: Path, store: ImageStore
 ) -> None:
     hostile = members(
@@ -274,6 +274,6 @@ def test_a_hostile_bundle_puts_files_into_the_catalogs_shelves_only(
     assert [path.name for path in (tmp_path / "there").rglob("*") if path.is_file()] == ["good.whl"]
 
 
-def test_a_bundle_without_packages_is_a_bundle(tmp_path: Path, store: ImageStore) -> None:
+def test_an_empty_package_cache_exports_nothing(tmp_path: Path, store: ImageStore) -> None:
     assert export_package_cache(store, tmp_path / "empty") == 0
     assert store.images() == []

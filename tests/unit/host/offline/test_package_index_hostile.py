@@ -87,7 +87,7 @@ def test_no_index_can_hand_this_machines_files_to_a_container(
 
 @pytest.mark.parametrize("page", ["http://8.8.8.8/simple/toy/", "https://10.1.2.3/simple/toy/"])
 @pytest.mark.parametrize("host", ["127.0.0.1", "169.254.169.254", "[::1]", "[::ffff:127.0.0.1]"])
-def test_no_index_elsewhere_leads_to_what_only_this_machine_reaches(
+def test_a_remote_index_cannot_link_to_loopback_or_link_local_addresses(
     page: str, host: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     # If the guard ever breaks, the test must fail without contacting these addresses.
@@ -97,7 +97,7 @@ def test_no_index_elsewhere_leads_to_what_only_this_machine_reaches(
         Fetcher().open(f"http://{host}:1/latest/meta-data", named_by=page)
 
 
-def test_a_redirection_leads_no_further_than_a_link(
+def test_a_redirect_is_checked_like_a_link(
     serve: Callable[[dict[str, bytes | str]], Server],
 ) -> None:
     remote = serve({"/": b"only for this machine"})

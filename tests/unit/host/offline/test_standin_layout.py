@@ -63,7 +63,7 @@ def test_accounts_have_the_numbers_of_the_official_images() -> None:
     assert groups.count("www-data:x:82:") == 1
 
 
-def test_a_busybox_without_a_working_limit_hands_wget_on(tmp_path: Path) -> None:
+def test_busybox_wget_can_be_replaced_by_a_timeout_wrapper(tmp_path: Path) -> None:
     program = tmp_path / "busybox"
     names = (
         "[ [[ awk busybox cat cp cut date dd df du echo env find id kill ls mv nc ps rm sed sh wget"
@@ -96,7 +96,7 @@ def test_pythons_packages_are_in_site_packages(tmp_path: Path) -> None:
 
 
 @pytest.mark.skipif(record("apt") is None, reason="this machine's packages are not dpkg's")
-def test_the_base_is_all_that_debian_requires_as_configured_for_the_first_time() -> None:
+def test_the_debian_base_has_all_required_packages_and_standard_paths() -> None:
     names = {record.name for record in base_records()}
     assert set(required()) <= names
     others = ("init-system-helpers", "libpam-runtime", "sensible-utils")  # a few machines lack one
@@ -106,9 +106,7 @@ def test_the_base_is_all_that_debian_requires_as_configured_for_the_first_time()
     assert [path for path in paths.split() if path not in root] == []
 
 
-def test_a_file_that_another_package_sent_elsewhere_is_found_there(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_dpkg_diversions_are_resolved(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     status = tmp_path / "status"
     status.write_text("")
     (tmp_path / "diversions").write_text("/usr/bin/tool\n/usr/bin/tool.real\nwrapper\n")
@@ -138,7 +136,7 @@ def test_dpkg_knows_the_packages_that_apt_brought(tmp_path: Path) -> None:
     assert "/usr/bin/tool\n" in root.read("var/lib/dpkg/info/tool.list").decode()
 
 
-def test_a_full_image_names_the_compilers_that_cannot_be_had(
+def test_a_full_image_lists_the_build_tools_that_are_unavailable(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     def refuse(image: str, names: tuple[str, ...]) -> list[DebianPackage]:

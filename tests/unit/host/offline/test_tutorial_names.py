@@ -19,7 +19,7 @@ from labkit.host.offline.tags import is_plausible_tag
         ("registry.test/library/busybox:latest", None),
     ],
 )
-def test_images_outside_the_official_library(reference, name):
+def test_known_images_of_other_registries_resolve_to_stand_ins(reference, name):
     entry = Catalog().resolve(parse(reference))
     assert (entry.name if entry else None) == name
 

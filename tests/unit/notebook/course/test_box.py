@@ -103,7 +103,7 @@ def test_closing_twice_is_no_mistake(box: Box) -> None:
     assert repr(box) == "<Box 'mine': closed>"
 
 
-def test_a_box_says_what_it_has_of_its_own(box: Box) -> None:
+def test_the_repr_of_a_box_lists_its_own_namespaces(box: Box) -> None:
     assert repr(box) == "<Box 'mine' pid 42: own uts>"
     page = box._repr_html_()
     assert "1 of 7 namespaces" in page
@@ -126,7 +126,7 @@ def test_other_peoples_processes_are_only_counted(lab: Lab, box: Box) -> None:
     assert "2 other processes of this machine" in text
 
 
-def test_behind_an_old_proc_the_box_stands_with_its_outside_number(lab: Lab, box: Box) -> None:
+def test_ps_with_the_hosts_proc_shows_the_box_under_its_host_pid(lab: Lab, box: Box) -> None:
     lab.processes = [{"pids": [100]}, {"pids": [200, 1]}]
     lab.replies["run"] = {
         "ok": True,

@@ -54,7 +54,7 @@ def test_the_copy_has_no_solutions_and_an_update_changes_nothing_of_itself(tmp_p
     assert (repeated.new, repeated.updated, repeated.unreadable) == ([], [], [])
 
 
-def test_a_learners_words_outlive_an_update(tmp_path):
+def test_a_learners_edits_and_added_cells_survive_an_update(tmp_path):
     folder = copy_course(tmp_path).folder
     path = folder / "notebooks" / "01-what-is-a-container.ipynb"
     document = json.loads(path.read_text())

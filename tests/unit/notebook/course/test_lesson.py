@@ -40,7 +40,7 @@ SMALL = {
 }
 
 
-def test_answers_come_with_the_step_they_belong_to():
+def test_a_lesson_is_parsed_into_parts_and_steps_with_their_answers():
     lesson = read_lesson("99", SMALL)
     assert [(part.number, part.title, part.minutes) for part in lesson.parts] == [
         (1, "The first part", 12)
@@ -53,7 +53,7 @@ def test_answers_come_with_the_step_they_belong_to():
     assert lesson.kept_before(2) == [second]
 
 
-def test_a_learner_finds_neither_answers_nor_machinery():
+def test_the_learners_copy_has_no_answers_or_tutor_metadata():
     form = learners_form(SMALL)
     text = json.dumps(form)
     assert [cell["id"] for cell in form["cells"]] == [
@@ -74,7 +74,7 @@ def test_a_cell_is_known_by_its_text_with_any_answer_in_its_gap():
 
 
 @pytest.mark.parametrize("path", CHAPTERS, ids=lambda path: path.stem)
-def test_marks_of_a_chapter_fit_together(path: Path):
+def test_the_parts_gaps_and_questions_of_a_chapter_are_consistent(path: Path):
     document = json.loads(path.read_text(encoding="utf-8"))
     lesson = read_lesson(path.name[:2], document)
     assert [part.number for part in lesson.parts] == list(range(1, len(lesson.parts) + 1))

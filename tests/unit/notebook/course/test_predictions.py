@@ -28,7 +28,7 @@ def _own_answers(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("LABKIT_ANSWERS", str(tmp_path / "answers.json"))
 
 
-def test_without_a_prediction_the_outcome_stands_alone() -> None:
+def test_an_outcome_notes_that_no_prediction_was_made() -> None:
     assert "You made no prediction" in outcome("k", "yes").text
 
 
@@ -61,7 +61,7 @@ def test_without_a_browser_the_question_is_text() -> None:
     assert repr(predict("k", "Which?", "a", "b")).endswith("Which?\n  ( ) a\n  ( ) b")
 
 
-def test_in_a_notebook_it_shows_itself_wherever_it_stands() -> None:
+def test_an_outcome_is_displayed_even_if_it_is_not_the_last_expression() -> None:
     from IPython.core.interactiveshell import InteractiveShell
     from IPython.utils.capture import capture_output
 

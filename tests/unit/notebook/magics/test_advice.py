@@ -58,7 +58,7 @@ NAMES = {
         ),
     ],
 )
-def test_advice_fits_the_sentence(message: str, advice: str) -> None:
+def test_an_error_message_gets_the_matching_advice(message: str, advice: str) -> None:
     actual = advise(message, lambda kind: NAMES.get(kind, []))
     assert actual is not None
     assert advice in actual
@@ -80,7 +80,7 @@ def test_every_piece_of_advice_can_be_filled() -> None:
         assert ("{near}" in advice) == bool(kind)
 
 
-def test_a_folder_that_fell_apart_at_its_blank_is_named():
+def test_an_unquoted_path_with_a_space_is_named():
     folder = "/home/ana/my lab"
     args = ["run", "-v", "/home/ana/my", "lab:/x", "busybox"]
     assert "“/home/ana/my lab”" in split_folder(args, folder)

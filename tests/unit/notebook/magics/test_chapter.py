@@ -137,7 +137,7 @@ def test_without_a_chapter_nothing_is_added() -> None:
     assert inner.asked[0][2]["json"] is body
 
 
-def test_limits_may_be_plain_words() -> None:
+def test_limits_may_be_given_as_a_list_of_names() -> None:
     assert chapter.describe({"mode": "hollow"}) == ["hollow", "limits that hold: none"]
     assert chapter.describe({"mode": "rootful", "kernel": "own"})[0].endswith("kernel of its own")
     assert "limits that hold: memory" in chapter.describe({"mode": "x", "limits": ["memory"]})

@@ -44,7 +44,7 @@ def test_subcommands_flags_and_names_come_from_the_command_tree(shell: Any, prop
     assert proposals[2] == (["logs"], "w")
 
 
-def test_views_and_commands_of_lab(shell: Any) -> None:
+def test_lab_subcommands_and_view_names_are_completed(shell: Any) -> None:
     assert complete(shell, "%lab st") == ["status"]
     assert complete(shell, "%lab view ") == sorted(VIEWS)
     assert complete(shell, "%lab view life") == ["lifecycle"]

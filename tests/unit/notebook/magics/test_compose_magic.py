@@ -32,17 +32,17 @@ def calls(monkeypatch: pytest.MonkeyPatch, docker: Any) -> list[tuple[list[str],
     return actual_calls
 
 
-def test_a_line_goes_to_compose(shell: Any, calls: Any) -> None:
+def test_the_line_magic_passes_its_arguments_to_compose(shell: Any, calls: Any) -> None:
     shell.run_cell("%compose up -d --scale web=2").raise_error()
     assert calls == [(["up", "-d", "--scale", "web=2"], None)]
 
 
-def test_a_cell_is_the_file_and_is_remembered(shell: Any, calls: Any) -> None:
+def test_the_cell_body_is_used_and_remembered_as_the_compose_file(shell: Any, calls: Any) -> None:
     shell.run_cell(f"%%compose -p shop up -d\n{FILE}").raise_error()
     assert calls == [(["-p", "shop", "-f", "-", "up", "-d"], FILE.encode())]
     assert os.environ[CELL_VARIABLE] == FILE
 
 
-def test_a_cell_without_a_command_is_looked_at(shell: Any, calls: Any) -> None:
+def test_a_cell_without_a_command_is_only_validated(shell: Any, calls: Any) -> None:
     shell.run_cell(f"%%compose\n{FILE}").raise_error()
     assert calls == [(["-f", "-", "config", "--quiet"], FILE.encode())]

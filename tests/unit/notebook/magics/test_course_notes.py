@@ -47,7 +47,7 @@ def test_an_own_engine_is_kept_and_named_once(shell, installed, tmp_path, capsys
 
 
 @pytest.mark.parametrize("line", ["docker-compose up -d", "%docker-compose up -d"])
-def test_docker_compose_is_compose(shell, monkeypatch, line):
+def test_docker_compose_with_a_hyphen_runs_the_compose_magic(shell, monkeypatch, line):
     lines = []
     monkeypatch.setattr(other_tools, "run_compose", lambda _, text, *a, **k: lines.append(text))
     shell.run_cell(line).raise_error()
@@ -65,7 +65,7 @@ def test_docker_compose_is_compose(shell, monkeypatch, line):
         ("docker-machine env vm1", "env --node vm1", []),
     ],
 )
-def test_equivalents(line, equivalent, ignored):
+def test_commands_of_other_tools_translate_to_labkit_equivalents(line, equivalent, ignored):
     program, *args = line.split()
     assert translate(program, args) == (equivalent.split(), ignored)
 

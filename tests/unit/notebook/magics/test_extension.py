@@ -67,7 +67,7 @@ def test_loading_twice_changes_nothing_and_unloading_takes_the_magics_away(shell
     magics.unload_ipython_extension(shell)
 
 
-def test_a_line_reaches_docker_as_words(shell: Any, docker: Any) -> None:
+def test_a_magic_line_is_expanded_and_split_into_docker_arguments(shell: Any, docker: Any) -> None:
     run(shell, "name = 'web'\n%docker inspect -f '{{json .State}}' {name} # a comment")
     run(shell, "%docker run \\\n  -d busybox")
     assert docker.calls == [
@@ -142,7 +142,7 @@ def test_time_shows_the_listing_once(shell: Any, docker: Any) -> None:
     assert [o.data["text/plain"] for o in captured.outputs] == [TABLE.text]
 
 
-def test_a_failure_says_what_next_and_its_code_and_does_not_raise(shell: Any, docker: Any) -> None:
+def test_a_failure_shows_a_hint_and_exit_code_and_does_not_raise(shell: Any, docker: Any) -> None:
     def script(args: Any, client: Any, surface: Any) -> int:
         surface.err("docker: executable file not found in $PATH.\n")
         surface.hint("look with `docker run busybox ls /bin`")
@@ -160,7 +160,7 @@ def test_a_failure_says_what_next_and_its_code_and_does_not_raise(shell: Any, do
     assert shell.user_ns["_exit_code"] == 0
 
 
-def test_an_error_of_the_lab_is_a_sentence(shell: Any, docker: Any) -> None:
+def test_a_labkit_error_prints_its_message_without_a_traceback(shell: Any, docker: Any) -> None:
     def script(args: Any, client: Any, surface: Any) -> int:
         raise NotFound("No such container: web", hint="docker ps -a")
 
@@ -225,7 +225,9 @@ def test_the_stop_button_ends_the_cell_in_one_line(shell: Any, docker: Any) -> N
         assert shell.user_ns["_exit_code"] == 130
 
 
-def test_command_substitution_runs_docker_here(shell: Any, docker: Any, tmp_path: Path) -> None:
+def test_command_substitution_runs_docker_in_process(
+    shell: Any, docker: Any, tmp_path: Path
+) -> None:
     def script(args: Any, client: Any, surface: Any) -> int:
         if args[0] == "ps":
             surface.out("a1\nb2\n")

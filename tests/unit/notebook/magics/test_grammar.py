@@ -37,7 +37,7 @@ def parse_args(text: str, /, **names: object) -> list[str]:
         (r"echo a\ b \' \|", ["echo", "a b", "'", "|"]),
     ],
 )
-def test_quotes_as_sh_reads_them(text: str, expected: list[str]) -> None:
+def test_quotes_are_parsed_as_in_sh(text: str, expected: list[str]) -> None:
     assert parse_args(text) == expected
 
 
@@ -297,7 +297,7 @@ def test_quoting_agrees_with_a_real_sh(text: str) -> None:
 
 
 @given(st.text(alphabet="ab{} '\"|&;<>$()`\\#\n", max_size=30))
-def test_any_line_is_read_or_refused_in_words(text: str) -> None:
+def test_any_line_parses_or_raises_grammar_error(text: str) -> None:
     try:
         line = parse(text, namespace={"a": "1", "b": ["2", "3"]}, run=lambda _: "out")
     except GrammarError as error:

@@ -19,12 +19,12 @@ def run(shell, cell):
     return captured
 
 
-def test_a_cell_asks_for_the_cluster_and_removes_it(shell, lab):
+def test_kube_status_and_delete_work_from_a_cell(shell, lab):
     result = run(shell, "before = %lab kube status\nprint('no cluster' in str(before))")
     assert (result.stdout, result.stderr) == ("True\n", "")
     assert run(shell, "%lab kube delete").stdout == "The cluster was deleted.\n"
 
 
-def test_a_wrong_word_is_an_error_and_ends_nothing(shell, lab):
+def test_an_unknown_subcommand_is_reported(shell, lab):
     wrong = run(shell, "%lab kube nonsense")
     assert "unknown command 'nonsense'" in wrong.stderr

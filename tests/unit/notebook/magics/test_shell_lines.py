@@ -43,7 +43,9 @@ def test_a_pipe_goes_through_sh(shell: Any, fake_docker_on_path: Path) -> None:
     assert captured.stdout == ""
 
 
-def test_redirection_and_and(shell: Any, fake_docker_on_path: Path) -> None:
+def test_redirection_and_the_and_operator_work_in_a_magic_line(
+    shell: Any, fake_docker_on_path: Path
+) -> None:
     run(shell, "%docker logs web > out.txt")
     assert Path("out.txt").read_text() == "[logs]\n[web]\n"
     captured = run(shell, "%docker stop web && docker rm web")
@@ -133,7 +135,7 @@ def test_a_job_keeps_only_the_end_of_much_output() -> None:
     assert job.characters == 60_000 * 11 + 4
 
 
-def test_at_the_kernels_end_not_even_a_deaf_job_survives() -> None:
+def test_stop_all_kills_a_job_that_ignores_signals() -> None:
     jobs = Jobs()
     job = jobs.start("deaf", "trap '' INT TERM; echo deaf; while :; do sleep 0.1; done")
     assert job.wait_for("deaf")
@@ -162,7 +164,7 @@ def _is_running(word: str) -> bool:
     return False
 
 
-def test_a_background_line_shows_a_panel_with_its_text_twin(
+def test_a_background_line_shows_a_panel_with_a_text_fallback(
     with_browser: Any, fake_docker_on_path: Path
 ) -> None:
     captured = run(with_browser, "%docker logs -f web &")

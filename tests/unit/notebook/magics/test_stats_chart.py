@@ -26,7 +26,7 @@ def _charts(html: str) -> list[ElementTree.Element]:
     return [ElementTree.fromstring(svg) for svg in re.findall(r"<svg.*?</svg>", html)]
 
 
-def test_both_charts_say_the_newest_values_in_words() -> None:
+def test_both_charts_have_the_latest_values_in_their_aria_labels() -> None:
     chart = StatsChart()
     chart.feed(_table(web=("0.00%", "1MiB"), hog=("10.00%", "3MiB")))
     chart.feed(_table(web=("12.50%", "1.5MiB"), hog=("200.10%", "1GiB")))

@@ -81,7 +81,7 @@ def test_progress_is_one_output_updated_in_place(capsys: pytest.CaptureFixture[s
     assert capsys.readouterr().out == "after\n"
 
 
-def test_a_kept_pull_is_text() -> None:
+def test_captured_pull_progress_is_returned_as_text() -> None:
     surface = NotebookSurface(keep=True, display=lambda *_, **__: pytest.fail("shown"))
     for message in PULL:
         surface.progress(message)
@@ -101,7 +101,9 @@ def test_two_pulls_are_two_outputs() -> None:
     assert len(set(names)) == 2
 
 
-def test_a_builds_words_are_text_and_its_steps_one_bar(capsys: pytest.CaptureFixture[str]) -> None:
+def test_build_output_is_printed_and_its_steps_share_one_progress_bar(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
     displayed: list[tuple[str | None, bool]] = []
     surface = NotebookSurface(
         display=lambda _, html=None, *, name=None, update=False: displayed.append((html, update))
@@ -137,7 +139,7 @@ def test_a_listing_is_sortable_and_its_cells_are_only_text() -> None:
     assert "<button" not in table_html(Table(("NAME",), [("one",)], "text\n"))
 
 
-def test_a_name_stays_in_one_line_where_a_list_may_have_several() -> None:
+def test_a_long_name_cell_does_not_wrap_but_a_list_cell_may() -> None:
     volume = "pvc-43c47512-8208-4ead-83dc-02ac56852d2d"
     html = table_html(Table(("VOLUME", "LABELS"), [(volume, "app=prices,tier=web")], ""))
     assert f"<td class='lk-word'>{volume}</td>" in html

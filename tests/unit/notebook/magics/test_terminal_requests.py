@@ -66,7 +66,7 @@ def _client() -> Any:
         ("create -it alpine", False),
     ],
 )
-def test_the_lines_that_join_two_terminals(line: str, needs: bool) -> None:
+def test_interactive_docker_lines_are_detected(line: str, needs: bool) -> None:
     assert (detach_keys(shlex.split(line), _client()) is not None) is needs
 
 
@@ -76,7 +76,7 @@ def test_the_detach_keys_are_those_of_the_line() -> None:
     assert detach_keys(args, _client()) == b"\x01d"
 
 
-def test_words_reach_the_client_as_they_are(tmp_path: Path) -> None:
+def test_arguments_reach_the_client_unchanged(tmp_path: Path) -> None:
     args = ["run", "-it", "alpine", "sh", "-c", "echo $HOME; `id`"]
     request = read_request({"words": args, "cwd": str(tmp_path)})
     assert request.argv[0] == sys.executable
@@ -103,14 +103,16 @@ def test_words_reach_the_client_as_they_are(tmp_path: Path) -> None:
         ({"detach_keys": "x" * 99}, "detach_keys"),
     ],
 )
-def test_anything_else_is_refused(tmp_path: Path, change: dict[str, Any], sentence: str) -> None:
+def test_an_invalid_request_is_refused(
+    tmp_path: Path, change: dict[str, Any], sentence: str
+) -> None:
     body = {"words": ["run", "-it", "alpine"], "cwd": str(tmp_path), **change}
     with pytest.raises(InvalidParameter) as caught:
         read_request(body)
     assert sentence in caught.value.message
 
 
-def test_a_request_is_an_object() -> None:
+def test_a_request_body_must_be_a_json_object() -> None:
     for body in (None, [], "run", 7):
         with pytest.raises(InvalidParameter):
             read_request(body)

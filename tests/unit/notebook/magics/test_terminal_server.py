@@ -81,9 +81,7 @@ def _ended(server: Server, session: dict[str, Any]) -> dict[str, Any]:
     return session
 
 
-def test_a_session_that_ends_at_once_leaves_its_words_and_its_code(
-    server: Server, tmp_path: Path
-) -> None:
+def test_a_short_session_keeps_its_output_and_exit_code(server: Server, tmp_path: Path) -> None:
     status, session = _ask(server, tmp_path, ["--version"])
     assert status == 201
     session = _ended(server, session)
@@ -167,7 +165,7 @@ def test_a_terminal_of_an_earlier_server_is_not_found(server: Server) -> None:
     assert server.request("POST", "/api/terminals/docker_0123456789ab/leave")[0] == 404
 
 
-def test_leaving_what_is_not_attached_is_a_conflict(server: Server, tmp_path: Path) -> None:
+def test_detaching_an_unattached_session_is_a_conflict(server: Server, tmp_path: Path) -> None:
     _, session = _ask(server, tmp_path, ["--version"])
     _ended(server, session)
     status, answer = server.request("POST", f"/api/terminals/{session['name']}/leave")

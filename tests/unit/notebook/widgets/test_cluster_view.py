@@ -169,7 +169,7 @@ def test_a_running_update_shows_its_progress(swarm: Swarm) -> None:
     assert "paused: update paused due to failure" in describe(recorded(swarm, record).moments[-1])
 
 
-def test_a_full_node_shows_first_what_does_not_run(swarm: Swarm) -> None:
+def test_a_crowded_node_shows_failed_tasks_first(swarm: Swarm) -> None:
     tasks = [task(slot, TaskState.RUNNING) for slot in range(1, 40)]
     swarm.write(*tasks, task(40, TaskState.FAILED, err="task: non-zero exit (1)"))
     drawing, _ = picture(swarm, [])  # type: ignore[arg-type]
@@ -191,7 +191,7 @@ def test_the_browser_is_sent_each_piece_once(swarm: Swarm) -> None:
     view.close()
 
 
-def test_a_page_needs_nothing_but_itself(swarm: Swarm) -> None:
+def test_the_exported_page_is_self_contained_and_escapes_text(swarm: Swarm) -> None:
     swarm.write(task(1, TaskState.FAILED, err="</script><script>alert(1)</script>"))
     page = page_of("cluster", ClusterView(swarm, []))  # type: ignore[arg-type]
     assert page.count("</script>") == 1

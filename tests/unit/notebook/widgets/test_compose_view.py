@@ -145,7 +145,7 @@ def test_stopping_is_no_failure() -> None:
     assert [service["summary"] for service in services(state).values()] == ["failed", "stopped"]
 
 
-def test_names_from_a_hostile_image_are_text_and_have_an_end() -> None:
+def test_hostile_names_are_escaped_and_the_service_count_is_capped() -> None:
     bad = '"><script>alert(1)</script>'
     needs = [bad, "web", *(f"ghost{number}" for number in range(90))]
     shop = data(container("web", needs=needs, project=bad))
@@ -166,7 +166,7 @@ def test_volumes_that_stay_after_down_are_shown() -> None:
     assert "shop_rows: kept, not in use" in draw(compose_state(left))
 
 
-def test_no_application_says_what_to_do() -> None:
+def test_an_empty_view_hints_at_compose_up() -> None:
     empty = compose_state({**data(), "networks": []})
     assert "%compose up" in describe(empty)
     ElementTree.fromstring(draw(empty))

@@ -23,7 +23,7 @@ def test_usage_is_shown_against_its_limit() -> None:
     assert gauges["CPUs"]["note"] == "throttled in 4 of 10 periods"
 
 
-def test_a_capability_is_held_given_up_or_was_never_there() -> None:
+def test_a_capability_is_shown_as_held_dropped_or_never_granted() -> None:
     state = confinement_state(confinement_example(), CATALOGUE)
     assert state is not None
     assert {capability["name"]: capability["state"] for capability in state["capabilities"]} == {
@@ -51,7 +51,7 @@ def test_a_machine_that_counts_nothing_shows_no_gauge() -> None:
     assert state["gauges"] == []
 
 
-def test_the_text_twin_says_everything_the_drawing_shows() -> None:
+def test_the_text_version_lists_usage_capabilities_and_flags() -> None:
     lines = "\n".join(confinement_lines(confinement_state(confinement_example(), CATALOGUE)))
     for texts in ("16 MiB of 64 MiB", "2 of 4: CHOWN, KILL", "dropped: NET_RAW", "no-new"):
         assert texts in lines

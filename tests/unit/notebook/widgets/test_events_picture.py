@@ -22,7 +22,7 @@ def _event(at: float, action: str, name: str = "web", **attributes: str) -> dict
     }
 
 
-def test_a_row_says_what_happened_to_what() -> None:
+def test_an_event_row_has_the_object_action_and_details() -> None:
     row = event_row(_event(1000.25, "die", exitCode="3"))
     assert (row["name"], row["action"], row["group"]) == ("web", "die", "exited")
     assert row["details"] == "exit code 3, alpine"

@@ -84,7 +84,7 @@ def test_without_a_request_the_trace_says_so():
     ElementTree.fromstring(still(state))
 
 
-def test_a_rollout_goes_by_moment_after_moment():
+def test_the_timeline_shows_a_rollout_in_order():
     timeline = list(moments(RECORDED))
     assert timeline[0].say == "Deployment one is created (kubectl create)."
     rollout = next(n for n, moment in enumerate(timeline) if "kubectl set" in moment.say)
@@ -118,7 +118,7 @@ def test_a_deleted_workload_is_described():
     assert "Deployment one was deleted" in still(objects_state(past))
 
 
-def test_a_name_in_the_cluster_cannot_draw():
+def test_markup_in_cluster_names_is_escaped():
     past = copy.deepcopy(RECORDED)
     for change in past["changes"]:
         change["facts"]["images"] = ['<script>"&']
@@ -127,7 +127,7 @@ def test_a_name_in_the_cluster_cannot_draw():
     assert not [part for part in objects_state(past)["parts"] if "<script" in part]
 
 
-def test_a_view_of_a_workload_says_which_words_it_takes():
+def test_workload_view_arguments_are_parsed_or_refused():
     assert parse_workload_args(["web", "-n", "shop"]) == ("web", "shop")
     assert parse_workload_args([]) == ("", "")
     with pytest.raises(InvalidParameter, match="cannot read"):
@@ -178,7 +178,7 @@ def test_links_lead_to_endpoints_and_volumes_and_missing_ones_are_marked():
     ElementTree.fromstring(still(state))
 
 
-def test_a_new_template_brings_the_past_of_what_it_names():
+def test_history_is_refetched_when_a_template_references_new_objects():
     class Client:
         def json(self, _method, _path, query):
             asked_.append(query)

@@ -102,11 +102,11 @@ DATA: dict[str, Any] = {
 }
 
 
-def test_opened_folders_hold_what_happened_above_the_lowest_layer() -> None:
+def test_directories_changed_above_the_lowest_layer_are_expanded() -> None:
     assert directories_to_expand(DATA) == ["/", "/a"]
 
 
-def test_rows_follow_their_folder_and_say_what_became_of_each_name() -> None:
+def test_rows_are_in_tree_order_and_describe_deletions_and_merges() -> None:
     rows = layers_state(DATA)["rows"]
     assert [row["path"] for row in rows] == ["/a", "/a/key", "/a/word", "/a/…", "/plain"]
     assert rows[1]["gone"]
@@ -158,7 +158,7 @@ def _heights(state: dict[str, Any], key: str) -> list[float]:
     return [part.y for frame in frames for part in frame.things if part.key == key]
 
 
-def test_a_read_falls_a_copy_rises_and_a_whiteout_drops() -> None:
+def test_the_animation_shows_reads_copy_up_and_whiteouts() -> None:
     state = _container(_deed("/b", "replaced", 9, l1=3), _deed("/c", "deleted", 0, l1=5))
     falling = _heights(state, "Read:token")
     assert falling == sorted(set(falling))

@@ -41,7 +41,7 @@ DATA: dict[str, Any] = {
 }
 
 
-def test_each_folder_leads_to_its_place() -> None:
+def test_each_mount_target_is_linked_to_its_source() -> None:
     state = mounts_state(DATA)
     folders = {folder["target"]: folder for folder in state["containers"][0]["folders"]}
     assert state["places"][folders["/data"]["place"]]["detail"] == "volume, 2.5 MB"
@@ -55,7 +55,7 @@ def test_the_text_names_read_only_and_unused_mounts() -> None:
     assert "ffffffffffff (anonymous volume, 0 B, not in use)" in text
 
 
-def test_the_drawing_is_well_formed_and_joins_what_belongs_together() -> None:
+def test_the_drawing_is_well_formed_and_connects_mounts_to_containers() -> None:
     svg = draw(mounts_state(DATA))
     root = ElementTree.fromstring(svg)
     lines = [element for element in root.iter() if element.get("data-from")]

@@ -35,7 +35,7 @@ def group(state: dict[str, Any], name: str) -> dict[str, Any]:
     return next(group for group in state["groups"] if group["name"] == name)
 
 
-def test_a_tile_says_whose_the_namespace_is() -> None:
+def test_a_tile_marks_its_namespace_as_own_host_or_shared() -> None:
     state = namespaces_state(namespaces_example())
     assert [group["name"] for group in state["groups"]] == ["mine", "sidecar", "web"]
     tiles = {tile["kind"]: tile for tile in group(state, "mine")["tiles"]}
@@ -60,7 +60,7 @@ def test_a_process_has_its_number_outside_and_inside() -> None:
     assert [p["pid"] for p in state["host"]["processes"]] == [1, 812, 815, 902, 930]
 
 
-def test_unsharing_turns_one_tile_over() -> None:
+def test_unshare_changes_exactly_one_tile() -> None:
     data = namespaces_example()
     before = group(namespaces_state(data), "mine")
     for process in data["processes"]:
@@ -109,7 +109,7 @@ def test_the_namespaces_drawing_and_text_name_everything() -> None:
     assert "1 box and 2 containers" in description
 
 
-def test_nothing_running_is_a_sentence() -> None:
+def test_an_empty_lab_shows_a_message() -> None:
     data = {"host": {"name": "default", "namespaces": HOST}, "processes": [], "others": 3}
     state = namespaces_state(data)
     assert "No container and no box" in text_of(namespaces_picture.draw(state))
@@ -199,7 +199,7 @@ def test_views_are_named_and_unknown_ones_refused(monkeypatch: pytest.MonkeyPatc
         widgets.make_view("nothing", Client())  # type: ignore[arg-type]
 
 
-def test_text_fits_and_reads() -> None:
+def test_long_text_is_truncated_and_text_colour_contrasts() -> None:
     assert fit("short", 200) == "short"
     assert fit("a very long command line", 60).endswith("…")
     assert text_on("#0072B2") == "#ffffff"
@@ -207,7 +207,7 @@ def test_text_fits_and_reads() -> None:
 
 
 @pytest.mark.parametrize("odd", ["\x00", "\x1b[31m", "\ud800", "\uffff", "</text><script/>"])
-def test_no_label_takes_a_picture_away(odd: str) -> None:
+def test_control_characters_and_markup_keep_the_svg_well_formed(odd: str) -> None:
     drawing = Drawing(100, f"title {odd}", f"said {odd}")
     drawing.text(0, 0, f"service {odd}")
     root = ElementTree.fromstring(drawing.document(50))

@@ -18,7 +18,7 @@ def drawing() -> str:
     return actual_drawing.document(100)
 
 
-def test_a_picture_is_there_for_every_reader():
+def test_a_picture_is_exported_as_svg_png_and_text():
     pytest.importorskip("resvg_py")
     data = picture_data(drawing(), "a drawing")
     assert set(data) == {"image/svg+xml", "image/png", "text/plain"}
@@ -27,19 +27,19 @@ def test_a_picture_is_there_for_every_reader():
     assert [int.from_bytes(png[at : at + 4]) for at in (16, 20)] == [300, 150]
 
 
-def test_its_colours_are_the_light_ones():
+def test_the_png_uses_the_light_theme_colours():
     plain = _plain(drawing())
     assert "var(" not in plain
     assert 'fill="#f6f8fa"' in plain
     assert 'stroke="#123456"' in plain
 
 
-def test_without_the_program_the_rest_is_shown(monkeypatch):
+def test_without_resvg_only_svg_and_text_are_exported(monkeypatch):
     monkeypatch.setitem(sys.modules, "resvg_py", None)
     assert png_of(drawing()) is None
     assert set(picture_data(drawing(), "x")) == {"image/svg+xml", "text/plain"}
 
 
-def test_a_damaged_drawing_has_none():
+def test_an_invalid_svg_gives_no_png():
     pytest.importorskip("resvg_py")
     assert png_of("<svg") is None

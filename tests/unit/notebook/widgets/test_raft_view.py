@@ -83,7 +83,7 @@ def until(condition: Callable[[], bool]) -> None:
 
 
 @pytest.mark.parametrize("name", SCENARIOS)
-def test_every_step_of_a_story_folds_as_if_it_were_walked(name: str) -> None:
+def test_the_state_at_any_step_equals_a_replay_of_the_events(name: str) -> None:
     piece = story(name)
     trace = RaftTrace.of(piece)
     walked: dict[int, dict[str, Any]] = {}
@@ -96,7 +96,7 @@ def test_every_step_of_a_story_folds_as_if_it_were_walked(name: str) -> None:
     assert trace.state(1, -1) is None
 
 
-def test_a_message_flies_from_its_sending_to_its_end() -> None:
+def test_a_message_is_in_flight_from_send_to_delivery_or_loss() -> None:
     trace = RaftTrace.of(story("divergence"))
     flights = trace.flights()
     for flight in flights:
@@ -163,7 +163,7 @@ def test_a_step_does_not_stop_at_a_tick_in_which_nothing_happens() -> None:
     assert any(event["kind"] == "tick" and is_significant(event) for event in events)
 
 
-def test_words_are_a_name_and_numbers() -> None:
+def test_raft_view_arguments_are_parsed_or_refused() -> None:
     assert parse_raft_args([]) == ("", {})
     assert parse_raft_args(["latency", "7"]) == ("latency", {"servers": 7})
     assert parse_raft_args(["election", "seed=3", "at=10"]) == ("election", {"seed": 3, "at": 10})
@@ -172,7 +172,7 @@ def test_words_are_a_name_and_numbers() -> None:
             parse_raft_args(texts)
 
 
-def test_without_a_name_it_is_the_swarm_and_without_a_swarm_the_tour() -> None:
+def test_the_default_view_is_the_live_swarm_or_else_the_tour() -> None:
     svg, text = picture(Client(), [])  # type: ignore[arg-type]
     assert text.startswith("Raft: a guided tour")
     assert svg.startswith("<svg")
@@ -184,7 +184,7 @@ def test_without_a_name_it_is_the_swarm_and_without_a_swarm_the_tour() -> None:
     assert "manager-1" in text
 
 
-def test_a_recorded_view_holds_every_event_with_its_sentence() -> None:
+def test_a_recorded_view_has_a_caption_for_every_event() -> None:
     client = Client()
     view = raft_view.make(client, ["split-vote", "at=155"])  # type: ignore[arg-type]
     assert view.state["mode"] == "recorded"
@@ -199,7 +199,7 @@ def test_a_recorded_view_holds_every_event_with_its_sentence() -> None:
     view.close()
 
 
-def test_a_live_view_hands_on_what_is_new_and_acts_through_the_lab(
+def test_a_live_view_sends_new_events_and_forwards_actions_to_the_lab(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     live = swarm()
@@ -282,7 +282,7 @@ def test_an_intervention_replaces_the_rest_of_the_tour() -> None:
     view.close()
 
 
-def test_a_saved_run_is_the_run(tmp_path: Path) -> None:
+def test_a_saved_trace_loads_unchanged_and_an_invalid_file_is_refused(tmp_path: Path) -> None:
     trace = play("split-vote")
     trace.save(tmp_path / "run.jsonl")
     piece = load_piece(tmp_path / "run.jsonl")

@@ -35,7 +35,7 @@ def view_state(view, value, node=""):
     return describe(state)
 
 
-def test_a_refusal_stands_in_the_schedulers_words():
+def test_a_pending_pod_shows_the_schedulers_filter_messages():
     taint = {"key": "<disk>", "effect": "NoSchedule"}
     explanation = view_state(cluster(taint), pod("16Gi"))
     assert "Pending: no node passes the filters" in explanation
@@ -43,7 +43,7 @@ def test_a_refusal_stands_in_the_schedulers_words():
     assert "two: node(s) had untolerated taint {<disk>: }" in explanation
 
 
-def test_a_pod_that_has_its_node_is_looked_at_as_if_it_had_none():
+def test_a_scheduled_pod_is_explained_as_if_it_were_unscheduled():
     view = cluster()
     value = pod("6Gi", nodeName="one")
     view.put("pods/default/web", value, view.revision + 1)

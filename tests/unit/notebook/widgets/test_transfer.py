@@ -40,6 +40,6 @@ def test_a_pull_names_layers_by_digest_and_the_text_says_what_the_picture_says()
     assert "2kB of 6kB travelled" in text
 
 
-def test_other_words_are_refused() -> None:
+def test_a_direction_other_than_push_or_pull_is_refused() -> None:
     with pytest.raises(InvalidParameter, match="push or a pull"):
         blobs_of("hello", MANIFEST, DIFF_IDS)

@@ -30,7 +30,7 @@ def test_what_docker_cannot_parse_is_a_parse_error() -> None:
             parse(case.text)
 
 
-def test_what_docker_builds_parses_and_has_the_same_warnings() -> None:
+def test_dockerfiles_that_docker_builds_parse_with_the_same_warnings() -> None:
     compared = 0
     for case in (case for case in CASES if RECORDED[case.name]["built"]):
         dockerfile = parse(case.text)

@@ -86,7 +86,7 @@ def site(tmp_path: Path) -> Iterator[Site]:
         tree.close()
 
 
-def test_a_file_takes_the_destinations_name_or_goes_into_the_folder(site: Site) -> None:
+def test_a_file_is_copied_to_the_destination_name_or_into_the_directory(site: Site) -> None:
     tree = site.context(("f", "x"))
     (site.base / "there").mkdir()
     assert site.copy(tree, "f", "/g") == {"g": ("file", b"x")}
@@ -94,7 +94,7 @@ def test_a_file_takes_the_destinations_name_or_goes_into_the_folder(site: Site) 
     assert site.copy(tree, "f", "/there")["there/f"] == ("file", b"x")
 
 
-def test_a_folder_means_its_content(site: Site) -> None:
+def test_copying_a_directory_copies_its_contents(site: Site) -> None:
     tree = site.context(("d/a", "1"), ("d/e/b", "2"), ("other", "3"))
     assert set(site.copy(tree, "d", "/t")) == {"t", "t/a", "t/e", "t/e/b"}
     assert set(site.copy(tree, "d/.", "/")) == {"a", "e", "e/b"}
@@ -117,7 +117,7 @@ def test_nothing_outside_the_context_can_be_named(site: Site) -> None:
             site.copy(tree, source, "/t")
 
 
-def test_links_of_both_kinds_below_a_folder_stay_links(site: Site) -> None:
+def test_symlinks_and_hard_links_inside_a_copied_directory_are_preserved(site: Site) -> None:
     tree = site.context(("d/f", "x"), ("d/l", "->f"), ("d/h", "=d/f"))
     assert site.copy(tree, "d", "/t") == {
         "t": ("dir", b""),
@@ -129,7 +129,7 @@ def test_links_of_both_kinds_below_a_folder_stay_links(site: Site) -> None:
     assert site.copy(tree, "d/l", "/named") == {"named": ("file", b"x")}
 
 
-def test_destinations_go_through_the_images_links_but_never_out(site: Site) -> None:
+def test_destination_symlinks_are_resolved_inside_the_image_root(site: Site) -> None:
     (site.base / "data").mkdir()
     (site.base / "link").symlink_to("/data")
     (site.base / "out").symlink_to("../../../..")
@@ -138,7 +138,7 @@ def test_destinations_go_through_the_images_links_but_never_out(site: Site) -> N
     assert site.copy(tree, "f", "/out/f") == {"f": ("file", b"x")}
 
 
-def test_folders_of_the_image_keep_their_mode(site: Site) -> None:
+def test_existing_directories_of_the_image_keep_their_mode(site: Site) -> None:
     (site.base / "tmp").mkdir()
     (site.base / "tmp").chmod(0o1777)
     union = UnionTree([site.base])
@@ -174,7 +174,7 @@ def test_add_unpacks_archives_with_their_links_and_nothing_else(site: Site) -> N
     assert site.copy(tree, "plain", "/t", unpack=True)["t"][0] == "file"
 
 
-def test_names_that_mean_deletions_are_refused(site: Site) -> None:
+def test_whiteout_file_names_are_refused(site: Site) -> None:
     with pytest.raises(InvalidParameter, match="mean deletions"):
         site.copy(site.context((".wh.etc", "")), ".", "/")
 
@@ -191,18 +191,18 @@ def test_hashes_see_names_modes_and_contents_but_no_times(site: Site) -> None:
     assert len({*others, base}) == 5
 
 
-def test_dockerignore_keeps_the_folders_of_what_it_takes_back(site: Site) -> None:
+def test_dockerignore_keeps_the_parents_of_re_included_files(site: Site) -> None:
     tree = site.context(("d/a", ""), ("d/b", ""), ("e/c", ""))
     tree.apply_ignore_rules(IgnoreRules("*\n!d/b\n"))
     assert tree.paths() == ["d", "d/b"]
 
 
-def test_archives_that_lead_out_are_refused(site: Site) -> None:
+def test_a_context_archive_with_path_traversal_is_refused(site: Site) -> None:
     with pytest.raises(InvalidParameter, match="leads out"):
         site.context(("../f", "x"))
 
 
-def test_parents_keep_the_folders_of_a_source(tmp_path: Path) -> None:
+def test_copy_parents_preserves_the_source_directories(tmp_path: Path) -> None:
     site = Site(tmp_path)
     try:
         tree = site.context(("x/a.txt", "1"), ("x/deep/b.txt", "2"), ("y/c.txt", "3"))

@@ -41,11 +41,11 @@ VARIABLES = {"x": "1", "two": "a b", "empty": ""}
         ("it costs 5$", "it costs 5$"),
     ],
 )
-def test_expansion(text: str, result: str) -> None:
+def test_variables_and_their_defaults_are_expanded(text: str, result: str) -> None:
     assert expand(text, VARIABLES) == result
 
 
-def test_words_divide_at_blanks_of_variables_but_not_of_quotes() -> None:
+def test_unquoted_variables_are_split_into_words_and_quoted_ones_are_not() -> None:
     assert expand_words('$two "$two" c$two', VARIABLES) == ["a", "b", "a b", "ca", "b"]
     assert expand_words("$unset", VARIABLES) == []
 
@@ -80,7 +80,7 @@ def test_parts_of_a_variable_can_be_cut_and_replaced(text: str, result: str) -> 
 
 
 @pytest.mark.skipif(shutil.which("bash") is None, reason="bash is not installed")
-def test_patterns_mean_what_they_mean_to_bash() -> None:
+def test_pattern_substitution_agrees_with_bash() -> None:
     values = ["".join(letters) for size in (1, 3, 5) for letters in product("ab", repeat=size)]
     patterns = ["a", "a*", "*b", "?", "a?b", "*a*", "**b", "b*a", "aba"]
     signs = {"#": "", "##": "", "%": "", "%%": "", "/": "/x", "//": "/x"}
@@ -115,7 +115,9 @@ def test_any_word_expands_or_is_refused(text: str) -> None:
         ("!x\nx", ["x"], []),
     ],
 )
-def test_dockerignore(rules: str, left_out: list[str], included: list[str]) -> None:
+def test_dockerignore_rules_exclude_the_expected_paths(
+    rules: str, left_out: list[str], included: list[str]
+) -> None:
     ignore_rules = IgnoreRules(rules)
     assert [path for path in left_out if not ignore_rules.excludes(path)] == []
     assert [path for path in included if ignore_rules.excludes(path)] == []
@@ -131,7 +133,7 @@ def test_any_pattern_matches_or_is_a_syntax_error(pattern: str, path: str) -> No
         return
 
 
-def test_no_pattern_in_a_dockerfile_holds_up_the_lab() -> None:
+def test_expensive_substitution_patterns_finish_or_are_refused() -> None:
     """The old way took minutes for the first, and gigabytes for the last."""
     hard = "a*" * 50 + "b"
     assert expand(f"${{x//{hard}/c}}", {"x": "a" * 400}) == "a" * 400
@@ -173,7 +175,7 @@ def test_history_has_gos_formatting() -> None:
     assert words.argument_prefix({}, {}) == ""
 
 
-def test_ports_folders_and_commands() -> None:
+def test_expose_workdir_cmd_and_env_values_are_normalized() -> None:
     assert words.parse_exposed_ports(["80", "90-91/udp"]) == ["80/tcp", "90/udp", "91/udp"]
     with pytest.raises(InvalidParameter, match="invalid containerPort: 0"):
         words.parse_exposed_ports(["0"])

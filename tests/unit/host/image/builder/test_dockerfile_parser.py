@@ -66,7 +66,7 @@ def test_a_double_escape_at_the_end_continues_nothing() -> None:
     assert isinstance(env, Env)
 
 
-def test_the_escape_directive() -> None:
+def test_the_escape_directive_changes_the_continuation_character() -> None:
     dockerfile = parse("# escape=`\nFROM x\nRUN dir c:\\`\n  more\n")
     assert dockerfile.escape == "`"
     run = dockerfile.stages[0].steps[0]
@@ -96,7 +96,7 @@ def test_exec_form_is_json_and_everything_else_is_shell(
     assert only(text) == Cmd(2, text, CommandLine(args, is_shell))
 
 
-def test_heredocs_of_run_and_copy() -> None:
+def test_run_and_copy_heredocs_are_parsed() -> None:
     run, copy = steps(
         'RUN <<EOF cat > /x\n  two words\nEOF\nCOPY <<-"ONE" <<TWO /d/\n\ta $b\n\tONE\nTWO\n'
     )
@@ -109,12 +109,12 @@ def test_heredocs_of_run_and_copy() -> None:
     ]
 
 
-def test_an_open_heredoc_says_where_it_began() -> None:
+def test_an_unterminated_heredoc_names_its_first_line() -> None:
     with pytest.raises(DockerfileError, match="on line 3: unterminated heredoc: EOF"):
         parse("FROM x\nRUN a\nRUN <<EOF\nb\n")
 
 
-def test_names_and_values() -> None:
+def test_env_label_and_arg_are_parsed_into_pairs() -> None:
     assert only('ENV a=1 b="x y" c=p\\ q').pairs == (("a", "1"), ("b", '"x y"'), ("c", "p\\ q"))
     assert only("ENV old the rest  of it").pairs == (("old", "the rest  of it"),)
     assert only("LABEL x.y=1") == Label(2, "LABEL x.y=1", (("x.y", "1"),))
@@ -122,7 +122,7 @@ def test_names_and_values() -> None:
     assert isinstance(only("ARG n"), Arg)
 
 
-def test_flags() -> None:
+def test_copy_add_and_run_flags_are_parsed() -> None:
     text = "COPY --from=a --chown=1:2 --chmod=755 --link --exclude=*.md --exclude=b x y /z/"
     flags = CopyFlags("a", "1:2", "755", exclude=("*.md", "b"), link=True)
     assert only(text) == Copy(2, text, ("x", "y"), "/z/", (), flags)
@@ -146,7 +146,7 @@ def test_flags() -> None:
     assert (run.network, run.mounts[1].size_bytes) == ("none", 1 << 20)
 
 
-def test_healthchecks() -> None:
+def test_healthcheck_options_are_parsed() -> None:
     assert only("HEALTHCHECK NONE") == Healthcheck(2, "HEALTHCHECK NONE", ("NONE",))
     step = only('HEALTHCHECK --interval=1m --timeout=3s --retries=4 CMD ["a"]')
     assert isinstance(step, Healthcheck)
@@ -155,7 +155,7 @@ def test_healthchecks() -> None:
     )  # fmt: skip
 
 
-def test_other_instructions() -> None:
+def test_workdir_shell_and_onbuild_are_parsed() -> None:
     assert only("WORKDIR /a b") == Workdir(2, "WORKDIR /a b", "/a b")
     assert only('SHELL ["bash", "-c"]') == Shell(2, 'SHELL ["bash", "-c"]', ("bash", "-c"))
     assert only("onbuild run echo x") == OnBuild(2, "onbuild run echo x", "run echo x")
@@ -189,7 +189,7 @@ def test_a_volume_with_a_comma_is_taken_as_written_with_a_warning() -> None:
         ("# escape=x\nFROM y\n", 1, "invalid escape token 'x'"),
     ],
 )
-def test_mistakes_name_line_and_word(text: str, line: int, reason: str) -> None:
+def test_a_parse_error_gives_its_line_and_reason(text: str, line: int, reason: str) -> None:
     with pytest.raises(DockerfileError) as caught:
         parse(text)
     assert str(caught.value).startswith(f"dockerfile parse error on line {line}: {reason}")
@@ -220,7 +220,7 @@ _TEXTS = st.lists(_WORDS, max_size=40).map(" ".join)
 @given(st.one_of(_TEXTS, st.text(max_size=300), st.binary(max_size=300)))
 @example('FROM x\nRUN --mount="')
 @example("FROM x\nONBUILD RUN <<EOF\nEOF")
-def test_any_text_is_stages_or_the_one_error(text: str | bytes) -> None:
+def test_any_text_parses_or_raises_dockerfile_error(text: str | bytes) -> None:
     try:
         dockerfile = parse(text)
     except DockerfileError:

@@ -21,7 +21,7 @@ def symbolic_mode(rng):
     return ",".join(clauses)
 
 
-def test_letters_mean_what_chmod_makes_of_them(tmp_path):
+def test_symbolic_modes_agree_with_chmod(tmp_path):
     rng = random.Random(5)
     file, folder = tmp_path / "file", tmp_path / "folder"
     file.touch()
