@@ -49,7 +49,7 @@ def script(lab: Lab, image: str, text: str) -> tuple[list[str], list[str]]:
     return result.stdout.splitlines(), result.stderr.splitlines()
 
 
-def test_busyboxs_accounts_are_refused_in_its_own_words(lab: Lab) -> None:
+def test_adduser_and_addgroup_give_busyboxs_error_messages(lab: Lab) -> None:
     output, refused = script(
         lab, "alpine",
         "adduser -D ada\nadduser -D ada\nadduser -D -G none bob\nadduser -D -u 1000 bob\n"

@@ -217,7 +217,7 @@ def _try(
 
 
 @pytest.mark.timeout(max(420, ROUNDS))
-def test_right_requests_with_something_wrong(clean_lab: Lab) -> None:
+def test_mutated_api_requests_cause_no_traceback_or_damage(clean_lab: Lab) -> None:
     print(f"LABKIT_TEST_SEED={SEED}")
     lab, rng = clean_lab, random.Random(SEED)
     lab.ok("run", "-d", "--name", "keep", "-v", "/data", "busybox", "sleep", "1d")

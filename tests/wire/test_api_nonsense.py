@@ -130,7 +130,9 @@ NESTED: dict[str, list[Any]] = {
 
 
 @pytest.mark.parametrize("key", NESTED)
-def test_values_that_are_nearly_right_are_refused_or_meant(clean_lab: Lab, key: str) -> None:
+def test_near_valid_host_config_values_are_refused_or_accepted_cleanly(
+    clean_lab: Lab, key: str
+) -> None:
     lab = clean_lab
     lab.ok("run", "-d", "--name", "keep", "-v", "/data", "busybox", "sleep", "1d")
     before = _world(lab)
@@ -154,7 +156,7 @@ def test_values_that_are_nearly_right_are_refused_or_meant(clean_lab: Lab, key: 
     "data",
     [b"", b"x", bytes(1024), b"\x1f\x8b" + bytes(50), b"\x28\xb5\x2f\xfd" + bytes(50), b"x" * 5000],
 )
-def test_bodies_that_are_no_archives_change_nothing(clean_lab: Lab, data: bytes) -> None:
+def test_invalid_archive_bodies_change_nothing(clean_lab: Lab, data: bytes) -> None:
     lab = clean_lab
     lab.ok("run", "-d", "--name", "keep", "busybox", "sleep", "1d")
     before = _world(lab)
@@ -210,7 +212,7 @@ def _is_meaningful(method: str, path: str, identifier: str) -> bool:
 
 
 @pytest.mark.parametrize("which", ["docker", "lab"])
-def test_random_requests_are_refused_in_words(clean_lab: Lab, which: str) -> None:
+def test_random_requests_get_json_errors_and_change_nothing(clean_lab: Lab, which: str) -> None:
     print(f"LABKIT_TEST_SEED={SEED}")
     lab = clean_lab
     lab.ok("run", "-d", "--name", "keep", "busybox", "sleep", "1d")

@@ -41,7 +41,7 @@ def test_apk_add_installs_a_program_that_runs_and_says_where_it_is_from(lab: Lab
     assert lines[6] == "OK: 0 MiB in 0 packages"
 
 
-def test_packages_of_a_virtual_one_go_with_it(lab: Lab) -> None:
+def test_deleting_a_virtual_package_removes_its_packages(lab: Lab) -> None:
     has(lab, "bash")
     script = (
         "apk add --virtual .tools bash && bash -c 'echo runs' && apk del .tools"

@@ -39,7 +39,7 @@ def has(lab: Lab, name: str) -> None:
         pytest.skip(f"{name} is neither installed nor kept on this machine")
 
 
-def test_dpkg_knows_what_the_stand_in_is_made_of(offline: Lab) -> None:
+def test_dpkg_lists_the_packages_of_the_stand_in(offline: Lab) -> None:
     script = (
         "dpkg --audit; apt-get check -qq; dpkg -S /usr/bin/env; dpkg-query -W -f '${Status}' bash"
     )
@@ -71,7 +71,7 @@ def test_a_dockerfile_installs_a_compiler_and_compiles(offline: Lab, tmp_path: P
     assert offline.ok("run", "--rm", "with-gcc") == "built here\n"
 
 
-def test_two_at_once_install_remove_and_leave_dpkg_content(offline: Lab) -> None:
+def test_concurrent_containers_install_and_remove_with_a_clean_dpkg_audit(offline: Lab) -> None:
     has(offline, "make")
     script = (
         f"{UPDATE} && {INSTALL} make >/dev/null 2>&1 && make --version | head -n 1 && "
@@ -87,7 +87,7 @@ def test_two_at_once_install_remove_and_leave_dpkg_content(offline: Lab) -> None
     assert outputs[0].count("\n") == 1
 
 
-def test_apt_says_itself_what_it_cannot_find(offline: Lab) -> None:
+def test_an_unknown_package_gets_apts_own_error(offline: Lab) -> None:
     script = f"{UPDATE}; apt-get install -y nosuch-package"
     result = offline.docker("run", "--rm", "debian", "sh", "-c", script, timeout_s=300)
     assert result.returncode == 100

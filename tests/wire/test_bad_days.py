@@ -83,7 +83,7 @@ def test_a_home_that_cannot_be_created_is_reported(folder: Path) -> None:
     assert "Traceback" not in result.stderr
 
 
-def test_socket_paths_that_are_too_long_are_refused_with_a_way_out(folder: Path) -> None:
+def test_too_long_socket_paths_are_refused_with_a_hint(folder: Path) -> None:
     lab = Lab(folder / ("x" * 100))
     result = _start(lab)
     assert result.returncode != 0

@@ -70,7 +70,7 @@ def test_nginx_welcomes_and_logs_to_stdout(servers: Lab) -> None:
     assert servers.ok("inspect", "-f", "{{.State.ExitCode}}", "web") == "0\n"
 
 
-def test_httpd_works(servers: Lab) -> None:
+def test_httpd_serves_its_default_page_and_logs_the_request(servers: Lab) -> None:
     run(servers, "web", "httpd")
     assert "It works!" in until(servers, "web", *fetch(80))
     assert '"GET / HTTP/1.0" 200' in servers.ok("logs", "web")
@@ -87,7 +87,7 @@ def test_redis_persists_data_as_its_own_user(servers: Lab) -> None:
     assert until(servers, "again", "redis-cli", "get", "colour") == "blue\n"
 
 
-def test_postgres_wants_a_password_then_makes_its_database_once(servers: Lab) -> None:
+def test_postgres_requires_a_password_and_initializes_its_database_once(servers: Lab) -> None:
     run(servers, "none", "postgres:16")
     servers.ok("wait", "none")
     assert "superuser password is not specified" in servers.docker("logs", "none").stderr
@@ -117,7 +117,7 @@ def test_mariadb_and_mysql_make_users_and_databases(servers: Lab) -> None:
     assert "Access denied" in refused.stderr
 
 
-def test_the_health_checks_of_course_files_hold(servers: Lab) -> None:
+def test_common_health_check_commands_work_in_the_stand_ins(servers: Lab) -> None:
     """The programs that compose files of books and courses ask, in the images that have them."""
     root = ("-e", "MARIADB_ROOT_PASSWORD=pw")
     run(servers, "db", *root, "mariadb:11")

@@ -162,7 +162,7 @@ HELP_OF_OURS |= {spelling for spelling in COMMANDS.index if spelling.startswith(
 
 
 @pytest.mark.parametrize("spelling", sorted(set(COMMANDS.index) - HELP_OF_OURS))
-def test_help_names_what_the_real_clients_does(spelling: str) -> None:
+def test_help_lists_the_same_usage_flags_and_commands_as_the_real_client(spelling: str) -> None:
     real = subprocess.run(
         ["docker", *spelling.split(), "--help"],
         capture_output=True,

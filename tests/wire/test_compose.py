@@ -54,7 +54,7 @@ def ids(compose: Composer) -> dict[str, str]:
     return {row["Name"]: row["ID"] for row in map(json.loads, rows)}
 
 
-def test_up_makes_what_the_file_says_and_down_leaves_nothing(compose: Composer) -> None:
+def test_up_creates_the_project_and_down_removes_everything(compose: Composer) -> None:
     compose("up", "-d")
     assert sorted(ids(compose)) == ["shop-db-1", "shop-web-1"]
     assert compose("exec", "-T", "web", "ping", "-c1", "db")
@@ -109,7 +109,7 @@ def test_only_a_changed_service_is_replaced_and_keeps_its_unnamed_volume(compose
     assert compose.run("exec", "-T", "db", "cat", "/unnamed/file")[0] == 1
 
 
-def test_scale_counts_up_and_down(compose: Composer) -> None:
+def test_scale_adds_and_removes_replicas(compose: Composer) -> None:
     compose("up", "-d", "--scale", "db=3")
     assert sorted(ids(compose)) == ["shop-db-1", "shop-db-2", "shop-db-3", "shop-web-1"]
     compose("scale", "db=1")
@@ -225,7 +225,9 @@ configs: {settings: {content: "x = 1"}}
     assert compose(*args, "stat -c %a /etc/app.conf") == "440\n"
 
 
-def test_run_is_a_container_of_its_own_with_the_services_surroundings(compose: Composer) -> None:
+def test_run_starts_dependencies_and_returns_a_one_off_containers_exit_code(
+    compose: Composer,
+) -> None:
     code, out = compose.run(
         "run", "--rm", "-T", "-e", "X=1", "web", "sh", "-c", "ping -c1 db; exit 3"
     )
@@ -233,7 +235,7 @@ def test_run_is_a_container_of_its_own_with_the_services_surroundings(compose: C
     assert list(ids(compose)) == ["shop-db-1"], "what it depends on was started"
 
 
-def test_a_file_can_come_by_stdin_and_a_name_is_enough_afterwards(compose: Composer) -> None:
+def test_a_project_from_stdin_can_be_managed_by_name_afterwards(compose: Composer) -> None:
     compose("-p", "piped", "-f", "-", "up", "-d", stdin=SHOP)
     assert compose("-p", "piped", "ps", "--services") == "db\nweb\n"
     compose("-p", "piped", "stop")
@@ -242,7 +244,7 @@ def test_a_file_can_come_by_stdin_and_a_name_is_enough_afterwards(compose: Compo
     assert compose.lab.ok("ps", "-aq") == ""
 
 
-def test_one_container_in_another_ones_network(compose: Composer) -> None:
+def test_network_mode_service_shares_a_network_and_follows_a_recreation(compose: Composer) -> None:
     text = """
 services:
   app: {image: busybox, command: httpd -f -p 80, stop_signal: KILL}
@@ -293,7 +295,7 @@ def cli(compose: Composer, *args: str) -> subprocess.Popen[str]:
     )
 
 
-def test_up_stays_with_the_output_and_an_interrupt_stops_everything(compose: Composer) -> None:
+def test_attached_up_streams_logs_and_an_interrupt_stops_everything(compose: Composer) -> None:
     process = cli(compose, "up")
     assert process.stdout is not None
     observed = ""
@@ -308,7 +310,7 @@ def test_up_stays_with_the_output_and_an_interrupt_stops_everything(compose: Com
     assert "running" not in compose("ls", "-a")
 
 
-def test_up_ends_with_its_containers_and_hands_on_a_chosen_exit_code(compose: Composer) -> None:
+def test_up_exits_with_its_containers_and_honours_exit_code_from(compose: Composer) -> None:
     compose.write("""
 services:
   server: {image: busybox, command: sleep 1000, stop_signal: KILL}
@@ -324,7 +326,7 @@ services:
     assert "a-1  | one\n" in compose("up", "--remove-orphans")
 
 
-def test_up_after_kills_anywhere_ends_where_it_should(compose: Composer) -> None:
+def test_up_converges_after_being_killed_at_any_point(compose: Composer) -> None:
     compose("up", "-d")
     compose("exec", "-T", "db", "sh", "-c", "echo kept > /unnamed/file")
     for number, wait_s in enumerate((0.0, 0.02, 0.05, 0.1, 0.2)):
@@ -343,7 +345,7 @@ def test_up_after_kills_anywhere_ends_where_it_should(compose: Composer) -> None
     assert ids(compose) == before
 
 
-def test_two_at_once_make_one_application(compose: Composer) -> None:
+def test_concurrent_ups_create_one_set_of_containers(compose: Composer) -> None:
     processes = [cli(compose, "up", "-d") for _ in range(3)]
     outputs = [process.communicate(timeout=120)[0] for process in processes]
     assert [process.returncode for process in processes] == [0, 0, 0], outputs

@@ -27,7 +27,7 @@ def mount(compose: Composer, name: str) -> dict[str, object]:
     return compose.client.json("GET", f"/containers/{name}/json")["Mounts"][0]
 
 
-def test_a_key_that_leads_to_another_volume_replaces_the_container(compose):
+def test_changing_an_external_volume_name_recreates_the_container(compose):
     text = A + "    volumes: ['v:/v']\nvolumes:\n  v: {external: true, name: %s}\n"
     for name in ("first", "second"):
         compose.client.request("POST", "/volumes/create", json={"Name": name})
@@ -73,7 +73,7 @@ def rows(compose: Composer, service: str) -> list[dict[str, str]]:
     return compose.client.json("GET", "/containers/json", query=query)
 
 
-def test_a_profile_that_is_not_enabled_is_not_ended(compose):
+def test_stop_leaves_services_of_a_disabled_profile_running(compose):
     compose.write(f"{A}  tool:\n{SLEEP}    profiles: [tools]\n")
     compose("--profile", "tools", "up", "-d")
     compose("stop")
@@ -94,7 +94,7 @@ def test_start_starts_what_is_needed_first(compose):
     ("named", "number", "left"),
     [((), signal.SIGTERM, []), (("b",), signal.SIGINT, ["a-1"]), (("b",), signal.SIGTERM, ["a-1"])],
 )
-def test_a_signal_stops_what_was_named(compose, named, number, left):
+def test_a_signal_to_up_stops_only_the_named_services(compose, named, number, left):
     compose.write(AB)
     process = cli(compose, "up", *named)
     until(lambda: running(compose) == ["a-1", "b-1"])
@@ -115,7 +115,7 @@ def until(holds, seconds=40):
         time.sleep(0.2)
 
 
-def test_up_ends_with_what_was_named(compose):
+def test_up_exits_when_the_named_service_exits(compose):
     compose.write(saying("hi"))
     assert re.search(
         r"b-1  \| \d{4}-\S+Z hi", compose("up", "--attach-dependencies", "--timestamps", "b")
@@ -123,7 +123,7 @@ def test_up_ends_with_what_was_named(compose):
     assert running(compose) == ["a-1"]
 
 
-def test_stderr_stays_stderr(compose):
+def test_up_writes_container_stderr_to_stderr(compose):
     compose.write("services:\n  a:\n    image: busybox\n    command: sh -c 'echo o; echo e >&2'\n")
     out = compose("up")
     assert "| o" in out

@@ -48,7 +48,7 @@ def meaning(project: Project) -> dict[str, Any]:
         for path in sorted(CORPUS.iterdir())
     ],
 )
-def test_docker_compose_reads_the_same(name: str, tmp_path: Path) -> None:
+def test_docker_compose_config_gives_the_same_project(name: str, tmp_path: Path) -> None:
     if name in BEYOND:
         pytest.skip(BEYOND[name])
     folder = tmp_path / name

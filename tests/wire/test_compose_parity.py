@@ -206,14 +206,16 @@ def ready(lab: Lab, name: str, folder: Path) -> None:
 @pytest.mark.parametrize(
     "name", [*PROJECTS, *(pytest.param(name, marks=pytest.mark.slow) for name in MORE)]
 )
-def test_both_create_the_same(name: str, clean_lab: Lab, tmp_path: Path) -> None:
+def test_both_clients_create_the_same_objects(name: str, clean_lab: Lab, tmp_path: Path) -> None:
     folder = tmp_path / name
     ready(clean_lab, name, folder)
     theirs, ours = sides(clean_lab, folder)
     assert ours.makes("up", "--no-start") == theirs.makes("up", "--no-start")
 
 
-def test_both_start_the_same(clean_lab: Lab, tmp_path: Path) -> None:
+def test_both_clients_join_the_same_networks_with_the_same_aliases(
+    clean_lab: Lab, tmp_path: Path
+) -> None:
     """Running containers also show which networks they joined, and under which names."""
     folder = tmp_path / "tiers"
     folder.mkdir()

@@ -69,7 +69,7 @@ def _normalized(answer: Answer) -> tuple[int, str, str]:
 
 
 @pytest.mark.parametrize("name", SCENARIOS)
-def test_both_clients_say_the_same(engine: Engine, name: str) -> None:
+def test_both_clients_give_the_same_output(engine: Engine, name: str) -> None:
     from tests.differential.__main__ import command_words
 
     differences = []

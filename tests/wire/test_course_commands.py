@@ -99,7 +99,7 @@ def eventually(check: object, *, within_s: float = 20) -> None:
         time.sleep(0.05)
 
 
-def test_versions_and_info(host: Lab) -> None:
+def test_version_and_info_print_their_sections(host: Lab) -> None:
     assert host.ok("--version").startswith("Docker version")
     assert host.ok("-v") == host.ok("--version")
     text = host.ok("version")
@@ -109,7 +109,7 @@ def test_versions_and_info(host: Lab) -> None:
         assert "Storage Driver: overlay2" in host.ok(*args)
 
 
-def test_running_containers_in_every_spelling(host: Lab) -> None:
+def test_run_and_create_work_in_short_and_long_form(host: Lab) -> None:
     assert host.ok("container", "run", "busybox", "echo", "one") == "one\n"
     assert host.ok("run", "busybox", "echo", "two") == "two\n"
     identifier = host.ok("container", "run", "--detach", "--name", "first", "web").strip()
@@ -131,7 +131,7 @@ def test_running_containers_in_every_spelling(host: Lab) -> None:
     assert result.returncode == 127
 
 
-def test_interactive_containers_on_a_terminal(host: Lab) -> None:
+def test_interactive_run_and_exec_work_on_a_terminal(host: Lab) -> None:
     args = ["container", "run", "--interactive", "--tty", "--name", "typed", "busybox", "sh"]
     typed(host, args, "echo $((6*7))\n", "exit\n", until="42")
     args = ["container", "run", "--interactive", "--rm", "--tty", "busybox", "sh"]
@@ -146,7 +146,7 @@ def test_interactive_containers_on_a_terminal(host: Lab) -> None:
     assert host.ok("ps", "--filter", "name=shell", "--format", "{{.Status}}").startswith("Up")
 
 
-def test_listing_and_filtering(host: Lab) -> None:
+def test_ps_lists_and_filters_containers(host: Lab) -> None:
     host.ok("run", "--name", "done", "busybox", "true")
     host.ok("run", "-d", "--name", "busy", "busybox", "sleep", "1d")
     assert host.ok("ps", "--format", "{{.Names}}") == "busy\n"
@@ -162,7 +162,7 @@ def test_listing_and_filtering(host: Lab) -> None:
     assert len(host.ok("container", "ls", "--all", "--quiet").split()) == 2
 
 
-def test_looking_into_containers(host: Lab) -> None:
+def test_exec_inspect_top_diff_and_stats_show_a_running_container(host: Lab) -> None:
     host.ok("run", "-d", "--name", "box", "-e", "A=1", "busybox", "sleep", "1d")
     assert host.ok("container", "exec", "box", "sh", "-c", "echo $A") == "1\n"
     assert host.ok("exec", "box", "pwd") == "/\n"
@@ -184,7 +184,7 @@ def test_looking_into_containers(host: Lab) -> None:
     assert "CPU %" in text
 
 
-def test_logs_in_every_spelling(host: Lab) -> None:
+def test_logs_works_with_each_of_its_options(host: Lab) -> None:
     script = "for i in 1 2 3; do echo line-$i; done; echo bad >&2; exit 4"
     host.docker("run", "--name", "talk", "busybox", "sh", "-c", script)
     for args in (("container", "logs"), ("logs",), ("logs", "--follow"), ("logs", "--details")):
@@ -202,7 +202,7 @@ def test_logs_in_every_spelling(host: Lab) -> None:
     assert host.docker("logs", "mute").returncode == 1
 
 
-def test_starting_and_ending(host: Lab) -> None:
+def test_start_stop_kill_and_rm_change_the_container_state(host: Lab) -> None:
     host.ok("create", "--name", "life", "busybox", "sh", "-c", "echo up; sleep 1d")
     host.ok("container", "start", "life")
     assert host.docker("rm", "life").returncode == 1
@@ -231,7 +231,7 @@ def test_starting_and_ending(host: Lab) -> None:
     assert result.returncode == 1
 
 
-def test_attach_sees_what_goes_on(host: Lab) -> None:
+def test_attach_receives_later_output(host: Lab) -> None:
     script = "until [ -e /go ]; do sleep 0.05; done; echo went"
     host.ok("run", "-d", "--name", "slow", "busybox", "sh", "-c", script)
     process = subprocess.Popen(
@@ -250,7 +250,7 @@ def events_of(host: Lab, name: str) -> list[str]:
     return [row["Action"] for row in rows if row["Actor"]["Attributes"].get("name") == name]
 
 
-def test_ports(host: Lab) -> None:
+def test_published_ports_are_shown_by_port_and_ps(host: Lab) -> None:
     host.ok("container", "run", "-d", "--name", "fixed", "--publish", "127.0.0.1:18080:8080",
             "web")  # fmt: skip
     assert host.ok("container", "port", "fixed") == "8080/tcp -> 127.0.0.1:18080\n"
@@ -265,7 +265,7 @@ def test_ports(host: Lab) -> None:
     eventually(lambda: host.ok("ps", "-a", "--filter", "name=short", "-q") == "")
 
 
-def test_volumes(host: Lab, tmp_path: Path) -> None:
+def test_volume_commands_create_mount_and_remove_volumes(host: Lab, tmp_path: Path) -> None:
     assert host.ok("volume", "create", "kept") == "kept\n"
     assert "kept" in host.ok("volume", "ls")
     details = json.loads(host.ok("volume", "inspect", "kept"))[0]
@@ -293,7 +293,7 @@ def test_volumes(host: Lab, tmp_path: Path) -> None:
     assert "Total reclaimed space" in host.ok("volume", "prune", "-f")
 
 
-def test_images(host: Lab, tmp_path: Path) -> None:
+def test_image_commands_list_inspect_commit_and_remove_images(host: Lab, tmp_path: Path) -> None:
     assert "busybox" in host.ok("image", "ls")
     assert host.ok("image", "ls", "--all", "--quiet")
     assert "DIGEST" in host.ok("image", "ls", "--digests")
@@ -319,7 +319,7 @@ def test_images(host: Lab, tmp_path: Path) -> None:
     host.ok("image", "pull", "busybox")
 
 
-def test_networks(host: Lab) -> None:
+def test_network_commands_create_use_and_remove_networks(host: Lab) -> None:
     names = host.ok("network", "ls", "--format", "{{.Name}}").split()
     assert names == ["bridge", "host", "none"]
     host.ok("network", "create", "--driver", "bridge", "sample")
@@ -347,7 +347,7 @@ def test_networks(host: Lab) -> None:
     host.ok("network", "rm", "sample")
 
 
-def test_housekeeping(host: Lab) -> None:
+def test_system_df_and_prune_commands_work(host: Lab) -> None:
     host.ok("run", "busybox", "true")
     rows = [line.split()[0] for line in host.ok("system", "df").splitlines()[1:]]
     assert rows == ["Images", "Containers", "Local", "Build"]

@@ -95,7 +95,7 @@ def _theirs(lab: Lab, folder: Path, args: list[str], monkeypatch: pytest.MonkeyP
         return lab.docker("cp", *args).returncode
 
 
-def test_both_clients_bring_out_the_same(
+def test_both_clients_copy_the_same_files_out_of_a_container(
     clean_lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     clean_lab.ok("run", "--name", "c1", "busybox", "sh", "-c", IN_THE_BOX)
@@ -118,7 +118,7 @@ def test_both_clients_bring_out_the_same(
         assert outcomes[1] == outcomes[0], line
 
 
-def test_both_clients_bring_in_the_same(
+def test_both_clients_copy_the_same_files_into_a_container(
     clean_lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     clean_lab.ok("run", "-d", "--name", "c1", "busybox", "sleep", "1d")
@@ -138,7 +138,7 @@ def test_both_clients_bring_in_the_same(
         assert outcomes[1] == outcomes[0], line
 
 
-def test_everything_of_a_container_lands_in_the_new_folder(clean_lab: Lab, tmp_path: Path) -> None:
+def test_copying_a_containers_root_fills_a_new_directory(clean_lab: Lab, tmp_path: Path) -> None:
     clean_lab.ok("create", "--name", "c1", "busybox", "true")
     for number, source in enumerate(("c1:/", "c1:/.")):
         folder = tmp_path / str(number)
@@ -151,7 +151,7 @@ def test_everything_of_a_container_lands_in_the_new_folder(clean_lab: Lab, tmp_p
 
 
 @pytest.mark.parametrize("command", ["export", "save"])
-def test_an_archive_takes_the_place_of_no_device(
+def test_export_and_save_do_not_replace_a_special_file(
     clean_lab: Lab, tmp_path: Path, command: str
 ) -> None:
     clean_lab.ok("create", "--name", "c1", "busybox", "true")

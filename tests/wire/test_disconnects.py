@@ -55,7 +55,7 @@ def _open_and_leave(lab: Lab, method: str, path: str, headers: str, *, half: boo
             client.shutdown(socket.SHUT_WR)
 
 
-def test_streams_that_are_left_are_closed(clean_lab: Lab) -> None:
+def test_abandoned_streams_leak_no_descriptors(clean_lab: Lab) -> None:
     lab = clean_lab
     lab.ok("run", "-d", "-i", "--name", "web", "busybox", "sleep", "1d")
     lab.ok("run", "-d", "--name", "talks", "busybox", "sh", "-c", "while echo x; do sleep 0.01; done")  # fmt: skip  # noqa: E501
@@ -72,7 +72,7 @@ def test_streams_that_are_left_are_closed(clean_lab: Lab) -> None:
     assert lab.ok("ps", "-q").count("\n") == 2
 
 
-def test_an_exec_that_is_left_half_way_leaves_nothing_open(clean_lab: Lab) -> None:
+def test_an_abandoned_exec_leaks_no_descriptors(clean_lab: Lab) -> None:
     lab = clean_lab
     lab.ok("run", "-d", "--name", "web", "busybox", "sleep", "1d")
     assert lab.process is not None
@@ -94,7 +94,7 @@ def test_an_exec_that_is_left_half_way_leaves_nothing_open(clean_lab: Lab) -> No
     assert _settled(lab, pid, before) <= before
 
 
-def test_many_clients_at_once(clean_lab: Lab) -> None:
+def test_concurrent_clients_run_containers_without_leaks(clean_lab: Lab) -> None:
     lab = clean_lab
     assert lab.process is not None
     pid = lab.process.pid
@@ -126,7 +126,7 @@ def test_many_clients_at_once(clean_lab: Lab) -> None:
         assert not list(Path(lab.paths.host_data() / "containers").iterdir())
 
 
-def test_a_download_that_is_left_is_no_mistake_in_the_log(clean_lab: Lab) -> None:
+def test_an_abandoned_download_logs_no_traceback(clean_lab: Lab) -> None:
     lab = clean_lab
     lab.ok("run", "--name", "files", "busybox", "sh", "-c", "head -c 20000000 /dev/zero > /big")
     for path in ("archive?path=/big", "archive?path=/etc", "export"):

@@ -62,7 +62,7 @@ def steps(output: str) -> list[str]:
     return actual_steps
 
 
-def test_the_classic_stream(folder: Folder) -> None:
+def test_build_prints_the_classic_builders_output(folder: Folder) -> None:
     folder.dockerfile('FROM busybox\nRUN echo hello\nCMD ["echo", "from the image"]\n')
     output = folder.ok("-t", "classic", "--no-cache")
     shape = re.sub(r"\b[0-9a-f]{12}\b", "ID", output)
@@ -94,7 +94,7 @@ def test_a_second_build_uses_the_cache(folder: Folder) -> None:
     assert first.splitlines()[-1] == repeated.splitlines()[-1]
 
 
-def test_a_changed_file_makes_every_later_step_again(folder: Folder) -> None:
+def test_a_changed_file_invalidates_the_cache_of_later_steps(folder: Folder) -> None:
     folder.write(
         Dockerfile="FROM busybox\nRUN echo early\nCOPY a /a\nRUN cat /a\nENV X=1\n", a="one"
     )
@@ -105,27 +105,27 @@ def test_a_changed_file_makes_every_later_step_again(folder: Folder) -> None:
     assert folder.lab.ok("run", "--rm", "changed", "cat", "/a") == "two"
 
 
-def test_a_new_time_of_a_file_is_no_change(folder: Folder) -> None:
+def test_a_changed_mtime_keeps_the_cache(folder: Folder) -> None:
     folder.write(Dockerfile="FROM busybox\nCOPY touched /a\n", touched="same")
     folder.ok()
     os.utime(folder.path / "touched", (1_000_000, 1_000_000))
     assert steps(folder.ok()) == ["FROM made", "COPY cached"]
 
 
-def test_a_new_mode_of_a_file_is_a_change(folder: Folder) -> None:
+def test_a_changed_file_mode_invalidates_the_cache(folder: Folder) -> None:
     folder.write(Dockerfile="FROM busybox\nCOPY mode /a\n", mode="same")
     folder.ok()
     (folder.path / "mode").chmod(0o755)
     assert steps(folder.ok()) == ["FROM made", "COPY made"]
 
 
-def test_no_cache_makes_everything(folder: Folder) -> None:
+def test_no_cache_reruns_every_step(folder: Folder) -> None:
     folder.dockerfile("FROM busybox\nRUN echo no-cache\n")
     folder.ok()
     assert steps(folder.ok("--no-cache")) == ["FROM made", "RUN made"]
 
 
-def test_stages_and_targets(folder: Folder) -> None:
+def test_a_multi_stage_build_skips_unused_stages_and_honours_target(folder: Folder) -> None:
     folder.dockerfile(
         "FROM busybox AS Builder\nRUN echo built > /out\n"
         "FROM busybox AS unused\nRUN echo never; false\n"
@@ -141,13 +141,13 @@ def test_stages_and_targets(folder: Folder) -> None:
     assert 'target stage "nosuch" could not be found' in wrong.stderr
 
 
-def test_copy_from_an_image(folder: Folder) -> None:
+def test_copy_from_takes_files_from_an_image(folder: Folder) -> None:
     folder.dockerfile("FROM scratch\nCOPY --from=busybox /bin/busybox /bin/busybox\n")
     folder.ok("-t", "fromimage")
     assert folder.lab.ok("run", "--rm", "fromimage", "/bin/busybox", "echo", "x") == "x\n"
 
 
-def test_build_arguments_and_variables(folder: Folder) -> None:
+def test_build_args_and_env_are_expanded_and_recorded(folder: Folder) -> None:
     folder.dockerfile(
         "ARG TAG=latest\nFROM busybox:$TAG\nARG WHO=nobody\nARG NONE\nENV GREETING=hello-$WHO\n"
         "ENV OTHER=${NONE:-default}\nRUN echo $WHO and $GREETING\n"
@@ -178,7 +178,9 @@ def test_build_arguments_and_variables(folder: Folder) -> None:
         ("ENTRYPOINT echo s", "CMD echo shell", "s\n"),
     ],
 )
-def test_entrypoint_and_cmd(folder: Folder, entrypoint: str, cmd: str, printed: str) -> None:
+def test_entrypoint_and_cmd_combine_into_the_command(
+    folder: Folder, entrypoint: str, cmd: str, printed: str
+) -> None:
     folder.dockerfile(f"FROM busybox\n{entrypoint}\n{cmd}\n")
     folder.ok("-t", "table")
     assert folder.lab.ok("run", "--rm", "table") == printed
@@ -205,7 +207,7 @@ def test_add_unpacks_a_tar_and_copy_does_not(folder: Folder) -> None:
     assert owner == "1234\n"
 
 
-def test_dockerignore_and_wildcards(folder: Folder) -> None:
+def test_copy_honours_dockerignore_and_wildcards(folder: Folder) -> None:
     folder.write(
         Dockerfile="FROM busybox\nWORKDIR /w\nCOPY *.txt sub/?.md ./\nCOPY . all/\n",
         **{
@@ -223,7 +225,7 @@ def test_dockerignore_and_wildcards(folder: Folder) -> None:
     ]  # fmt: skip
 
 
-def test_owner_and_mode_of_copies(folder: Folder) -> None:
+def test_copy_applies_chown_and_chmod(folder: Folder) -> None:
     folder.write(
         Dockerfile="FROM busybox\nCOPY --chown=12:34 --chmod=640 f /x/y/f\nCOPY f /tmp/f\n", f="f"
     )
@@ -247,7 +249,7 @@ def test_stderr_of_a_step_is_red(folder: Folder) -> None:
     assert "\x1b[91moh\n\x1b[0m" in output
 
 
-def test_a_failing_run_is_the_exit_code(folder: Folder) -> None:
+def test_a_failing_run_step_sets_the_builds_exit_code(folder: Folder) -> None:
     folder.dockerfile("FROM busybox\nRUN echo before; exit 37\nRUN echo after\n")
     result = folder.run()
     assert result.returncode == 37
@@ -292,13 +294,13 @@ def test_errors_have_dockers_messages(folder: Folder, text: str, message: str) -
     assert message in result.stderr
 
 
-def test_a_dockerfile_from_standard_input(folder: Folder) -> None:
+def test_a_dockerfile_can_be_read_from_stdin(folder: Folder) -> None:
     output = folder.ok("-t", "piped", "-", given="FROM busybox\nRUN echo piped > /p\n")
     assert "Successfully tagged piped:latest" in output
     assert folder.lab.ok("run", "--rm", "piped", "cat", "/p") == "piped\n"
 
 
-def test_a_dockerfile_from_standard_input_for_a_folder(folder: Folder) -> None:
+def test_a_dockerfile_from_stdin_can_use_a_directory_context(folder: Folder) -> None:
     folder.write(f="here\n")
     result = folder.lab.docker(
         "build", "-t", "piped", "-f", "-", str(folder.path), given="FROM busybox\nCOPY f /f\n"
@@ -315,7 +317,7 @@ def test_steps_are_shown_as_typed_and_skipped_checks_are_reported(folder: Folder
     assert "Note: overriding previous HEALTHCHECK: [CMD-SHELL true]\n" in output
 
 
-def test_heredocs_and_mounts_of_run(folder: Folder) -> None:
+def test_heredocs_and_run_mounts_work(folder: Folder) -> None:
     folder.write(
         Dockerfile=(
             "FROM busybox\nRUN <<EOF\necho one > /one\necho two > /two\nEOF\n"
@@ -334,7 +336,7 @@ def test_heredocs_and_mounts_of_run(folder: Folder) -> None:
     assert "Total reclaimed space: 4B" in folder.lab.ok("builder", "prune", "-f")
 
 
-def test_habits_that_docker_allows_work_and_are_warned_of(folder: Folder) -> None:
+def test_a_relative_volume_and_a_host_port_in_expose_are_accepted(folder: Folder) -> None:
     folder.dockerfile("FROM busybox\nWORKDIR /srv\nVOLUME data\nEXPOSE 8080:80 53/udp\n")
     output = folder.ok("-t", "habits")
     assert "[Warning] line 4: EXPOSE takes only container ports" in output
@@ -343,7 +345,7 @@ def test_habits_that_docker_allows_work_and_are_warned_of(folder: Folder) -> Non
     assert " /data " in folder.lab.ok("run", "--rm", "habits", "grep", "/data", "/proc/mounts")
 
 
-def test_history_and_configuration(folder: Folder) -> None:
+def test_metadata_instructions_appear_in_the_image_config_and_history(folder: Folder) -> None:
     folder.dockerfile(
         "FROM busybox\nMAINTAINER Ada\nEXPOSE 80 53/udp\nVOLUME /a /b\nUSER 5:6\nWORKDIR /w\n"
         'LABEL a=1 b="two words"\nSTOPSIGNAL SIGINT\nHEALTHCHECK --interval=5s CMD true\n'
@@ -380,7 +382,7 @@ def test_history_and_configuration(folder: Folder) -> None:
     assert "child" in output
 
 
-def test_a_build_that_is_broken_off_leaves_nothing(folder: Folder) -> None:
+def test_a_cancelled_build_leaves_nothing_behind(folder: Folder) -> None:
     folder.dockerfile("FROM busybox\nRUN echo started; sleep 300\n")
     process = subprocess.Popen(
         ["docker", "build", str(folder.path)],
@@ -461,7 +463,7 @@ def test_cache_mounts_are_counted_and_pruned(lab: Lab) -> None:
     assert lab.request("GET", "/v1.50/system/df")[1]["BuildCache"] == []
 
 
-def test_a_secret_is_lent_to_one_step_and_stays_nowhere(
+def test_a_build_secret_is_mounted_for_one_step_and_stored_nowhere(
     lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("TOKEN", "from the environment")

@@ -55,7 +55,7 @@ def test_images_lists_what_was_pulled(lab: Lab) -> None:
         (("--entrypoint", "echo", "busybox", "x"), "x\n", 0),
     ],
 )
-def test_run_in_the_foreground(
+def test_a_foreground_run_returns_the_output_and_exit_code(
     clean_lab: Lab, args: tuple[str, ...], stdout: str, code: int
 ) -> None:
     result = clean_lab.docker("run", "--rm", *args)
@@ -85,7 +85,7 @@ def test_much_output_arrives_whole(clean_lab: Lab) -> None:
         (("no-such-image-here", "true"), 125, "no-such-image-here"),
     ],
 )
-def test_run_that_cannot_be(
+def test_a_run_that_cannot_start_gives_dockers_exit_code_and_message(
     clean_lab: Lab, args: tuple[str, ...], code: int, sentence: str
 ) -> None:
     result = clean_lab.docker("run", "--rm", *args)
@@ -101,14 +101,16 @@ def test_a_missing_image_is_pulled_by_run(clean_lab: Lab) -> None:
     assert "Status: Downloaded newer image for busybox:latest" in result.stderr
 
 
-def test_stdin_reaches_the_container_and_its_end_too(clean_lab: Lab) -> None:
+def test_stdin_and_its_eof_reach_the_container(clean_lab: Lab) -> None:
     assert clean_lab.ok("run", "--rm", "-i", "busybox", "cat", given="one\ntwo\n") == "one\ntwo\n"
     assert clean_lab.ok("run", "--rm", "-i", "busybox", "wc", "-l", given="a\n" * 50000) == (
         "50000\n"
     )
 
 
-def test_detached_life_and_logs(clean_lab: Lab) -> None:
+def test_a_detached_container_can_be_inspected_stopped_restarted_and_removed(
+    clean_lab: Lab,
+) -> None:
     identifier = clean_lab.ok(
         "run", "-d", "--name", "web", "busybox", "sh", "-c", "echo a; echo b; sleep 1d"
     )
@@ -137,7 +139,7 @@ def test_logs_follow_until_the_container_ends(clean_lab: Lab) -> None:
     assert clean_lab.ok("logs", "-f", "loop") == "1\n2\n3\n"
 
 
-def test_stop_gives_the_process_its_grace(clean_lab: Lab) -> None:
+def test_stop_lets_the_process_handle_sigterm(clean_lab: Lab) -> None:
     clean_lab.ok(
         "run", "-d", "--name", "kind", "busybox", "sh", "-c",
         "trap 'echo bye; exit 0' TERM; echo ready; while :; do sleep 0.05; done",
@@ -176,7 +178,7 @@ def test_exec_runs_beside_the_first_process(clean_lab: Lab) -> None:
     assert "is not running" in stopped.stderr
 
 
-def test_pause_top_rename_diff_and_restart(clean_lab: Lab) -> None:
+def test_pause_top_rename_diff_and_restart_work(clean_lab: Lab) -> None:
     clean_lab.ok("run", "-d", "--name", "one", "busybox", "sleep", "1d")
     assert "sleep 1d" in clean_lab.ok("top", "one")
     if clean_lab.ok("info", "--format", "{{.CgroupDriver}}").strip() != "none":
@@ -197,7 +199,7 @@ def test_a_name_in_use_is_a_conflict(clean_lab: Lab) -> None:
     assert 'Conflict. The container name "/web" is already in use by container' in result.stderr
 
 
-def test_create_and_start_with_attached_output(clean_lab: Lab) -> None:
+def test_start_attach_prints_a_created_containers_output(clean_lab: Lab) -> None:
     clean_lab.ok("create", "--name", "made", "busybox", "echo", "later")
     assert "Created" in clean_lab.ok("ps", "-a")
     assert clean_lab.ok("start", "-a", "made") == "later\n"
@@ -222,7 +224,7 @@ def test_events_follow_a_containers_lifecycle(clean_lab: Lab) -> None:
         assert story.index(earlier) < story.index(later), story
 
 
-def test_prune_removes_what_has_ended(clean_lab: Lab) -> None:
+def test_prune_removes_only_exited_containers(clean_lab: Lab) -> None:
     clean_lab.ok("run", "--name", "old", "busybox", "true")
     clean_lab.ok("run", "-d", "--name", "new", "busybox", "sleep", "1d")
     assert "Deleted Containers:" in clean_lab.ok("container", "prune", "-f")
@@ -236,7 +238,7 @@ def test_inspect_finds_objects_of_every_kind_and_says_when_there_is_none(lab: La
     assert "No such object: nothing-of-that-name" in result.stderr
 
 
-def test_the_list_of_networks_is_true(lab: Lab) -> None:
+def test_predefined_networks_are_listed_and_cannot_be_removed(lab: Lab) -> None:
     names = lab.ok("network", "ls", "--format", "{{.Name}} {{.Driver}}").splitlines()
     assert {"host host", "none null"} <= set(names)
     result = lab.docker("network", "rm", "none")
@@ -263,7 +265,7 @@ def test_volumes_outlive_their_containers(clean_lab: Lab) -> None:
     assert lab.docker("volume", "inspect", "data").returncode == 1
 
 
-def test_images_and_containers_leave_and_enter_as_archives(clean_lab: Lab, tmp_path: Path) -> None:
+def test_save_load_and_export_work_with_archive_files(clean_lab: Lab, tmp_path: Path) -> None:
     lab = clean_lab
     archive = str(tmp_path / "image.tar")
     lab.ok("tag", "busybox", "copy:one")
@@ -283,7 +285,7 @@ def test_images_and_containers_leave_and_enter_as_archives(clean_lab: Lab, tmp_p
         assert file.read() == b"mine\n"
 
 
-def test_stats_of_a_running_container(clean_lab: Lab) -> None:
+def test_stats_reports_a_running_container(clean_lab: Lab) -> None:
     clean_lab.ok("run", "-d", "--name", "busy", "busybox", "sleep", "1d")
     text = clean_lab.ok("stats", "--no-stream", "--format", "{{.Name}} {{.PIDs}}", "busy")
     counted = clean_lab.ok("info", "--format", "{{.PidsLimit}}").strip() == "true"
@@ -291,7 +293,7 @@ def test_stats_of_a_running_container(clean_lab: Lab) -> None:
     assert clean_lab.ok("stats", "--no-stream", "--format", "{{json .}}", "busy").startswith("{")
 
 
-def test_an_interactive_shell_on_a_terminal(clean_lab: Lab) -> None:
+def test_an_interactive_shell_runs_on_a_terminal(clean_lab: Lab) -> None:
     leader, follower = pty.openpty()
     process = subprocess.Popen(
         ["docker", "run", "--rm", "-it", "busybox", "sh"],
@@ -385,7 +387,7 @@ def test_a_privileged_container_has_the_machines_devices(clean_lab: Lab) -> None
     assert "/dev/kmsg" in everything
 
 
-def test_to_resize_what_has_no_terminal_is_no_mistake(clean_lab: Lab) -> None:
+def test_resize_succeeds_without_a_tty(clean_lab: Lab) -> None:
     clean_lab.ok("run", "-d", "--name", "c1", "busybox", "sleep", "1d")
     assert clean_lab.request("POST", "/containers/c1/resize?h=3&w=4")[0] == 200
     created = clean_lab.request("POST", "/containers/c1/exec", {"Cmd": ["sleep", "1d"]})[1]

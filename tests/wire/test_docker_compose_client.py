@@ -65,7 +65,7 @@ def older(clean_lab: Lab, tmp_path: Path) -> Older:
     return Older(clean_lab, folder)
 
 
-def test_its_commands_work_and_ours_go_on_where_it_ended(older: Older) -> None:
+def test_docker_compose_commands_work_and_ours_adopt_its_project(older: Older) -> None:
     lab, folder = older.lab, older.folder
     older("up", "-d")
     assert "shop_web_1" in older("ps")

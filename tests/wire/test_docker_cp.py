@@ -60,7 +60,9 @@ def test_a_file_goes_in_and_comes_out_again(clean_lab: Lab, box: str, tmp_path: 
     assert target.stat().st_mode & 0o777 == 0o640
 
 
-def test_a_folder_goes_in_with_what_it_holds(clean_lab: Lab, box: str, tmp_path: Path) -> None:
+def test_a_directory_is_copied_recursively_in_both_directions(
+    clean_lab: Lab, box: str, tmp_path: Path
+) -> None:
     site = tmp_path / "site"
     (site / "deep" / "er").mkdir(parents=True)
     (site / "deep" / "er" / "page").write_text("page")
@@ -97,7 +99,7 @@ def test_the_stat_header_says_what_a_path_is(clean_lab: Lab, box: str) -> None:
     assert head(clean_lab, "nobody", "/etc")[0] == 404
 
 
-def test_a_missing_path_and_a_file_as_folder_have_dockers_sentences(
+def test_a_missing_path_and_a_non_directory_target_give_dockers_errors(
     clean_lab: Lab, box: str, tmp_path: Path
 ) -> None:
     result = clean_lab.docker("cp", f"{box}:/nowhere", str(tmp_path))

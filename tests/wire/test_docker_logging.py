@@ -81,7 +81,7 @@ def test_following_goes_on_through_rotation(clean_lab: Lab) -> None:
     assert lines == [f"line-{number}" for number in range(1, 1201)]
 
 
-def test_since_until_tail_and_timestamps(clean_lab: Lab) -> None:
+def test_logs_support_since_until_tail_and_timestamps(clean_lab: Lab) -> None:
     clean_lab.ok("run", "--name", "c1", "busybox", "sh", "-c", LINES.format(n=5))
     stamped = clean_lab.ok("logs", "-t", "c1").splitlines()
     form = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{9}Z line-\d")
@@ -134,7 +134,7 @@ def test_the_driver_none_keeps_nothing(clean_lab: Lab) -> None:
         (["--log-opt", "tag={{.Nonsense}}"], "log tag: cannot evaluate"),
     ],
 )  # fmt: skip
-def test_options_that_mean_nothing_are_refused(
+def test_unknown_log_drivers_and_options_are_refused(
     clean_lab: Lab, options: list[str], message: str
 ) -> None:
     result = clean_lab.docker("create", *options, "busybox", "true")

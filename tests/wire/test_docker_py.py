@@ -43,7 +43,7 @@ def test_lists_take_filters_as_lists(client: Any) -> None:
     assert client.containers.list(all=True, filters={"label": ["colour=blue"]}) == [created]
 
 
-def test_exec_streams_and_exit_codes(client: Any) -> None:
+def test_exec_run_returns_output_streams_and_exit_codes(client: Any) -> None:
     web = client.containers.run("busybox", ["sleep", "1d"], detach=True)
     assert web.exec_run(["echo", "x"]) == (0, b"x\n")
     assert web.exec_run(["sh", "-c", "echo e >&2; exit 4"], demux=True) == (4, (None, b"e\n"))
@@ -64,7 +64,7 @@ def test_an_attached_socket_carries_both_directions(client: Any) -> None:
     cat.kill()
 
 
-def test_logs_wait_stats_top_and_events(client: Any) -> None:
+def test_logs_wait_stats_top_and_events_work(client: Any) -> None:
     quick = client.containers.run("busybox", ["sh", "-c", "echo a; echo b"], detach=True)
     assert quick.wait()["StatusCode"] == 0
     assert quick.logs() == b"a\nb\n"

@@ -85,7 +85,7 @@ def test_networks_are_objects(client: Any) -> None:
     network.remove()
 
 
-def test_a_stream_of_stats_goes_on(client: Any) -> None:
+def test_streamed_stats_yield_successive_samples(client: Any) -> None:
     box = client.containers.run("busybox", ["sleep", "1d"], detach=True)
     stream = box.stats(stream=True, decode=True)
     samples = [next(stream) for _ in range(3)]
@@ -145,7 +145,7 @@ def test_detach_and_resize_emit_events(client: Any, clean_lab: Lab) -> None:
     assert clean_lab.ok("inspect", "-f", "{{.State.Running}}", box.id) == "true\n"
 
 
-def test_commit_import_save_and_load(client: Any) -> None:
+def test_an_image_survives_commit_save_load_export_and_import(client: Any) -> None:
     box = client.containers.run("busybox", ["touch", "/made"], detach=True)
     box.wait()
     image = box.commit("mine", tag="1", changes="ENV A=b")

@@ -65,7 +65,7 @@ def test_a_swarm_is_an_object_that_can_be_changed(client: Any) -> None:
         client.swarm.init()
 
 
-def test_a_service_has_labels_networks_of_none_and_tasks(client: Any) -> None:
+def test_a_service_is_found_by_filters_and_passes_on_labels_and_env(client: Any) -> None:
     service = create(client, "one", labels={"a": "b"}, container_labels={"c": "d"}, env=["E=1"])
     until(lambda: states(service) == ["running"])
     assert service.name == "one"
@@ -175,7 +175,7 @@ def test_swarm_init_applies_its_options(lab: Lab) -> None:
     client.close()
 
 
-def test_a_node_takes_labels_and_gives_them_back(client: Any) -> None:
+def test_a_node_update_sets_labels_and_refuses_a_stale_version(client: Any) -> None:
     (node,) = client.nodes.list(filters={"role": "manager"})
     assert client.nodes.list(filters={"role": "worker"}) == []
     spec = node.attrs["Spec"]
@@ -186,7 +186,7 @@ def test_a_node_takes_labels_and_gives_them_back(client: Any) -> None:
         client.api.update_node(node.id, version=1, node_spec=spec)
 
 
-def test_a_task_has_the_files_names_and_rights_of_its_service(client: Any) -> None:
+def test_a_task_gets_the_secrets_configs_and_settings_of_its_service(client: Any) -> None:
     """What docker-py can say about a container, seen from inside of it."""
     types = docker.types
     secret = client.secrets.create(name="key", data="schlüssel".encode())

@@ -45,7 +45,7 @@ def names(lab: Lab, service: str) -> list[str]:
     return sorted(lab.ok("ps", "--format", "{{.Names}}", "--filter", label).split())
 
 
-def test_a_service_lives_from_its_creation_to_its_end(swarm: Lab) -> None:
+def test_a_service_is_created_scaled_healed_and_removed(swarm: Lab) -> None:
     assert re.search(r" Ready +Active +Leader ", swarm.ok("node", "ls"))
     output = swarm.ok("service", "create", "--name", "web", "--replicas", "3", *FAST,
                     "busybox", "sleep", "1d")  # fmt: skip
@@ -133,7 +133,7 @@ def test_a_host_that_leaves_keeps_nothing_of_the_swarm_s_networks(lab: Lab) -> N
     assert lab.ok("network", "ls", "-q", "-f", "driver=overlay") == ""
 
 
-def test_an_update_goes_on_under_requests_that_are_counted(swarm: Lab) -> None:
+def test_a_load_test_records_a_rolling_update(swarm: Lab) -> None:
     page = "mkdir /w; echo $V > /w/index.html; exec httpd -f -h /w"
     health = ("--health-cmd", "wget -qO- 127.0.0.1", "--health-interval", "300ms")
     gently = ("--update-order", "start-first", "--update-monitor", "500ms")

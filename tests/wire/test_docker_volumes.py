@@ -56,7 +56,7 @@ def test_data_outlives_the_container_and_is_found_on_the_lab_host(volumes: Lab) 
         ("--use-api-socket",),
     ],
 )
-def test_a_container_gets_the_labs_own_socket_and_the_machine_no_folder(
+def test_mounting_docker_sock_gives_the_labs_socket_and_leaves_the_machine_alone(
     volumes: Lab, args: tuple[str, ...]
 ) -> None:
     """/var/run is an absolute link: it must be followed on the lab host, not on the machine."""
@@ -79,7 +79,7 @@ def test_a_volume_that_exists_stays_as_it_is(volumes: Lab) -> None:
     assert volumes.ok("volume", "inspect", "-f", "{{.Options}}", "kept") == "map[]\n"
 
 
-def test_a_fresh_volume_takes_what_the_image_has_there_and_later_ones_nothing(
+def test_only_a_fresh_volume_is_populated_from_the_image(
     volumes: Lab,
 ) -> None:
     volumes.ok("create", "--name", "c1", "-v", "etc:/etc", "busybox", "true")
@@ -106,7 +106,7 @@ def test_a_volume_in_use_is_kept_also_by_a_stopped_container(volumes: Lab) -> No
     assert "get used: no such volume" in refusal(volumes, "volume", "rm", "used")
 
 
-def test_anonymous_volumes_go_with_rm_v_and_with_rm_only(volumes: Lab) -> None:
+def test_run_rm_and_rm_v_remove_anonymous_but_not_named_volumes(volumes: Lab) -> None:
     volumes.ok("run", "--rm", "-v", "/data", "busybox", "true")
     assert volumes.ok("volume", "ls", "-q") == ""
     volumes.ok("run", "--name", "c1", "-v", "/data", "-v", "named:/more", "busybox", "true")
@@ -115,7 +115,7 @@ def test_anonymous_volumes_go_with_rm_v_and_with_rm_only(volumes: Lab) -> None:
     assert volumes.ok("volume", "ls", "-q") == "named\n"
 
 
-def test_prune_takes_anonymous_ones_all_ones_or_labelled_ones(volumes: Lab) -> None:
+def test_prune_removes_anonymous_volumes_and_honours_all_and_label_filters(volumes: Lab) -> None:
     volumes.ok("volume", "create", "--label", "keep=1", "aa")
     volumes.ok("volume", "create", "bb")
     anonymous = volumes.ok("volume", "create").strip()
@@ -143,7 +143,9 @@ def test_two_containers_share_and_one_of_them_only_reads(volumes: Lab) -> None:
     }]  # fmt: skip
 
 
-def test_binds_make_their_folder_and_mounts_do_not(volumes: Lab, tmp_path: Path) -> None:
+def test_a_missing_bind_source_is_created_by_v_but_refused_by_mount(
+    volumes: Lab, tmp_path: Path
+) -> None:
     sh(volumes, "-v", f"{tmp_path}/made/deep:/d", script="echo x > /d/f")
     assert (tmp_path / "made" / "deep" / "f").read_text() == "x\n"
     message = refusal(volumes, "run", "--rm", "--mount",
@@ -254,7 +256,7 @@ def test_a_hostile_volume_name_is_refused(volumes: Lab, name: str) -> None:
     assert volumes.ok("volume", "ls", "-q") == ""
 
 
-def test_a_place_alone_among_the_binds_is_an_anonymous_volume(volumes: Lab) -> None:
+def test_a_bind_with_only_a_target_is_an_anonymous_volume(volumes: Lab) -> None:
     """docker-py's `volumes=["/data"]`."""
     body = {"Image": "busybox", "HostConfig": {"Binds": ["/data"]}}
     status, created = volumes.request("POST", "/containers/create", body)

@@ -183,7 +183,7 @@ def test_broken_fails_and_repaired_passes(drill: Drill, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("drill", cases([n for n in FAULTS if FAULTS[n][0].url], quick="direct"))
-def test_a_fake_fails(drill: Drill, tmp_path: Path) -> None:
+def test_a_faked_repair_fails_the_check(drill: Drill, tmp_path: Path) -> None:
     [fault] = drill.faults
     is_outage = fault.breaks is PAGE
     fake = FAKES.get(fault.name, STATIC_FAKES[drill.scenario.name] if is_outage else "")
@@ -218,7 +218,9 @@ def test_a_plausible_wrong_repair_fails(name: str, tmp_path: Path) -> None:
         ("compose-override-file", "<api>-1"),
     ],
 )
-def test_the_current_address_of_the_api_is_no_repair(name: str, api: str, tmp_path: Path) -> None:
+def test_a_repair_with_a_hard_coded_ip_address_is_flagged(
+    name: str, api: str, tmp_path: Path
+) -> None:
     with built(drill_with(name, "direct"), tmp_path) as runner:
         template = "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}"
         address = runner.run(f"docker inspect -f '{template}' {api}").strip()

@@ -51,7 +51,7 @@ def _text(stream: bytes) -> bytes:
     return received
 
 
-def test_input_and_output_pass_while_the_daemon_stands_still(clean_lab: Lab) -> None:
+def test_exec_streams_flow_while_the_daemon_is_suspended(clean_lab: Lab) -> None:
     lab = clean_lab
     lab.ok("run", "-d", "--name", "box", "busybox", "sleep", "1d")
     assert lab.process is not None
@@ -98,7 +98,9 @@ def test_clients_that_disconnect_at_once_do_not_affect_others(clean_lab: Lab) ->
 
 
 @pytest.mark.parametrize("tty", [False, True])
-def test_a_client_that_reads_late_gets_the_head_alone(clean_lab: Lab, tty: bool) -> None:
+def test_a_late_reader_gets_the_response_headers_apart_from_the_stream(
+    clean_lab: Lab, tty: bool
+) -> None:
     """docker-py reads the head through a buffer, and what follows from the socket below it."""
     lab = clean_lab
     lab.ok("run", "-d", "--name", "box", "busybox", "sh", "-c", "echo hello; sleep 1d")

@@ -29,7 +29,9 @@ pytestmark = [
 ]
 
 
-def test_a_foreign_runtimes_container_is_like_any_other(lab: Lab, runtime: str) -> None:
+def test_a_foreign_runtime_honours_user_hostname_seccomp_and_streams(
+    lab: Lab, runtime: str
+) -> None:
     script = "echo out; echo err >&2; id -u; grep Seccomp: /proc/self/status; hostname; exit 7"
     result = lab.docker(
         *("run", "--rm", "--runtime", runtime, "--user", "5", "--hostname", "there"),
@@ -76,7 +78,7 @@ def test_a_container_survives_the_daemon(lab: Lab, runtime: str) -> None:
     lab.ok("rm", name)
 
 
-def test_its_complaint_is_dockers_error(lab: Lab, runtime: str) -> None:
+def test_a_foreign_runtimes_failure_is_reported_as_dockers_error(lab: Lab, runtime: str) -> None:
     result = lab.docker("run", "--rm", "--runtime", runtime, "busybox", "nosuch")
     assert result.returncode in (125, 127)
     assert f"OCI runtime create failed: {runtime} create failed: " in result.stderr
@@ -84,7 +86,7 @@ def test_its_complaint_is_dockers_error(lab: Lab, runtime: str) -> None:
     assert lab.ok("ps", "-aq") == ""
 
 
-def test_its_terminal_is_the_containers_own(lab: Lab, runtime: str) -> None:
+def test_a_foreign_runtime_gives_the_container_its_own_tty(lab: Lab, runtime: str) -> None:
     master, slave = pty.openpty()
     args = [
         "run",

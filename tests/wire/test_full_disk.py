@@ -102,7 +102,7 @@ def assert_names_the_disk(result):
 
 
 @pytest.mark.parametrize("first_call", ["part", "learn"])
-def test_in_a_chapter(disk, first_call):
+def test_a_chapter_reports_a_full_disk(disk, first_call):
     with disk.full():
         result = disk.python("-c", CHAPTER, first_call)
     assert_names_the_disk(result)
@@ -119,7 +119,7 @@ def test_images_can_be_removed_to_free_space(disk, removal):
     assert disk.labkit("docker", "pull", "busybox").returncode == 0
 
 
-def test_in_a_drill(disk):
+def test_a_drill_reports_a_full_disk_and_starts_later(disk):
     drill = ("drill", "--kind", "localhost-url", "--seed", "7")
     with disk.full():
         assert_names_the_disk(disk.labkit(*drill))
@@ -129,7 +129,7 @@ def test_in_a_drill(disk):
     assert disk.labkit("drill", "stop").returncode == 0
 
 
-def test_in_grade(disk, tmp_path):
+def test_grading_reports_a_full_disk_and_succeeds_later(disk, tmp_path):
     pytest.importorskip("papermill")
     shutil.copy(EXERCISE / "solution.ipynb", tmp_path / "ann.ipynb")
     grade = ("grade", EXERCISE, "--submissions", tmp_path, "--out", "grades")
@@ -142,7 +142,7 @@ def test_in_grade(disk, tmp_path):
 
 
 @pytest.mark.skipif(not installed_programs(), reason="needs etcd and kube-apiserver")
-def test_in_an_upstream_start(disk):
+def test_an_upstream_start_reports_a_full_disk_and_succeeds_later(disk):
     start = ("kube", "start", "--upstream")
     assert_names_the_disk(disk.labkit(*start))  # there is no room for etcd
     assert "There is no cluster" in disk.labkit("kube", "status").stdout

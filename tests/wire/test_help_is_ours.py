@@ -29,7 +29,7 @@ def sentences(text):
 
 
 @pytest.mark.parametrize("tree", [DOCKER, command_tree()], ids=lambda tree: tree.program)
-def test_no_sentence_stands_in_the_real_client(tree, tmp_path):
+def test_help_copies_no_sentence_from_the_real_client(tree, tmp_path):
     program = shutil.which(tree.program)
     if program is None:
         pytest.skip(f"no {tree.program} client here")

@@ -78,7 +78,9 @@ def _has_networks(lab: Lab) -> bool:
 
 
 @pytest.mark.parametrize("section", SECTIONS)
-def test_both_clients_say_the_same(lab: Lab, section: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_both_clients_give_the_same_output(
+    lab: Lab, section: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     if section in NEED_NETWORKS and not _has_networks(lab):
         pytest.skip("this lab has no networks")
     for name, value in lab.env.items():

@@ -162,9 +162,7 @@ def test_disk_usage_shows_shared_size_and_use_of_an_image(clean_lab: Lab) -> Non
         ("image", "inspect"), ("history",), ("save", "-o", "unwritten"), ("rmi",), ("push", "-q"),
     ],
 )  # fmt: skip
-def test_an_image_of_another_platform_is_not_the_one_asked_for(
-    clean_lab: Lab, args: tuple[str, ...]
-) -> None:
+def test_image_commands_refuse_a_mismatched_platform(clean_lab: Lab, args: tuple[str, ...]) -> None:
     result = clean_lab.docker(*args, "--platform", "linux/s390x", "busybox")
     assert result.returncode == 1
     assert "does not match the specified platform (linux/s390x)" in result.stderr
@@ -180,7 +178,7 @@ def test_an_import_has_the_requested_platform(clean_lab: Lab, tmp_path: Path) ->
     clean_lab.ok("rmi", "foreign")
 
 
-def test_an_import_of_what_is_no_archive_says_so(clean_lab: Lab) -> None:
+def test_importing_a_non_archive_is_refused(clean_lab: Lab) -> None:
     data = io.BytesIO(b"this is no tar" * 100)
     result = subprocess.run(
         ["docker", "import", "-", "broken"], env=clean_lab.env, input=data.read(),

@@ -152,7 +152,7 @@ def test_after_a_kill_the_lab_comes_up_and_down_leaves_nothing(lab: Lab, victim:
     lab.start()  # for the fixture, which takes it down once more
 
 
-def test_containers_cost_the_daemon_no_descriptor_for_ever(lab: Lab) -> None:
+def test_removed_containers_leak_no_daemon_descriptors(lab: Lab) -> None:
     def descriptors() -> int:
         return len(os.listdir(f"/proc/{daemon_pid(lab)}/fd"))
 

@@ -129,7 +129,7 @@ def test_pods_outlive_the_daemon(lab):
     assert settled(lab, 3) == before
 
 
-def test_scaling_while_processes_die_neither_doubles_nor_forgets(lab):
+def test_scaling_converges_while_the_daemon_and_control_process_are_killed(lab):
     for replicas in (8, 2, 7, 3):
         for kill in (kill_control, kill_daemon):
             kubectl(lab, "scale", "deployment", "web", f"--replicas={replicas}")

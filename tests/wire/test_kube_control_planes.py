@@ -94,14 +94,14 @@ def started(lab):
     ]
 
 
-def test_one_api_server_becomes_three_and_pods_run_on(lab):
+def test_pods_keep_running_when_the_control_plane_grows_to_three(lab):
     wait_for_all_servers(lab)
     assert started(lab) == lab.early
     status, answer = lab.request("POST", "/v1/kube", {"control_planes": 5}, lab=True)
     assert (status, "only a single control plane can grow" in str(answer)) == (409, True)
 
 
-def test_each_node_has_an_api_server_and_one_decides(lab):
+def test_each_node_has_an_api_server_and_one_holds_the_leader_lease(lab):
     wait_for_all_servers(lab)
     assert holder(lab) in NODES
     nodes = json.loads(read(lab, "nodes", "-o", "json"))["items"]
@@ -152,7 +152,7 @@ def test_the_first_change_after_a_lost_leader_is_made(lab):
     wait_for_all_servers(lab)
 
 
-def test_one_of_three_says_what_etcd_says_without_a_majority(lab):
+def test_without_a_quorum_requests_fail_with_etcds_timeout_error(lab):
     wait_for_all_servers(lab)
     for node in ("kube-2", "kube-3"):
         chaos(lab, "kill", node)
@@ -173,7 +173,7 @@ def test_no_request_goes_to_a_partitioned_api_server(lab):
     wait_for_all_servers(lab)
 
 
-def test_all_go_on_where_they_were_when_their_process_is_killed(lab):
+def test_all_api_servers_recover_their_state_after_their_process_is_killed(lab):
     wait_for_all_servers(lab)
     assert run_kubectl(lab, "create", "configmap", "kept").returncode == 0
     pid, _ = json.loads((lab.paths.home / "kube/control.lock").read_text())

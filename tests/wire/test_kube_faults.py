@@ -244,7 +244,7 @@ def until(look, expected, limit_s=60.0):
 
 
 @pytest.mark.parametrize("name", FAULTS)
-def test_kubectl_alone_leads_to_the_fault(cluster, name):
+def test_each_fault_can_be_diagnosed_with_kubectl(cluster, name):
     fault = FAULTS[name]
     for line, expected in fault.steps:
         until(lambda line=line: kubectl(cluster, "-n", name, *line.split(), rc=None), expected)

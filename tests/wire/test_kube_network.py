@@ -186,7 +186,7 @@ def view(cluster, *args):
     return result.stdout
 
 
-def test_an_ingress_leads_by_host_and_path_and_with_tls(cluster, kubectl, home, tmp_path):
+def test_an_ingress_routes_by_host_and_path_and_serves_tls(cluster, kubectl, home, tmp_path):
     cluster.ok("pull", "nginx", timeout_s=300)  # the longest part on a busy machine
     now = datetime.now(UTC)
     expired = Authority.create("test", now).issue(

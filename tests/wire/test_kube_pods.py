@@ -77,7 +77,7 @@ def pod(name, script="exec sleep 1d", container=None, **spec):
     return json.dumps({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec})
 
 
-def test_a_deployment_runs_on_both_nodes_and_goes_with_its_pods(cluster, kubectl):
+def test_a_deployment_spreads_over_both_nodes_and_deletion_removes_its_pods(cluster, kubectl):
     heeds = "trap exit TERM; sleep 1d & wait"  # or its end takes the 30 s of grace
     kubectl(
         *("create", "deployment", "web", "--image=busybox", "--replicas=4"),
@@ -163,7 +163,7 @@ RICH = {
 }
 
 
-def test_describe_says_what_kubectl_says(kubectl):
+def test_describe_output_matches_kubectl(kubectl):
     kubectl("apply", "-f", "-", stdin=pod("rich", container=RICH, volumes=[{"name": "d"}]))
     kubectl("create", "deployment", "web", "--image=busybox", "--replicas=2", "--", "sleep", "1d")
     kubectl("wait", "--for=condition=Ready", "pod/rich", "--timeout=50s")
@@ -285,7 +285,7 @@ def _top(kubectl, name):
     return next(line for line in kubectl("top", "pods").splitlines() if line.startswith(name))
 
 
-def test_pythons_own_client_watches_patches_and_talks(cluster, kubectl):
+def test_the_python_client_can_watch_patch_and_exec(cluster, kubectl):
     client = pytest.importorskip("kubernetes.client")
     from kubernetes import config, watch
     from kubernetes.stream import stream

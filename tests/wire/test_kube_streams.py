@@ -186,7 +186,7 @@ def test_exec_passes_input_and_returns_the_exit_status(kubectl):
     assert reason == b"err\ncommand terminated with exit code 7\n"
 
 
-def test_logs_and_attach(kubectl):
+def test_logs_returns_output_and_attach_forwards_stdin(kubectl):
     assert kubectl("logs", "web") == (0, b"one\ntwo\n", b"")
     assert kubectl("attach", "-i", "web", stdin=b"hello")[:2] == (0, b"hello")
 

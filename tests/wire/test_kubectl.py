@@ -110,7 +110,7 @@ def test_a_deployment_is_made_described_scaled_and_deleted(kubectl):
     )
 
 
-def test_apply_creates_leaves_alone_and_changes(kubectl):
+def test_apply_reports_created_unchanged_configured_and_conflicts(kubectl):
     for value, verb in (("one", "created"), ("one", "unchanged"), ("two", "configured")):
         assert kubectl("apply", "-f", "-", stdin=note(value)) == f"configmap/note {verb}\n"
     assert kubectl("get", "cm", "note", "-o", "jsonpath={.data.k}") == "two"
@@ -265,7 +265,7 @@ def _client_version(env):
 
 @pytest.mark.usefixtures("something")
 @pytest.mark.parametrize("line", SAME)
-def test_our_client_says_what_kubectl_says(cluster, ours, line):
+def test_our_client_gives_the_same_output_as_kubectl(cluster, ours, line):
     for start, minor in SINCE_MINOR.items():
         if line.startswith(start) and int(_client_version(cluster).split(".")[1]) < minor:
             pytest.skip(f"needs kubectl 1.{minor} or later")
@@ -347,7 +347,9 @@ BOOK = "{apiVersion: lab.test/v1, kind: Book, metadata: {name: moby}, spec: {pag
         ("explain pod.spec.restartP", "pod.spec.restartPolicy"),
     ],
 )
-def test_the_tab_key_knows_the_cluster(cluster, monkeypatch, tmp_path, line, word):
+def test_completion_offers_commands_kinds_and_object_names(
+    cluster, monkeypatch, tmp_path, line, word
+):
     from labkit.commands.kubectl.completion import complete
 
     monkeypatch.setenv("KUBECONFIG", cluster["KUBECONFIG"])
@@ -359,7 +361,7 @@ def test_the_tab_key_knows_the_cluster(cluster, monkeypatch, tmp_path, line, wor
         client.close()
 
 
-def test_a_kind_of_ones_own(kubectl):
+def test_a_custom_resource_is_validated_applied_listed_and_deleted(kubectl):
     kubectl("apply", "-f", "-", stdin=BOOKS)
     kubectl("wait", "--for", "condition=established", "crd/books.lab.test")
     for wrong, args in (

@@ -127,7 +127,7 @@ def test_a_container_can_be_built_by_hand(lab: Lab, box: str) -> None:
     assert observed["namespaces"]["uts"] != observed["host_namespaces"]["uts"]
 
 
-def test_a_refusal_of_the_kernel_is_an_answer_with_a_hint(lab: Lab, box: str) -> None:
+def test_a_failed_box_syscall_returns_its_errno_and_a_hint(lab: Lab, box: str) -> None:
     refused = _op(lab, box, "mount", source="x", target="/nowhere", fstype="tmpfs")
     assert not refused["ok"]
     assert refused["errno"] == 2
@@ -158,7 +158,7 @@ def test_a_memory_limit_stops_a_hog_and_is_counted(lab: Lab, box: str) -> None:
     assert observed["cgroup"]["memory_failcnt"] + observed["cgroup"]["oom_kills"] > 0
 
 
-def test_a_name_in_use_and_a_box_that_is_gone(lab: Lab, box: str) -> None:
+def test_a_duplicate_box_name_is_409_and_a_deleted_box_is_404(lab: Lab, box: str) -> None:
     status, answer = lab.request("POST", "/v1/boxes", {"name": "hand"}, lab=True)
     assert status == 409
     assert answer["hint"]
@@ -206,7 +206,7 @@ def _host_exec(lab: Lab, body: dict[str, Any], given: bytes = b"") -> dict[int, 
         return streams
 
 
-def test_a_command_on_the_lab_host(lab: Lab) -> None:
+def test_host_exec_forwards_stdin_output_and_exit_code(lab: Lab) -> None:
     result = _host_exec(lab, {"argv": ["sh", "-c", "cat; ls /var/lib/docker; echo e >&2; exit 5"], "stdin": True}, b"in\n")  # fmt: skip  # noqa: E501
     assert result[1].startswith(b"in\n")
     assert b"overlay2" in result[1]
@@ -239,7 +239,7 @@ def test_the_lab_socket_is_never_in_a_container(clean_lab: Lab) -> None:
     assert "labkit.sock" not in text
 
 
-def test_shutdown_wants_sensible_words(lab: Lab) -> None:
+def test_shutdown_refuses_an_invalid_body(lab: Lab) -> None:
     for body in ({"stop_containers": "yes"}, {"remove_data": True}):
         assert lab.request("POST", "/v1/shutdown", body, lab=True)[0] == 400
     assert lab.request("GET", "/_ping", lab=True)[0] == 200

@@ -71,7 +71,7 @@ LINES = {
 }
 
 
-def test_the_lines_hold_every_flag():
+def test_the_tested_lines_cover_every_flag():
     missing = []
     for word, modules in TABLES.items():
         for table in (import_module(f"labkit.{module}").TABLE for module in modules):

@@ -83,7 +83,7 @@ def test_a_home_opens_in_its_own_kernel_and_comes_back_only_when_asked(lab):
 
 
 @pytest.mark.root
-def test_a_move_that_is_killed_loses_nothing_and_one_that_ends_lasts(lab):
+def test_a_killed_move_loses_nothing_and_a_finished_one_persists(lab):
     home = lab.paths.home
     with subprocess.Popen([*LABKIT, "move", "own"], env=lab.env) as moving:
         assert wait_until((home / "move.arriving" / "kernel.log").exists, 60)
@@ -103,7 +103,7 @@ def test_a_move_that_is_killed_loses_nothing_and_one_that_ends_lasts(lab):
 
 
 @pytest.mark.root
-def test_images_that_another_lab_shares_hide_what_they_have_deleted(lab, short_tmp):
+def test_whiteouts_in_shared_images_apply_under_the_own_kernel(lab, short_tmp):
     lab.settings["LABKIT_KERNEL"] = "machine"
     ok(lab, "docker", "run", "--name=two", "changed", "sh", "-c", "rm -r /home; mkdir /home")
     ok(lab, "docker", "commit", "two", "emptied")
@@ -118,7 +118,7 @@ def test_images_that_another_lab_shares_hide_what_they_have_deleted(lab, short_t
 @pytest.mark.root
 @pytest.mark.slow
 @pytest.mark.timeout(600)
-def test_clusters_move_too(lab):
+def test_swarm_and_kubernetes_clusters_survive_a_move(lab):
     need_built_kernel()
     ok(lab, "swarm", "up", "--managers=1", "--workers=1")
     ok(lab, "kube", "start", "--nodes=1")

@@ -29,7 +29,7 @@ def pull(lab: Lab, image: str) -> None:
 
 
 @pytest.mark.parametrize("image", FACTS)
-def test_a_stand_in_has_what_the_table_says(facts_lab: Lab, image: str) -> None:
+def test_a_stand_in_matches_the_facts_of_the_official_image(facts_lab: Lab, image: str) -> None:
     pull(facts_lab, image)
     expected = FACTS[image]
     lacks = [*(expected.lacks or {}), *expected.without.split()]

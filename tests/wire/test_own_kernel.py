@@ -69,7 +69,7 @@ def test_a_hundred_clients_follow_one_log(lab):
     lab.ok("rm", "followed")
 
 
-def test_input_goes_in_to_its_end_and_the_answer_comes_out(lab):
+def test_large_stdin_reaches_the_container_with_its_eof(lab):
     text = "0123456789abcde\n" * (1 << 17)
     assert lab.ok("run", "--rm", "-i", "busybox", "wc", "-c", given=text).strip() == str(len(text))
 
@@ -133,7 +133,7 @@ def test_a_volume_that_binds_a_folder_of_the_machine_can_be_written(lab, tmp_pat
     assert (tmp_path / "answer").read_text() == "written\n"
 
 
-def test_a_mounted_folder_may_hold_the_labs_own(lab):
+def test_a_mounted_folder_may_contain_the_labs_own_directories(lab):
     args = "touch /m/written && ls /m/run"
     output = lab.ok("run", "--rm", "-v", f"{lab.folder}:/m", "busybox", "sh", "-c", args)
     assert "docker.sock" in output
@@ -142,7 +142,7 @@ def test_a_mounted_folder_may_hold_the_labs_own(lab):
     lab.ok("run", "--rm", *socket_too, "busybox", "test", "-S", "/var/run/docker.sock")
 
 
-def test_a_missing_folder_is_made_also_when_it_was_there_before(lab, tmp_path):
+def test_a_bind_source_is_created_again_after_it_was_deleted(lab, tmp_path):
     need_built_kernel()
     for _ in range(2):
         lab.ok("run", "--rm", "-v", f"{tmp_path}/a/b:/m", "busybox", "mkdir", "/m/new")
@@ -222,7 +222,7 @@ def test_a_notebook_inspects_a_process_by_the_pid_from_docker(lab, monkeypatch):
 
 
 @pytest.mark.parametrize("driver", ["macvlan", "ipvlan"])
-def test_a_container_stands_in_the_hosts_own_network(lab, driver):
+def test_macvlan_and_ipvlan_containers_reach_each_other(lab, driver):
     """Few machines' kernels have these drivers; this one has."""
     lab.ok(
         "run", "-d", "--name=neighbour", "busybox", "sleep", "99"
@@ -236,7 +236,7 @@ def test_a_container_stands_in_the_hosts_own_network(lab, driver):
     lab.ok("network", "rm", "lan")
 
 
-def test_a_weight_on_the_disk_is_set_on_the_scale_of_its_scheduler(lab):
+def test_blkio_weight_sets_the_bfq_weight(lab):
     need_built_kernel()
     args = ("cat", "/sys/fs/cgroup/io.bfq.weight")
     lab.ok("run", "-d", "--name=heavy", "--blkio-weight=300", "busybox", "sleep", "100")
@@ -263,7 +263,7 @@ def test_state_outlives_a_killed_daemon(lab):
     assert lab.ok("run", "--rm", "-v", "kept:/v", "busybox", "cat", "/v/file") == "here\n"
 
 
-def test_one_command_in_a_kernel_of_its_own_changes_what_it_may(lab, tmp_path):
+def test_a_command_run_under_uml_writes_only_to_writable_directories(lab, tmp_path):
     (tmp_path / "open").mkdir()
     args = "echo said; touch open/file; touch closed && exit 1; exit 7"
     result = subprocess.run(
@@ -309,7 +309,7 @@ def test_two_concurrent_commands_each_receive_their_stop_signal(lab):
 
 
 @pytest.mark.slow
-def test_a_class_is_graded_in_it(lab, tmp_path):
+def test_a_class_is_graded_under_the_own_kernel(lab, tmp_path):
     exercise = next((ROOT / "exercises").glob("01-*"))
     for student, name in (("ada", "solution"), ("bob", exercise.name)):
         folder = tmp_path / "in" / student / exercise.name
@@ -336,7 +336,7 @@ FURTHER = [
         *(pytest.param(name, marks=pytest.mark.slow) for name in (*FURTHER, "escape")),
     ],
 )
-def test_the_system_tests_hold_in_it(lab, folder):
+def test_the_system_tests_pass_under_the_own_kernel(lab, folder):
     """As on the machine's kernel: real containers, and engines that are killed. /tmp lies on the
     kernel's disk, for the machine's own can only be read there; a clone in it stays in sight."""
     if folder != "system/host/engine":

@@ -54,7 +54,7 @@ def test_acknowledged_writes_survive_a_killed_kernel(lab):
     assert lab.ok(*args, "tail", "-qn1", "/numbers", "/v/file") == "50000\nhere\n"
 
 
-def test_a_kernel_killed_in_a_build_and_a_load_goes_on_from_whole_layers(lab, tmp_path):
+def test_a_kernel_killed_during_a_build_and_a_load_keeps_intact_layers(lab, tmp_path):
     data = random.Random(1).randbytes(1 << 20)
     (tmp_path / "data").write_bytes(data)
     steps = "FROM busybox\nCOPY data /\nRUN cp /data /copy\n"
@@ -79,14 +79,14 @@ def test_a_kernel_killed_in_a_build_and_a_load_goes_on_from_whole_layers(lab, tm
     assert sums == [hashlib.sha256(data).hexdigest()] * 2
 
 
-def test_a_daemon_that_dies_inside_is_replaced_and_its_clients_are_let_go(lab):
+def test_a_daemon_killed_inside_the_kernel_is_restarted_and_containers_survive(lab):
     lab.ok("run", "-d", "--name=stays", "busybox", "sleep", "600")
     lab.docker("run", "--pid=host", "--privileged", "busybox", "killall", "-9", "labkitd")
     assert lab.ok("exec", "stays", "echo", "still") == "still\n"
     lab.ok("rm", "-f", "stays")
 
 
-def test_a_daemon_that_is_killed_with_words_unread_takes_its_kernel_along(lab):
+def test_killing_the_daemon_with_unread_output_also_ends_its_kernel(lab):
     args = ("docker", "run", "busybox", "sh", "-c", "while :; do echo on; sleep 0.05; done")
     with subprocess.Popen(args, env=lab.env, stdout=subprocess.PIPE) as talking:
         talking.stdout.readline()
@@ -105,7 +105,7 @@ def test_the_other_kernel_is_refused_while_the_lab_is_up(lab):
 
 
 @pytest.mark.namespaces
-def test_a_second_lab_with_an_odd_home_says_what_its_other_kernel_keeps(lab, short_tmp):
+def test_a_second_lab_with_an_odd_path_reports_the_state_of_its_other_kernel(lab, short_tmp):
     second = Lab(short_tmp / "a b,c:ü", settings={"LABKIT_LINUX": lab.env["LABKIT_LINUX"]})
 
     def up(kernel):

@@ -44,7 +44,7 @@ def test_a_dockerfile_installs_its_requirements_without_a_network(
     assert offline.ok("run", "--rm", "with-pluggy") == version("pluggy") + "\n"
 
 
-def test_pip_says_itself_what_it_cannot_find(offline: Lab) -> None:
+def test_an_unknown_project_gets_pips_own_error(offline: Lab) -> None:
     pull(offline, "python")
     result = offline.docker(
         "run", "--rm", "python", "pip", "install", "nosuch-project", timeout_s=120
@@ -83,7 +83,7 @@ def test_pypis_own_names_lead_to_the_labs_index_where_its_stand_ins_run(
     offline.ok("rm", "by-name")
 
 
-def test_npm_says_itself_what_it_cannot_find(offline: Lab) -> None:
+def test_an_unknown_package_gets_npms_own_error(offline: Lab) -> None:
     pull(offline, "node")
     result = offline.docker(
         "run", "--rm", "-w", "/srv", "node", "npm", "install", "nosuch-package", timeout_s=120

@@ -74,7 +74,7 @@ def test_the_lab_comes_up_with_a_kernel_of_its_own_and_says_why(visitor):
     assert "rootful in a kernel of its own because user namespaces" in output, output
 
 
-def test_a_container_runs_there_under_its_limits(visitor):
+def test_a_container_in_the_pod_gets_its_memory_limit(visitor):
     args = ("run", "--rm", "--memory=64m", "busybox", "cat", "/sys/fs/cgroup/memory.max")
     assert visitor.ok(*LABKIT, "docker", *args).strip() == str(64 << 20)
 

@@ -80,7 +80,7 @@ def test_podman_run_gives_output_and_exit_code(podman: Podman) -> None:
     assert (result.returncode, result.stdout, result.stderr) == (5, "out\n", "err\n")
 
 
-def test_podman_knows_a_missing_program_by_its_sentence(podman: Podman) -> None:
+def test_podman_exits_127_for_a_missing_program(podman: Podman) -> None:
     result = podman.run("tiny", "nosuch")
     assert result.returncode == 127
     assert "executable file not found in $PATH" in result.stderr
@@ -122,7 +122,7 @@ def test_podmans_terminal_is_the_containers_own(podman: Podman) -> None:
     os.close(master)
 
 
-def test_a_podman_container_lives_is_looked_at_and_ends(podman: Podman) -> None:
+def test_podman_logs_exec_pause_stop_and_rm_work(podman: Podman) -> None:
     script = "trap 'exit 9' TERM; echo up; while :; do sleep 0.05; done"
     podman("run", "-d", "--name", "long", *LIMITS, "tiny", "sh", "-c", script)
     deadline = time.monotonic() + 60

@@ -165,7 +165,7 @@ def test_a_build_uses_the_credentials_of_its_registry(
 
 
 @pytest.mark.parametrize("closed", ["ours"], indirect=True)
-def test_the_nodes_of_a_swarm_pull_with_a_login_that_was_handed_on(
+def test_swarm_nodes_pull_with_credentials_from_with_registry_auth(
     lab: Lab, closed: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("DOCKER_CONFIG", lab.env["DOCKER_CONFIG"])  # for our own client
@@ -209,7 +209,7 @@ def test_the_nodes_of_a_swarm_pull_with_a_login_that_was_handed_on(
             assert b"sesame" not in path.read_bytes(), path
 
 
-def test_an_image_afar_is_described_without_being_pulled(lab: Lab, closed: str) -> None:
+def test_the_distribution_endpoint_describes_an_image_without_a_pull(lab: Lab, closed: str) -> None:
     lab.ok("login", "-u", "ada", "--password-stdin", closed, given="sesame")
     lab.ok("tag", "busybox", f"{closed}/app:1")
     line = lab.ok("push", f"{closed}/app:1").splitlines()[-1]

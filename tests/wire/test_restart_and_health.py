@@ -45,7 +45,7 @@ def own() -> Iterator[Lab]:
             lab.ok("rm", "-f", *identifiers)
 
 
-def test_on_failure_tries_as_often_as_it_may(clean_lab: Lab) -> None:
+def test_on_failure_restarts_up_to_its_maximum_retry_count(clean_lab: Lab) -> None:
     clean_lab.docker("run", "-d", "--name", "c1", "--restart", "on-failure:2", "busybox", "false")
     eventually(lambda: inspect_field(clean_lab, "{{.State.Status}}", "c1") == "exited")
     assert inspect_field(clean_lab, "{{.RestartCount}} {{.State.ExitCode}}", "c1") == "2 1"
@@ -130,7 +130,7 @@ def test_failures_while_starting_do_not_count(clean_lab: Lab) -> None:
     assert inspect_field(clean_lab, template, "c1") == "starting 0"
 
 
-def test_a_probe_that_hangs_is_ended_and_no_health_check_is_none(clean_lab: Lab) -> None:
+def test_a_hanging_probe_times_out_and_no_healthcheck_disables_health(clean_lab: Lab) -> None:
     clean_lab.ok(
         "run", "-d", "--name", "c1", "--health-cmd", "sleep 1d", "--health-interval", "50ms",
         "--health-timeout", "200ms", "--health-retries", "1", "busybox", "sleep", "1d",

@@ -31,12 +31,14 @@ def test_a_private_ipc_namespace_is_not_joined(clean_lab: Lab) -> None:
     assert "non-shareable IPC (hint: use IpcMode:shareable" in refused.stderr
 
 
-def test_no_shared_memory_where_none_is_wanted(clean_lab: Lab) -> None:
+def test_ipc_none_has_no_dev_shm(clean_lab: Lab) -> None:
     script = "test ! -e /dev/shm && test -d /dev/mqueue"
     clean_lab.ok("run", "--rm", "--ipc=none", "busybox", "sh", "-c", script)
 
 
-def test_a_joined_network_brings_its_names(clean_lab: Lab, donor: str) -> None:
+def test_a_joined_network_namespace_shares_hostname_and_hosts_file(
+    clean_lab: Lab, donor: str
+) -> None:
     script = "hostname; cat /etc/hostname; echo $HOSTNAME; grep -c donor /etc/hosts"
     args = ("run", "--rm", f"--network=container:{donor}", "busybox", "sh", "-c", script)
     assert clean_lab.ok(*args).split() == ["donor", "donor", "donor", "1"]
@@ -59,7 +61,7 @@ def test_kernel_dependent_limits_are_enforced_or_warned_about(clean_lab: Lab) ->
     assert "kernel does not support CPU real-time scheduler" in result.stderr
 
 
-def test_memory_that_an_exec_runs_out_of_is_the_containers(clean_lab: Lab) -> None:
+def test_an_oom_kill_of_an_exec_is_reported_on_the_container(clean_lab: Lab) -> None:
     clean_lab.ok("run", "-d", "--name", "small", "--memory=20m", "busybox", "sleep", "1000")
     hog = 'BEGIN { x = "x"; while (length(x) < 200000000) x = x x }'
     result = clean_lab.docker("exec", "small", "awk", hog)

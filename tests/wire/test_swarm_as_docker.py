@@ -41,7 +41,7 @@ def test_dockers_client_sees_a_job_complete(swarm: Lab) -> None:
         swarm.ok("service", "create", "-q", "--mode", "replicated-job", *options, "busybox", "true")
 
 
-def test_events_and_the_task_filter(swarm: Lab) -> None:
+def test_service_events_are_emitted_and_is_task_filters_containers(swarm: Lab) -> None:
     swarm.ok("run", "--name", "plain", "--network", "none", "busybox", "true")
     create(swarm, "noted", "-e", 'N={{join "-" .Service.Name .Task.Slot}}', *SLEEP)
     assert in_task(swarm, "noted", "sh", "-c", "echo $N") == "noted-1\n"
@@ -56,7 +56,7 @@ def test_events_and_the_task_filter(swarm: Lab) -> None:
     assert "service create" in events()
 
 
-def test_node_local_networks(swarm: Lab) -> None:
+def test_services_run_on_host_and_swarm_scoped_bridge_networks(swarm: Lab) -> None:
     create(swarm, "onhost", "--network", "host", *SLEEP)
     assert "docker0" in in_task(swarm, "onhost", "ip", "link")
     swarm.ok("network", "create", "--config-only", "--subnet", "10.62.0.0/24", "plan")
@@ -70,7 +70,7 @@ def test_node_local_networks(swarm: Lab) -> None:
     until(lambda: not swarm.ok("network", "ls", "-qf", "name=^lan$"))
 
 
-def test_a_requested_overlay_address_and_pruning(swarm: Lab) -> None:
+def test_a_static_overlay_address_is_honoured_and_prune_keeps_used_networks(swarm: Lab) -> None:
     swarm.ok("network", "create", "-d", "overlay", "--attachable", "--subnet=10.61.0.0/24", "back")
     swarm.ok("network", "create", "-d", "overlay", "idle")
     run = ("run", "-d", "--stop-timeout", "0", "--network", "back", "--ip")
@@ -84,7 +84,7 @@ def test_a_requested_overlay_address_and_pruning(swarm: Lab) -> None:
     swarm.ok("rm", "-f", first)
 
 
-def test_refused_services(swarm: Lab) -> None:
+def test_invalid_services_get_dockers_errors(swarm: Lab) -> None:
     create(swarm, "direct", "-p", "mode=host,published=23141,target=80", *SLEEP, replicas=0)
     for options, message in {
         ("--network", "ingress"): "cannot be explicitly attached to the ingress network",
@@ -94,7 +94,7 @@ def test_refused_services(swarm: Lab) -> None:
         assert message in swarm.docker("service", "create", "-d", *FAST, *options, *SLEEP).stderr
 
 
-def test_logs_after_a_new_root_and_snapshots(swarm: Lab) -> None:
+def test_service_logs_work_after_a_ca_rotation_and_the_store_takes_snapshots(swarm: Lab) -> None:
     create(swarm, "talk", "busybox", "sh", "-c", "echo said; exec sleep 1d")
     swarm.ok("swarm", "ca", "--rotate", "-q")
     until(lambda: "said" in swarm.ok("service", "logs", "talk"))

@@ -174,7 +174,7 @@ def _script(text: str, **names: str) -> Iterator[tuple[str, list[str], str]]:
         yield line, shlex.split(command.lstrip("!~")), given
 
 
-def test_both_clients_say_the_same(lab: Lab) -> None:
+def test_both_clients_give_the_same_output(lab: Lab) -> None:
     differences = []
     node = ""
     for line, args, given in _script(SCRIPT):
@@ -207,7 +207,7 @@ def _spec(lab: Lab, name: str) -> Any:
     return json.loads(json.dumps(spec, sort_keys=True))
 
 
-def test_both_clients_ask_for_the_same_services(lab: Lab) -> None:
+def test_both_clients_create_the_same_service_specs(lab: Lab) -> None:
     differences = []
     lab.ok("swarm", "init")
     lab.ok("node", "update", "--availability", "drain", lab.ok("node", "ls", "-q").strip())

@@ -89,7 +89,7 @@ def cluster() -> Iterator[Cluster]:
         lab.request("DELETE", "/v1/swarm", lab=True)
 
 
-def test_every_manager_answers_and_workers_say_that_they_do_not(cluster: Cluster) -> None:
+def test_a_follower_lists_the_nodes_and_a_worker_refuses_manager_commands(cluster: Cluster) -> None:
     expected = {
         "manager-1": "Ready Leader",
         "manager-2": "Ready Reachable",
@@ -103,7 +103,9 @@ def test_every_manager_answers_and_workers_say_that_they_do_not(cluster: Cluster
     assert "Worker nodes can't be used to view or modify cluster state" in output
 
 
-def test_a_follower_takes_orders_and_images_follow_their_tasks(cluster: Cluster) -> None:
+def test_a_service_created_on_a_follower_gets_its_local_image_on_every_node(
+    cluster: Cluster,
+) -> None:
     """An image that was built on one node is on no registry."""
     given = "FROM busybox\nENV FROM=manager-2\n"
     socket = cluster.lab.paths.run / "nodes" / "manager-2" / "docker.sock"

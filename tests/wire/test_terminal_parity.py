@@ -142,7 +142,7 @@ def _settle(master: int, process: subprocess.Popen[bytes], expected: bytes) -> N
 
 @pytest.mark.slow  # two clients at two terminals, byte for byte: a busy machine reorders them
 @pytest.mark.parametrize("name", SESSIONS)
-def test_a_session_at_a_terminal(lab: Lab, name: str) -> None:
+def test_both_clients_behave_the_same_on_a_terminal(lab: Lab, name: str) -> None:
     before, args, steps = SESSIONS[name]
     _prepare(lab, "pull -q alpine")
     _prepare(lab, before)

@@ -77,7 +77,7 @@ def fetch_soon(url: str, seconds: float = 90) -> str:
     raise AssertionError(f"{url} did not answer")
 
 
-def test_the_tiers_talk_and_the_way_past_them_is_closed(shop: Lab) -> None:
+def test_adjacent_tiers_communicate_and_web_cannot_reach_the_database(shop: Lab) -> None:
     port = shop.ok("port", "web", "80").split()[0].rpartition(":")[2]
     page = fetch_soon(f"http://127.0.0.1:{port}/")
     assert page.startswith("visit ")

@@ -36,7 +36,7 @@ def test_a_stand_in_runs(offline: Lab, image: str, script: str, expected: str) -
     assert expected in offline.ok("run", "--rm", image, "sh", "-c", script)
 
 
-def test_the_echo_server_on_a_read_only_root_is_found_by_the_old_nslookup(offline: Lab) -> None:
+def test_echoserver_runs_read_only_and_busybox_1_28_nslookup_resolves_it(offline: Lab) -> None:
     pull(offline, "registry.k8s.io/echoserver:1.10")
     offline.ok("network", "create", "shop")
     writable = ("--read-only", "--tmpfs", "/var/cache/nginx", "--tmpfs", "/var/run")
@@ -72,7 +72,7 @@ def test_pause_exists_and_a_wrong_tag_does_not(offline: Lab) -> None:
     assert "manifest unknown" in offline.docker("pull", "nginx:1.91").stderr
 
 
-def test_a_disabled_network_and_the_longest_host_name(offline: Lab) -> None:
+def test_network_disabled_works_with_a_64_character_hostname(offline: Lab) -> None:
     pull(offline, "busybox")
     body = {"Image": "busybox", "NetworkDisabled": True, "Hostname": "h" * 64}
     offline.request(

@@ -47,7 +47,7 @@ def runner(lab: Lab) -> Iterator[str]:
     lab.ok("rm", "-f", "runner")
 
 
-def test_info_says_so(lab: Lab) -> None:
+def test_info_lists_userns_as_a_security_option(lab: Lab) -> None:
     assert "name=userns" in json.loads(lab.ok("info", "-f", "{{json .SecurityOptions}}"))
 
 
