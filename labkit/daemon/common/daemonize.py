@@ -58,6 +58,7 @@ def process_start_ticks(pid: int) -> int:
         text = Path(f"/proc/{pid}/stat").read_text()
     except OSError as error:
         raise ProcessLookupError(pid) from error
+    # Count from field 3: the command name before it may contain spaces and ")".
     return int(text.rpartition(")")[2].split()[19])
 
 

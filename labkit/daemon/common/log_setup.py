@@ -49,6 +49,7 @@ class _PrivateRotatingHandler(logging.handlers.RotatingFileHandler):
 
 class _OneLineFormatter(logging.Formatter):
     def format(self, record: logging.LogRecord) -> str:
+        # Continuation lines are indented, so that logged input cannot pass for another record.
         return for_terminal(super().format(record)).replace("\n", "\n    ")
 
 

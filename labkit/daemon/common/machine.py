@@ -86,4 +86,5 @@ def prepare_machine(paths: LabPaths, mode: str) -> Machine:
 def _lower_oom_score() -> None:
     """Make the OOM killer prefer other processes. Only root may set a negative score."""
     with contextlib.suppress(OSError), open("/proc/self/oom_score_adj", "w") as file:
+        # dockerd's systemd unit has the same score.
         file.write("-500" if os.geteuid() == 0 else "0")

@@ -152,6 +152,7 @@ def describe(pid: int, owner: ProcessOwner) -> dict[str, Any] | None:
         "ppid": int(parents[0]),
         "command": name,
         "args": args,
+        # The second id is the effective one, which ps shows too.
         "user": _user(int(uids[1])),
         "owner": owner.to_json(),
         "pids": pids,

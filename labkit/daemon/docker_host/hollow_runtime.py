@@ -51,6 +51,7 @@ class HollowRuntime:
         from labkit.host.isolation.runtime import ExitStatus
 
         return ExitStatus(
+            # 128 + SIGKILL.
             code=137,
             finished_at_ns=time.time_ns(),
             oom_killed=False,

@@ -44,6 +44,7 @@ _INT = re.compile(r"[+-]?[0-9]+\Z")
 _TIMESTAMP = re.compile(r"(-?[0-9]{1,12})(?:\.([0-9]{1,9})[0-9]*)?\Z")
 _INT_MAX = (1 << 63) - 1
 _DEPTH_MAX = 200
+# Strings are matched whole, so that brackets inside them are not counted.
 _BRACKETS = re.compile(r'"(?:[^"\\]|\\.)*"?|[\[\]{}]', re.DOTALL)
 
 
@@ -183,6 +184,7 @@ def _check_strings(value: Any) -> None:
         if "\0" in value:
             raise ValueError("a string contains a NUL byte")
         if not value.isascii():
+            # This raises UnicodeEncodeError for a lone surrogate.
             value.encode()
     elif isinstance(value, list):
         for item in value:

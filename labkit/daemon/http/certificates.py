@@ -307,6 +307,7 @@ def _parse_request(request: bytes) -> x509.CertificateSigningRequest:
     try:
         csr = x509.load_pem_x509_csr(request)
         is_signature_valid = csr.is_signature_valid
+        # Extensions are parsed on first use, so malformed ones must be caught here.
         _names(csr.extensions)
     except (ValueError, InvalidSignature, x509.DuplicateExtension) as error:
         raise InvalidParameter(f"invalid certificate request: {_first_line(error)}") from None

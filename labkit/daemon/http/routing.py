@@ -46,7 +46,6 @@ _VARIABLE = re.compile(r"\{(\w+)(:path)?\}")
 _LOGGED_CHARS = 200
 _CLIENT_CLOSED = 499  # nginx's status for a closed connection; no client receives it
 _NUMBERS = itertools.count(1)
-# Credentials are sent in headers and filters in the request line: both exceed aiohttp's 8 kB.
 _DISK_FAILURES = {
     errno.ENOSPC: "no space left on device; free some, for example with docker system prune",
     errno.EDQUOT: "disk quota exceeded; free some space, for example with docker system prune",
@@ -55,6 +54,7 @@ _DISK_FAILURES = {
 """Disk errors that are reported to the client, because the log may be on the same disk."""
 _READ_BYTES = 1 << 20
 """The read buffer size for bodies. With less, the socket is paused after every read."""
+# Credentials are sent in headers and filters in the request line: both exceed aiohttp's 8 kB.
 _LINE_BYTES_MAX = 1 << 16
 
 if TYPE_CHECKING:
@@ -267,6 +267,7 @@ def build_app(
             response.headers.setdefault(name, value)
 
     app = web.Application(client_max_size=body_bytes_max)
+    # Not `.*`, which would miss a path that holds an encoded newline.
     app.router.add_route("*", r"/{tail:[\s\S]*}", serve)
     if headers:
         app.on_response_prepare.append(add_headers)

@@ -212,6 +212,7 @@ async def _rootfs(lab: Lab, box: Box, args: JsonDict) -> JsonDict:
         box_dir.mkdir(mode=0o711, parents=True, exist_ok=True)
         target = box_dir / f"rootfs-{sum(1 for _ in box_dir.iterdir())}"
         target.mkdir(mode=0o755)
+        # `layer_paths` lists the bottom layer first, and `copy_stack` takes the topmost first.
         copy_stack(lab.images.layer_paths(image)[::-1], target)
         # A runtime creates this mount point too: the official busybox image has none.
         if not os.path.lexists(target / "proc"):

@@ -80,6 +80,7 @@ class BoxRegistry:
         for entry in entries if isinstance(entries, list) else []:
             pid, ticks = int(entry.get("pid", 0)), int(entry.get("start_ticks", 0))
             with contextlib.suppress(ProcessLookupError, PermissionError):
+                # A box that was still starting has no pid, and a recorded pid may have been reused.
                 if pid > 1 and process_start_ticks(pid) == ticks:
                     os.kill(pid, signal.SIGKILL)
             self._remove_files(entry["id"])

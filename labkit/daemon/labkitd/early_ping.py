@@ -84,6 +84,7 @@ class PingResponder:
         except OSError:
             time.sleep(_ACCEPT_RETRY_S)  # out of descriptors: the listener stays readable
         finally:
+            # The descriptor is only borrowed: the socket object must not close the listener.
             sock.detach()
 
     def _answer_ping(self, connection: socket.socket) -> bool:

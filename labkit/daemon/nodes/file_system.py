@@ -67,6 +67,7 @@ def user_mounts(directories: Iterable[str]) -> list[NodeMount]:
 
 
 def _normalized(path: str) -> str:
+    # normpath keeps two leading slashes, and `//etc` must not pass for another path than `/etc`.
     return posixpath.normpath("/" + path.lstrip("/"))
 
 

@@ -217,6 +217,7 @@ class Fleet:
                     f"a swarm has 1 to {MEMBERS_MAX} managers, not {managers}",
                     hint="use 3 or 5: an even number tolerates no more failures than one fewer",
                 )
+            # Reject an unknown clock before any node is created.
             settings_for(clock)
             if hollow or self.nodes.underlay is None:
                 created = await self.nodes.add([*names[0], *names[1]], hollow=hollow)

@@ -176,6 +176,7 @@ class KubernetesManager:
             planes[0][1],
             node.name,
             node.address,
+            # A node from `join` is not recorded; it gets a pod CIDR that no recorded node can have.
             record["nodes"].index(node.name) if node.name in record["nodes"] else REAL_MAX,
             lambda: _socket_on(host),
         )
@@ -306,6 +307,7 @@ class KubernetesManager:
             try:
                 await self._start_nodes(record["nodes"])
             finally:
+                # Even if a node fails, the caller's cleanup must not race with this start.
                 await asyncio.wait([control_start])
             await control_start
             await asyncio.to_thread(self._save_record, record)

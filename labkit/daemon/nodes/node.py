@@ -197,6 +197,7 @@ class Node:
     async def stop(self) -> None:
         """Stop the containers, with their grace periods, and then the host."""
         if self.host is not None:
+            # Frozen processes cannot act on their stop signal.
             await self.unpause()
             await self._stop_agents()
             await self.host.engine.containers.stop_all()

@@ -35,6 +35,7 @@ HOLLOW_MAX = 3000
 REAL_MAX = 32
 """The limit of real nodes. Each is a separate engine in the daemon and uses a few megabytes."""
 _NAME = re.compile(r"[a-zA-Z0-9][a-zA-Z0-9-]{0,31}\Z")
+# `default` is the lab host, and `labkit chaos` reads `leader` as the current leader.
 _RESERVED = frozenset({"default", "leader", "all", "underlay"})
 _PLATFORM = re.compile(r"(linux|windows|darwin|freebsd)/[a-z0-9]{1,16}(/v[0-9])?\Z")
 

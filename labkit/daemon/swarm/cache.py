@@ -85,6 +85,7 @@ class Swarm:
             current = self.view.get(write.key)
             if current is None:
                 return Op(_PREFIX + write.key, None)  # do not recreate a deleted object
+            # The merge uses the cache, so the write must fail if the store has a newer version.
             value, expected_revision = merged(current.value, value), current.revision
         return Op(
             _PREFIX + write.key, encode(value) if value is not None else None, expected_revision

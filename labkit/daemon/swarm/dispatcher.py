@@ -274,6 +274,7 @@ class Dispatcher:
                 answer = {"period_s": period_s(self._swarm.view)}
                 await conversation.send_str(protocol.text(answer))
         finally:
+            # The node may have reconnected before this old connection ended.
             if self._sessions.get(node_id) is session:
                 del self._sessions[node_id]
             for task in work:
@@ -346,6 +347,7 @@ class Dispatcher:
             assigned = {
                 name: task
                 for name, task in assignments(view, session.node_id, self._render).items()
+                # A new task is held back until its networks can be sent with it.
                 if name in session.told or _is_attached(task, overlays)
             }
             changed = [
@@ -354,6 +356,8 @@ class Dispatcher:
             removed = [name for name in session.told if name not in assigned]
             files = self._files(session, assigned)
             same = not changed and not removed and not files and overlays == session.overlays
+            # An empty set is sent even if it is unchanged: an agent that has restarted removes its
+            # leftover containers only once a set arrives.
             if same and session.told:
                 continue
             overlay_patch = protocol.patch(session.overlays, overlays, self._patches)
@@ -423,6 +427,7 @@ class Dispatcher:
                 writes += report_writes(swarm.view, node_id, statuses, swarm.now())
             if not writes:
                 continue
+            # If the store does not respond, all of them are retried.
             refused = {write.key.partition("/")[2] for write in writes}
             try:
                 written = await swarm.each(writes)

@@ -251,6 +251,7 @@ class Frames:
                     line = bytes(buffer[:end])
                     del buffer[:end]
                     return 1, line
+            # Docker's multiplexed format; see api/docker/frames.py.
             elif len(buffer) >= 8:
                 size = int.from_bytes(buffer[4:8], "big")
                 if len(buffer) >= 8 + size:

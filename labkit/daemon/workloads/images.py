@@ -52,6 +52,7 @@ class SharedImageCache:
         if task is None:
             task = self._pulls[reference] = asyncio.ensure_future(self._pull(reference, auth))
             task.add_done_callback(lambda done: self._on_pull_done(reference, done))
+        # One cancelled caller must not cancel the download that the others wait for.
         await asyncio.shield(task)
 
     async def _pull(self, reference: str, auth: Mapping[str, Any] | None) -> None:

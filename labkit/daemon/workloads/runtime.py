@@ -106,6 +106,7 @@ class Workloads(Generic[W, R]):
         """Set the complete list of workloads; return False and do nothing if the set is stale."""
         if self._closed:
             return False
+        # The revisions of another cluster are unrelated, so its sets are never stale.
         if version.cluster == self.version.cluster and version < self.version:
             return False
         if version != self.version:
@@ -188,6 +189,7 @@ class Workloads(Generic[W, R]):
         except LabkitError as error:
             event = Failed(action, error.message)
         except asyncio.CancelledError:
+            # Not re-raised: after CancelActions, the state machine waits for this result.
             event = Failed(action, "given up")
         except Exception as error:  # noqa: BLE001  one workload's trouble must not stop the others
             _LOG.exception("%s: %s", name, type(action).__name__)

@@ -45,6 +45,7 @@ def docker_routes(member: swarm.Member | None = None) -> list[Route[Engine]]:
     # Each module declares what it needs as a Protocol; mypy checks here that Engine satisfies all.
     return [
         *swarm.routes(member),
+        # Before `containers` and `networks`, some of whose paths it overrides.
         *overlays.routes(member),
         *system.ROUTES,
         *containers.ROUTES,

@@ -161,6 +161,7 @@ def _options(call: Call[Host]) -> BuildOptions:
         registries=_registry_credentials(call.request.headers.get("X-Registry-Config")),
         secrets=_secrets(call.request.headers.get("X-Labkit-Build-Secrets")),
         force_rm=call.flag("forcerm"),
+        # As in Docker, `rm` defaults to true.
         is_tidy="rm" not in call.request.query or call.flag("rm"),
         epoch_s=None if epoch is None else int(epoch),
         buildkit=call.flag("labkit-steps"),

@@ -92,9 +92,11 @@ async def _open_attachment(call: Call[Host]) -> Attachment:
 async def attach(call: Call[Host]) -> web.StreamResponse:
     """POST /containers/X/attach: hijack the connection and attach it to the container's stdio."""
     keys = parse_keys(call.text("detachKeys"))
+    # `hijack` requires that the body has been read.
     await call.request.read()
     session = await _open_attachment(call)
     try:
+        # Like Docker, name the multiplexed type only in the response to an upgrade.
         upgraded = call.request.headers.get("Upgrade")
         tunnel = hijack(call.request, stream_type(call, tty=session.tty) if upgraded else RAW)
     except BaseException:
@@ -214,6 +216,7 @@ def _with_previous(previous: dict[str, Any], sample: dict[str, Any]) -> dict[str
     """Return `sample` with the previous CPU counters, from which the client computes usage."""
     return {
         **sample,
+        # The default is Go's zero time.
         "preread": previous.get("read", "0001-01-01T00:00:00Z"),
         "precpu_stats": previous.get("cpu_stats", {}),
     }

@@ -9,6 +9,7 @@ __all__ = ["DEFAULT_KEYS", "DetachKeys", "parse_keys"]
 # Ctrl-P, Ctrl-Q.
 DEFAULT_KEYS = b"\x10\x11"
 
+# The ASCII control codes of the keys that are not letters.
 _SPECIAL = {"@": 0, "[": 27, "\\": 28, "]": 29, "^": 30, "_": 31}
 
 

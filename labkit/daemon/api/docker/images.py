@@ -122,6 +122,7 @@ async def create(call: Call[Host]) -> web.StreamResponse:
     platform = check_platform(call.text("platform") or "")
     auth = call.registry_login() or {}
     lines: AsyncIterator[dict[str, Any]]
+    # In the API, a name without a tag means all tags; it is the client that adds `latest`.
     if tag_or_digest or str(parse(name)) != parse(name).name:
         lines = call.state.images.pull(name, platform=platform, auth=auth)
     else:

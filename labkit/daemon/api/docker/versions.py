@@ -121,4 +121,5 @@ def with_old_defaults(body: JsonDict, version: Version) -> JsonDict:
         host_config[name] for name in host_config if name.lower() == "ipcmode"
     ):
         return body
+    # Before API 1.40 this was the default, and Docker keeps it for those clients.
     return {**body, key: {**host_config, "IpcMode": "shareable"}}

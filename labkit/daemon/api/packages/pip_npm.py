@@ -186,6 +186,7 @@ def _file_json(file: DistributionFile, address: str) -> dict[str, object]:
         "url": address,
         "hashes": {"sha256": file.sha256} if file.sha256 else {},
         "requires-python": file.requires_python or None,
+        # PEP 691 allows a boolean or a non-empty reason.
         "yanked": False if file.yanked is None else file.yanked or True,
     }
 

@@ -164,6 +164,7 @@ class PackageIndex:
         finally:
             worker.close()
         if self._tls_listener is not None:
+            # Put off the cost of `_new_context`; the first client waits in the backlog meanwhile.
             asyncio.get_running_loop().add_reader(self._tls_listener, self._on_first_tls_connection)
 
     def _on_first_tls_connection(self) -> None:

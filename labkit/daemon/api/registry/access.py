@@ -101,6 +101,8 @@ def is_local_client(request: web.Request) -> bool:
     peer, local = (request.get_extra_info(name) for name in ("peername", "sockname"))
     if not isinstance(peer, tuple) or not isinstance(local, tuple):
         return isinstance(peer, str)  # a unix socket
+    # A link-local IPv6 address ends in `%ZONE`, and an IPv6 socket may show an IPv4 peer as
+    # ::ffff:A.B.C.D.
     addresses = [ip_address(str(end[0]).partition("%")[0]) for end in (peer, local)]
     client_ip, server_ip = (
         address.ipv4_mapped or address if isinstance(address, IPv6Address) else address

@@ -41,6 +41,7 @@ async def download(call: Call[Registry]) -> web.StreamResponse:
     headers = {
         "Content-Type": "application/octet-stream",
         "Docker-Content-Digest": digest,
+        # A year: the content of a digest never changes.
         "Cache-Control": "max-age=31536000",
         "Accept-Ranges": "bytes",
     }
@@ -61,6 +62,7 @@ async def begin(call: Call[Registry]) -> web.Response:
     mount, source = query.get("mount"), query.get("from")
     if mount and source:
         mount_digest, source_name = check_digest(mount), check_name(source)
+        # If the blob cannot be mounted, the specification asks for an ordinary upload instead.
         if await asyncio.to_thread(registry.storage.mount, name, mount_digest, source_name):
             return _created(name, mount_digest)
     digest = check_digest(query["digest"]) if "digest" in query else ""

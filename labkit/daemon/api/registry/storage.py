@@ -158,6 +158,7 @@ class Storage:
                 write_link(referrers_directory / digest[7:] / "link", digest)
             if not is_digest(reference):
                 write_link(self.layout.tag_history(name, reference, digest), digest)
+                # Last, so that a crash never leaves a tag that leads to nothing.
                 write_link(self.layout.tag(name, reference), digest)
         return digest, document.subject
 

@@ -73,6 +73,7 @@ class Upload:
             while view:
                 view = view[os.write(fd, view) :]
         except OSError:
+            # Keep the file in step with `size` and `hash`, so that the client can resume.
             os.ftruncate(fd, before)
             raise
         self.hash.update(data)
@@ -131,6 +132,7 @@ class Uploads:
                         upload.size += len(data)
             except (FileNotFoundError, NotADirectoryError):
                 raise RegistryError("BLOB_UPLOAD_UNKNOWN") from None
+            # Another thread may have loaded it meanwhile, and both must use one lock.
             upload = self._active.setdefault((name, identifier), upload)
         return upload
 
@@ -139,6 +141,7 @@ class Uploads:
         """Lock and yield an upload, so that only one request uses it at a time."""
         upload = await asyncio.to_thread(self.find, name, identifier)
         async with upload.lock:
+            # The request that held the lock may have completed or cancelled the upload.
             if upload.is_over:
                 raise RegistryError("BLOB_UPLOAD_UNKNOWN")
             yield upload

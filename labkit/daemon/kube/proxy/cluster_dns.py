@@ -215,6 +215,7 @@ class ClusterDns(DnsServer):
             services = list(
                 dict.fromkeys((target.name, target.port) for target in targets if target.port)
             )
+            # As in CoreDNS, the targets share a total weight of 100.
             weight = 100 // len(services) if services else 0
             extra = dict.fromkeys(
                 (target.name, target.address) for target in targets if target.port

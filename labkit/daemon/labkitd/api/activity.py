@@ -64,6 +64,7 @@ def _is_runnable(pid: int) -> bool:
         stat = Path(f"/proc/{pid}/stat").read_bytes()
     except OSError:
         return False
+    # The state follows the command name, which may itself contain ")".
     return stat.rpartition(b")")[2].split()[0] in (b"R", b"D")
 
 

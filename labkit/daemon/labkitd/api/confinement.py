@@ -37,6 +37,7 @@ async def confinements(lab: Lab, node: str) -> dict[str, dict[str, Any]]:
         try:
             reports[f"box:{box.id}"] = await asyncio.to_thread(_box_confinement, box)
         except NotFound:
+            # The box's process has exited in the meantime.
             continue
     return reports
 

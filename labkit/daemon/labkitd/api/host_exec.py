@@ -99,6 +99,7 @@ async def _spawn(lab: Lab, command: _Command) -> asyncio.subprocess.Process:
             stderr=asyncio.subprocess.PIPE,
             env={"PATH": _PATH, "HOME": "/root", "TERM": "dumb", **command.env},
             pass_fds=fds,
+            # The command gets its own process group, which `_kill` ends as a whole.
             start_new_session=True,
         )
     except OSError as error:
@@ -153,6 +154,7 @@ async def _serve(tunnel: Tunnel, child: asyncio.subprocess.Process) -> None:
         await asyncio.wait({output, disconnected}, return_when=asyncio.FIRST_COMPLETED)
         if output.done() and output.exception() is None:
             code = await child.wait()
+            # Python reports signal N as -N, and a shell as 128 + N.
             outcome = {"exit_code": code if code >= 0 else 128 - code}
             with contextlib.suppress(ConnectionError):
                 tunnel.writer.write(_frame(_OUTCOME, json.dumps(outcome).encode()))

@@ -62,6 +62,7 @@ async def pods(call: Call[Lab]) -> web.Response:
 async def objects(call: Call[Lab]) -> web.Response:
     """GET /v1/kube/objects/deployments.apps: list all API objects of a resource type."""
     resource = call.params["resource"]
+    # The name becomes part of a URL for the control process.
     if not _RESOURCE.fullmatch(resource):
         raise InvalidParameter(
             f"{resource} is not a valid resource name", hint="try deployments.apps or pods"

@@ -64,6 +64,7 @@ async def scenario(call: Call[Lab]) -> web.Response:
     from labkit.world.trace_pages import recorded
 
     servers = _number(call, "servers", 1, 99)
+    # JavaScript's numbers are exact only up to 2^53.
     seed = _number(call, "seed", 0, 2**53)
     trace = await asyncio.to_thread(play, call.params["name"], servers, seed)
     return json_response(recorded(trace))

@@ -151,6 +151,7 @@ class Agent:
         others = [
             address for manager_id, address in self.record["managers"] if manager_id != node_id
         ]
+        # Otherwise all workers would connect to the same manager.
         random.shuffle(others)
         if not self.is_manager:
             return others

@@ -85,6 +85,7 @@ class Renewal:
             try:
                 await work()
             except NotFound as error:
+                # The node was removed or demoted, so a retry cannot succeed.
                 _LOG.error("%s: %s", self._node, error)
             except LabkitError as error:
                 _LOG.warning("%s: %s", self._node, error)

@@ -33,6 +33,7 @@ def container_body(task: Assignment, networks: Mapping[str, Any] | None = None) 
         "HostConfig": _host_config(task, spec),
     }
     if spec.get("Command"):
+        # As in Docker, a service's Command replaces the image's ENTRYPOINT, and Args its CMD.
         body["Entrypoint"] = list(spec["Command"])
     if spec.get("Args"):
         body["Cmd"] = list(spec["Args"])

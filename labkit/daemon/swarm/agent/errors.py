@@ -30,6 +30,7 @@ def manager_leave_warning(up: int, others: int) -> str:
             f"{_LEAVING}Removing the last manager erases all current state of the swarm. "
             "Use `--force` to ignore this message."
         )
+    # A manager that leaves stays a Raft member, so it still counts towards the quorum's size.
     if up <= (others + 1) // 2:
         return (
             f"{_LEAVING}Removing this node leaves {up} managers out of {others + 1}. Without a "

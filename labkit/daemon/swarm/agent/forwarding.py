@@ -23,6 +23,7 @@ async def forward(
 ) -> web.StreamResponse:
     """Forward a request to the manager and stream its response. Raises Unavailable without one."""
     body = await request.read()
+    # `encoded` keeps yarl from requoting the client's path and query.
     url = URL(request.raw_path, encoded=True)
     headers = dict(_forwarded_headers(request.headers))
     try:

@@ -123,6 +123,7 @@ class Uplink:
         finally:
             for call in calls:
                 call.cancel()
+            # Another dial may have succeeded before it was cancelled.
             for late in await asyncio.gather(*calls, return_exceptions=True):
                 if isinstance(late, ManagerConnection):
                     await late.session.close()

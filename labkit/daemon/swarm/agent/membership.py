@@ -44,6 +44,7 @@ __all__ = ["SERVE", "Membership", "free_name"]
 
 _LOG = logging.getLogger("labkit.agents")
 SERVE = "labkit.daemon.swarm.manager.process:serve"
+# dockerd's swarmConnectTimeout.
 _JOIN_TIMEOUT_S = 20.0
 _UNLOCK_TIMEOUT_S = 5.0
 

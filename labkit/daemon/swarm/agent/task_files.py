@@ -79,6 +79,7 @@ class TaskFiles:
             path.unlink(missing_ok=True)
             path.write_bytes(data[file.key])
             os.chown(path, file.user, file.group)
+            # After chown(2), which clears the set-user-ID and set-group-ID bits.
             path.chmod(file.mode)
             mounts.append(
                 {

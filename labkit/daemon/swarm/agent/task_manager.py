@@ -73,6 +73,7 @@ class Tasks:
 
     async def open(self) -> None:
         """Adopt the containers that an earlier agent started."""
+        # Subscribe before listing, so that no exit falls between the two.
         events = await self._containers.watch(self._label)
         containers = await self._containers.find(self._label)
         self._workloads.adopt_existing(

@@ -33,6 +33,7 @@ _MODULES = (clusters, nodes, logs, services, tasks, secrets_configs, networks)
 
 def build_swarm_app(manager: Manager) -> web.Application:
     """Return the HTTP application of one manager."""
+    # The agents' handlers call the barrier themselves, where they need it.
     routes = [_with_read_barrier(route) for module in _MODULES for route in module.ROUTES]
     return build_app(manager, [*routes, *agents.ROUTES], versioned=True, headers={})
 

@@ -38,6 +38,7 @@ async def agent(call: Call[Manager]) -> web.StreamResponse:
     except (TypeError, KeyError, ValueError, InvalidParameter):
         await websocket.close(code=1002, message=b"this is no agent of a swarm")
     except LabkitError as error:
+        # 1008 is a policy violation. A close frame's reason has at most 123 bytes (RFC 6455, 5.5).
         await websocket.close(code=1008, message=error.message.encode()[:120])
     return websocket
 
@@ -101,6 +102,7 @@ async def detach(call: Call[Manager]) -> web.Response:
 
     def decide() -> list[Write]:
         task = manager.view.get(key)
+        # A node may release only its own attachments, and never a service's task.
         if task is None or task.value.node_id != node_id or task.value.service_id:
             return []
         return [Write(key, None, task.revision)]

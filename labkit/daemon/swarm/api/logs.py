@@ -120,6 +120,7 @@ class _Output:
             await asyncio.sleep(_POLL_INTERVAL_S)  # an update creates new tasks
 
     async def _read(self, task: Task) -> None:
+        # The Docker CLI reads these details to put the task and node before each line.
         attributes = (
             f"com.docker.swarm.node.id={task.node_id},com.docker.swarm.service.id="
             f"{task.service_id},com.docker.swarm.task.id={task.id} "
@@ -136,6 +137,7 @@ class _Output:
                     if self._details:
                         line = self._detailed(attributes, line)
                     if not self._tty:
+                        # Docker's multiplexed format; see api/docker/frames.py.
                         line = bytes([channel, 0, 0, 0]) + len(line).to_bytes(4, "big") + line
                     await self._buffer.put(line)
         finally:

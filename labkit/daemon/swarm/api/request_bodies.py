@@ -53,6 +53,7 @@ def _fields(name: str, field_kinds: Mapping[str, Kind]) -> Kind:
         decoded = {}
         for key, item in value.items():
             declared = by_key.get(key.lower())
+            # If a key comes in several spellings, the canonical one wins.
             if declared is None or item is None or (key != declared[0] and declared[0] in value):
                 continue
             read_item = declared[1].read(item, f"{name}.{declared[0]}")

@@ -24,6 +24,7 @@ __all__ = [
 ]
 
 _SECOND = 10**9
+# SwarmKit's api/defaults/service.go.
 _ROLLOUT = {
     "Parallelism": 1,
     "FailureAction": "pause",

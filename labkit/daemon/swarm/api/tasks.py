@@ -70,6 +70,7 @@ def _filters(view: View) -> Mapping[str, FilterPredicate]:
 async def tasks(call: Call[Manager]) -> web.Response:
     """GET /tasks."""
     view, json_cache = call.state.view, call.state.texts
+    # As in Docker, an unknown node in the filter is an error, not an empty list.
     for node in call.filters().get("node", ()):
         find(view, "nodes", node)
     if len(json_cache) > _TEXTS_MAX:
@@ -77,6 +78,7 @@ async def tasks(call: Call[Manager]) -> web.Response:
     rows = [
         _text(task, json_cache)
         for task in filter_objects(view, "tasks", call.filters(), _filters(view))
+        # A task without a service is a standalone container's network attachment.
         if task.value.service_id
     ]
     return encoded_json_response(b"[" + b",".join(rows) + b"]")

@@ -50,6 +50,7 @@ def resolve_advertise_addr(
 
 
 def _of_interface(name: str, make_socket: Callable[[], socket.socket]) -> str:
+    # An interface name has at most 15 bytes before its NUL (IFNAMSIZ).
     request = struct.pack("256s", name.encode(errors="replace")[:15])
     with make_socket() as sock:
         try:

@@ -39,6 +39,7 @@ def lock_of(key: str) -> AesGcm | None:
     try:
         if not key.startswith(_PREFIX):
             raise ValueError
+        # Like SwarmKit's, the key is printed without padding; 32 bytes need one `=`.
         return AesGcm(base64.b64decode(key[len(_PREFIX) :] + "=", validate=True))
     except (ValueError, binascii.Error, InvalidParameter):
         raise InvalidParameter("swarm could not be unlocked: invalid key provided") from None
@@ -96,6 +97,7 @@ async def wait_for_key(
 
 def _check(path: Path, key: str) -> None:
     try:
+        # An empty key would mean "no lock" to `lock_of`; it must fail as an invalid one.
         read_key(path, lock_of(key or "none"))
     except InvalidParameter:
         raise InvalidParameter("swarm could not be unlocked: invalid key provided") from None

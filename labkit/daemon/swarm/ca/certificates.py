@@ -13,6 +13,7 @@ if TYPE_CHECKING:
 
 __all__ = ["LIFETIME", "ROOT_NAME", "NodeIdentity", "issue", "member_in", "member_of", "renewal_at"]
 
+# SwarmKit's DefaultNodeCertExpiration.
 LIFETIME = timedelta(days=90)
 ROOT_NAME = "swarm-ca"
 _EARLIEST, _LATEST = 0.5, 0.8

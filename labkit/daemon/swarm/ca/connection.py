@@ -54,6 +54,7 @@ def manager_session(
         hostname=name, host=numeric, port=number, family=version, proto=0, flags=0
     )
 
+    # The URL holds the name that the certificate must have, and this leads it to the address.
     class Fixed(AbstractResolver):
         async def resolve(
             self,

@@ -39,6 +39,7 @@ class ManagerPort:
         self.frames: Factory | None = None
         self.own = own
         self.context = tls_context(own.issued, own.root, server=True, ended=own.has_ended)
+        # A joining node has no certificate yet, so the handlers check for one.
         self.context.verify_mode = ssl.CERT_OPTIONAL
         self._server: asyncio.Server | None = None
         self._undecided: set[_ProtocolSniffer] = set()

@@ -25,12 +25,14 @@ _AVAILABILITIES = ("active", "pause", "drain")
 def validate_init_request(request: Json) -> dict[str, Any]:
     """Return the settings of an init request, with defaults. Raises InvalidParameter."""
     size = request.get("SubnetSize") or _SUBNET_SIZE
+    # Docker's limit: an overlay needs four addresses for itself, which is all of a /30.
     if type(size) is not int or not 1 <= size <= 29:
         raise InvalidParameter("invalid subnet size: it must be less than 29 and greater than 0")
     pools = request.get("DefaultAddrPool") or [_POOL]
     for pool in pools:
         _check_pool(pool, size)
     port = request.get("DataPathPort") or _DATA_PORT
+    # Docker allows only IANA's range of registered ports.
     if type(port) is not int or not 1024 <= port <= 49151:
         raise InvalidParameter(
             f"invalid default data path port {port}: a valid port number ranges from 1024 to 49151"

@@ -255,6 +255,8 @@ class Managers:
         view = managing.swarm.view
         await managing.catch_up()
         for stored in list(view.every("clusters")):
+            # This manager's revision may be behind what agents have seen. A new generation makes
+            # them accept its assignment sets all the same.
             generation = stored.value.generation + 1
             await managing.change(stored.key, {"generation": generation})
         for stored in list(view.every("nodes")):
@@ -311,6 +313,7 @@ class Managers:
         nodes = [stored.value for stored in managing.swarm.view.every("nodes")]
         if await asyncio.to_thread(is_rotation_complete, cluster.root_ca, nodes):
             root_ca = finish_rotation(cluster.root_ca)
+            # A join token holds the root's digest, so a new root needs new tokens.
             tokens = new_tokens(hashlib.sha256(root_ca["Cert"].encode()).hexdigest())
             now = managing.swarm.now()
             new = replace(cluster, root_ca=root_ca, tokens=tokens, updated_at=now)

@@ -99,6 +99,7 @@ class OverlayEncryptor:
         if keys == self._keys and (self._process or not keys):
             return
         if set(keys) != set(self._keys):
+            # First, so that these networks accept no plain frames while the process starts.
             await self._in_namespace(partial(drop_unencrypted, set(keys)))
         if not keys:
             await self._kill_process()

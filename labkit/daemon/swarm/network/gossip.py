@@ -203,6 +203,7 @@ class EndpointGossip:
             self._on_change()
 
     def _handle_datagram(self, data: bytes, source: str) -> None:
+        # The sender's clock may have selected another of the keys.
         for cipher in self._ciphers.values():
             with contextlib.suppress(LabkitError):
                 message = unpack(cipher.open(data))

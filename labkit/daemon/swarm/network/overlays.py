@@ -126,6 +126,7 @@ class Overlays:
     async def open(self) -> None:
         """Create the gateway bridge, which a host keeps after leaving its swarm."""
         if self._host is not None:
+            # Conflict means that the bridge exists already.
             with contextlib.suppress(Conflict):
                 await self._networks.create(GATEWAY_BODY)
 
