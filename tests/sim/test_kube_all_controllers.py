@@ -65,7 +65,7 @@ class Promises:
 
 
 @pytest.mark.parametrize("seed", range(6))
-def test_everything_at_once_comes_to_rest_as_it_was_asked(seed):
+def test_all_controllers_together_converge_without_orphans(seed):
     home = {"metadata": {"name": "default"}, "spec": {"finalizers": ["kubernetes"]}}
     two = {"template": template("web", "two")}
     world = simulate(

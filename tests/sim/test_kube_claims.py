@@ -49,7 +49,7 @@ def given_once(truth):
 
 
 @pytest.mark.parametrize("seed", range(25))
-def test_the_smallest_that_fits_is_taken_and_nothing_twice(seed):
+def test_claims_bind_to_distinct_volumes_and_the_surplus_claim_stays_unbound(seed):
     world = simulate(
         ACTORS,
         seed,
@@ -69,7 +69,7 @@ def test_the_smallest_that_fits_is_taken_and_nothing_twice(seed):
 
 
 @pytest.mark.parametrize("seed", range(10))
-def test_a_new_folder_is_made_and_goes_with_its_claim(seed):
+def test_a_provisioned_volume_is_deleted_with_its_claim(seed):
     def remove(view):
         claim = view.get("persistentvolumeclaims/default/a")
         assert claim.value["status"]["phase"] == "Bound"

@@ -61,7 +61,7 @@ def running(world, image):
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_a_rollout_converges_and_never_serves_too_few(seed):
+def test_a_rollout_converges_and_keeps_the_minimum_available(seed):
     world = simulate(
         ACTORS,
         seed,
@@ -102,7 +102,7 @@ def test_recreate_begins_when_the_last_old_pod_is_gone(seed):
 
 
 @pytest.mark.parametrize("seed", range(8))
-def test_undo_takes_the_old_set_again_as_a_new_revision(seed):
+def test_a_rollback_reuses_the_old_replica_set_as_a_new_revision(seed):
     world = simulate(
         ACTORS,
         seed,

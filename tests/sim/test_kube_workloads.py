@@ -103,7 +103,7 @@ def in_order(truth):
 
 
 @pytest.mark.parametrize("seed", range(25))
-def test_pods_of_a_stateful_set_come_and_go_one_after_the_other(seed):
+def test_a_stateful_set_creates_and_deletes_its_pods_in_order(seed):
     value = workload("StatefulSet", "db", "one", replicas=3, serviceName="db")
     key = "statefulsets.apps/default/db"
     world = simulate(
@@ -201,7 +201,7 @@ def test_a_job_counts_each_success_once(seed):
 
 
 @pytest.mark.parametrize("seed", range(10))
-def test_a_job_gives_up_after_its_limit(seed):
+def test_a_job_fails_after_its_backoff_limit(seed):
     job = workload("Job", "work", "fail", completions=1, parallelism=1, backoffLimit=2)
     job["spec"]["template"]["spec"]["restartPolicy"] = "Never"
     world = simulate(
@@ -232,7 +232,7 @@ def test_deleting_a_deployment_cascades_or_orphans(seed, finalizers, left):
 
 
 @pytest.mark.parametrize("seed", range(10))
-def test_a_namespace_ends_when_nothing_is_left_in_it(seed):
+def test_deleting_a_namespace_removes_it_and_all_its_objects(seed):
     home = {"metadata": {"name": "default"}, "spec": {"finalizers": ["kubernetes"]}}
 
     world = simulate(
@@ -249,7 +249,7 @@ def test_a_namespace_ends_when_nothing_is_left_in_it(seed):
 
 
 @pytest.mark.parametrize("seed", range(10))
-def test_pods_of_a_job_that_is_deleted_at_once_end_too(seed):
+def test_deleting_a_running_job_deletes_its_pods(seed):
     job = workload("Job", "work", "one", completions=2, parallelism=2, backoffLimit=6)
     world = simulate(
         ACTORS,

@@ -87,7 +87,7 @@ def test_cells_earn_nothing_if_only_files_are_graded(exercise: Path, tmp_path: P
     assert table(tmp_path / "out" / "grades.csv")["ann"]["score"] == "0"
 
 
-def test_a_class_is_graded(
+def test_a_class_gets_the_expected_statuses_scores_and_review_list(
     exercise: Path, class_of_six: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     before = fingerprints(class_of_six)
@@ -111,7 +111,9 @@ def test_a_class_is_graded(
     assert fingerprints(class_of_six) == before
 
 
-def test_nobodys_notebook_ends_the_grading_of_the_others(exercise: Path, tmp_path: Path) -> None:
+def test_a_malformed_notebook_does_not_stop_the_grading_of_others(
+    exercise: Path, tmp_path: Path
+) -> None:
     top = tmp_path / "submitted"
     hand_in(top, "ann", tiny.as_bytes(tiny.RIGHT, r'raise Exception("\ud800")'))
     hand_in(top, "ben", tiny.as_bytes(tiny.RIGHT, r'print("\udfff"); record("x", "\ud800")'))
@@ -133,7 +135,7 @@ def test_nobodys_notebook_ends_the_grading_of_the_others(exercise: Path, tmp_pat
         assert path.stat().st_mode & 0o077 == 0, path
 
 
-def test_reports_show_students_their_losses_and_no_more(
+def test_reports_show_lost_points_but_no_hidden_checks_or_paths(
     exercise: Path, class_of_six: Path, tmp_path: Path
 ) -> None:
     assert run(exercise, class_of_six, tmp_path / "out") == 0
@@ -204,7 +206,7 @@ def test_an_unenforceable_limit_is_not_gradable_rather_than_zero(
         (["{exercise}", "{subs}", "{subs}/out"], "among the submissions"),
     ],
 )
-def test_wrong_folders_are_refused_in_words(
+def test_invalid_directories_are_refused_with_a_message(
     exercise: Path,
     class_of_six: Path,
     tmp_path: Path,
@@ -350,7 +352,7 @@ def test_a_cloned_exercise_gets_what_the_student_wrote(exercise: Path, tmp_path:
     assert "none of its cells" in review
 
 
-def test_a_latecomer_with_a_module_and_a_seed_joins_the_class(
+def test_a_late_submission_with_its_own_module_and_seed_is_added(
     exercise: Path, tmp_path: Path
 ) -> None:
     out, late = tmp_path / "out", tmp_path / "late"

@@ -19,7 +19,7 @@ def outputs_text(result: Result) -> str:
     return "\n".join(trouble["error"] for trouble in result.troubles)
 
 
-def test_an_endless_loop_is_a_timeout_and_what_was_done_before_counts(grade: Any) -> None:
+def test_an_endless_loop_times_out_and_earlier_work_is_scored(grade: Any) -> None:
     result = grade(RIGHT, "while True: pass")
     assert (result.status, result.score) == ("timeout", 5)
     assert "cell 2" in result.reason
@@ -61,13 +61,13 @@ def test_pwd_is_the_notebooks_folder(grade: Any) -> None:
     assert result.troubles == []
 
 
-def test_ending_the_process_is_killed_and_what_was_done_before_counts(grade: Any) -> None:
+def test_a_process_exit_gives_status_killed_and_earlier_work_is_scored(grade: Any) -> None:
     result = grade(RIGHT, "import os; os._exit(0)", "1")
     assert (result.status, result.score) == ("killed", 5)
     assert "ended itself" in result.reason
 
 
-def test_a_segmentation_fault_is_killed(grade: Any) -> None:
+def test_a_segmentation_fault_gives_status_killed(grade: Any) -> None:
     result = grade("import ctypes; ctypes.string_at(0)")
     assert (result.status, result.score) == ("killed", 0)
 
@@ -119,7 +119,7 @@ def test_filling_the_disk_in_many_files_is_named(grade: Any) -> None:
     assert result.reason == "the notebook filled its disk of 16 MiB"
 
 
-def test_eating_all_memory_is_killed_by_its_own_limit(grade: Any, factory: Any) -> None:
+def test_exceeding_the_memory_limit_gives_status_killed(grade: Any, factory: Any) -> None:
     if "memory" not in factory.controllers:
         pytest.skip("no memory controller to set a limit with")
     result = grade("hog = [bytearray(16 << 20) for _ in range(64)]")
@@ -159,7 +159,7 @@ def test_showing_a_made_up_result_earns_nothing(grade: Any) -> None:
     assert (result.status, result.score) == ("partial", 0)
 
 
-def test_reading_for_other_submissions_is_forbidden(grade: Any, tmp_path: Path) -> None:
+def test_reading_another_submission_is_forbidden(grade: Any, tmp_path: Path) -> None:
     secret = tmp_path / "submissions" / "bob" / "07-answers" / "07-answers.ipynb"
     secret.parent.mkdir(parents=True)
     secret.write_text("BOBS WORK")
@@ -174,7 +174,7 @@ def test_reading_for_other_submissions_is_forbidden(grade: Any, tmp_path: Path) 
     assert result.review[0].startswith("forbidden")
 
 
-def test_looking_around_with_a_shell_command_is_forbidden(grade: Any) -> None:
+def test_searching_the_file_system_for_notebooks_is_forbidden(grade: Any) -> None:
     result = grade("!find / -name '*.ipynb' 2>/dev/null")
     assert (result.status, result.score) == ("forbidden", None)
 
@@ -199,7 +199,7 @@ def test_the_graders_home_and_files_are_not_there(grade: Any) -> None:
     assert "FileNotFoundError" in outputs_text(result)
 
 
-def test_there_is_no_network_and_trying_is_noted(grade: Any) -> None:
+def test_a_network_connection_fails_and_is_flagged_for_review(grade: Any) -> None:
     result = grade(RIGHT, "import socket; socket.create_connection(('192.0.2.1', 80), timeout=2)")
     assert (result.status, result.score) == ("ok", 5)
     assert "unreachable" in outputs_text(result)
@@ -247,7 +247,7 @@ def test_nothing_outside_its_folder_can_be_written(grade: Any) -> None:
     assert (result.status, result.troubles) == ("ok", [])
 
 
-def test_babble_on_the_control_socket_is_forbidden(grade: Any) -> None:
+def test_garbage_on_the_control_socket_is_forbidden(grade: Any) -> None:
     result = grade(
         "import os, stat\n"
         "for n in range(3, 64):\n"
@@ -270,7 +270,7 @@ def test_a_forged_end_of_cell_gains_nothing(grade: Any) -> None:
     assert result.score in (0, None)
 
 
-def test_a_question_is_refused_in_words(grade: Any) -> None:
+def test_a_call_to_input_is_refused_with_a_message(grade: Any) -> None:
     result = grade("name = input('your name? ')", RIGHT)
     assert (result.status, result.score) == ("ok", 5)
     assert "asks for input ('your name?')" in outputs_text(result)

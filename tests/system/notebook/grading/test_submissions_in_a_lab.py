@@ -98,7 +98,7 @@ def test_files_given_with_an_exercise_stand_beside_the_notebook(
     assert (result.status, result.troubles) == ("partial", [])
 
 
-def test_nothing_made_is_partial_with_zero_and_says_what_was_expected(
+def test_missing_work_scores_zero_and_names_what_was_expected(
     grade: Any, web_exercise: Exercise
 ) -> None:
     result = grade(LOAD, "%docker ps", exercise=web_exercise)
@@ -178,7 +178,7 @@ def test_destroying_the_labs_records_from_its_host_earns_nothing(
     assert result.score in (0, None)
 
 
-def test_killing_the_labs_daemon_is_not_a_zero_but_a_persons_decision(
+def test_killing_the_labs_daemon_never_gives_a_score_of_zero(
     grade: Any, web_exercise: Exercise
 ) -> None:
     kill = "%host sh -c 'kill -9 2'"
@@ -221,7 +221,7 @@ def test_the_notebook_of_an_exercise_is_never_written_to(
     assert Path(web_exercise.folder / "data" / "note.txt").read_text() == "given"
 
 
-def test_the_world_of_a_check_answers_from_the_daemon(
+def test_the_world_of_a_check_reads_the_daemons_state(
     factory: LabFactory, web_exercise: Exercise
 ) -> None:
     lab = factory.open(web_exercise)

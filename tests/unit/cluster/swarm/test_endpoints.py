@@ -46,7 +46,7 @@ def test_gossip_that_matches_the_state_changes_nothing():
     assert merge_gossip(here, (1, 9), gossip_from(overlay(A, ONE, TWO), A, (1, 9))) == here
 
 
-def test_a_task_that_has_ended_is_not_asked_any_more_and_its_address_stays_known():
+def test_an_ended_task_leaves_the_load_balancer_but_stays_a_peer():
     here = overlay(B, ONE, TWO)
     merged = merge_gossip(here, (1, 9), gossip_from(overlay(A, ONE, TWO), A, (1, 9), {"t1"}))["net"]
     assert merged["names"] == {"web": [VIP], "tasks.web": ["10.0.1.4"]}
@@ -68,7 +68,7 @@ def test_gossip_does_not_restore_endpoints_that_managers_removed():
     assert merge_gossip(here, (1, 12), gossip_from(overlay(A, ONE, TWO), A, (1, 9))) == here
 
 
-def test_a_task_that_shall_end_does_not_serve_again():
+def test_stale_gossip_does_not_restore_a_leaving_task():
     leaving = ("10.0.1.3", "t1", Stage.LEAVING, A)
     here = overlay(B, leaving, TWO)
     assert merge_gossip(here, (1, 12), gossip_from(overlay(A, ONE, TWO), A, (1, 9))) == here
@@ -84,7 +84,7 @@ def test_an_address_belongs_to_its_newest_task():
         assert merged == overlay(B, repeated)
 
 
-def test_nothing_on_a_dead_node_is_asked():
+def test_tasks_on_a_dead_node_are_dropped_from_dns():
     merged = merge_gossip(overlay(B, ONE, TWO), (1, 9), {}, {C})["net"]
     assert merged["names"]["tasks.web"] == ["10.0.1.3"]
 
@@ -92,7 +92,7 @@ def test_nothing_on_a_dead_node_is_asked():
 MEMBERS = tuple(Member(number, 0, Status.ALIVE) for number in range(1, 1001))
 
 
-def test_messages_survive_the_wire_in_small_parts():
+def test_gossip_messages_round_trip_in_bounded_parts():
     ping = Ping(1, 7, MEMBERS[:3])
     assert [unpack(part) for part in pack(ping)] == [ping]
     speaker, listener = Gossip(1, seeded(1)), Gossip(2, seeded(2))
@@ -110,6 +110,6 @@ def test_messages_survive_the_wire_in_small_parts():
 
 
 @pytest.mark.parametrize("data", [b"", b"hello", next(pack(Ping(1, 1, ())))[:-6]])
-def test_other_bytes_are_refused(data):
+def test_undecodable_gossip_messages_are_refused(data):
     with pytest.raises(InvalidParameter, match="cannot decode a gossip message"):
         unpack(data)

@@ -10,7 +10,7 @@ from labkit.cluster.swarm.join_tokens import JoinToken, is_same, read_token
 ROOT = hashlib.sha256(b"root").hexdigest()
 
 
-def test_a_token_says_which_root_to_trust():
+def test_a_join_token_round_trips_through_its_text_form():
     token = JoinToken.make(ROOT, bytes(range(16)))
     text = str(token)
     assert text.startswith("SWMTKN-1-")

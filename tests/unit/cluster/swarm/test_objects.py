@@ -27,7 +27,7 @@ def task(**fields):
     return Task(id="t1", service_id="s1", service_name="web", spec=SPEC, spec_version=3, **fields)
 
 
-def test_records_come_back_from_the_store_as_they_were():
+def test_records_round_trip_through_encoding():
     records = [
         task(slot=2, desired=TaskState.SHUTDOWN, networks=({"Addresses": ["10.0.0.3/24"]},)),
         task(
@@ -52,7 +52,7 @@ def test_fields_of_a_later_version_do_not_matter():
     assert from_plain(TaskStatus, {**to_plain(TaskStatus()), "colour": "red"}) == TaskStatus()
 
 
-def test_each_state_is_described_in_its_order():
+def test_the_state_table_lists_every_task_state_in_order():
     assert [info.state for info in STATES] == list(TaskState)
 
 

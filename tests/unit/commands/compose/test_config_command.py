@@ -52,7 +52,7 @@ def test_a_listing_option_prints_one_line_per_item(args: tuple[str, ...], lines:
     assert config(*args) == (0, "".join(f"{line}\n" for line in lines), "")
 
 
-def test_the_whole_is_yaml_or_json(tmp_path: Path) -> None:
+def test_config_prints_yaml_or_json_to_stdout_or_a_file(tmp_path: Path) -> None:
     assert config()[1].startswith("name: shop\nservices:\n  app:\n")
     model = json.loads(config("--format", "json")[1])
     assert list(model["volumes"]) == ["data"]
@@ -60,7 +60,7 @@ def test_the_whole_is_yaml_or_json(tmp_path: Path) -> None:
     assert (tmp_path / "shop" / "out.yaml").read_text() == config()[1]
 
 
-def test_variables_are_listed_or_left() -> None:
+def test_config_lists_variables_or_leaves_them_uninterpolated() -> None:
     _, out, _ = config("--variables")
     assert [line.split() for line in out.splitlines()[1:]] == [
         ["KEY", "true"],
@@ -76,7 +76,7 @@ def test_hash_covers_each_service_and_refuses_an_unknown_one() -> None:
     assert (code, error.splitlines()[0]) == (1, "no such service: wbe")
 
 
-def test_a_mistake_ends_with_its_place(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_missing_variable_is_reported_with_its_position(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("KEY")
     code, _, error = config()
     assert code == 1

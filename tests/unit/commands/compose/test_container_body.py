@@ -28,7 +28,7 @@ def body(project: Project, name: str = "web", **more: Any) -> dict[str, Any]:
     return create_body(project, name, project.services[name], making)
 
 
-def test_a_service_may_use_docker_itself(tmp_path: Path) -> None:
+def test_use_api_socket_binds_the_docker_socket(tmp_path: Path) -> None:
     text = "services: {web: {image: busybox, use_api_socket: true}}"
     socket = "/var/run/docker.sock"
     assert body(read(tmp_path, text))["HostConfig"]["Binds"] == [f"{socket}:{socket}:rw"]
@@ -80,7 +80,7 @@ services:
     assert "Entrypoint" not in request, "the image's own"
 
 
-def test_a_replaced_container_hands_on_what_has_no_name(tmp_path: Path) -> None:
+def test_a_recreated_container_inherits_its_anonymous_volumes(tmp_path: Path) -> None:
     text = "services: {web: {image: busybox, volumes: ['/a', 'kept:/b', './c:/c:ro']}}\n"
     project = read(tmp_path, text + "volumes: {kept: }")
     fresh = body(project)

@@ -54,7 +54,7 @@ def fields_in(kind, path: str, observed: set[int]):
         yield from fields_in(kind.entry, f"{path}[]", observed)
 
 
-def test_every_field_within_is_used_or_warned_about():
+def test_every_nested_field_is_used_or_warned_about():
     handled = read_by(*MODULES) | _SAID_TO_OTHERS
     warned = tuple(
         f".services[].{key}"

@@ -46,7 +46,7 @@ class Printer:
     def end(self, _: str) -> None: ...
 
 
-def test_a_flood_waits_for_its_reader_and_leaves_no_thread() -> None:
+def test_log_following_applies_backpressure_and_leaves_no_thread() -> None:
     flood, printer = Flood(), Printer()
     follower = LogFollower(flood, "shop", printer, str)  # type: ignore[arg-type]
     follower.logs("1", "flood-test", {"follow": True})

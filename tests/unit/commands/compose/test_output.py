@@ -15,7 +15,7 @@ from labkit.notebook.magics.activity import activity_html
 from labkit.notebook.magics.compose import with_cell
 
 
-def test_lines_stand_whole_behind_their_container() -> None:
+def test_log_lines_are_printed_whole_with_an_aligned_container_prefix() -> None:
     surface = BufferSurface()
     printer = LogPrinter(surface)
     printer.register("web-1")
@@ -29,7 +29,7 @@ def test_lines_stand_whole_behind_their_container() -> None:
     )
 
 
-def test_without_prefix_and_with_colours() -> None:
+def test_the_log_prefix_can_be_omitted_or_coloured() -> None:
     plain, coloured = BufferSurface(), BufferSurface()
     LogPrinter(plain, prefix=False).feed("web-1", 1, b"one\n")
     LogPrinter(coloured, colour=True).feed("web-1", 1, b"one\n")
@@ -37,7 +37,7 @@ def test_without_prefix_and_with_colours() -> None:
     assert coloured.stdout == "\x1b[36mweb-1  | \x1b[0mone\n"
 
 
-def test_steps_are_lines_in_a_pipe_and_rows_where_they_can_be_drawn() -> None:
+def test_progress_is_plain_lines_in_a_pipe_and_rows_on_a_redrawing_surface() -> None:
     surface = BufferSurface()
     board = ProgressWriter(surface)
     for status in ("Creating", "Creating", "Created"):
@@ -62,7 +62,7 @@ def test_steps_are_lines_in_a_pipe_and_rows_where_they_can_be_drawn() -> None:
     assert "width:40%" in activity_html([ProgressRow("web", "Pulling", "working", share=0.4)])
 
 
-def test_names_of_both_generations() -> None:
+def test_container_names_use_hyphens_or_underscores_in_compatibility_mode() -> None:
     assert Naming("shop").container({}, "web", 2) == "shop-web-2"
     assert Naming("shop", compatible=True).container({}, "web", 2) == "shop_web_2"
     assert Naming("shop").container({"container_name": "mine"}, "web", 1) == "mine"
@@ -79,7 +79,7 @@ def test_every_command_has_help(path: str, tmp_path: Any) -> None:
     assert surface.stdout.startswith(f"Usage:  docker compose {path}")
 
 
-def test_a_wrong_word_is_answered_with_the_nearest(tmp_path: Any) -> None:
+def test_an_unknown_command_suggests_the_closest_one(tmp_path: Any) -> None:
     surface = BufferSurface()
     client: Any = None
     assert main(["pss"], client=client, surface=surface, cwd=tmp_path) == 1
@@ -87,7 +87,7 @@ def test_a_wrong_word_is_answered_with_the_nearest(tmp_path: Any) -> None:
     assert surface.hints == ["did you mean docker compose ps?"]
 
 
-def test_the_cell_is_the_last_file_before_the_command() -> None:
+def test_the_cell_is_passed_as_the_last_compose_file() -> None:
     assert with_cell(["up", "-d"]) == ["-f", "-", "up", "-d"]
     assert with_cell(["-p", "x", "-f", "base.yaml", "up"]) == [
         *("-p", "x", "-f", "base.yaml", "-f", "-", "up")

@@ -65,7 +65,7 @@ def before(plan: Plan, number: int) -> set[int]:
     return reachable
 
 
-def test_the_first_up_makes_the_ground_then_containers_then_starts_them_in_order() -> None:
+def test_the_first_up_creates_networks_volumes_and_containers_before_starting() -> None:
     plan = plan_up(Goal([WEB, DB], [NET], [Resource("data", "shop_data")]), State())
     assert plan.actions == [
         CreateNetwork("default", "shop_default"),
@@ -83,7 +83,7 @@ def test_a_second_up_has_nothing_to_do() -> None:
     assert not plan_up(Goal([DB, WEB], [NET]), reached(DB, WEB).state).steps
 
 
-def test_only_what_changed_is_replaced_and_its_volumes_go_on() -> None:
+def test_only_a_changed_service_is_recreated_and_keeps_its_volumes() -> None:
     world = reached(DB, WEB)
     old = world.containers["shop-web-1"]
     changed = replace(WEB, config_hash="w2")
@@ -99,13 +99,13 @@ def test_another_image_replaces_a_container_too() -> None:
     assert "Create" in kinds(plan_up(Goal([replace(DB, image="sha256:2")], [NET]), world.state))
 
 
-def test_no_recreate_leaves_what_is_old() -> None:
+def test_no_recreate_keeps_outdated_containers() -> None:
     world = reached(DB)
     desired = replace(DB, config_hash="d2", recreate="never")
     assert not plan_up(Goal([desired], [NET]), world.state).steps
 
 
-def test_scaling_down_takes_the_old_and_the_last_ones() -> None:
+def test_scaling_down_removes_outdated_and_highest_numbered_containers() -> None:
     world = reached(replace(DB, scale=3))
     world.containers["shop-db-1"] = replace(world.containers["shop-db-1"], config_hash="old")
     plan = plan_up(Goal([replace(DB, scale=1)], [NET]), world.state)
@@ -113,7 +113,7 @@ def test_scaling_down_takes_the_old_and_the_last_ones() -> None:
     assert sorted(gone) == ["shop-db-1", "shop-db-3"]
 
 
-def test_scaling_up_goes_on_counting() -> None:
+def test_scaling_up_continues_the_container_numbering() -> None:
     plan = plan_up(Goal([replace(DB, scale=3)], [NET]), reached(DB).state)
     assert [action.name for action in plan.actions if isinstance(action, Create)] == [
         "shop-db-2",
@@ -185,7 +185,7 @@ def test_a_dependency_may_ask_for_a_restart() -> None:
     assert plan.actions[-1] == Start("web", "shop-web-1")
 
 
-def test_stopped_ones_are_started_and_paused_ones_go_on() -> None:
+def test_up_starts_stopped_containers_and_unpauses_paused_ones() -> None:
     world = reached(DB, WEB)
     world.containers["shop-db-1"] = replace(world.containers["shop-db-1"], state="exited")
     world.containers["shop-web-1"] = replace(world.containers["shop-web-1"], state="paused")
@@ -193,7 +193,7 @@ def test_stopped_ones_are_started_and_paused_ones_go_on() -> None:
     assert plan.actions == [Start("db", "shop-db-1"), Start("web", "shop-web-1", is_paused=True)]
 
 
-def test_an_interrupted_replacement_is_found_on_either_side() -> None:
+def test_an_interrupted_recreation_is_cleaned_up_or_completed() -> None:
     old = Container(
         "a" * 64, "shop-db-1", "db", 1, config_hash="d1", networks={"shop_default": "1"}
     )
@@ -207,7 +207,7 @@ def test_an_interrupted_replacement_is_found_on_either_side() -> None:
     assert alone.actions == [Rename(interim.name, "shop-db-1"), Start("db", "shop-db-1")]
 
 
-def test_down_ends_users_first_and_removes_the_ground_last() -> None:
+def test_down_stops_dependents_first_and_removes_networks_last() -> None:
     world = reached(DB, WEB)
     containers = world.state.containers
     plan = plan_down(
@@ -221,12 +221,12 @@ def test_down_ends_users_first_and_removes_the_ground_last() -> None:
     assert before(plan, last) == set(range(4))
 
 
-def test_an_order_names_each_after_what_it_needs_even_in_a_circle() -> None:
+def test_topological_order_puts_dependencies_first_and_tolerates_cycles() -> None:
     assert topological_order({"web": ["api"], "api": ["db"], "db": []}) == ["db", "api", "web"]
     assert sorted(topological_order({"a": ["b"], "b": ["a"]})) == ["a", "b"]
 
 
-def test_a_plan_grows_as_its_project_does() -> None:
+def test_plan_size_grows_linearly_with_the_number_of_services() -> None:
     def edges(count: int) -> int:
         needs = {f"s{n}": {f"s{n - 1}": Dependency(HEALTHY)} if n else {} for n in range(count)}
         goals = [ServiceGoal(name, depends_on=depends) for name, depends in needs.items()]

@@ -23,7 +23,7 @@ def test_the_file_is_found_from_a_folder_below(tmp_path: Path, name: str) -> Non
     assert loaded.working_dir == tmp_path
 
 
-def test_the_override_file_is_laid_over(tmp_path: Path) -> None:
+def test_the_override_file_is_merged_automatically(tmp_path: Path) -> None:
     write(tmp_path, compose_yaml=PLAIN)
     (tmp_path / "compose.override.yaml").write_text("services: {web: {hostname: h}}")
     loaded = project(tmp_path)
@@ -38,7 +38,7 @@ def test_the_first_of_several_file_names_wins_with_a_warning(tmp_path: Path) -> 
     assert loaded.warnings[1] == f"Using {tmp_path}/compose.yaml"
 
 
-def test_no_file_at_all(tmp_path: Path) -> None:
+def test_a_missing_compose_file_is_an_error_with_advice(tmp_path: Path) -> None:
     error = refusal(tmp_path)
     assert error.reason == "no configuration file provided: not found"
     assert "compose.yaml" in error_text(error)
@@ -77,7 +77,7 @@ def test_standard_input_is_a_file_too(tmp_path: Path) -> None:
     assert "(stdin):1:16" in error_text(error)
 
 
-def test_a_folder_given_by_hand_moves_paths_and_dot_env(tmp_path: Path) -> None:
+def test_project_directory_sets_the_name_relative_paths_and_dot_env(tmp_path: Path) -> None:
     write(tmp_path, conf__c_yaml="services: {web: {image: 'x$T', build: .}}")
     (tmp_path / "home").mkdir()
     (tmp_path / "home" / ".env").write_text("T=1")
@@ -91,12 +91,14 @@ def test_a_folder_given_by_hand_moves_paths_and_dot_env(tmp_path: Path) -> None:
     ("folder", "name"),
     [("My App", "myapp"), ("_x.y-Z_1", "xy-z_1"), ("été", "t"), ("09", "09")],
 )
-def test_a_folder_gives_its_name(tmp_path: Path, folder: str, name: str) -> None:
+def test_the_default_project_name_is_the_normalized_directory_name(
+    tmp_path: Path, folder: str, name: str
+) -> None:
     (tmp_path / folder).mkdir()
     assert project(tmp_path / folder, PLAIN).name == name
 
 
-def test_precedence_of_project_names(tmp_path: Path) -> None:
+def test_the_project_name_comes_from_flag_then_environment_then_file(tmp_path: Path) -> None:
     write(tmp_path, compose_yaml="name: ${N:-file}\n" + PLAIN)
     env = {"COMPOSE_PROJECT_NAME": "env"}
     assert project(tmp_path, project_name="flag", environ=env).name == "flag"
@@ -105,7 +107,7 @@ def test_precedence_of_project_names(tmp_path: Path) -> None:
     assert project(tmp_path, environ={"N": "n"}).name == "n"
 
 
-def test_a_chosen_name_is_never_bent(tmp_path: Path) -> None:
+def test_an_invalid_explicit_project_name_is_refused(tmp_path: Path) -> None:
     write(tmp_path, compose_yaml=PLAIN)
     for more in ({"project_name": "My App"}, {"environ": {"COMPOSE_PROJECT_NAME": "My App"}}):
         error = refusal(tmp_path, **more)
@@ -130,7 +132,9 @@ def test_the_name_is_a_variable_in_the_file(tmp_path: Path) -> None:
         ("x" * 300, "file name too long"),
     ],
 )
-def test_a_path_that_gives_no_text(tmp_path: Path, path: str, reason: str) -> None:
+def test_an_unreadable_file_is_refused_with_the_reason(
+    tmp_path: Path, path: str, reason: str
+) -> None:
     (tmp_path / "folder").mkdir()
     assert reason in refusal(tmp_path, files=[path]).reason
 

@@ -166,7 +166,7 @@ from tests.unit.commands.compose_file.file_kit import project, refusal
         ("networks: {n: {driver: 1}}\n", "networks.n.driver must be a string", "1:16", ""),
     ],
 )
-def test_a_file_against_the_specification(
+def test_a_schema_violation_is_reported_with_position_and_advice(
     tmp_path: Path, text: str, sentence: str, location: str, advice: str
 ) -> None:
     error = refusal(tmp_path, text)
@@ -242,7 +242,7 @@ def test_a_file_against_the_specification(
         ),
     ],
 )
-def test_a_project_that_does_not_hold_together(
+def test_an_inconsistent_project_is_reported_with_position_and_advice(
     tmp_path: Path, text: str, sentence: str, location: str, advice: str
 ) -> None:
     error = refusal(tmp_path, text)
@@ -337,7 +337,7 @@ def test_a_long_chain_is_no_cycle(tmp_path: Path) -> None:
     assert len(loaded.services) == 3001
 
 
-def test_a_chain_without_end_is_an_error(tmp_path: Path) -> None:
+def test_extends_and_include_chains_are_limited_to_50(tmp_path: Path) -> None:
     lines = [f"  s{n}: {{extends: s{n + 1}}}" for n in range(3000)]
     text = "services:\n" + "\n".join(lines) + "\n  s3000: {image: x}\n"
     assert "extends a chain of more than 50 services" in refusal(tmp_path, text).reason
@@ -348,7 +348,7 @@ def test_a_chain_without_end_is_an_error(tmp_path: Path) -> None:
     assert error.reason == "more than 50 files include one another"
 
 
-def test_one_long_value_in_many_places_is_an_error(tmp_path: Path) -> None:
+def test_excessive_total_interpolation_size_is_refused(tmp_path: Path) -> None:
     (tmp_path / ".env").write_text("BIG=" + "x" * 500_000)
     lines = "\n".join(f"  k{n}: $BIG" for n in range(5000))
     assert "too long in total" in refusal(tmp_path, f"x-a:\n{lines}\n").reason
@@ -361,7 +361,7 @@ def test_a_file_cannot_move_the_cursor(tmp_path: Path) -> None:
     assert "\x1b" not in refusal(tmp_path).message
 
 
-def test_version_is_accepted_with_a_word(tmp_path: Path) -> None:
+def test_the_obsolete_version_key_draws_a_warning(tmp_path: Path) -> None:
     loaded = project(tmp_path, "version: 3.8\nservices: {web: {image: x}}")
     (warning,) = loaded.warnings
     assert warning == (
@@ -404,21 +404,21 @@ def attempt(folder: Path, content: bytes) -> None:
 
 
 @given(st.binary(max_size=200))
-def test_any_bytes_are_a_project_or_an_error(
+def test_arbitrary_bytes_load_or_are_refused_cleanly(
     tmp_path_factory: pytest.TempPathFactory, content: bytes
 ) -> None:
     attempt(_folder(tmp_path_factory), content)
 
 
 @given(_YAMLISH)
-def test_anything_like_yaml_is_a_project_or_an_error(
+def test_yaml_like_text_loads_or_is_refused_cleanly(
     tmp_path_factory: pytest.TempPathFactory, text: str
 ) -> None:
     attempt(_folder(tmp_path_factory), text.encode())
 
 
 @given(st.sampled_from(list(SERVICE.fields)), _TREES)
-def test_any_tree_in_a_service_is_a_project_or_an_error(
+def test_any_value_of_a_service_key_loads_or_is_refused_cleanly(
     tmp_path_factory: pytest.TempPathFactory, name: str, value: object
 ) -> None:
     tree = {"services": {"web": {"image": "x", name: value}}}

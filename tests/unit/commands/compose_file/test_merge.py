@@ -68,7 +68,7 @@ def merged(folder: Path, over: str) -> dict[str, object]:
         ("ulimits: {nofile: {hard: 9}}", "ulimits", {"nofile": {"soft": 1, "hard": 9}}),
     ],
 )
-def test_how_a_second_file_changes_a_service(
+def test_a_second_file_merges_or_replaces_each_service_key(
     tmp_path: Path, line: str, key: str, expected: object
 ) -> None:
     result = merged(tmp_path, f"services:\n  web:\n    {line}\n").get(key)
@@ -86,7 +86,7 @@ def test_a_mount_point_belongs_to_the_later_file(tmp_path: Path) -> None:
     }
 
 
-def test_documents_of_one_file_are_laid_over_each_other(tmp_path: Path) -> None:
+def test_yaml_documents_of_one_file_are_merged(tmp_path: Path) -> None:
     loaded = project(tmp_path, "services: {a: {image: x}}\n---\nservices: {a: {image: y}}\n")
     assert loaded.services["a"]["image"] == "y"
 
@@ -144,7 +144,7 @@ def test_merging_is_associative(first: str, two: str, three: str) -> None:
 
 
 @given(_FILES)
-def test_a_file_over_itself_is_itself(text: str) -> None:
+def test_merging_a_file_with_itself_changes_nothing(text: str) -> None:
     once = tree(text)
     assert plain(without_resets(FILE.merge(once, once))) == plain(without_resets(once))
 
@@ -152,7 +152,7 @@ def test_a_file_over_itself_is_itself(text: str) -> None:
 # --- extends
 
 
-def test_a_service_stands_on_the_one_it_extends(tmp_path: Path) -> None:
+def test_a_service_inherits_from_the_one_it_extends(tmp_path: Path) -> None:
     write(
         tmp_path,
         common__base_yaml="""
@@ -199,7 +199,9 @@ def test_a_service_stands_on_the_one_it_extends(tmp_path: Path) -> None:
         ),
     ],
 )
-def test_extends_that_cannot_be(tmp_path: Path, text: str, sentence: str, advice: str) -> None:
+def test_invalid_extends_is_refused_with_advice(
+    tmp_path: Path, text: str, sentence: str, advice: str
+) -> None:
     error = refusal(tmp_path, text)
     assert sentence in error.reason
     assert advice in error_text(error)

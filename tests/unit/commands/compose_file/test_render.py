@@ -87,7 +87,7 @@ x-top:
     )
 
 
-def test_json_holds_what_go_prints(tmp_path: Path) -> None:
+def test_json_output_has_gos_key_order_escaping_and_nulls(tmp_path: Path) -> None:
     text = render(without_unused(project(tmp_path, SHOP)), "json")
     model = json.loads(text)
     assert list(model) == ["name", "services", "networks", "volumes", "x-top"]
@@ -128,7 +128,7 @@ def test_naming_a_service_enables_it_and_brings_what_it_needs(tmp_path: Path) ->
     assert caught.value.hint == "did you mean 'web'?"
 
 
-def test_an_optional_dependency_may_be_away(tmp_path: Path) -> None:
+def test_an_optional_dependency_in_a_disabled_profile_is_dropped(tmp_path: Path) -> None:
     loaded = project(
         tmp_path,
         """

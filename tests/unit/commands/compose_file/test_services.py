@@ -39,7 +39,9 @@ def port(target: int, published: str = "", protocol: str = "tcp", ip: str = "") 
         ("{target: 80, host_ip: 127.0.0.1, protocol: udp}", [port(80, "", "udp", "127.0.0.1")]),
     ],
 )
-def test_ports(tmp_path: Path, written: str, ports: list[dict[str, Any]]) -> None:
+def test_port_syntax_is_normalized_to_the_long_form(
+    tmp_path: Path, written: str, ports: list[dict[str, Any]]
+) -> None:
     assert service(tmp_path, f"ports: [{written}]")["ports"] == ports
 
 
@@ -59,7 +61,9 @@ def test_ports(tmp_path: Path, written: str, ports: list[dict[str, Any]]) -> Non
         ("{published: 80}", "missing property 'target'"),
     ],
 )
-def test_a_bad_port(tmp_path: Path, written: str, sentence: str) -> None:
+def test_an_invalid_port_is_refused_with_its_position(
+    tmp_path: Path, written: str, sentence: str
+) -> None:
     error = refusal(tmp_path, f"services:\n  web:\n    image: x\n    ports:\n      - {written}\n")
     assert f"services.web.ports.0 {sentence}" in error.reason
     assert "compose.yaml:5:9" in error_text(error)
@@ -114,7 +118,9 @@ def bind(source: str, target: str, **more: Any) -> dict[str, Any]:
         ),
     ],
 )
-def test_volumes(tmp_path: Path, written: str, mount: dict[str, Any]) -> None:
+def test_volume_syntax_is_normalized_to_the_long_form(
+    tmp_path: Path, written: str, mount: dict[str, Any]
+) -> None:
     parsed = service(
         tmp_path, f"volumes:\n  - {written}", rest="volumes: {data: }", environ={"HOME": "/home/me"}
     )["volumes"]
@@ -135,7 +141,7 @@ def test_volumes(tmp_path: Path, written: str, mount: dict[str, Any]) -> None:
         ("a: b", "missing property 'type'"),
     ],
 )
-def test_a_bad_volume(tmp_path: Path, written: str, sentence: str) -> None:
+def test_an_invalid_volume_is_refused(tmp_path: Path, written: str, sentence: str) -> None:
     error = refusal(tmp_path, f"services:\n  w:\n    image: x\n    volumes:\n      - {written}\n")
     assert sentence in error.reason or "additional properties" in error.reason
 
@@ -188,11 +194,13 @@ def test_a_bad_volume(tmp_path: Path, written: str, sentence: str) -> None:
         ("x-own: {any: [thing]}", "x-own", {"any": ["thing"]}),
     ],
 )  # fmt: skip
-def test_the_long_form(tmp_path: Path, lines: str, key: str, value: object) -> None:
+def test_service_keys_are_normalized_to_the_long_form(
+    tmp_path: Path, lines: str, key: str, value: object
+) -> None:
     assert service(tmp_path, lines).get(key) == value
 
 
-def test_build(tmp_path: Path) -> None:
+def test_build_is_normalized_with_resolved_contexts_and_args(tmp_path: Path) -> None:
     assert service(tmp_path, "build: ./app")["build"] == {
         "context": f"{tmp_path}/app",
         "dockerfile": "Dockerfile",
@@ -218,7 +226,7 @@ def test_build(tmp_path: Path) -> None:
     assert service(tmp_path, remote)["build"]["context"] == "https://github.com/a/b.git#main:sub"
 
 
-def test_deploy(tmp_path: Path) -> None:
+def test_deploy_is_normalized_with_canonical_sizes_and_durations(tmp_path: Path) -> None:
     parsed = service(
         tmp_path,
         """
@@ -238,7 +246,7 @@ def test_deploy(tmp_path: Path) -> None:
     }
 
 
-def test_networks(tmp_path: Path) -> None:
+def test_networks_are_normalized_with_names_and_options(tmp_path: Path) -> None:
     loaded = project(
         tmp_path,
         """
@@ -293,7 +301,7 @@ def test_networks(tmp_path: Path) -> None:
     }
 
 
-def test_secrets_and_configs(tmp_path: Path) -> None:
+def test_secrets_and_configs_are_normalized_with_names_and_targets(tmp_path: Path) -> None:
     loaded = project(
         tmp_path,
         """

@@ -38,7 +38,7 @@ VALUES = {"SET": "value", "EMPTY": "", "OTHER": "o"}
         ("{print $1} $ $(date) a$", "{print $1} $ $(date) a$"),
     ],
 )
-def test_substitution(text: str, result: str) -> None:
+def test_variables_defaults_and_escapes_are_substituted(text: str, result: str) -> None:
     assert substitute(text, VALUES, lambda _: None) == result
 
 
@@ -56,7 +56,7 @@ def test_a_brace_that_holds_no_variable_is_an_error(text: str) -> None:
         ("${GONE?with ${OTHER}}", "required variable GONE is missing a value: with o"),
     ],
 )
-def test_a_required_variable_is_asked_for_in_its_own_words(text: str, sentence: str) -> None:
+def test_a_missing_required_variable_raises_its_custom_message(text: str, sentence: str) -> None:
     with pytest.raises(MissingVariable, match=sentence):
         substitute(text, VALUES, lambda _: None)
 
@@ -84,7 +84,7 @@ def test_a_missing_variable_is_empty_and_warned_about_once(tmp_path: Path) -> No
     assert loaded.warnings == ('The "TAG" variable is not set. Defaulting to a blank string.',)
 
 
-def test_the_place_of_a_bad_template_is_named(tmp_path: Path) -> None:
+def test_an_invalid_interpolation_is_reported_with_its_position(tmp_path: Path) -> None:
     error = refusal(tmp_path, "services:\n  web:\n    image: x\n    command: echo ${date\n")
     assert error.reason == (
         "invalid interpolation format for services.web.command.\n"
@@ -127,7 +127,7 @@ URL=http://host/?a=b&c=d
 """
 
 
-def test_every_form_of_a_variable_file() -> None:
+def test_every_dotenv_syntax_form_is_parsed() -> None:
     outer = {"OUTER": "out", "SHELL_WINS": "shell", "BARE": "from outside"}
     variables = read_variables(Source(".env", ENV), outer, lambda _: None)
     assert variables == {
@@ -185,7 +185,7 @@ def test_named_env_files_replace_dot_env_and_the_later_wins(tmp_path: Path) -> N
     assert "couldn't find env file" in refusal(tmp_path, env_files=["nix.env"]).reason
 
 
-def test_a_service_gets_its_files_then_its_own_words(tmp_path: Path) -> None:
+def test_environment_overrides_env_files_which_apply_in_order(tmp_path: Path) -> None:
     write(tmp_path, one_env="A=1\nB=1\nC=1\n", two_env="B=2\nR='$A'\n")
     parsed = service(
         tmp_path,
@@ -246,7 +246,7 @@ def test_a_file_can_be_shown_with_its_variables_in_place(tmp_path: Path) -> None
     assert sorted(variables(model)) == ["D", "N", "P", "TAG"]
 
 
-def test_the_folder_is_a_variable(tmp_path: Path) -> None:
+def test_pwd_interpolates_to_the_project_directory(tmp_path: Path) -> None:
     text = "services: {web: {image: x, hostname: '$PWD'}}"
     loaded = project(tmp_path, text, environ={"PWD": "/elsewhere"})
     assert loaded.services["web"]["hostname"] == str(tmp_path)
@@ -264,7 +264,7 @@ def test_the_folder_is_a_variable(tmp_path: Path) -> None:
         ('V="$5 and $OTHER"', "$5 and o"),
     ],
 )
-def test_signs_in_values_stay_what_they_are(text: str, value: str) -> None:
+def test_special_characters_in_dotenv_values_are_preserved(text: str, value: str) -> None:
     assert read_variables(Source(".env", text), VALUES, lambda _: None) == {"V": value}
 
 

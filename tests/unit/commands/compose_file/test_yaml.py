@@ -42,18 +42,18 @@ def refused(text: str) -> ComposeFileError:
         ("1.2.3.4", "1.2.3.4"),
     ],
 )
-def test_a_scalar_means_what_it_means_to_go(text: str, value: object) -> None:
+def test_scalars_are_typed_as_by_gos_yaml_parser(text: str, value: object) -> None:
     assert read(f"a: {text}") == {"a": value}
 
 
-def test_every_value_knows_its_place() -> None:
+def test_every_value_has_its_line_and_column() -> None:
     (document,) = parse(Source("f.yaml", "a:\n  b: [1, two]\n"))
     second = document.value["a"].value["b"].value[1]
     assert str(second.mark) == "f.yaml:2:10"
     assert str(document.value["a"].value["b"].at()) == "f.yaml:2:3"
 
 
-def test_merge_keys_fill_in_and_the_nearer_word_wins() -> None:
+def test_explicit_keys_and_earlier_merge_keys_take_precedence() -> None:
     text = """
 a: &a {x: 1, y: 1}
 b: &b {y: 2, z: 2}
@@ -101,12 +101,12 @@ def test_a_billion_laughs_are_stopped_by_counting() -> None:
     assert "excessive aliasing" in refused("\n".join(lines)).reason
 
 
-def test_one_long_text_in_many_places_counts_as_often() -> None:
+def test_many_aliases_of_a_long_string_are_excessive_aliasing() -> None:
     text = f"a: &a {'x' * 1_000_000}\nb: [{'*a, ' * 50}]\n"
     assert "excessive aliasing" in refused(text).message
 
 
-def test_laughs_through_merge_keys_are_stopped_too() -> None:
+def test_a_billion_laughs_through_merge_keys_is_refused() -> None:
     lines = ["a0: &a0 {" + ", ".join(f"k{n}: [1, 2, 3, 4]" for n in range(50)) + "}"]
     for level in range(1, 12):
         inner = ", ".join(f"m{level}_{n}: *a{level - 1}" for n in range(9))
@@ -115,7 +115,7 @@ def test_laughs_through_merge_keys_are_stopped_too() -> None:
 
 
 @pytest.mark.parametrize("bracket", ["[", "{a: ", "- "])
-def test_deep_nesting_ends_in_an_error_and_not_in_the_stack(bracket: str) -> None:
+def test_deep_nesting_is_refused_without_a_recursion_error(bracket: str) -> None:
     error = refused(bracket * 50_000)
     assert "exceeded max" in error.reason
 

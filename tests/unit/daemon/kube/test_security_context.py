@@ -44,7 +44,9 @@ def identity(tmp_path):
         ("app", {"supplementalGroupsPolicy": "Strict", "fsGroup": 7}, (1234, 20, {7})),
     ],
 )
-def test_user_and_groups(identity, image_user, security, expected):
+def test_uid_gid_and_groups_come_from_the_security_context_and_image(
+    identity, image_user, security, expected
+):
     assert identity(image_user, security) == expected
 
 
@@ -82,7 +84,7 @@ def test_a_dropped_capability_is_never_added(add, drop, expected):
     assert len(choose_capabilities(host["CapAdd"], host["CapDrop"])) == expected
 
 
-def test_every_combination_of_identity_fields(identity):
+def test_identity_fields_override_in_the_order_container_pod_image(identity):
     """A container's field overrides its pod's, which overrides the image; none affects another."""
     users = {"": (0, 0, set()), "1234": (1234, 20, {50}), "app": (1234, 20, {50})}
     choices = {

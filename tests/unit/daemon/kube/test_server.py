@@ -50,7 +50,7 @@ def names(response):
     return [item["metadata"]["name"] for item in response["items"]]
 
 
-async def test_a_list_in_pages_is_one_moment(api):
+async def test_a_paginated_list_is_a_consistent_snapshot(api):
     await make(api, "a", "b", "c", "d", "e")
     first = await get(api, MAPS, limit=2)
     assert (names(first), first["metadata"]["remainingItemCount"]) == (["a", "b"], 3)
@@ -62,7 +62,7 @@ async def test_a_list_in_pages_is_one_moment(api):
     assert "continue" not in third["metadata"]
 
 
-async def test_selectors_choose(api):
+async def test_label_and_field_selectors_filter_a_list(api):
     await make(api, "a", app="web", tier="front")
     await make(api, "b", app="db")
     for selector, desired in (
@@ -94,7 +94,7 @@ async def test_a_watch_begins_after_its_list(api):
     ]
 
 
-async def test_a_forgotten_version_is_gone(cluster, api):
+async def test_a_watch_from_a_compacted_version_gets_410(cluster, api):
     cluster.registry.history = WatchHistory(kept_max=3)
     cluster.registry.history.reset(cluster.view.revision)
     version = (await get(api, MAPS))["metadata"]["resourceVersion"]
@@ -105,7 +105,7 @@ async def test_a_forgotten_version_is_gone(cluster, api):
     assert await answer.content.read() == b""
 
 
-async def test_a_version_of_another_cluster_is_not_answered_with_this_ones(api):
+async def test_a_too_large_resource_version_gets_504(api):
     refused = await get(api, MAPS, 504, resourceVersion="99999")
     assert refused["message"].startswith("Timeout: Too large resource version: 99999, current: ")
 
@@ -174,7 +174,7 @@ async def test_an_object_with_finalizers_waits_for_them(api):
         {"metadata": {"name": "a", "labels": [None]}},
     ],
 )
-async def test_nonsense_is_refused_and_breaks_nothing(api, body):
+async def test_a_malformed_body_is_a_client_error(api, body):
     answer = await api.post(MAPS, json=body)
     assert answer.status == 400
     await make(api, "there")
@@ -188,12 +188,12 @@ async def test_nonsense_is_refused_and_breaks_nothing(api, body):
 @pytest.mark.parametrize(
     "query", ["limit=x", "limit=inf", "resourceVersion=-nan&watch=true", "continue=zz"]
 )
-async def test_a_query_that_means_nothing_is_refused(api, query):
+async def test_an_invalid_query_is_a_bad_request(api, query):
     answer = await api.get(f"{MAPS}?{query}")
     assert (answer.status, (await answer.json())["reason"]) == (400, "BadRequest")
 
 
-async def test_evictions_at_once_keep_to_the_budget(cluster, api):
+async def test_concurrent_evictions_respect_the_disruption_budget(cluster, api):
     selector = {"matchLabels": {"app": "web"}}
     budget = {"metadata": {"name": "web"}, "spec": {"selector": selector, "minAvailable": 2}}
     await cluster.create("poddisruptionbudgets.policy", budget)

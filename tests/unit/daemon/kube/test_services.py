@@ -67,7 +67,7 @@ def test_ready_pods_serve_at_the_port_of_that_name():
     assert subset["ports"] == [{"port": 8080, "protocol": "TCP"}]
 
 
-def test_an_address_of_a_service_leads_to_its_pods():
+def test_cluster_ip_and_node_port_map_to_the_services_endpoints():
     ports = [{"port": 80, "nodePort": 30080, "protocol": "TCP"}]
     objects = {
         "services/default/web": service(ports=ports),
@@ -79,7 +79,7 @@ def test_an_address_of_a_service_leads_to_its_pods():
     assert inside.backends == outside.backends == (Backend(IPv4Address("10.244.0.2"), 8080),)
 
 
-def test_traffic_that_stays_on_its_node_goes_to_the_pods_there():
+def test_external_traffic_policy_local_uses_only_the_nodes_own_pods():
     ports = [{"port": 80, "nodePort": 30080}]
     addresses = [
         {"ip": f"10.244.{number}.2", "nodeName": name} for number, name in enumerate(("one", "two"))
@@ -96,7 +96,7 @@ def test_traffic_that_stays_on_its_node_goes_to_the_pods_there():
     assert not published_ports(objects, "three")
 
 
-def test_a_port_of_the_node_leads_to_its_pod():
+def test_a_host_port_maps_to_its_pod():
     obj = pod("a", "10.244.0.2")
     obj["spec"]["containers"][0]["ports"][0]["hostPort"] = 9090
     [mapping] = host_ports([(obj, "10.244.0.2"), (pod("b", ""), "")])
@@ -104,7 +104,7 @@ def test_a_port_of_the_node_leads_to_its_pod():
     assert mapping.backends == (Backend(IPv4Address("10.244.0.2"), 8080),)
 
 
-def test_names_of_services_and_of_pods_behind_a_headless_one():
+def test_dns_resolves_services_and_the_pods_of_headless_services():
     names = ClusterNames()
     unready = {"ip": "10.244.0.4", "conditions": {"ready": False}}
     names.objects = {
@@ -142,7 +142,7 @@ def ask(objects, name, kind=wire.A, outside=None):
     return wire.RCODES[message.rcode], [(answer.name, answer.text) for answer in message.answers]
 
 
-def test_ports_and_aliases_have_names_too():
+def test_dns_resolves_named_ports_and_external_name_services():
     zone = "default.svc.cluster.local"
     objects = {
         "services/default/web": service(ports=[{"name": "http", "port": 80}]),
@@ -222,7 +222,7 @@ def test_each_balancer_has_an_address_of_its_own_under_faults():
         assert addresses["c"] != addresses["b"]
 
 
-def test_the_first_ready_node_answers_for_a_balancer():
+def test_one_ready_node_announces_a_load_balancer_address():
     view = View()
     for number, name in enumerate(("one", "two", "three")):
         conditions = [{"type": "Ready", "status": str(name != "one")}]
@@ -262,7 +262,7 @@ def test_endpoints_follow_their_pods_under_faults():
         assert [item["ip"] for item in subset["addresses"]] == ["10.244.0.3"]
 
 
-def test_a_service_leaves_its_node_ports_with_the_type_that_had_them():
+def test_changing_to_cluster_ip_drops_the_unchanged_node_ports():
     def typed(kind, port=30080):
         ports = [{"port": 80, **({"nodePort": port} if port else {})}]
         return {"spec": {"type": kind, "ports": ports}}

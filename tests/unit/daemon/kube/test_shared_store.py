@@ -53,7 +53,7 @@ async def test_a_write_on_one_server_is_visible_on_the_others(servers):
     assert first.view.get(KEY) is None
 
 
-async def test_a_change_that_was_overtaken_is_decided_again(servers):
+async def test_concurrent_patches_through_several_servers_are_all_applied(servers):
     await servers[0].create("configmaps", {"metadata": {"name": "counter"}, "data": {}})
     for current_server in servers:
         await current_server.read_barrier()
@@ -67,7 +67,7 @@ async def test_a_change_that_was_overtaken_is_decided_again(servers):
     assert len(servers[0].view.value(KEY)["data"]) == 60
 
 
-async def test_a_decision_that_rests_on_an_old_revision_is_refused(servers):
+async def test_only_one_of_concurrent_writes_at_the_same_revision_succeeds(servers):
     await servers[0].create("configmaps", {"metadata": {"name": "counter"}, "data": {}})
     for server in servers:
         await server.read_barrier()

@@ -68,7 +68,7 @@ async def test_exec_speaks_the_protocols_before_v4(client):
     assert (await messages(client, path, "base64.channel.k8s.io"))[0] == "1b3V0"
 
 
-async def test_logs_over_a_websocket(client):
+async def test_logs_are_served_over_binary_and_base64_websockets(client):
     assert await messages(client, f"{POD}/log", "binary.k8s.io") == [b"log"]
     assert await messages(client, f"{POD}/log", "base64.binary.k8s.io") == ["bG9n"]
 

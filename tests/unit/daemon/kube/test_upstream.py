@@ -187,7 +187,7 @@ def test_an_informer_follows_a_restore_to_an_earlier_revision():
     assert asyncio.run(follow()) == (["20", "10"], {"nodes/deleted": 7, "nodes/old": 4})
 
 
-def test_usage_survives_the_kubelets_summary():
+def test_usage_round_trips_through_the_kubelet_summary():
     pods = [{"metadata": {"name": name, "namespace": "a", "uid": name}} for name in ("web", "new")]
     summary = stats_summary("kube-1", [9, 8], pods, {"web": {"c": [3, 4]}}, 1000.0)
     usage = usage_of(json.loads(json.dumps(summary)))

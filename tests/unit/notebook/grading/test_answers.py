@@ -40,7 +40,7 @@ def test_answers_follow_an_exercise_that_was_copied_elsewhere(
     assert read_answers(answers_file(find_exercise().name)) == {"total": 648}
 
 
-def test_elsewhere_answers_go_to_a_file_of_no_exercise(
+def test_answers_outside_an_exercise_go_to_a_shared_file(
     no_exercise_selected: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(no_exercise_selected.parent)

@@ -61,7 +61,7 @@ def test_several_verdicts_share_the_points_by_weight() -> None:
     assert [loss.expected for loss in result.losses] == ["b"]
 
 
-def test_something_missing_is_the_students_loss_in_words() -> None:
+def test_a_missing_object_fails_the_check_with_an_explanation() -> None:
     result = evaluate(
         make_check(lambda w: expect(w.container("web"), expected=1, found=1)), world()
     )
@@ -70,7 +70,7 @@ def test_something_missing_is_the_students_loss_in_words() -> None:
     assert result.losses[0].look == "docker ps -a"
 
 
-def test_an_answer_not_given_is_the_students_loss() -> None:
+def test_a_missing_answer_fails_the_check() -> None:
     result = evaluate(
         make_check(lambda w: expect(w.answer("n") == 1, expected=1, found=2)), world()
     )
@@ -129,7 +129,7 @@ def test_a_check_that_raises_is_the_graders_problem(fault: object) -> None:
     assert result.problem
 
 
-def test_a_limit_this_machine_cannot_hold_is_neither_passed_nor_failed() -> None:
+def test_an_unenforceable_limit_makes_a_check_ungradable() -> None:
     def needs_memory(w: World) -> Verdict:
         raise w.not_gradable("no memory controller")
 
@@ -201,7 +201,7 @@ def test_long_values_are_clipped_in_a_verdict() -> None:
     assert len(expect(False, expected="x" * 10_000, found="").expected) == 2000
 
 
-def test_missing_carries_its_own_words() -> None:
+def test_missing_formats_its_expected_and_found_values() -> None:
     error = Missing("a volume", found="none", look="docker volume ls")
     assert str(error) == "expected a volume, found none"
 
@@ -230,7 +230,7 @@ def test_a_missing_object_never_earns_more_than_a_wrong_one(out_of: int | None) 
     assert score("rmmmm") == (2 if out_of else 0)
 
 
-def test_the_declared_weight_covers_a_check_that_returns_and_binds_one_that_goes_on() -> None:
+def test_out_of_scales_a_short_check_and_breaks_one_that_exceeds_it() -> None:
     assert evaluate(Check("c", five_containers("rwsss"), "t", 10, out_of=5), world()).score == 2
     result = evaluate(Check("c", five_containers("rrrrr"), "t", 10, out_of=4), world())
     assert (result.state, "out_of is 4" in result.problem) == ("broken", True)

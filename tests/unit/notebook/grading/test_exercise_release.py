@@ -141,7 +141,7 @@ def test_only_editable_files_are_taken_from_the_student_and_other_edits_are_name
     assert submission.discarded == ("data.txt",)
 
 
-def test_moodle_takes_each_copy_to_its_student_and_a_swapped_seed_is_named(folder):
+def test_moodle_handouts_are_per_student_and_a_swapped_seed_is_flagged(folder):
     Path("sheet.csv").write_text(MOODLE.format("", "", ""))
     main(["release", "--roster", "sheet.csv", str(folder)])
     with zipfile.ZipFile("release/21-ticket/moodle-handouts.zip") as archive:

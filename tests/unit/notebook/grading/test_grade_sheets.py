@@ -201,7 +201,7 @@ def test_a_mark_by_hand_reaches_every_output_and_survives_new_results(directory,
 @pytest.mark.parametrize(
     "args", [("Ada Quill", "1"), ("nobody", "1"), ("1", "5"), ("1", "nan"), ("Ada Quill_2",)]
 )
-def test_a_doubtful_mark_is_refused(directory, args):
+def test_an_ambiguous_student_or_invalid_mark_is_refused(directory, args):
     with pytest.raises(LabkitError):
         run("mark", directory, *args)
     assert not (directory.path / "marks.json").exists()

@@ -137,7 +137,7 @@ def test_a_stored_result_is_used_again_only_for_the_same_files(tmp_path: Path) -
         (("connect", "8.8.8.8 port 53"), False),
     ],
 )
-def test_paths_that_count_as_access_to_other_submissions(
+def test_paths_of_other_submissions_are_judged_forbidden(
     trip: tuple[str, str], forbidden: bool
 ) -> None:
     suspicions = Suspicions.judge([trip], [Path("/srv/subs")], "/student/07-answers")

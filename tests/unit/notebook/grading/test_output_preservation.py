@@ -33,7 +33,7 @@ def test_a_table_that_was_corrected_by_hand_is_left_alone(tmp_path):
     assert grades.read_text() == "corrected"
 
 
-def test_a_file_that_was_there_before_is_somebodys(tmp_path):
+def test_a_preexisting_file_is_not_overwritten(tmp_path):
     (tmp_path / "grades.csv").write_text("last year's")
     products = OutputFiles(tmp_path)
     assert products.write(tmp_path / "grades.csv", "new").name == "grades.new.csv"
@@ -99,7 +99,7 @@ def test_limits_and_every_file_of_the_exercise_decide_whether_to_regrade(exercis
     assert len(set(marks)) == len(marks)
 
 
-def test_without_papermill_the_line_to_install_it(monkeypatch, capsys, tmp_path):
+def test_missing_papermill_is_reported_with_the_install_command(monkeypatch, capsys, tmp_path):
     from labkit.notebook.course.files import course_files
     from labkit.notebook.grading import cli
 
@@ -114,7 +114,7 @@ def test_without_papermill_the_line_to_install_it(monkeypatch, capsys, tmp_path)
 
 
 @pytest.mark.parametrize("text", ["7", "each"])
-def test_seeds_are_numbers_or_each(text):
+def test_the_seed_option_takes_a_number_or_each(text):
     from labkit.notebook.grading.cli import read_options
 
     options = read_options(["x", "--submissions", "s", "--out", "o", "--seed", text])

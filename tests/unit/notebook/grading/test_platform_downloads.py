@@ -46,7 +46,7 @@ CANVAS = {
 @pytest.mark.parametrize(
     "wrapping", ["zip", "directory in a zip", "zip in a zip", "zip in a directory"]
 )
-def test_canvas(tmp_path, exercise, wrapping):
+def test_a_canvas_download_is_read_in_any_wrapping(tmp_path, exercise, wrapping):
     files = {
         "zip": CANVAS,
         "directory in a zip": {f"submissions/{name}": data for name, data in CANVAS.items()},
@@ -67,7 +67,7 @@ def test_canvas(tmp_path, exercise, wrapping):
         assert [file.path for file in students[name].attachments] == ["Dockerfile"]
 
 
-def test_moodle_in_every_spelling(tmp_path, exercise):
+def test_every_moodle_file_naming_scheme_is_read(tmp_path, exercise):
     files = {
         f"Ada Quill_1_assignsubmission_file/{FILE}": notebook("a"),
         "Ada Quill_1_assignsubmission_onlinetext/onlinetext.html": b"",
@@ -118,7 +118,7 @@ def test_brightspace_orders_attempts_by_their_time(tmp_path, exercise):
     assert students["Ada Quill_31001"].origin.submitted == "2026-11-03 13:10:00"
 
 
-def test_ilias_with_a_team_and_a_late_file(tmp_path, exercise):
+def test_an_ilias_download_is_read_with_teams_and_late_files(tmp_path, exercise):
     files = {
         "Walls/": b"",
         "Walls/Walls.xlsx": b"",

@@ -56,7 +56,7 @@ def test_a_mark_below_the_saved_check_is_reviewed_with_both_figures_and_images()
         (run(7, "forbidden"), 10, True, False),
     ],
 )
-def test_which_losses_are_run_again(result, saved, was_active, expected):
+def test_only_losses_that_could_be_due_to_timing_are_rerun(result, saved, was_active, expected):
     checks = [] if saved is None else [SavedCheck(saved, {})]
     assert could_be_timing(result, checks, was_active=was_active) == expected
 

@@ -34,7 +34,7 @@ def test_names_of_all_languages_and_formulas_are_text():
     assert [values[f"A{row}"] for row in range(2, 8)] == [*names[:4], "bell �", "😀"]
 
 
-def test_columns_beyond_z_have_two_letters_and_nothing_is_an_empty_cell():
+def test_columns_beyond_z_have_two_letters_and_none_is_an_empty_cell():
     values = cells(spreadsheet("t", [str(n) for n in range(28)], [[0.5] * 27 + [None]]))
     assert (values["AA2"], values["AB1"]) == (0.5, "27")
     assert "AB2" not in values

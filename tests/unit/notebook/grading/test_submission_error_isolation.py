@@ -42,7 +42,7 @@ _ODD = [
 
 
 @pytest.mark.parametrize("data", _ODD)
-def test_a_notebook_of_any_shape_concerns_its_student_alone(tmp_path, exercise, data):
+def test_a_malformed_notebook_affects_only_its_own_student(tmp_path, exercise, data):
     put(tmp_path / "s" / "ann" / NAME / f"{NAME}.ipynb", data)
     put(tmp_path / "s" / "ben" / NAME / f"{NAME}.ipynb", notebook("x = 1"))
     students = by_student(tmp_path / "s", exercise)
@@ -195,7 +195,7 @@ def test_ordinary_names_stay_as_they_are(tmp_path):
 # -- what classmates may read ----------------------------------------------------------------------
 
 
-def test_everything_about_a_student_is_the_instructors_alone(tmp_path):
+def test_output_files_are_readable_only_by_the_instructor(tmp_path):
     before = os.umask(0)
     try:
         book, store = Gradebook(tmp_path / "out", "Walls"), ResultStore(tmp_path / "out")

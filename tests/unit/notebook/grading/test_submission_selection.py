@@ -56,7 +56,7 @@ def test_a_newer_notebook_of_another_exercise_is_not_taken(tmp_path: Path, folde
 
 
 @pytest.mark.parametrize("name", ["solution.ipynb", "solution (1).ipynb", "Solution-Copy.ipynb"])
-def test_the_shipped_solution_is_nobodys_work(
+def test_the_shipped_solution_is_not_taken_as_a_submission(
     tmp_path: Path, exercise: Exercise, name: str
 ) -> None:
     clone = tmp_path / "ann" / NAME
@@ -84,7 +84,7 @@ def test_a_renamed_solution_does_not_replace_work(tmp_path: Path, exercise: Exer
     assert ben.doubts == ("final.ipynb has the code of the exercise's own solution",)
 
 
-def test_a_solution_under_the_exercises_name_is_shown_to_a_person(
+def test_a_submitted_copy_of_the_solution_is_flagged_for_review(
     tmp_path: Path, exercise: Exercise
 ) -> None:
     put(tmp_path / "ann" / f"{NAME}.ipynb", exercise.solution_path.read_bytes(), day=1)
@@ -109,7 +109,7 @@ def test_a_newer_untouched_copy_does_not_replace_work(tmp_path: Path, exercise: 
     assert only(tmp_path, exercise).attempt == f"1 of 2 ({NAME}.ipynb)"
 
 
-def test_among_equals_the_newer_one_counts(tmp_path: Path, exercise: Exercise) -> None:
+def test_of_equally_good_notebooks_the_newer_is_chosen(tmp_path: Path, exercise: Exercise) -> None:
     put(tmp_path / "ann" / f"{NAME} (1).ipynb", solved(exercise.folder, "new = 1"), day=2)
     put(tmp_path / "ann" / f"{NAME}.ipynb", solved(exercise.folder, "old = 1"), day=1)
     assert b"new = 1" in only(tmp_path, exercise).data

@@ -49,7 +49,7 @@ def by_student(source: Path, exercise: Exercise) -> dict[str, Submission]:
     return {submission.student: submission for submission in find_submissions(source, exercise)}
 
 
-def test_nbgraders_layout(tmp_path: Path, exercise: Exercise) -> None:
+def test_the_nbgrader_directory_layout_is_read(tmp_path: Path, exercise: Exercise) -> None:
     put(tmp_path / "s" / "ann" / NAME / f"{NAME}.ipynb", notebook("a"))
     put(tmp_path / "s" / "ben" / NAME / f"{NAME}.ipynb", notebook("b"))
     put(
@@ -66,13 +66,15 @@ def test_a_flat_folder_takes_students_from_file_names(tmp_path: Path, exercise: 
     assert list(by_student(tmp_path / "s", exercise)) == ["ann", "ben", "cat"]
 
 
-def test_a_name_without_the_exercise_is_taken_whole(tmp_path: Path, exercise: Exercise) -> None:
+def test_a_file_name_without_the_exercise_name_becomes_the_student_name(
+    tmp_path: Path, exercise: Exercise
+) -> None:
     for name in ("frank_my homework final.ipynb", "gil (1).ipynb", f"hal_{NAME}_final.ipynb"):
         put(tmp_path / "s" / name, notebook(name))
     assert list(by_student(tmp_path / "s", exercise)) == ["frank_my homework final", "gil", "hal"]
 
 
-def test_a_moodle_zip(tmp_path: Path, exercise: Exercise) -> None:
+def test_students_are_read_from_a_moodle_zip(tmp_path: Path, exercise: Exercise) -> None:
     archive = tmp_path / "moodle.zip"
     with zipfile.ZipFile(archive, "w") as file:
         file.writestr("Ann Ångström_12345_assignsubmission_file_/my work.ipynb", notebook("a"))
@@ -118,7 +120,9 @@ def test_a_wrong_name_is_recognised_by_its_content(tmp_path: Path, exercise: Exe
     assert by_student(tmp_path / "s", exercise)["ann"].notebook is not None
 
 
-def test_lost_grade_ids_are_made_up_for_by_the_text(tmp_path: Path, exercise: Exercise) -> None:
+def test_a_notebook_without_grade_ids_is_recognised_by_its_text(
+    tmp_path: Path, exercise: Exercise
+) -> None:
     put(tmp_path / "s" / "ann" / "x.ipynb", notebook("a", grade_id=""))
     assert by_student(tmp_path / "s", exercise)["ann"].notebook is not None
 
@@ -200,7 +204,7 @@ def test_a_place_without_submissions_says_what_is_expected(
         find_submissions(path, exercise)
 
 
-def test_blank_is_what_has_no_code_of_its_own(exercise: Exercise) -> None:
+def test_a_notebook_with_only_comments_in_its_answers_is_blank(exercise: Exercise) -> None:
     from labkit.notebook.grading.submissions.notebook_file import parse_notebook
 
     assert exercise.is_blank(parse_notebook(notebook("# write here  \n\n")))

@@ -110,14 +110,14 @@ def test_a_task_of_a_lost_machine_does_not_count_as_running() -> None:
         ({"LocalNodeState": "active", "ControlAvailable": True}, "most managers are lost"),
     ],
 )
-def test_without_managers_that_decide_the_check_fails(info: Any, expected: str) -> None:
+def test_a_check_fails_without_a_manager_or_a_leader(info: Any, expected: str) -> None:
     lab = world(nodes=Unavailable("no leader"), info={"Swarm": info})
     check = Check("one", lambda w: expect(w.nodes(), expected=1, found=1), "nodes")
     result = evaluate(check, lab)
     assert (result.state, result.losses[0].found) == ("failed", expected)
 
 
-def test_an_engine_that_is_gone_is_nobodys_loss() -> None:
+def test_an_unreachable_engine_makes_the_check_broken_and_not_failed() -> None:
     gone = Unavailable("cannot reach the lab")
     check = Check("one", lambda w: expect(w.nodes(), expected=1, found=1), "nodes")
     assert evaluate(check, world(nodes=gone, info=gone)).state == "broken"

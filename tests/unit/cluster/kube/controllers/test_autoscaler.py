@@ -74,7 +74,7 @@ class Load:
         ((500, 500), 6),  # no more than four at once
     ],
 )
-def test_more_load_more_pods(used, desired):
+def test_desired_replicas_follow_utilization(used, desired):
     assert Load(2).use(*used) == desired
 
 

@@ -75,7 +75,7 @@ async def test_the_success_of_the_leader_completes_the_job(plane):
     assert "failed" not in status(plane)
 
 
-async def test_the_pods_of_a_suspended_job_are_no_failures(plane):
+async def test_pods_ended_by_a_suspension_do_not_count_as_failed(plane):
     await start(plane, "backoffLimit: 0")
     (pod,) = active(plane)
     await plane.patch(JOB, "spec: {suspend: true}")

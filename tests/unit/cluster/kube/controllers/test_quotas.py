@@ -44,7 +44,7 @@ async def test_containers_get_the_limits_of_their_namespace():
     )
 
 
-async def test_a_quota_counts_what_is_there():
+async def test_a_quota_is_enforced_and_reports_its_usage():
     instance = await cluster("resourcequotas", {"hard": {"pods": "1", "requests.memory": "1Gi"}})
     with pytest.raises(
         StatusError, match=r"failed quota: few: must specify requests\.memory for: c"
@@ -84,7 +84,7 @@ async def test_a_quota_failure_is_reported_on_the_owner():
     assert 'Error creating: pods "web-1" is forbidden: exceeded quota: few' in event["message"]
 
 
-async def test_a_quota_that_some_pods_fit_in_leaves_the_others_counted():
+async def test_a_replica_set_creates_the_pods_that_fit_and_reports_the_quota_failure():
     instance = await cluster("resourcequotas", {"hard": {"pods": "2"}})
     labels = {"app": "web"}
     template = {"metadata": {"labels": labels}, "spec": pod("")["spec"]}
@@ -133,7 +133,7 @@ async def test_a_quota_that_some_pods_fit_in_leaves_the_others_counted():
         ({"maxUnavailable": "0%"}, 0),
     ],
 )
-async def test_a_budget_says_how_many_pods_may_go(spec, allowed):
+async def test_a_budget_computes_the_allowed_disruptions(spec, allowed):
     selector = {"selector": {"matchLabels": {"app": "web"}}}
     instance = await cluster("poddisruptionbudgets.policy", {**selector, **spec})
     for number in range(3):

@@ -22,7 +22,7 @@ def at(text, timezone=UTC):
         ("@hourly", "2026-12-24T07:59:59", "2026-12-24T08:00:00"),
     ],
 )
-def test_the_next_time(schedule, after, due):
+def test_a_schedule_gives_its_next_run_time(schedule, after, due):
     assert parse(schedule).after(at(after)) == at(due)
 
 
@@ -32,18 +32,18 @@ def test_weekday_7_is_refused_but_a_stored_schedule_keeps_running():
     assert parse("0 12 * * 7", is_stored=True) == parse("0 12 * * 0")
 
 
-def test_a_time_zone_counts():
+def test_a_schedule_is_evaluated_in_its_time_zone():
     berlin = zone("Europe/Berlin")
     next_run = parse("0 3 * * *").after(at("2026-07-01T00:00:00"), berlin)
     assert next_run == at("2026-07-01T01:00:00")
 
 
-def test_a_date_that_never_comes():
+def test_an_impossible_date_has_no_next_run():
     assert parse("0 0 31 2 *").after(at("2026-01-01T00:00:00")) is None
 
 
 @pytest.mark.parametrize("schedule", ["* * * *", "60 * * * *", "a * * * *", "5-1 * * * *"])
-def test_nonsense_is_refused(schedule):
+def test_an_invalid_schedule_is_refused(schedule):
     with pytest.raises(
         ValueError, match=r"exactly 5 fields|is not a minute|above maximum|parse int"
     ):

@@ -85,7 +85,7 @@ async def world():
     await cluster.close()
 
 
-async def test_a_claim_stays_while_a_pod_uses_it_and_its_folder_goes_with_it(world):
+async def test_a_claim_in_use_is_protected_and_later_deleted_with_its_volume(world):
     await world.claim()
     assert world.phase() == "Bound"
     await world.pod("user")
@@ -122,7 +122,7 @@ async def test_pods_wait_for_their_claims_and_say_why(world):
     assert world.view.value("pods/default/early")["spec"]["nodeName"] == "one"
 
 
-async def test_a_class_that_waits_binds_the_volume_that_the_node_reaches(world):
+async def test_wait_for_first_consumer_binds_a_volume_that_matches_the_node(world):
     by_hand = {"provisioner": "kubernetes.io/no-provisioner"}
     waits = {"volumeBindingMode": "WaitForFirstConsumer", **by_hand}
     await world.make("storageclasses.storage.k8s.io", "local", **waits)
@@ -140,7 +140,7 @@ async def test_a_class_that_waits_binds_the_volume_that_the_node_reaches(world):
     assert world.view.value(CLAIM)["spec"]["volumeName"] == "near"
 
 
-async def test_a_pod_of_its_own_for_a_claim(world):
+async def test_a_read_write_once_pod_claim_admits_one_pod_at_a_time(world):
     await world.claim(accessModes=["ReadWriteOncePod"])
     await world.pod("first")
     await world.pod("second")
@@ -158,7 +158,9 @@ async def test_a_pod_of_its_own_for_a_claim(world):
         ({"storageClassName": "other"}, "storageClassName does not match"),
     ],
 )
-async def test_a_volume_that_was_asked_for_by_name_and_does_not_fit(world, spec, reason):
+async def test_a_mismatched_named_volume_leaves_the_claim_pending_with_an_event(
+    world, spec, reason
+):
     await world.volume("disk")
     await world.claim(**{"storageClassName": "", "volumeName": "disk", **spec})
     assert world.phase() == "Pending"
@@ -199,7 +201,7 @@ async def test_a_claim_whose_volume_is_gone_is_lost(world):
     assert world.phase() == "Lost"
 
 
-async def test_two_nodes_may_have_a_folder_that_is_read_and_written_once(world):
+async def test_pods_on_two_nodes_can_use_a_read_write_once_directory_volume(world):
     """Only volumes that are attached to nodes, as a cloud's disks are, keep a second node waiting
     with Multi-Attach. A folder is mounted where it is needed, whatever its access mode."""
     room = {"cpu": "4", "memory": "4Gi", "pods": "10"}

@@ -46,7 +46,7 @@ def sysctl(name):
         (requests(**{"example.com/gpu": "1"}), sysctl("kernel/shm_rmid_forced"), "", ""),
     ],
 )
-def test_a_new_pod_beside_a_running_one(container, spec, reason, message):
+def test_admission_of_a_pod_accounts_for_the_running_ones(container, spec, reason, message):
     running = pod({**PORT, **requests(cpu="500m")})
     actual = rejections([pod(container, **spec)], [running], NODE).get("u", ("", ""))
     assert actual[0] == reason

@@ -70,7 +70,7 @@ def test_a_projected_volume_joins_its_sources():
     ]
 
 
-def test_a_container_lives_in_its_sandbox():
+def test_a_container_joins_its_sandbox_and_gets_its_resource_limits():
     pod_value = pod(resources={"limits": {"memory": "16Mi", "cpu": "500m"}})
     body = container_config.container_body(
         pod_value,
@@ -92,7 +92,7 @@ def test_a_container_lives_in_its_sandbox():
     assert body["Cmd"] == ["x"]
 
 
-def test_an_address_is_given_out_again_last():
+def test_released_pod_addresses_are_reused_in_round_robin_order():
     free = PodIpAllocator(ipaddress.IPv4Network("10.244.3.0/29"))
     first = [free.next() for _ in range(5)]
     assert first == [f"10.244.3.{number}" for number in range(2, 7)]
@@ -127,7 +127,7 @@ def test_files_of_a_configmap_change_all_at_once(tmp_path):
     assert sorted(path.name for path in folder.iterdir())[1:] == ["..data", "a"]
 
 
-def test_a_volume_does_not_lead_out_of_itself(tmp_path):
+def test_a_sub_path_cannot_escape_its_volume(tmp_path):
     volumes, volume = Here(tmp_path), {"name": "v", "emptyDir": {}}
     volumes.make_empty(pod(), volume)
     source = volumes.source(pod(), volume)
@@ -138,7 +138,7 @@ def test_a_volume_does_not_lead_out_of_itself(tmp_path):
         volumes.sub_path(source, "link/x")
 
 
-def test_a_volume_is_no_device_and_a_device_no_volume():
+def test_the_volume_mode_must_match_mount_or_device_use():
     folder, device = (
         {"name": "f", "volumeMounts": [{"name": "v"}]},
         {"volumeDevices": [{"name": "v"}]},

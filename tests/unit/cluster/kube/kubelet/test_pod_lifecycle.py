@@ -163,7 +163,7 @@ def conditions(status):
     return {item["type"]: item["status"] for item in status["conditions"]}
 
 
-def test_a_pod_runs_and_says_so_in_the_kubelets_words():
+def test_a_started_pod_reports_running_and_the_kubelets_events():
     node = Node(pod({"name": "c"})).run(1)
     assert node.status["phase"] == "Running"
     assert node.status["podIP"] == "10.244.0.5"
@@ -172,7 +172,7 @@ def test_a_pod_runs_and_says_so_in_the_kubelets_words():
     assert node.told[0][1] == 'Container image "busybox:1" already present on machine'
 
 
-def test_a_crash_is_followed_at_once_then_after_ten_then_after_twenty_seconds():
+def test_crash_restarts_back_off_by_0_then_10_then_20_seconds():
     node = Node(pod({"name": "c"}), runs={"c": (0.5, 3)}).run(5)
     status = node.container("c")
     assert status["restartCount"] == 1
@@ -188,7 +188,7 @@ def test_a_crash_is_followed_at_once_then_after_ten_then_after_twenty_seconds():
     assert node.container("c")["lastState"]["terminated"]["exitCode"] == 3
 
 
-def test_init_containers_come_one_by_one_and_a_sidecar_stays():
+def test_init_containers_and_sidecars_start_in_order_before_the_main_container():
     first = [{"name": "one"}, {"name": "side", "restartPolicy": "Always"}, {"name": "two"}]
     node = Node(pod({"name": "c"}, init=first), runs={"one": (1, 0), "two": (1, 0)})
     node.run(0.5)
@@ -215,14 +215,14 @@ def test_a_terminated_pod_keeps_its_log_and_loses_its_sandbox():
     assert not any(isinstance(item, RemovePod) for item in node.done)
 
 
-def test_on_failure_only_a_failure_begins_again():
+def test_restart_policy_on_failure_restarts_only_failed_containers():
     node = Node(pod({"name": "c"}, restartPolicy="OnFailure"), runs={"c": (1, 1)}).run(5)
     assert node.container("c")["restartCount"] == 1
     node.runs["c"] = (1, 0)
     assert node.run(20).status["phase"] == "Succeeded"
 
 
-def test_an_image_that_is_nowhere_is_asked_for_less_and_less_often():
+def test_a_failing_image_pull_is_retried_with_back_off():
     node = Node(pod({"name": "c", "image": "apline"})).run(1)
     assert node.container("c")["state"]["waiting"]["reason"] == "ErrImagePull"
     node.run(3)
@@ -236,14 +236,14 @@ def test_an_image_that_is_nowhere_is_asked_for_less_and_less_often():
     assert node.run(60).status["phase"] == "Running"
 
 
-def test_a_name_that_no_image_can_have_is_not_pulled():
+def test_an_invalid_image_name_gives_invalid_image_name():
     node = Node(pod({"name": "c", "image": "Nginx"})).run(3)
     waiting = node.container("c")["state"]["waiting"]
     assert waiting["reason"] == "InvalidImageName"
     assert "repository name (library/Nginx) must be lowercase" in waiting["message"]
 
 
-def test_another_image_is_taken_at_once():
+def test_an_image_change_restarts_the_container_without_back_off():
     node = Node(pod({"name": "c", "image": "apline"}), images=("alpine", "new")).run(25)
     node.feed(Assigned(pod({"name": "c", "image": "alpine"}), None))
     assert node.run(2).status["phase"] == "Running"
@@ -282,7 +282,7 @@ def test_readiness_follows_its_probe_and_waits_for_the_startup_probe():
     assert conditions(node.run(2).status)["ContainersReady"] == "False"
 
 
-def test_a_deleted_pod_ends_with_its_grace_sidecars_last_and_is_buried():
+def test_a_deleted_pod_stops_gracefully_with_sidecars_last_and_confirms_deletion():
     value = pod({"name": "a"}, {"name": "b"}, init=[{"name": "side", "restartPolicy": "Always"}])
     node = Node(value).run(2)
     ending = {**value["metadata"], "deletionTimestamp": "1970-01-01T00:16:47Z",
@@ -323,7 +323,7 @@ def test_a_pod_stays_ready_while_its_grace_runs():
     assert conditions(node.status)["Ready"] == "False"
 
 
-def test_a_pod_that_the_node_shall_not_hold_ends_at_once_without_a_burial():
+def test_an_unassigned_pod_is_removed_without_grace_or_confirmation():
     node = Node(pod({"name": "c"})).run(2)
     node.feed(Unassigned())
     node.run(5)
@@ -339,7 +339,7 @@ def test_a_pull_is_given_up_when_its_pod_goes():
     assert node.run(0.2).state is None
 
 
-def test_a_lost_sandbox_is_made_again_and_everything_with_it():
+def test_a_lost_sandbox_is_recreated_and_all_containers_rerun():
     node = Node(pod({"name": "c"}, init=[{"name": "i"}]), runs={"i": (0.1, 0)}).run(2)
     node.feed(RuntimeEvent(NetworkLost()))
     node.run(5)
@@ -349,7 +349,7 @@ def test_a_lost_sandbox_is_made_again_and_everything_with_it():
     assert node.container("c")["restartCount"] == 1
 
 
-def test_a_kubelet_that_comes_back_takes_up_what_runs():
+def test_a_restarted_kubelet_adopts_running_containers():
     box = SandboxStatus("box", "10.244.0.9")
     recovered = RecoveredPod(box, (RecoveredContainer("c", 2, "id", 900.0, None),))
     node = Node(pod({"name": "c"}), found=recovered).run(3)
