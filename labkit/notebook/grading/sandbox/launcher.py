@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import socket
 import subprocess
 import sys
@@ -25,6 +26,7 @@ _LAB_PACKAGES = (
     "labkit.commands",
     "labkit.notebook.magics",
 )
+_NEEDED_VARIABLES = re.compile(r"PATH|HOME|LANG|TZ|TMPDIR|LD_LIBRARY_PATH|(PYTHON|LC_|LABKIT_).*")
 
 
 @dataclass
@@ -60,7 +62,8 @@ class Child:
 class Zygote:
     """A handle on the zygote process. Use it as a context manager, or call `close`.
 
-    With `labs`, the zygote preloads the daemon and the magics, so that forks need no imports.
+    With `labs`, the zygote preloads the daemon and the magics, so that forks need no imports, and
+    inherits only the environment variables that it needs.
     """
 
     def __init__(self, *, labs: bool = False) -> None:
@@ -68,8 +71,10 @@ class Zygote:
         self._socket = parent_end
         # An empty entry would mean the working directory, which may be one of the grader's.
         python_path = (_package_parent(), os.environ.get("PYTHONPATH"))
+        # A fork keeps the zygote's first environment in /proc/self/environ, where a submission
+        # could read the instructor's tokens.
         environment = {
-            **os.environ,
+            **{k: v for k, v in os.environ.items() if not labs or _NEEDED_VARIABLES.fullmatch(k)},
             "OPENBLAS_NUM_THREADS": "1",  # a threaded process cannot unshare a user namespace
             "PYTHONPATH": os.pathsep.join(filter(None, python_path)),
         }
@@ -97,6 +102,7 @@ class Zygote:
         except TimeoutError:
             ready = b""
         if not ready:
+            parent_end.close()
             self._process.kill()
             detail = (self._process.communicate()[1] or b"").decode("utf-8", "replace")[-2000:]
             raise SystemFailure(f"the process that runs notebooks did not start: {detail}")

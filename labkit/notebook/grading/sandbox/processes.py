@@ -50,6 +50,9 @@ def run_sandbox(plan: Plan, descriptors: list[int], shell: LabShell) -> None:
     os.dup2(null, 0)
     os.dup2(log, 1)
     os.dup2(log, 2)
+    # The log is a file of the machine, which the student's shell must not inherit.
+    os.close(log)
+    os.close(null)
     joins = _join(plan)
     outside = [os.open(path, os.O_WRONLY | os.O_CLOEXEC) for path in plan.join_outside]
     back = [os.open(path, os.O_WRONLY | os.O_CLOEXEC) for path in plan.join_lab if outside]

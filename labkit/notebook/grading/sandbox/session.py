@@ -87,10 +87,10 @@ class ShellSession:
             is_interrupted=bool(done.get("interrupted")),
             exit_code=code if isinstance(code := done.get("exit"), int) else 0,
         )
-        written = done.get("written", 0)
-        if isinstance(written, int) and written > self.output_bytes:
+        unsent = done.get("unsent")
+        if isinstance(unsent, int) and unsent > 0:
             # The shell stopped sending output at the limit and only counted the rest.
-            outputs.dropped_bytes += written - self.output_bytes
+            outputs.dropped_bytes += unsent
         outcome.dropped_bytes = outputs.dropped_bytes
         outcome.outputs = outputs.finished()
         outcome.seconds = self._clock() - start

@@ -313,7 +313,7 @@ def _run(
             "leaving": bool(shell.leaving),
             "interrupted": alarm.has_rung,
             "exit": shell.failure,
-            "written": sum(stream.written for stream in streams),
+            "unsent": sum(max(stream.written - limit, 0) for stream in streams),
         }
     )
 
