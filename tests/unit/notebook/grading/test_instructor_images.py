@@ -8,8 +8,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from labkit.base.errors import NotFound
+from labkit.base.errors import NotFound, Unavailable
 from labkit.notebook.grading import self_check
+from tests.unit.commands.fake_daemon import FakeEngine
 
 
 class Sandbox:
@@ -19,6 +20,7 @@ class Sandbox:
         self.own = image_names
         self.store = store
         self.taken = []
+        self.phases = []
 
     def open(self, *_, **__):
         return self
@@ -43,9 +45,13 @@ class Sandbox:
         return True
 
     def wait_ready(self):
-        pass
+        self.phases.append("ready")
 
-    shut_down = close = wait_ready
+    def shut_down(self):
+        self.phases.append("shut down")
+
+    def close(self):
+        self.phases.append("closed")
 
 
 @pytest.fixture
@@ -103,3 +109,35 @@ def test_a_second_grader_waits_until_the_store_is_free(tmp_path):
             patch.setattr(self_check, "_id_of", lambda *_: None)
             assert not self_check.prepare_images(SimpleNamespace(images=["busybox"]), factory, say)
     assert messages == [("waiting", {}), ("preparing", {})]
+
+
+@pytest.fixture
+def own_lab(lab_paths, monkeypatch):
+    monkeypatch.setenv("LABKIT_HOME", str(lab_paths.home))
+    monkeypatch.setenv("LABKIT_RUN", str(lab_paths.docker_socket.parent))
+    return lab_paths
+
+
+def fill(sandbox, tmp_path):
+    factory = SimpleNamespace(open=sandbox.open, taken=tmp_path / "taken.json")
+    return self_check.prepare_images(SimpleNamespace(images=["mine:1"]), factory, lambda _: None)
+
+
+def test_a_running_labs_image_is_taken_and_the_store_is_shut_down_cleanly(own_lab, tmp_path):
+    engine, sandbox = FakeEngine(), Sandbox({}, {"mine:1": "sha256:2"})
+    engine.on("GET", "/images/mine(:|%3A)1/json", {"Id": "sha256:2"})
+    with engine.serving(own_lab.docker_socket):
+        assert fill(sandbox, tmp_path) == []
+    assert (sandbox.taken, sandbox.phases) == (["mine:1"], ["ready", "shut down", "closed"])
+
+
+def test_a_stopped_labs_image_is_read_from_its_disk(own_lab, tmp_path, monkeypatch):
+    def unreachable(*_):
+        raise Unavailable("the lab is down")
+
+    own_lab.host_data("default").mkdir(parents=True, exist_ok=True)
+    monkeypatch.setattr(self_check, "_STORED_IMAGE", ("echo",))
+    sandbox, loaded = Sandbox({}, {}), []
+    sandbox.take, sandbox.load = unreachable, lambda archive: not loaded.extend(archive)
+    assert fill(sandbox, tmp_path) == []
+    assert loaded == [b"archive mine:1\n"]

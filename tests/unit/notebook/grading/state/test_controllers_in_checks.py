@@ -11,7 +11,7 @@ from labkit.notebook.grading.papermill_engine import _plain_session
 from labkit.notebook.grading.state.controller_proxy import remote_controller
 from labkit.notebook.grading.state.world import World
 
-EXERCISE = Path(__file__).parents[4] / "exercises" / "16-deployments"
+EXERCISE = Path(__file__).parents[5] / "exercises" / "16-deployments"
 
 
 @pytest.fixture

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 import sys
 from pathlib import Path
@@ -47,3 +48,12 @@ def test_a_link_with_the_name_of_a_leftover_is_not_followed(tmp_path: Path) -> N
     (tmp_path / "labkit-grade-link").symlink_to(elsewhere)
     WorkFolder(tmp_path).close()
     assert elsewhere.is_dir()
+
+
+def test_no_lock_stays_open(tmp_path: Path) -> None:
+    (tmp_path / "labkit-grade-killed").mkdir()
+    (tmp_path / "labkit-grade-killed" / "lock").touch()
+    descriptors = os.listdir("/proc/self/fd")
+    for folder in (WorkFolder(tmp_path), WorkFolder(tmp_path)):
+        folder.close()
+    assert os.listdir("/proc/self/fd") == descriptors

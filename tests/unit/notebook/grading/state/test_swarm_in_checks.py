@@ -108,6 +108,7 @@ def test_a_task_of_a_lost_machine_does_not_count_as_running() -> None:
     [
         ({"LocalNodeState": "inactive", "ControlAvailable": False}, "no manager on this engine"),
         ({"LocalNodeState": "active", "ControlAvailable": True}, "most managers are lost"),
+        ({"LocalNodeState": "locked", "ControlAvailable": False}, "most managers are lost"),
     ],
 )
 def test_a_check_fails_without_a_manager_or_a_leader(info: Any, expected: str) -> None:
@@ -121,3 +122,13 @@ def test_an_unreachable_engine_makes_the_check_broken_and_not_failed() -> None:
     gone = Unavailable("cannot reach the lab")
     check = Check("one", lambda w: expect(w.nodes(), expected=1, found=1), "nodes")
     assert evaluate(check, world(nodes=gone, info=gone)).state == "broken"
+
+
+def test_a_global_service_has_no_replica_count() -> None:
+    assert swarm().service("webshop").replicas == 0
+
+
+def test_a_task_has_an_id_a_slot_and_an_image() -> None:
+    tasks = [task(1, "new", "running", Slot=3, Spec={"ContainerSpec": {"Image": "nginx:1"}})]
+    (only,) = world(nodes=NODES, services=[WEB], tasks=tasks).tasks("web")
+    assert (only.id, only.slot, only.image, only.state) == ("t1", 3, "nginx:1", "new")
