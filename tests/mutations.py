@@ -6,6 +6,9 @@
 The coverage data says which test files reach a fault's line, and only those run. A fault in a line
 that none reaches counts as missed. The source is never written: a `sitecustomize` module on
 PYTHONPATH gives every Python process the faulty text.
+
+The faulty code mounts, removes files and kills processes. Run this as an ordinary user with nothing
+to lose, or in a throwaway machine.
 """
 
 import argparse
@@ -28,6 +31,13 @@ PARTS = {
     "compose": ["commands/compose", "commands/compose_file"],
     "grading": ["notebook/grading"],
 }
+# The grader's shells and sandboxes are forks of a process that has the hook, so they get the fault.
+# They report no coverage, so the tests that start them are named here.
+FORKED_MODULES = ("processes", "rootfs", "shell", "zygote")
+FORKING_TESTS = (
+    "tests/unit/notebook/grading/sandbox/test_forked_shell.py",
+    "tests/system/notebook/grading/test_sandbox_properties.py",
+)
 FLIPPED = {
     ast.Eq: ast.NotEq, ast.NotEq: ast.Eq, ast.Lt: ast.GtE, ast.GtE: ast.Lt, ast.Gt: ast.LtE,
     ast.LtE: ast.Gt, ast.In: ast.NotIn, ast.NotIn: ast.In, ast.Is: ast.IsNot, ast.IsNot: ast.Is,
@@ -99,6 +109,8 @@ def faults_in(path, source):
 def reaching_tests(data, fault):
     """Return the test files that run a fault's line, the closest by name first."""
     contexts = data.contexts_by_lineno(str(fault.path)).get(fault.node.lineno, ())
+    if fault.path.match("grading/sandbox/*") and fault.path.stem in FORKED_MODULES:
+        contexts = {*contexts, *FORKING_TESTS}
     words = {*fault.path.parts, *fault.path.stem.split("_")}
 
     def distance(test):
@@ -109,20 +121,26 @@ def reaching_tests(data, fault):
     return sorted(filter(None, contexts), key=distance)
 
 
-def is_caught(fault, tests):
-    """Run tests against a fault. Exits if pytest could not judge it."""
+def run_tests(tests, hook=""):
+    # A sandbox that has lost its call of unshare would pivot the root of every process beside it.
+    own_mounts = ["unshare", "--mount"] if os.geteuid() == 0 else []
     with tempfile.TemporaryDirectory() as directory:
-        hook = IMPORT_HOOK.format(source=fault.apply(fault.path.read_text()), path=str(fault.path))
         Path(directory, "sitecustomize.py").write_text(hook)
         options = ["-xq", "-pno:cacheprovider", "--tier=quick", f"--timeout={TEST_TIMEOUT_S}"]
-        result = subprocess.run(
-            [sys.executable, "-m", "pytest", *options, *tests],
+        return subprocess.run(
+            [*own_mounts, sys.executable, "-m", "pytest", *options, *tests],
             cwd=ROOT,
             env={**os.environ, "PYTHONPATH": directory},
             capture_output=True,
             text=True,
             check=False,
         )
+
+
+def is_caught(fault, tests):
+    """Run tests against a fault. Exits if pytest could not judge it."""
+    hook = IMPORT_HOOK.format(source=fault.apply(fault.path.read_text()), path=str(fault.path))
+    result = run_tests(tests, hook)
     if result.returncode not in (0, 1) and "error during collection" not in result.stdout:
         sys.exit(f"pytest could not judge {fault}:\n{result.stdout}{result.stderr}")
     return result.returncode != 0
@@ -140,6 +158,9 @@ def main():
     data.read()
     if not data.measured_files():
         sys.exit("There is no coverage data. Run `make coverage TIERS=quick` first.")
+    # These depend on the machine, and a test that always fails would catch every fault.
+    if (result := run_tests(FORKING_TESTS)).returncode:
+        sys.exit(f"The tests fail without a fault:\n{result.stdout}{result.stderr}")
     for part in args.parts or PARTS:
         roots = [ROOT / "labkit" / name for name in PARTS[part]]
         paths = [path for root in roots for path in sorted(root.rglob("*.py")) or [root]]
