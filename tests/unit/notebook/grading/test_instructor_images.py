@@ -70,7 +70,7 @@ def prepare(tmp_path, monkeypatch):
     return run
 
 
-def test_an_image_that_can_be_pulled_is_not_taken(prepare):
+def test_a_pullable_image_is_not_copied(prepare):
     assert prepare({"busybox:latest": "sha256:1"}, "busybox") == ([], [])
 
 

@@ -51,14 +51,14 @@ def test_clear_waits_for_the_next_output_when_asked() -> None:
     assert [output["text"] for output in outputs.finished()] == ["new"]
 
 
-def test_nonsense_instead_of_a_display_is_an_empty_one() -> None:
+def test_malformed_display_data_becomes_an_empty_display() -> None:
     outputs = CellOutputs(1000)
     outputs.display({"data": "text", "metadata": [1], "transient": None})
     assert outputs.finished()[0]["data"] == {}
 
 
 @pytest.mark.parametrize("data", [b"", b"[1]", b"{", b"\xff", b"[" * 90_000, b"1" * (2 << 20)])
-def test_unusable_answers_are_no_answers(data: bytes) -> None:
+def test_a_malformed_answers_file_gives_no_answers(data: bytes) -> None:
     assert parse_answers(data) == {}
 
 
