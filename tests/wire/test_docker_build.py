@@ -489,6 +489,24 @@ def test_a_build_secret_is_mounted_for_one_step_and_stored_nowhere(
     assert lab.docker("run", "--rm", "told", "test", "-e", "/run").returncode == 1
 
 
+def test_the_kept_container_of_a_failed_step_has_no_secret(
+    lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("TOKEN", "sesame")
+    monkeypatch.setenv("DOCKER_BUILDKIT", "0")
+    monkeypatch.setenv("LABKIT_HOME", str(lab.paths.home))
+    monkeypatch.setenv("LABKIT_RUN", str(lab.paths.run))
+    (tmp_path / "Dockerfile").write_text(
+        "FROM busybox\nRUN --mount=type=secret,id=TOKEN,env=T exit ${#T}\n"
+    )
+    assert _ours(lab, ["build", "--secret", "id=TOKEN", str(tmp_path)], "")[0] == len("sesame")
+    kept = lab.ok("ps", "-lq").strip()
+    details = lab.ok("inspect", kept)
+    lab.ok("rm", kept)
+    assert "exit ${#T}" in details
+    assert "sesame" not in details
+
+
 @pytest.mark.parametrize(
     ("step", "code", "message", "hint"),
     [

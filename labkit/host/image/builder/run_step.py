@@ -89,7 +89,6 @@ async def run_step(build: StageState, step: Run) -> None:
                 argv = [f"/dev/pipes/{step.heredocs[0].name}"]
             variables = {**image_config.environment_of(build.config), **proxy_args, **declared_args}
             environment = [f"{name}={value}" for name, value in variables.items()]
-            environment += _secret_variables(build, step)
             request = RunRequest(
                 id=identifier,
                 image=build.image or _EMPTY,
@@ -101,8 +100,10 @@ async def run_step(build: StageState, step: Run) -> None:
                 network=step.network or build.work.options.network,
                 host_config=build.work.options.host_config,
             )
+            # A container that is kept stores its request, so only the process gets the secrets.
+            with_secrets = replace(request, env=(*request.env, *_secret_variables(build, step)))
             with mount_points_removed(root, mounts):
-                code = await _run(build, request)
+                code = await _run(build, with_secrets)
         if code:
             if build.image is not None and not build.work.options.force_rm:
                 await build.work.ports.runner.keep(request, code, build.work.options.labels)
