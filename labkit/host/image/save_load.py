@@ -371,7 +371,7 @@ class _Archive:
             selected = descriptor
             data = self._bytes(_digest_name(descriptor))
             if descriptor.get("mediaType") in INDEX_TYPES:
-                candidates = json.loads(data).get("manifests") or []
+                candidates = _manifest_document(data).get("manifests") or []
                 platform_match = choose_platform(candidates, self._platform)
                 if platform_match is None:
                     continue
@@ -379,10 +379,17 @@ class _Archive:
                 data = self._bytes(_digest_name(platform_match))
             if digest_of(data) != selected["digest"]:
                 raise InvalidParameter(f"invalid archive: {selected['digest']} is damaged")
-            document = json.loads(data)
-            if not isinstance(document, dict):
-                raise InvalidParameter("invalid archive: a manifest is not an object")
-            yield selected, document, data
+            yield selected, _manifest_document(data), data
+
+
+def _manifest_document(data: bytes) -> dict[str, Any]:
+    try:
+        document = json.loads(data)
+    except ValueError:
+        document = None
+    if not isinstance(document, dict):
+        raise InvalidParameter("invalid archive: a manifest is not a JSON object")
+    return document
 
 
 def _digest_name(descriptor: Any) -> str:

@@ -60,7 +60,7 @@ class ContainerTable:
         key = reference.removeprefix("/")
         if key in self.by_id:
             return self.by_id[key]
-        if key in self.by_name:
+        if self.by_name.get(key) in self.by_id:  # a name is claimed before its container exists
             return self.by_id[self.by_name[key]]
         matches = (
             [identifier for identifier in self.by_id if identifier.startswith(key)]

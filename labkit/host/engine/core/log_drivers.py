@@ -94,7 +94,7 @@ def _parse_count(options: Mapping[str, str], key: str, default: int) -> int:
     text = options.get(key)
     if text is None:
         return default
-    if not text.lstrip("-").isdecimal():
+    if not text.removeprefix("-").isdecimal():
         raise InvalidParameter(f'strconv.Atoi: parsing "{text}": invalid syntax')
     if int(text) < 1:
         raise InvalidParameter(f"{key} cannot be less than 1")

@@ -99,13 +99,15 @@ def warm_up() -> None:
         compile_profile(load_profile(None), capabilities.bounding, platform.machine())
 
 
-def environment(definition: Definition, home: str, extra: Sequence[str] = ()) -> tuple[str, ...]:
+def environment(
+    definition: Definition, home: str, extra: Sequence[str] = (), *, tty: bool = False
+) -> tuple[str, ...]:
     """Return Docker's default variables, overridden in place by the container's, then `extra`.
 
     A name without `=` removes the variable. HOME is added last, and only if it is not set.
     """
     config = definition.config
-    base = default_environment(hostname=config.hostname, tty=config.tty, home=home)
+    base = default_environment(hostname=config.hostname, tty=config.tty or tty, home=home)
     variables: dict[str, str] = {}
     for entry in (
         *(default for default in base if not default.startswith("HOME=")),
@@ -197,7 +199,7 @@ class SpecBuilder:
         profile = seccomp_policy(definition, privileged=privileged)
         return ProcessSpec(
             args=request.args,
-            env=environment(definition, user.home, request.env),
+            env=environment(definition, user.home, request.env, tty=request.tty),
             cwd=request.working_dir or config.working_dir or "/",
             uid=user.uid,
             gid=user.gid,
@@ -289,7 +291,7 @@ class SpecBuilder:
                 definition, files, request, privileged=definition.host.privileged
             )
             if config.working_dir and not _is_mounted(definition, config.working_dir):
-                files.ensure_directory(config.working_dir, uid=process.uid, gid=process.gid)
+                files.ensure_directory(config.working_dir)  # root's, as in Docker
             return self._assemble(definition, root, process, namespaces)
 
         def is_quick() -> bool:

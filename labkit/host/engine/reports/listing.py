@@ -217,7 +217,7 @@ class _ContainerFilter:
 
     @staticmethod
     def _parse_exit_code(value: str) -> int:
-        if not value.lstrip("-").isdecimal():
+        if not value.removeprefix("-").isdecimal():
             raise InvalidParameter(f"invalid filter 'exited={value}'")
         return int(value)
 

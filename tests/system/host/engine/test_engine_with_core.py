@@ -152,6 +152,29 @@ async def test_a_user_given_by_number_is_the_one_that_runs(lab: Lab) -> None:
     assert "uid=1234 gid=5678" in out
 
 
+async def test_a_new_working_directory_belongs_to_root_whoever_runs(lab: Lab) -> None:
+    _, out, _ = await lab.run("stat", "-c", "%u:%g", ".", User="1234:5678", WorkingDir="/new")
+    assert out == "0:0\n"
+
+
+async def test_exec_with_a_terminal_gets_term_in_a_container_without_one(lab: Lab) -> None:
+    await lab.start("sleep", "100", name="c1")
+    for has_terminal in (True, False):
+        created = await lab.engine.execs.create(
+            "c1", {"Cmd": ["sh", "-c", f"echo $TERM > /{has_terminal}"], "Tty": has_terminal}
+        )
+        await lab.engine.execs.start(created["Id"], {"Detach": True})
+    script = "until [ -s /True ] && [ -s /False ]; do sleep 0.01; done; cat /True /False"
+    assert (await lab.exec("c1", "sh", "-c", script))[1] == "xterm\n\n"
+
+
+async def test_a_container_that_is_still_being_created_is_not_found(lab: Lab) -> None:
+    table = lab.engine.table
+    table.claim_name("c1", "a" * 64)
+    with pytest.raises(LabkitError, match="No such container: c1"):
+        table.find("c1")
+
+
 async def test_network_modes_host_and_container_share_that_network_namespace(lab: Lab) -> None:
     await lab.start("sleep", "100", name="c1")
     namespace = (await lab.exec("c1", "readlink", "/proc/self/ns/net"))[1]

@@ -143,6 +143,7 @@ def test_environment_labels_ports_and_volumes_are_merged() -> None:
          "unknown log opt 'nosuch' for json-file log driver"),
         ({"LogConfig": {"Type": "json-file", "Config": {"max-file": "0"}}},
          "max-file cannot be less than 1"),
+        ({"LogConfig": {"Type": "json-file", "Config": {"max-file": "--5"}}}, "invalid syntax"),
         ({"NetworkMode": "container:c1", "Dns": ["1.1.1.1"]},
          "conflicting options: dns and the network mode"),
         ({"ExtraHosts": ["x:nonsense"]}, 'invalid IP address in add-host: "nonsense"'),

@@ -148,6 +148,10 @@ def test_an_archive_of_an_old_client_is_read(store: ImageStore) -> None:
         {"manifest.json": b'[{"Config": "c", "Layers": []}]', "c": b"nonsense"},
         {"index.json": b'{"manifests": [{"digest": "sha256:../../x"}]}'},
         {"index.json": b'{"manifests": [{"digest": "sha256:' + b"0" * 64 + b'"}]}'},
+        {
+            "index.json": json.dumps({"manifests": [{"digest": digest_of(b"x")}]}).encode(),
+            f"blobs/{digest_of(b'x').replace(':', '/')}": b"x",
+        },
     ],
 )
 def test_an_invalid_image_archive_is_refused(store: ImageStore, files: dict[str, bytes]) -> None:
