@@ -13,7 +13,7 @@ from labkit.cluster.control import View
 from labkit.cluster.kube.apiserver.list_selectors import selected_name
 from labkit.cluster.kube.apiserver.rbac.authorizer import AccessAttributes, check
 from labkit.cluster.kube.apiserver.rbac.users import ADMINISTRATOR, ANONYMOUS, User
-from labkit.daemon.kube.apiserver.request_info import RequestInfo
+from labkit.daemon.kube.apiserver.request_info import RequestInfo, is_set
 from labkit.daemon.kube.apiserver.tokens import Tokens
 from labkit.kubeapi.errors import StatusError
 
@@ -105,7 +105,7 @@ def action_of(request: web.Request, asked: RequestInfo) -> AccessAttributes:
     if verb == "get" and asked.part in STREAMS:
         verb = "create"  # a WebSocket opens with GET, but a read-only role must not get a shell
     elif verb == "get" and not asked.part:
-        if query.get("watch") in ("true", "1"):
+        if is_set(query, "watch"):
             verb = "watch"
         elif not name:
             verb = "list"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from functools import lru_cache
 from math import isfinite
 from typing import Any, NamedTuple
@@ -27,6 +27,7 @@ __all__ = [
     "body_of",
     "delete_options_of",
     "duplicate_keys",
+    "is_set",
     "negotiate_response_format",
     "options_of",
     "seconds_of",
@@ -215,7 +216,7 @@ def delete_options_of(request: web.Request, body: Any) -> dict[str, Any]:
         options["gracePeriodSeconds"] = int(seconds_of(query["gracePeriodSeconds"]))
     if query.get("propagationPolicy"):
         options["propagationPolicy"] = query["propagationPolicy"]
-    if options.get("orphanDependents") or query.get("orphanDependents") in ("true", "1"):
+    if options.get("orphanDependents") or is_set(query, "orphanDependents"):
         options.setdefault("propagationPolicy", "Orphan")
     policy = options.get("propagationPolicy")
     if policy is not None and policy not in _PROPAGATION_POLICIES:
@@ -248,14 +249,17 @@ def options_of(request: web.Request, body: Any = None) -> RequestOptions:
             '"Ignore", "Strict", "Warn"'
         )
     manager = query.get("fieldManager", "") or _user_agent_name(request)
-    return RequestOptions(
-        manager, bool(dry_run), field_validation, query.get("force") in ("true", "1")
-    )
+    return RequestOptions(manager, bool(dry_run), field_validation, is_set(query, "force"))
 
 
 def _user_agent_name(request: web.Request) -> str:
     # A field manager's name has at most 128 characters (FieldManagerMaxLength).
     return request.headers.get("User-Agent", "").partition("/")[0][:128] or "unknown"
+
+
+def is_set(query: Mapping[str, str], name: str) -> bool:
+    """Read a Boolean parameter as apimachinery does; Python's client, for one, sends `True`."""
+    return query.get(name, "0").lower() not in ("0", "false")
 
 
 def seconds_of(text: str) -> float:

@@ -28,6 +28,7 @@ from labkit.daemon.kube.apiserver.request_info import (
     RequestInfo,
     body_of,
     delete_options_of,
+    is_set,
     options_of,
     unknown_path,
 )
@@ -116,9 +117,7 @@ class SubresourceHandler:
         """Handle the exec and attach subresources."""
         pod, query = self._running_pod(asked), request.query
         _check_upgrade(request)
-        streams = {
-            name: query.get(name) in ("true", "1") for name in ("stdin", "stdout", "stderr", "tty")
-        }
+        streams = {name: is_set(query, name) for name in ("stdin", "stdout", "stderr", "tty")}
         command = tuple(query.getall("command", []))
         if asked.part == "exec" and not command:
             raise errors.bad_request("you must specify at least 1 command for the container")

@@ -23,7 +23,12 @@ from labkit.cluster.kube.apiserver.registry.watch_history import HistoryEntry
 from labkit.cluster.kube.apiserver.schema.conversion import as_served
 from labkit.daemon.kube.apiserver.cluster import Cluster
 from labkit.daemon.kube.apiserver.get import ReadHandler, partial_object_metadata, request_selector
-from labkit.daemon.kube.apiserver.request_info import RequestInfo, ResponseFormat, seconds_of
+from labkit.daemon.kube.apiserver.request_info import (
+    RequestInfo,
+    ResponseFormat,
+    is_set,
+    seconds_of,
+)
 from labkit.kubeapi.errors import expired, status_of
 
 __all__ = ["WatchHandler"]
@@ -56,14 +61,14 @@ class WatchHandler:
         resource, history = asked.resource.name, self._cluster.registry.history
         since = int(seconds_of(query.get("resourceVersion", "")))
         initial_events: list[bytes] = []
-        if not since or query.get("sendInitialEvents") == "true":
+        if not since or is_set(query, "sendInitialEvents"):
             initial_events = [
                 watch.line("ADDED", obj)
                 for obj in self._cluster.view.every(resource)
                 if watch.matches(obj)
             ]
             since = self._cluster.view.revision
-            if query.get("sendInitialEvents") == "true":
+            if is_set(query, "sendInitialEvents"):
                 initial_events.append(watch.bookmark(since, initial=True))
         position = history.position(resource, since)
         if position is None:  # the revision may be from before this process started
@@ -100,7 +105,7 @@ class WatchHandler:
         query: Mapping[str, str],
     ) -> None:
         history, resource = self._cluster.registry.history, watch.asked.resource.name
-        bookmarks = query.get("allowWatchBookmarks") in ("true", "1")
+        bookmarks = is_set(query, "allowWatchBookmarks")
         while True:
             wakeup.clear()
             entries = history.after(resource, position)

@@ -281,11 +281,16 @@ class KubeletEndpoints:
     async def _reports(self, name: str, body: Json) -> Json:
         self._record_heartbeat(name)
         registry, now = self._cluster.registry, self._cluster.now()
+
+        def own_pod(key: str, uid: str) -> Json:
+            """A report may be about an earlier pod of that name, or, if forged, another node's."""
+            pod = registry.get_latest(key)
+            is_meant = pod is not None and pod["metadata"]["uid"] == uid
+            return pod if pod and is_meant and pod.get("spec", {}).get("nodeName") == name else None
+
         writes = []
         for key, uid, status in body.get("statuses") or ():
-            pod = registry.get_latest(key)
-            # The report may be about an earlier pod of the same name.
-            if pod is None or pod["metadata"]["uid"] != uid:
+            if (pod := own_pod(key, uid)) is None:
                 continue
             old_status = pod.get("status") or {}
             removed_fields = {
@@ -297,8 +302,7 @@ class KubeletEndpoints:
                 Write(key, {"status": {**removed_fields, **with_times(status, old_status, now)}})
             )
         for key, uid in body.get("gone") or ():
-            pod = registry.get_latest(key)
-            if pod is not None and pod["metadata"]["uid"] == uid and is_terminating(pod):
+            if (pod := own_pod(key, uid)) is not None and is_terminating(pod):
                 writes.append(_final_delete(key, pod))
         for involved_object, reason, message, is_warning in body.get("events") or ():
             self._event(name, involved_object, reason, message, is_warning=is_warning)

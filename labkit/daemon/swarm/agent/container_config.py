@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import base64
 import math
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from labkit.base.errors import InvalidParameter
 from labkit.base.types import JsonDict
 from labkit.cluster.swarm.objects import Assignment
 
@@ -108,6 +110,12 @@ def _security(privileges: Mapping[str, Any]) -> list[str]:
         mode = (privileges.get(key) or {}).get("Mode")
         if mode in ("unconfined", "disabled"):
             options.append(f"{option}=unconfined")
+        elif key == "Seccomp" and mode == "custom":
+            try:
+                profile = base64.b64decode(privileges[key].get("Profile") or "").decode()
+            except ValueError:
+                raise InvalidParameter("the seccomp profile is not base64-encoded text") from None
+            options.append(f"seccomp={profile}")
     context: Mapping[str, Any] = privileges.get("SELinuxContext") or {}
     if context.get("Disable"):
         options.append("label=disable")

@@ -193,6 +193,17 @@ async def test_an_invalid_query_is_a_bad_request(api, query):
     assert (answer.status, (await answer.json())["reason"]) == (400, "BadRequest")
 
 
+@pytest.mark.parametrize(
+    ("value", "is_watch"), [("True", True), ("1", True), ("False", False), ("0", False)]
+)
+async def test_boolean_parameters_are_read_as_pythons_client_sends_them(api, value, is_watch):
+    await make(api, "first")
+    query = {"watch": value, "fieldSelector": "metadata.name=first"}
+    async with api.get(MAPS, params=query) as response:
+        document = json.loads(await response.content.readline())
+    assert (document.get("type") == "ADDED") == is_watch
+
+
 async def test_concurrent_evictions_respect_the_disruption_budget(cluster, api):
     selector = {"matchLabels": {"app": "web"}}
     budget = {"metadata": {"name": "web"}, "spec": {"selector": selector, "minAvailable": 2}}

@@ -19,6 +19,7 @@ from labkit.cluster.control.executor import (
 )
 from labkit.cluster.swarm.objects import Assignment, TaskStatus
 from labkit.cluster.swarm.states import TaskState
+from labkit.daemon.swarm.agent.container_config import container_body
 from labkit.daemon.swarm.agent.task_state import (
     CreateContainer,
     Deferred,
@@ -35,6 +36,12 @@ def task(desired=TaskState.RUNNING, **more):
     spec = {"ContainerSpec": {"Image": "busybox", "StopGracePeriod": 200_000_000}}
     values = {"spec": spec, "status": TaskStatus(TaskState.ASSIGNED), **more}
     return Assignment("t1", "web.1.t1", "s1", "web", "n1", 1, desired, **values)
+
+
+def test_a_services_custom_seccomp_profile_reaches_its_container():
+    seccomp = {"Mode": "custom", "Profile": "eyJhIjoxfQ=="}
+    spec = {"ContainerSpec": {"Image": "busybox", "Privileges": {"Seccomp": seccomp}}}
+    assert container_body(task(spec=spec))["HostConfig"]["SecurityOpt"] == ['seccomp={"a":1}']
 
 
 def observed_container(status="running", code=0, **more):

@@ -13,7 +13,7 @@ from typing import Any
 from aiohttp import web
 
 from labkit.cluster.control.executor import Logs, Stream
-from labkit.daemon.kube.apiserver.request_info import seconds_of
+from labkit.daemon.kube.apiserver.request_info import is_set, seconds_of
 from labkit.daemon.kube.apiserver.streams.connector import PodConnector
 from labkit.kubeapi.errors import bad_request
 
@@ -67,10 +67,10 @@ def _check_has_logs(pod: Mapping[str, Any], container: str, *, previous: bool) -
     if (not status or waiting) and not last:
         reason = (waiting or {}).get("reason") or "ContainerCreating"
         messages = {
-            "ErrImagePull": "trying and failing to pull image",
+            "ErrImagePull": "image can't be pulled",
             "ImagePullBackOff": "trying and failing to pull image",
         }
-        detail = messages.get(reason, f"waiting to start: {reason}")
+        detail = f"waiting to start: {messages.get(reason, reason)}"
         raise bad_request(f'container "{container}" in pod "{name}" is {detail}')
 
 
@@ -80,7 +80,7 @@ async def send_logs(
     """Respond to GET …/log."""
     query = request.query
     container = container_of(pod, query.get("container", ""))
-    previous = query.get("previous") in ("true", "1")
+    previous = is_set(query, "previous")
     if not pod["spec"].get("nodeName"):
         raise bad_request(f"pod {pod['metadata']['name']} does not have a host assigned")
     _check_has_logs(pod, container, previous=previous)
@@ -94,9 +94,9 @@ async def send_logs(
             raise bad_request(f'parsing time "{query["sinceTime"]}"') from None
     logs_request = Logs(
         container,
-        follow=query.get("follow") in ("true", "1"),
+        follow=is_set(query, "follow"),
         since=since,
-        timestamps=query.get("timestamps") in ("true", "1"),
+        timestamps=is_set(query, "timestamps"),
         tail=int(seconds_of(query["tailLines"])) if query.get("tailLines") else -1,
         previous=previous,
     )
