@@ -132,10 +132,8 @@ def main(argv: Sequence[str]) -> int:
         options = read_options(argv)
         if options is None:
             return 0
-        if options.in_own_kernel:
-            return _in_own_kernel(argv, options.out)
         try:
-            return _grade(options)
+            return _in_own_kernel(argv, options.out) if options.in_own_kernel else _grade(options)
         except OSError as error:
             raise SystemFailure(
                 f"cannot write the results: {error.filename or options.out}: {error.strerror}",
@@ -161,6 +159,10 @@ def read_options(argv: Sequence[str]) -> Options | None:
         raise CommandLineError(
             "--scheduler cannot be combined with --jobs or --kernel own",
             hint="a Dask worker runs one notebook for each thread, on its machine's kernel",
+        )
+    if flags.given("timeout") and flags["timeout"] <= 0:
+        raise CommandLineError(
+            "--timeout must be above 0", hint="leave it out to use the exercise's own limit"
         )
     seed = flags["seed"]
     return Options(
