@@ -100,3 +100,10 @@ def test_comments_and_names_do_not_disguise_a_solution():
     assert is_same_code(disguised, solution)
     assert not is_same_code([solution[0].replace("sum", "max"), solution[1]], solution)
     assert not is_same_code(solution[:1], solution)
+
+
+def test_an_answer_that_became_markdown_runs_as_code_and_is_reported():
+    answer = Cell("markdown", "my_repair()", "task", solution=True)
+    cells, (edit,) = restored(SEED, SCENE, answer)
+    assert (cells[2].kind, cells[2].source) == ("code", "my_repair()")
+    assert "'task' is no longer a code cell" in edit

@@ -138,3 +138,26 @@ def test_a_write_that_failed_does_not_look_like_an_edit(tmp_path, monkeypatch):
         with pytest.raises(OSError, match="No space"):
             OutputFiles(tmp_path).write(path, "second")
     assert OutputFiles(tmp_path).write(path, "third") == path
+
+
+def test_a_file_is_replaced_by_the_same_run_and_by_a_later_one(tmp_path):
+    path, first_run = tmp_path / "grades.csv", OutputFiles(tmp_path)
+    first_run.write(path, "first")
+    first_run.write(path, "second")
+    assert path.read_text() == "second"
+    OutputFiles(tmp_path).write(path, "third")
+    assert path.read_text() == "third"
+
+
+def test_a_file_that_papermill_wrote_is_not_taken_for_an_edit(tmp_path):
+    path = tmp_path / "ann.ipynb"
+    path.write_text("executed")
+    OutputFiles(tmp_path).wrote(path)
+    assert OutputFiles(tmp_path).place(path) == path
+
+
+def test_a_directory_of_reports_that_others_could_read_becomes_private(tmp_path):
+    (tmp_path / "reports").mkdir()
+    (tmp_path / "reports").chmod(0o755)
+    Gradebook(tmp_path, "t")
+    assert (tmp_path / "reports").stat().st_mode & 0o777 == 0o700

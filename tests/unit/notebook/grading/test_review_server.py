@@ -5,6 +5,7 @@ from __future__ import annotations
 import http.client
 import json
 import threading
+from contextlib import closing
 from urllib.parse import urlencode
 
 import pytest
@@ -91,6 +92,25 @@ def test_a_page_that_is_out_of_date_decides_nothing(server):
     server.directory.store.save(case("bo", "something else"))
     assert send(server, f"/{server.token}/decide", {"case": keys, "choice": "saved"})[0] == 409
     assert set(marks(server).values()) == {(1, True)}
+
+
+def test_the_page_cannot_be_framed_by_another_site_or_cached(server):
+    with closing(http.client.HTTPConnection(*server.server_address, timeout=60)) as connection:
+        connection.request("GET", f"/{server.token}/")
+        with connection.getresponse() as response:
+            response.read()
+    assert "frame-ancestors 'none'" in response.headers["Content-Security-Policy"]
+    assert response.headers["Cache-Control"] == "no-store"
+
+
+def test_only_the_forms_address_takes_a_decision(server):
+    assert send(server, f"/{server.token}/", {"choice": "saved"})[0] == 400
+
+
+def test_a_damaged_file_of_marks_is_named_on_the_page(server):
+    (server.directory.path / "marks.json").write_text("{")
+    status, html = send(server, f"/{server.token}/")
+    assert (status, "marks.json" in html) == (500, True)
 
 
 def test_the_first_difference_ignores_ids_and_times():

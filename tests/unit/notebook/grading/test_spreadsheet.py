@@ -71,3 +71,12 @@ def test_a_spreadsheet_from_before_the_digests_is_replaced(tmp_path):
     ResultStore(tmp_path).save(result())
     (tmp_path / "grades.xlsx").write_bytes(b"as an earlier version wrote it")
     assert Gradebook(tmp_path, "Walls").write_spreadsheet([result()]).name == "grades.xlsx"
+
+
+def test_the_headings_stay_in_view_and_filter_and_names_fit_their_column():
+    name = "Maria de los Angeles Fernandez"
+    with zipfile.ZipFile(io.BytesIO(spreadsheet("t", ["student", "score"], [[name, 1]]))) as file:
+        sheet = ElementTree.fromstring(file.read("xl/worksheets/sheet1.xml"))
+    assert sheet.find(f".//{MAIN}pane[@state='frozen']").get("ySplit") == "1"
+    assert sheet.find(f"{MAIN}autoFilter").get("ref") == "A1:B2"
+    assert float(sheet.find(f".//{MAIN}col").get("width")) >= len(name)
