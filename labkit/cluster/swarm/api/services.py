@@ -63,6 +63,8 @@ def update_service(
     else:
         new = _with_new_spec(view, found, _normalize(view, spec), now)
         new = replace(new, login=_login(service, login_from) if login is None else login)
+    if is_job(new.spec):
+        new = replace(new, iteration=service.iteration + 1, iterated_at=now)
     endpoint, writes = _endpoint(view, new)
     return [Write(found.key, replace(new, endpoint=endpoint), found.revision), *writes]
 
@@ -101,9 +103,6 @@ def _with_new_spec(view: View, stored: Object, spec: Json, now: float) -> Servic
         raise unsupported("renaming services is not supported")
     if mode_of(spec) != mode_of(service.spec):
         raise unsupported("service mode change is not allowed")
-    next_iteration = (
-        {"iteration": service.iteration + 1, "iterated_at": now} if is_job(spec) else {}
-    )
     return replace(
         service,
         spec=spec,
@@ -115,7 +114,6 @@ def _with_new_spec(view: View, stored: Object, spec: Json, now: float) -> Servic
         round=service.round + 1,
         update=EMPTY,
         updated_at=now,
-        **next_iteration,  # type: ignore[arg-type]
     )
 
 

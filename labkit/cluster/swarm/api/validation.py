@@ -84,7 +84,8 @@ def _check_files(view: View, kind: str, references: list[Json] | tuple[()]) -> N
         identifier, name = reference.get(f"{kind}ID"), reference.get(f"{kind}Name")
         if not identifier or not name:
             raise invalid(f"malformed {noun} reference")
-        if view.get(f"{plural}/{identifier}") is None:
+        stored = view.value(f"{plural}/{identifier}")
+        if stored is None or stored.spec["Name"] != name:
             missing_names.append(name)
         target = (reference.get("File") or EMPTY).get("Name")
         if target:
@@ -161,7 +162,7 @@ def _check_mode(spec: Json) -> None:
                     f"{field} is {count}, but a service has at most {MAX_REPLICAS} tasks in a lab"
                 )
     if mode_of(spec).endswith("-job") and spec.get("UpdateConfig"):
-        raise invalid("update config is not supported for jobs")
+        raise invalid("Jobs may not have an update config")
 
 
 def _check_templates(spec: Json) -> None:

@@ -1,4 +1,4 @@
-"""Requests to a swarm become writes, or are refused in SwarmKit's words."""
+"""Requests to a swarm become writes, or are refused, as in SwarmKit's manager/controlapi."""
 
 import base64
 
@@ -23,8 +23,9 @@ from labkit.cluster.swarm.api.secrets_configs import (
     update_file,
 )
 from labkit.cluster.swarm.api.services import create_service, remove_service, update_service
-from labkit.cluster.swarm.objects import Node
+from labkit.cluster.swarm.objects import Node, Task, TaskStatus
 from labkit.cluster.swarm.overlays import create_network
+from labkit.cluster.swarm.states import TaskState
 from labkit.daemon.swarm.api.responses import service_json
 
 NOW = 1000.0
@@ -226,3 +227,164 @@ def test_partial_update_config_shows_the_other_defaults():
     config = service_json(swarm.view.get("services/a"), defaults=True)["Spec"]["UpdateConfig"]
     assert (config["Parallelism"], config["Delay"]) == (0, 2)
     assert (config["Order"], config["FailureAction"]) == ("stop-first", "pause")
+
+
+@pytest.mark.parametrize(
+    ("given", "stored"),
+    [
+        ({}, {"Replicated": {"Replicas": 1}}),
+        ({"Replicated": {}}, {"Replicated": {"Replicas": 1}}),
+        ({"Replicated": {"Replicas": 0}}, {"Replicated": {"Replicas": 0}}),
+        ({"Replicated": None, "Global": {}}, {"Global": {}}),
+        ({"ReplicatedJob": {}}, {"ReplicatedJob": {"MaxConcurrent": 1, "TotalCompletions": 1}}),
+        (
+            {"ReplicatedJob": {"MaxConcurrent": 3, "TotalCompletions": None}},
+            {"ReplicatedJob": {"MaxConcurrent": 3, "TotalCompletions": 3}},
+        ),
+    ],
+)
+def test_a_mode_gets_the_defaults_of_the_engine_api(swarm, given, stored):
+    swarm.create("a", spec(Mode=given))
+    assert swarm.view.value("services/a").spec["Mode"] == stored
+
+
+def test_each_update_or_rollback_runs_a_job_again(swarm):
+    job = spec(Mode={"GlobalJob": {}})
+    swarm.create("a", job)
+    swarm.update("a", job)
+    swarm.update("a", {}, rollback=True)
+    assert swarm.view.value("services/a").iteration == 2
+
+
+def test_an_update_is_validated_like_a_new_service(swarm):
+    swarm.create("a", spec())
+    with pytest.raises(InvalidParameter, match="image reference must be provided"):
+        swarm.update("a", spec(image=""))
+
+
+def publishing(name, mode, protocol):
+    published = {"PublishedPort": 53, "TargetPort": 53, "PublishMode": mode, "Protocol": protocol}
+    return spec(name, EndpointSpec={"Ports": [published]})
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "use"),
+    [
+        ("ingress", "ingress", "an ingress"),
+        ("ingress", "host", "an ingress"),
+        ("host", "ingress", "a host-published"),
+    ],
+)
+def test_a_port_conflict_names_the_other_service_and_needs_the_same_protocol(
+    swarm, first, second, use
+):
+    swarm.create("a", publishing("dns", first, "udp"))
+    message = rf"port '53' is already in use by service 'dns' \(a\) as {use} port"
+    with pytest.raises(InvalidParameter, match=message):
+        swarm.create("b", publishing("other", second, "udp"))
+    swarm.create("b", publishing("other", second, "tcp"))
+
+
+def test_services_share_a_host_port_and_a_service_may_change_its_publish_mode(swarm):
+    swarm.create("a", publishing("dns", "ingress", "udp"))
+    swarm.update("a", publishing("dns", "host", "udp"))
+    swarm.create("b", publishing("other", "host", "udp"))
+    assert swarm.view.count("services") == 2
+
+
+def add_node(swarm, name, role, **fields):
+    node = Node(name, {"Role": role, "Labels": {"old": ""}}, role=role, **fields)
+    return swarm.view.put(f"nodes/{name}", node, swarm.view.revision + 1).now.revision
+
+
+def test_one_of_two_managers_can_be_demoted_drained_and_relabelled(swarm):
+    add_node(swarm, "other", "manager")
+    version = add_node(swarm, "n", "manager")
+    desired = {"Role": "worker", "Availability": "drain", "Labels": {"disk": "ssd"}}
+    swarm.write(update_node(swarm.view, "n", version, desired, NOW))
+    assert swarm.view.value("nodes/n").spec == desired
+    with pytest.raises(SystemFailure, match="update out of sequence"):
+        update_node(swarm.view, "n", version, desired, NOW)
+
+
+@pytest.mark.parametrize(
+    ("role", "availability", "message"),
+    [("boss", "active", 'invalid Role: "boss"'), ("worker", "off", 'invalid Availability: "off"')],
+)
+def test_a_node_refuses_an_unknown_role_or_availability(swarm, role, availability, message):
+    version = add_node(swarm, "n", "worker")
+    with pytest.raises(InvalidParameter, match=message):
+        update_node(swarm.view, "n", version, {"Role": role, "Availability": availability}, NOW)
+
+
+def test_a_worker_that_is_being_promoted_cannot_be_removed(swarm):
+    swarm.view.put("nodes/n", Node("n", {"Role": "manager"}, role="worker"), 1)
+    with pytest.raises(InvalidParameter, match="is a cluster manager"):
+        remove_node(swarm.view, "n", force=True)
+
+
+def test_removing_a_ready_worker_needs_force_and_orphans_its_running_tasks(swarm):
+    swarm.view.index("tasks", "node", lambda task: [task.node_id])
+    add_node(swarm, "n", "worker", state="ready")
+    task = Task("t", "a", "web", {}, 0, node_id="n", status=TaskStatus(TaskState.RUNNING))
+    swarm.view.put("tasks/t", task, 2)
+    with pytest.raises(InvalidParameter, match="node n is not down and can't be removed"):
+        remove_node(swarm.view, "n", force=False)
+    swarm.write(remove_node(swarm.view, "n", force=True))
+    assert swarm.view.get("nodes/n") is None
+    assert swarm.view.value("tasks/t").status.state == TaskState.ORPHANED
+
+
+@pytest.mark.parametrize("kind", [SECRET, CONFIG])
+def test_only_the_labels_of_a_file_can_change(swarm, kind):
+    body = {"Name": "key", "Data": "eA==", "Labels": {"a": "1"}}
+    swarm.write(create_file(swarm.view, kind, "f", body, NOW))
+    stored = swarm.view.get(f"{kind.plural}/f")
+    assert stored.value.spec == {"Name": "key", "Labels": {"a": "1"}}
+    with pytest.raises(InvalidParameter, match="only updates to Labels are allowed"):
+        update_file(swarm.view, kind, "f", stored.revision, {"Name": "other"}, NOW)
+    body = {"Name": "key", "Labels": {"b": "2"}}
+    swarm.write(update_file(swarm.view, kind, "f", stored.revision, body, NOW))
+    updated = swarm.view.value(stored.key)
+    assert (updated.spec, updated.data) == (body, "eA==")
+
+
+@pytest.mark.parametrize(
+    ("body", "message"),
+    [
+        ({"Name": "-key", "Data": "eA=="}, "invalid name"),
+        ({"Name": "k" * 65, "Data": "eA=="}, "invalid name"),
+        ({"Name": "key"}, "secret data must be larger than 0 and less than 512000 bytes"),
+        ({"Name": "key", "Data": base64.b64encode(bytes(512_000)).decode()}, "less than 512000"),
+    ],
+    ids=["leading dash", "long name", "empty", "500 KiB"],
+)
+def test_a_secret_needs_a_valid_name_and_size(body, message):
+    with pytest.raises(InvalidParameter, match=message):
+        create_file(View(), SECRET, "f", body, NOW)
+
+
+def test_a_secret_from_a_driver_needs_no_data(swarm):
+    swarm.write(create_file(swarm.view, SECRET, "f", {"Name": "k", "Driver": {"Name": "v"}}, NOW))
+    assert swarm.view.value("secrets/f").spec["Driver"] == {"Name": "v"}
+
+
+@pytest.mark.parametrize(
+    ("given", "message"),
+    [
+        ({"Name": "mine"}, 'swarm spec must be named "default"'),
+        ({"Dispatcher": {"HeartbeatPeriod": -1}}, "cannot be a negative duration"),
+        ({"Raft": {"ElectionTick": "10"}}, "ElectionTick must be a number"),
+        ({"Raft": 3}, "Raft must be an object"),
+    ],
+)
+def test_an_invalid_swarm_spec_is_refused(given, message):
+    with pytest.raises(InvalidParameter, match=message):
+        complete_swarm_spec(given)
+
+
+def test_a_swarm_spec_keeps_its_labels_and_never_shows_the_signing_key():
+    given = {"Name": "", "Labels": {"a": ""}, "CAConfig": {"SigningCAKey": "PEM"}}
+    complete = complete_swarm_spec(given)
+    assert (complete["Name"], complete["Labels"]) == ("default", {"a": ""})
+    assert complete["CAConfig"] == {"NodeCertExpiry": 90 * 24 * 3600 * 10**9}
