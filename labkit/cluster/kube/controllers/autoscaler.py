@@ -4,11 +4,6 @@ desired = ceil(current * measured / target), unless the ratio is within the 10% 
 
 It scales up at once, and down only when nothing higher was recommended for five minutes. The
 history that this needs is stored in an annotation, which is written only when it changes.
-
-desired = ceil(current * measured / target), unless the ratio is within the 10% tolerance.
-
-It scales up at once, and down only when nothing higher was recommended for five minutes. The
-history that this needs is stored in an annotation, which is written only when it changes.
 """
 
 from __future__ import annotations
@@ -151,7 +146,10 @@ def _pod_request(pod: Json, name: str, container_name: str) -> int:
     total = 0
     spec = pod["spec"]
     is_pod_level = not container_name and name in (spec.get("resources") or {}).get("requests", ())
-    for container in [spec] if is_pod_level else spec["containers"]:
+    sidecars = [
+        init for init in spec.get("initContainers") or () if init.get("restartPolicy") == "Always"
+    ]
+    for container in [spec] if is_pod_level else [*spec["containers"], *sidecars]:
         if container_name and container["name"] != container_name:
             continue
         request = ((container.get("resources") or {}).get("requests") or {}).get(name)
@@ -208,6 +206,17 @@ _DEFAULT_SCALE_DOWN: Json = {
     "stabilizationWindowSeconds": _DOWNSCALE_STABILIZATION_S,
     "selectPolicy": "Max",
     "policies": [{"type": "Percent", "value": 100, "periodSeconds": 15}],
+}
+_MESSAGES = {
+    "DesiredWithinRange": "the desired count is within the acceptable range",
+    "TooFewReplicas": "the desired replica count is less than the minimum replica count",
+    "TooManyReplicas": "the desired replica count is more than the maximum replica count",
+    "ScaleDownLimit": "the desired replica count is decreasing faster than the maximum scale rate",
+    "ScaleUpLimit": "the desired replica count is increasing faster than the maximum scale rate",
+    "ScaleDownStabilized": "recent recommendations were higher than current one, applying the "
+    "highest recent recommendation",
+    "ScaleUpStabilized": "recent recommendations were lower than current one, applying the "
+    "lowest recent recommendation",
 }
 
 
@@ -318,7 +327,7 @@ class _AutoscalerSync:
             if count > recommended:
                 recommended, metric_name = count, reason
         self.status["currentMetrics"] = statuses
-        if failed and (recommended <= current):
+        if failed and recommended < current:
             first, count = failed[0], len(statuses)
             message = (
                 f"the HPA was unable to compute the replica count: {first.words}"
@@ -350,9 +359,7 @@ class _AutoscalerSync:
         stabilized = self._stabilize(current, desired, _window(up), _window(down))
         if stabilized != desired:
             reason = "ScaleDownStabilized" if stabilized > desired else "ScaleUpStabilized"
-            message = "recent recommendations were higher than current one, applying the highest "
-            message += "recent recommendation"
-            self._set_condition("AbleToScale", True, reason, message)
+            self._set_condition("AbleToScale", True, reason, _MESSAGES[reason])
         else:
             message = "recommended size matches current size"
             self._set_condition("AbleToScale", True, "ReadyForNewScale", message)
@@ -362,20 +369,12 @@ class _AutoscalerSync:
         elif bounded < current:
             bounded = max(bounded, min(current, self._policy_limit(current, down, -1)))
         if bounded == stabilized:
-            message = "the desired count is within the acceptable range"
-            self._set_condition("ScalingLimited", False, "DesiredWithinRange", message)
+            reason = "DesiredWithinRange"
+        elif bounded > stabilized:
+            reason = "TooFewReplicas" if bounded == min_replicas else "ScaleDownLimit"
         else:
-            is_too_few = bounded > stabilized
-            message = (
-                f"the desired replica count is {'less' if is_too_few else 'more'} than the "
-                f"{'minimum' if is_too_few else 'maximum'} replica count"
-            )
-            self._set_condition(
-                "ScalingLimited",
-                True,
-                "TooFewReplicas" if is_too_few else "TooManyReplicas",
-                message,
-            )
+            reason = "TooManyReplicas" if bounded == max_replicas else "ScaleUpLimit"
+        self._set_condition("ScalingLimited", bounded != stabilized, reason, _MESSAGES[reason])
         return bounded
 
     def _record_recommendation(self, desired: int, longest_s: float) -> None:

@@ -52,7 +52,9 @@ def current_revision(view: View, owner: Object) -> tuple[str, list[Write]]:
         }
         writes.append(Write(key, value, NEW))
     elif int(current.value["revision"]) < newest:  # a rollback makes an old template the newest
-        writes.append(Write(key, {**current.value, "revision": newest + 1}, current.revision))
+        writes.append(
+            Write(current.key, {**current.value, "revision": newest + 1}, current.revision)
+        )
     limit = owner.value["spec"].get("revisionHistoryLimit")
     in_use = (owner.value.get("status") or {}).get("currentRevision")  # below a partition
     old = [

@@ -50,8 +50,9 @@ class CronJobController:
         spec, status = cron_job.value["spec"], cron_job.value.get("status") or {}
         jobs = view.by("jobs.batch", "controller", cron_job.value["metadata"].get("uid", ""))
         active = [job for job in jobs if not _is_finished(job.value)]
-        writes = _prune_history(spec, [job for job in jobs if _is_finished(job.value)], now)
-        events: list[Event] = []
+        finished = [job for job in jobs if _is_finished(job.value)]
+        writes = _delete_jobs(key, _surplus_history(spec, finished), now)
+        events = _completion_events(cron_job, finished)
         try:
             schedule = parse(spec["schedule"], is_stored=True)
             timezone = zone(spec.get("timeZone"))
@@ -79,8 +80,7 @@ class CronJobController:
                 requeue_at = None  # reconciled again when that Job finishes
             else:
                 if policy == "Replace":
-                    for job in active:
-                        writes += delete_gracefully(job, now)
+                    writes += _delete_jobs(key, active, now)
                     active = []
                 new_job = _job_from_template(cron_job, due)
                 name = new_job["metadata"]["name"]
@@ -153,8 +153,29 @@ def _job_from_template(owner: Object, due: float) -> dict[str, Any]:
     }
 
 
-def _prune_history(spec: Json, finished: Sequence[Object], now: float) -> list[Write]:
-    writes: list[Write] = []
+def _completion_events(cron_job: Object, finished: Sequence[Object]) -> list[Event]:
+    """Return an event for each finished Job that the status still lists as active."""
+    listed = {ref.get("uid") for ref in (cron_job.value.get("status") or {}).get("active") or ()}
+    events = []
+    for job in finished:
+        metadata = job.value["metadata"]
+        if metadata["uid"] in listed:
+            result = "Complete" if is_condition_true(job.value["status"], "Complete") else "Failed"
+            message = f"Saw completed job: {metadata['name']}, condition: {result}"
+            events.append(Event(cron_job.key, "SawCompletedJob", message))
+    return events
+
+
+def _delete_jobs(key: str, jobs: Sequence[Object], now: float) -> list[Write]:
+    writes = []
+    for job in jobs:
+        event = Event(key, "SuccessfulDelete", f"Deleted job {job.value['metadata']['name']}")
+        writes += [write._replace(event=event) for write in delete_gracefully(job, now)]
+    return writes
+
+
+def _surplus_history(spec: Json, finished: Sequence[Object]) -> list[Object]:
+    surplus: list[Object] = []
     for type_, field, default in (
         ("Complete", "successfulJobsHistoryLimit", 3),
         ("Failed", "failedJobsHistoryLimit", 1),
@@ -162,9 +183,8 @@ def _prune_history(spec: Json, finished: Sequence[Object], now: float) -> list[W
         limit = spec.get(field)
         jobs = [job for job in finished if is_condition_true(job.value.get("status"), type_)]
         jobs.sort(key=lambda job, type_=type_: _transition_time(job.value, type_))  # type: ignore[misc]
-        for job in jobs[: max(0, len(jobs) - (default if limit is None else int(limit)))]:
-            writes += delete_gracefully(job, now)
-    return writes
+        surplus += jobs[: max(0, len(jobs) - (default if limit is None else int(limit)))]
+    return surplus
 
 
 def _transition_time(job: Json, type_: str) -> str:

@@ -22,7 +22,7 @@ from labkit.cluster.kube.controllers.owners import (
     status_write,
     text_hash,
 )
-from labkit.cluster.kube.controllers.replicaset import pod_from
+from labkit.cluster.kube.controllers.replicaset import next_available, pod_from
 from labkit.cluster.kube.pods import has_ended, is_active, is_available, is_ready, is_terminating
 from labkit.cluster.kube.selectors import matches_node_terms
 from labkit.cluster.kube.taints import tolerates
@@ -93,7 +93,10 @@ class DaemonSetController:
                 event = _event(daemon_set, "SuccessfulCreate", "Created", new_pod)
                 writes.append(Write(pod_key, new_pod, NEW, event))
         for name, node_pods in by_node.items():
-            if name not in names:
+            node = view.value(f"nodes/{name}")
+            # A NoSchedule taint keeps new pods away, but does not evict the one that is there.
+            may_stay = node is not None and _should_run_on(daemon_set.value, node, ("NoExecute",))
+            if not may_stay:
                 for pod in node_pods:
                     deletions = delete_gracefully(pod, now)
                     writes += deletions
@@ -106,7 +109,7 @@ class DaemonSetController:
         writes += status_write(
             daemon_set, _status(daemon_set.value, pods, names, scheduled, revision, now)
         )
-        return Outcome(writes, None, events)
+        return Outcome(writes, next_available(daemon_set.value, scheduled, now), events)
 
     @staticmethod
     def _rolling_update(
@@ -171,8 +174,12 @@ def _tolerations(spec: Json) -> list[Json]:
     return tolerations
 
 
-def _should_run_on(owner: Json, node: Json) -> bool:
+def _should_run_on(
+    owner: Json, node: Json, effects: tuple[str, ...] = ("NoSchedule", "NoExecute")
+) -> bool:
     spec = owner["spec"]["template"]["spec"]
+    if spec.get("nodeName") not in (None, "", node["metadata"]["name"]):
+        return False
     labels = node["metadata"].get("labels") or {}
     if any(labels.get(name) != text for name, text in (spec.get("nodeSelector") or {}).items()):
         return False
@@ -181,7 +188,7 @@ def _should_run_on(owner: Json, node: Json) -> bool:
         return False
     tolerations = _tolerations(spec)
     return all(
-        taint["effect"] == "PreferNoSchedule" or tolerates(tolerations, taint)
+        taint["effect"] not in effects or tolerates(tolerations, taint)
         for taint in (node.get("spec") or {}).get("taints") or ()
     )
 
@@ -201,10 +208,7 @@ def _pod_for(owner: Object, node: str, revision: str) -> dict[str, Any]:
     pod = pod_from(owner.value, name, labels=labels)
     field = {"key": "metadata.name", "operator": "In", "values": [node]}
     spec = dict(pod["spec"])
-    required = ((spec.get("affinity") or {}).get("nodeAffinity") or {}).get(_REQUIRED) or {}
-    template_terms: list[Json] = list(required.get("nodeSelectorTerms") or [{}])
-    terms = [{**term, "matchFields": [field]} for term in template_terms]
-    affinity = {"nodeAffinity": {_REQUIRED: {"nodeSelectorTerms": terms}}}
+    affinity = {"nodeAffinity": {_REQUIRED: {"nodeSelectorTerms": [{"matchFields": [field]}]}}}
     spec["affinity"] = merged(spec.get("affinity"), affinity)
     spec["tolerations"] = _tolerations(spec)
     return {**pod, "spec": spec}

@@ -499,12 +499,10 @@ def _strategy(deployment: Json) -> str:
 
 
 def _limits(deployment: Json) -> RolloutLimits:
-    """Return a Deployment's rollout limits. Recreate has no surge, and all pods may be
-    unavailable.
-    """
+    """Return a Deployment's rollout limits. With Recreate, it is Available only with all pods."""
     replicas = int(deployment["spec"].get("replicas", 1))
     if _strategy(deployment) == "Recreate":
-        return RolloutLimits(replicas, 0, replicas)
+        return RolloutLimits(replicas, 0, 0)
     rules = (deployment["spec"].get("strategy") or {}).get("rollingUpdate") or {}
     return resolve_limits(
         replicas, rules.get("maxSurge", "25%"), rules.get("maxUnavailable", "25%")
@@ -665,10 +663,7 @@ class _Rollout:
                 writes.append(Write(replica_set.key, fields))
         return writes
 
-    def _record_scaling_event(
-        self, replica_set: Json, size: int, before: int | None = None
-    ) -> None:
-        direction = "up" if before is None or size > before else "down"
-        message = f"Scaled {direction} replica set {replica_set['metadata']['name']} to {size}"
-        message += "" if before is None else f" from {before}"
+    def _record_scaling_event(self, replica_set: Json, size: int, before: int = 0) -> None:
+        direction, name = "up" if size > before else "down", replica_set["metadata"]["name"]
+        message = f"Scaled {direction} replica set {name} from {before} to {size}"
         self.events.append(Event(self.deployment.key, "ScalingReplicaSet", message))

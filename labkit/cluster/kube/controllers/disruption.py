@@ -8,6 +8,7 @@ from typing import Any, ClassVar
 from labkit.base.types import Json
 from labkit.cluster.control import Update, View, Write
 from labkit.cluster.control.view import IndexOf, kind_of
+from labkit.cluster.kube.controllers.owners import controller_key
 from labkit.cluster.kube.pods import is_active, is_ready
 from labkit.cluster.kube.selectors import matches
 
@@ -39,14 +40,13 @@ class DisruptionController:
         if budget is None:
             return []
         namespace = budget["metadata"]["namespace"]
-        status = budget_status(
-            budget, (pod.value for pod in view.every("pods", f"pods/{namespace}/"))
-        )
+        pods = (pod.value for pod in view.every("pods", f"pods/{namespace}/"))
+        status = budget_status(budget, pods, view)
         return [] if budget.get("status") == status else [Write(key, {"status": status})]
 
 
-def budget_status(budget: Json, pods: Iterable[Json]) -> dict[str, int]:
-    """Compute a budget's status from the pods of its namespace."""
+def budget_status(budget: Json, pods: Iterable[Json], view: View | None = None) -> dict[str, int]:
+    """Compute a budget's status from the pods of its namespace and their controllers in `view`."""
     spec = budget.get("spec") or {}
     selected = [
         pod
@@ -54,14 +54,33 @@ def budget_status(budget: Json, pods: Iterable[Json]) -> dict[str, int]:
         if is_active(pod) and matches(spec.get("selector"), pod["metadata"].get("labels"))
     ]
     healthy = sum(is_ready(pod) for pod in selected)
-    desired = _desired_healthy(spec, len(selected))
+    is_absolute = isinstance(spec.get("minAvailable"), int)
+    expected = len(selected) if is_absolute or view is None else _expected_scale(view, selected)
+    desired = _desired_healthy(spec, expected)
     return {
         "currentHealthy": healthy,
         "desiredHealthy": desired,
         "disruptionsAllowed": max(0, healthy - desired) if selected else 0,
-        "expectedPods": len(selected),
+        "expectedPods": expected,
         "observedGeneration": budget["metadata"].get("generation", 1),
     }
+
+
+def _expected_scale(view: View, pods: Iterable[Json]) -> int:
+    """Return the replicas that the pods' workloads ask for, so that a missing pod counts as
+    unavailable. A pod without such a workload counts as one.
+    """
+    scales, unmanaged = {}, 0
+    for pod in pods:
+        key = controller_key(pod)
+        if (owner := view.value(key)) is not None and view.get(parent := controller_key(owner)):
+            key = parent  # the ReplicaSets of a rollout share their Deployment's replicas
+        replicas = ((view.value(key) or {}).get("spec") or {}).get("replicas")
+        if replicas is None:
+            unmanaged += 1
+        else:
+            scales[key] = int(replicas)
+    return sum(scales.values()) + unmanaged
 
 
 def _desired_healthy(spec: Mapping[str, Any], count: int) -> int:

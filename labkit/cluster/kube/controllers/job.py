@@ -14,12 +14,7 @@ from labkit.cluster.control import Object, Outcome, Update, View, Write, merged
 from labkit.cluster.control.controller import NEW, Event
 from labkit.cluster.control.view import IndexOf
 from labkit.cluster.kube.apiserver.admission.replica_limit import max_replicas
-from labkit.cluster.kube.conditions import (
-    condition,
-    is_condition_true,
-    with_condition,
-    without_condition,
-)
+from labkit.cluster.kube.conditions import condition, is_condition_true, with_condition
 from labkit.cluster.kube.controllers.job_policies import failure_action, success_message
 from labkit.cluster.kube.controllers.owners import (
     affected_owners,
@@ -157,15 +152,21 @@ class _JobSync:
             self.uncounted[result] = still_tracked
             self.writes += [_remove_tracking_finalizer(tracked.pop(uid)) for uid in still_tracked]
         for uid, pod in tracked.items():
-            is_deleted = pod.value["metadata"].get("deletionTimestamp")
             if phase(pod.value) == "Succeeded":
                 self.uncounted["succeeded"].append(uid)
-            elif has_ended(pod.value) or (is_deleted and not is_active(pod.value)
-                                          and not pod.value["spec"].get("nodeName")):  # fmt: skip
+            elif self._has_failed(pod.value):
                 if failure_action(self.spec, pod.value).action == "Ignore":
                     self.writes.append(_remove_tracking_finalizer(pod))
                 else:
                     self.uncounted["failed"].append(uid)
+
+    def _has_failed(self, pod: Json) -> bool:
+        """Return whether a pod has failed or was deleted. If only failed pods are replaced, a
+        deleted one counts once its grace period is over.
+        """
+        is_stopping = pod["metadata"].get("deletionGracePeriodSeconds")
+        must_wait = is_stopping and self.spec.get("podReplacementPolicy") == "Failed"
+        return phase(pod) == "Failed" or (is_terminating(pod) and not must_wait)
 
     def _total(self, result: str) -> int:
         return self.counts[result] + len(self.uncounted[result])
@@ -180,15 +181,23 @@ class _JobSync:
 
     def _manage_job(self) -> None:
         active = [pod for pod in self.pods if is_active(pod.value)]
-        start_time = seconds_of(self.status.get("startTime"), self.now)
         conditions = list(self.status.get("conditions") or ())
+        if is_condition_true(self.status, "Suspended") and not self.spec.get("suspend"):
+            conditions = with_condition(
+                conditions, "Suspended", "False", self.now,
+                reason="JobResumed", message="Job resumed",
+            )  # fmt: skip
+            self.events.append(Event(self.job.key, "Resumed", "Job resumed"))
+            # activeDeadlineSeconds counts from the resumption.
+            self.status = {**self.status, "startTime": stamp(self.now)}
+        start_time = seconds_of(self.status.get("startTime"), self.now)
         if verdict := self._verdict(active, start_time):
             interim, reason, message = verdict
             # The interim condition records the verdict. The counts must be final before the Job is
             # marked as finished.
             is_failed = interim == "FailureTarget"
             has_stopped = all(has_ended(pod.value) for pod in self.pods)
-            is_counted = not any(self.uncounted.values()) and (is_failed or has_stopped)
+            is_counted = not any(self.uncounted.values()) and has_stopped
             final = "Failed" if is_failed else "Complete"
             for type_ in (interim, final) if is_counted else (interim,):
                 conditions = with_condition(
@@ -211,7 +220,6 @@ class _JobSync:
             self._delete_pods(active, counts=False)
             active = []
         else:
-            conditions = without_condition(conditions, "Suspended")
             active = self._scale_pods(active)
         self._write_status(active, conditions)
 
@@ -233,14 +241,13 @@ class _JobSync:
         for _, (action, message) in self.failed_pods:
             if action == "FailJob":
                 return "PodFailurePolicy", message
+        if self._is_past_backoff_limit():
+            return "BackoffLimitExceeded", "Job has reached the specified backoff limit"
         limit = self.spec.get("activeDeadlineSeconds")
         if limit is not None and not self.spec.get("suspend"):
             if self.now >= start_time + limit:
                 return "DeadlineExceeded", "Job was active longer than specified deadline"
             self.requeue_times.append(start_time + limit)
-        backoff_limit = self.spec.get("backoffLimit")
-        if self._failures() > (6 if backoff_limit is None else int(backoff_limit)):
-            return "BackoffLimitExceeded", "Job has reached the specified backoff limit"
         if failed := len(self.failed_indexes):
             if failed > self.spec.get("maxFailedIndexes", failed):
                 message = "Job has exceeded the specified maximal number of failed indexes"
@@ -249,15 +256,19 @@ class _JobSync:
                 return "FailedIndexes", "Job has failed indexes"
         return None
 
-    def _failures(self) -> int:
-        """Return the number of failed pods plus, with OnFailure, the restarts of active pods."""
-        failures = self._total("failed")
-        if self.spec["template"]["spec"].get("restartPolicy") == "OnFailure":
-            for pod in self.pods:
-                statuses = (pod.value.get("status") or {}).get("containerStatuses") or ()
-                if is_active(pod.value):
-                    failures += sum(int(status.get("restartCount") or 0) for status in statuses)
-        return failures
+    def _is_past_backoff_limit(self) -> bool:
+        """Return whether failed pods exceed the limit or, with OnFailure, restarts reach it."""
+        limit = self.spec.get("backoffLimit")
+        limit = 6 if limit is None else int(limit)
+        restarts = sum(
+            int(status.get("restartCount") or 0)
+            for pod in self.pods
+            if is_active(pod.value)
+            for field in ("initContainerStatuses", "containerStatuses")
+            for status in (pod.value.get("status") or {}).get(field) or ()
+        )
+        restarts_count = self.spec["template"]["spec"].get("restartPolicy") == "OnFailure"
+        return self._total("failed") > limit or (restarts_count and restarts >= max(limit, 1))
 
     def _is_complete(self, active: Sequence[Object]) -> bool:
         completions = self.spec.get("completions")
@@ -446,7 +457,7 @@ def _finished_at(pod: Json) -> float:
 
 def _with_completion_index(spec: Json, hostname: str) -> dict[str, Any]:
     """Add the hostname and JOB_COMPLETION_INDEX to the spec of an Indexed Job's pod."""
-    field = {"fieldRef": {"apiVersion": "v1", "fieldPath": f"metadata.annotations['{_INDEX}']"}}
+    field = {"fieldRef": {"apiVersion": "v1", "fieldPath": f"metadata.labels['{_INDEX}']"}}
     variable = {"name": "JOB_COMPLETION_INDEX", "valueFrom": field}
     indexed_spec = {**spec, "hostname": hostname}
     for kind in ("containers", "initContainers"):

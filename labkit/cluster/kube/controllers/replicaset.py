@@ -32,7 +32,14 @@ from labkit.cluster.kube.pods import (
     restarts,
 )
 
-__all__ = ["BURST", "ReplicaSetController", "creation_failed", "pod_from", "sort_for_scale_down"]
+__all__ = [
+    "BURST",
+    "ReplicaSetController",
+    "creation_failed",
+    "next_available",
+    "pod_from",
+    "sort_for_scale_down",
+]
 
 
 BURST = 500
@@ -83,7 +90,7 @@ class ReplicaSetController:
             conditions = (replica_set.value.get("status") or {}).get("conditions") or ()
             status["conditions"] = without_condition(conditions, FAILURE) or None
         writes += status_write(replica_set, status)
-        return Outcome(writes, _next_available(replica_set.value, active, now), events)
+        return Outcome(writes, next_available(replica_set.value, active, now), events)
 
 
 def creation_failed(owner: Json, why: str, now: float) -> list[Json]:
@@ -175,7 +182,7 @@ def _status(owner: Json, pods: Sequence[Object], now: float) -> dict[str, Any]:
     }
 
 
-def _next_available(owner: Json, pods: Sequence[Object], now: float) -> float | None:
+def next_available(owner: Json, pods: Sequence[Object], now: float) -> float | None:
     """Return when the next ready pod becomes available, or None."""
     min_ready_s = int(owner["spec"].get("minReadySeconds") or 0)
     if not min_ready_s:

@@ -27,15 +27,8 @@ from labkit.cluster.kube.controllers.owners import (
     owned_by,
     status_write,
 )
-from labkit.cluster.kube.controllers.replicaset import pod_from
-from labkit.cluster.kube.pods import (
-    available_at,
-    has_ended,
-    is_active,
-    is_available,
-    is_ready,
-    is_terminating,
-)
+from labkit.cluster.kube.controllers.replicaset import next_available, pod_from
+from labkit.cluster.kube.pods import has_ended, is_active, is_available, is_ready, is_terminating
 
 __all__ = ["StatefulSetController", "claim_key", "claim_owners", "update_claim_owners"]
 
@@ -124,7 +117,7 @@ class StatefulSetController:
         sync.sync_pods(view)
         writes += [*history, *sync.writes]
         writes += status_write(stateful_set, sync.status())
-        return Outcome(writes, sync.requeue_at(), sync.events)
+        return Outcome(writes, next_available(stateful_set.value, pods, now), sync.events)
 
 
 def _ordinal(pod: Object) -> int:
@@ -229,8 +222,10 @@ class _StatefulSetSync:
                 labels = (self.spec["selector"].get("matchLabels")) or {}
                 claim_metadata: dict[str, Any] = {
                     "namespace": metadata["namespace"],
-                    "labels": labels,
+                    "labels": {**(template["metadata"].get("labels") or {}), **labels},
                 }
+                if annotations := template["metadata"].get("annotations"):
+                    claim_metadata["annotations"] = annotations
                 if owners := claim_owners(self.owner, None):
                     claim_metadata["ownerReferences"] = owners
                 value = {"metadata": claim_metadata, "spec": template["spec"]}
@@ -239,7 +234,7 @@ class _StatefulSetSync:
         spec = {**pod["spec"], **{field: text for field, text in dns_fields.items() if text}}
         if volumes:
             spec["volumes"] = volumes
-        event = self._event("SuccessfulCreate", "create", name)
+        event = self._event("SuccessfulCreate", "Create", name)
         key = f"pods/{metadata['namespace']}/{name}"
         self.writes.append(Write(key, {**pod, "spec": spec}, NEW, event))
 
@@ -248,19 +243,12 @@ class _StatefulSetSync:
         self.writes += writes
         if writes:
             name = pod.value["metadata"]["name"]
-            self.events.append(self._event("SuccessfulDelete", "delete", name))
+            self.events.append(self._event("SuccessfulDelete", "Delete", name))
 
     def _event(self, reason: str, verb: str, name: str) -> Event:
         set_name = self.owner.value["metadata"]["name"]
         message = f"{verb} Pod {name} in StatefulSet {set_name} successful"
         return Event(self.owner.key, reason, message)
-
-    def requeue_at(self) -> float | None:
-        """Return when the next ready pod becomes available, or None."""
-        if not self.min_ready_s:
-            return None
-        times = (available_at(pod.value, self.min_ready_s) for pod in self.pods.values())
-        return min((at for at in times if at is not None and at > self.now), default=None)
 
     def status(self) -> dict[str, Any]:
         """Compute the status: replica counts, and the current and the update revision."""

@@ -194,7 +194,7 @@ class Cluster:
             owner_key = kind.key(namespace, owner["name"])
             message = f"Error creating: {error.message}"
             if owner["kind"] == "StatefulSet":
-                message = f"create Pod {name} in StatefulSet {owner['name']} failed error: "
+                message = f"Create Pod {name} in StatefulSet {owner['name']} failed error: "
                 message += error.message
             event = Event(owner_key, "FailedCreate", message, warning=True)
             self.record(f"{kind.singular}-controller", event)

@@ -256,7 +256,7 @@ class SubresourceHandler:
             policy = budget.value["spec"].get("unhealthyPodEvictionPolicy")
             if policy == "AlwaysAllow" and not is_ready(pod):
                 continue
-            status = budget_status(budget.value, namespace_pods)
+            status = budget_status(budget.value, namespace_pods, self._cluster.view)
             disruptions_allowed = status["currentHealthy"] - status["desiredHealthy"]
             if disruptions_allowed < (1 if is_ready(pod) else 0):
                 name = budget.value["metadata"]["name"]

@@ -199,7 +199,7 @@ async def test_an_invalid_stateful_set_pod_is_reported_on_its_owner():
     await instance.close()
     messages = [event.value["message"] for event in instance.view.every("events")]
     reason = 'Pod "db-0" is invalid: spec.containers: Required value'
-    assert messages == [f"create Pod db-0 in StatefulSet db failed error: {reason}"]
+    assert messages == [f"Create Pod db-0 in StatefulSet db failed error: {reason}"]
 
 
 async def test_strings_of_a_secret_are_stored_as_data():

@@ -28,9 +28,9 @@ def test_a_scaling_event_has_both_replica_counts():
         value = merged(view.value(scaled.key), scaled.value)
         view.put(scaled.key, merged(value, {"metadata": {"uid": "2"}}), revision + 1)
     assert outcomes == [
-        "Scaled up replica set SET to 3",
-        "Scaled up replica set SET to 5 from 3",
-        "Scaled down replica set SET to 1 from 5",
+        "Scaled up replica set SET from 0 to 3",
+        "Scaled up replica set SET from 3 to 5",
+        "Scaled down replica set SET from 5 to 1",
     ]
 
 
