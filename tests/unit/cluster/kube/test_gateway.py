@@ -14,9 +14,11 @@ from labkit.kubeapi.gateway_api import (
     HTTP_ROUTES,
     REFERENCE_GRANTS,
 )
+from labkit.kubeapi.timestamps import stamp
 from tests.unit.cluster.kube.control_plane import ControlPlane
 
 GATEWAY, ROUTE = f"{GATEWAYS}/default/edge", f"{HTTP_ROUTES}/default/shop"
+SERVICE = "services/default/edge-nginx"
 HTTP = "{name: http, port: 80, protocol: HTTP, hostname: '*.test'}"
 PARENT, TO_WEB = "parentRefs: [{name: edge}]", "backendRefs: [{name: web, port: 80}]"
 ACCEPTED = {"Accepted": "Accepted", "ResolvedRefs": "ResolvedRefs"}
@@ -184,3 +186,60 @@ async def test_a_huge_route_is_refused_and_leaves_room_for_the_others(plane):
     await create(plane, ROUTE, f"{PARENT}, rules: [{TO_WEB}]")
     assert route_reasons(plane, f"{ROUTE}-big")["Accepted"] == "UnsupportedValue"
     assert route_reasons(plane) == ACCEPTED
+
+
+async def test_the_service_of_a_gateway_follows_its_listeners_and_requested_address(plane):
+    def ports():
+        return [port["port"] for port in plane.view.value(SERVICE)["spec"]["ports"]]
+
+    await create_gateway(plane, more="addresses: [{value: 192.168.111.50}]")
+    assert ports() == [80]
+    address = {"type": "IPAddress", "value": "192.168.111.50"}
+    assert plane.view.value(GATEWAY)["status"]["addresses"] == [address]
+    await plane.patch(
+        GATEWAY, f"spec: {{listeners: [{HTTP}, {{name: b, port: 81, protocol: HTTP}}]}}"
+    )
+    assert ports() == [80, 81]
+    await plane.patch(GATEWAY, "spec: {addresses: [{value: 192.0.2.1}]}")
+    assert reasons(plane.view.value(GATEWAY)["status"])["Programmed"] == "AddressNotUsable"
+    await plane.patch(GATEWAY, "spec: {addresses: null}")
+    assert "loadBalancerIP" not in plane.view.value(SERVICE)["spec"]
+
+
+async def test_a_gateway_is_programmed_when_nginx_is_ready_and_other_conditions_keep_their_time(
+    plane,
+):
+    def times(status):
+        return {item["type"]: item["lastTransitionTime"] for item in status["conditions"]}
+
+    await create_gateway(plane)
+    await create(plane, ROUTE, f"{PARENT}, rules: [{TO_WEB}]")
+    created = stamp(plane.now)
+    plane.now += 60
+    [nginx] = [pod.key for pod in plane.view.every("pods")]
+    ready = "phase: Running, podIP: 10.244.0.2, conditions: [{type: Ready, status: 'True'}]"
+    await plane.patch(nginx, f"status: {{{ready}}}", "status")
+    status = plane.view.value(GATEWAY)["status"]
+    assert reasons(status) == {"Accepted": "Accepted", "Programmed": "Programmed"}
+    assert times(status) == {"Accepted": created, "Programmed": stamp(plane.now)}
+    assert times(status["listeners"][0])["Accepted"] == created
+    assert times(plane.view.value(ROUTE)["status"]["parents"][0])["Accepted"] == created
+    assert times(plane.view.value(f"{GATEWAY_CLASSES}/nginx")["status"])["Accepted"] == created
+
+
+async def test_a_gateway_without_a_valid_listener_is_invalid_at_its_generation(plane):
+    await create_gateway(plane)
+    await plane.patch(GATEWAY, "spec: {listeners: [{name: tcp, port: 1, protocol: TCP}]}")
+    assert [
+        (item["status"], item["reason"], item["observedGeneration"])
+        for item in plane.view.value(GATEWAY)["status"]["conditions"]
+    ] == [("False", "ListenersNotValid", 2), ("False", "Invalid", 2)]
+
+
+async def test_a_route_keeps_the_status_of_another_controller(plane):
+    await create(plane, ROUTE, f"{PARENT}, rules: [{TO_WEB}]")
+    foreign = {"parentRef": {"name": "other"}, "controllerName": "a.test/b", "conditions": []}
+    assert await plane.patch(ROUTE, f"status: {{parents: [{foreign}]}}", "status") == []
+    await create_gateway(plane)
+    first, second = plane.view.value(ROUTE)["status"]["parents"]
+    assert (first, reasons(second)) == (foreign, ACCEPTED)
