@@ -148,14 +148,16 @@ class ComposeCall(Call):
         )
 
     def members(
-        self, services: Sequence[str] = (), *, dependencies: bool = False
+        self, services: Sequence[str] = (), *, one_off: bool = False, dependencies: bool = False
     ) -> tuple[Project | None, str, list[Container]]:
         """Return the same as `containers`, but only for services that the file defines.
 
         Commands that change containers use this, so that they leave alone the services of another
         file with the same project name.
         """
-        project, name, containers = self.containers(services, dependencies=dependencies)
+        project, name, containers = self.containers(
+            services, one_off=one_off, dependencies=dependencies
+        )
         if project is not None and not services:
             containers = [
                 container for container in containers if container.service in project.services
@@ -179,9 +181,8 @@ class ComposeCall(Call):
             running = [container for container in running if container.number == index]
         if running:
             return running[0]
-        subject = f"{service} container #{index}" if index else f'service "{service}"'
         raise CommandError(
-            f"{subject} is not running",
+            f'service "{service}" is not running' + (f" container #{index}" if index else ""),
             hint=f"start it with `{self.program} up -d {service}`; `{self.program} ps -a` shows "
             "its state",
         )

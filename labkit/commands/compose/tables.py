@@ -167,11 +167,11 @@ LIFE_COMMANDS = (
     Command(
         "wait",
         "SERVICE [SERVICE...] [OPTIONS]",
-        "Wait until the first of the services' containers exits",
+        "Wait until the services' containers have exited",
         "subcommands.lifecycle:wait",
         operands=(1, None),
         completes="compose service",
-        flags="    --down-project | Run `down` on the project after the first exit",
+        flags="    --down-project | Run `down` on the project afterwards",
     ),
 )
 
@@ -490,7 +490,7 @@ USE_COMMANDS = (
     --include-deps         | Also pull the dependencies of the named services
 !   --no-parallel          | Without effect; accepted for compatibility
 !   --parallel             | Without effect; accepted for compatibility
-    --policy string        | Pull policy: "missing" or "always" (default "always")
+    --policy string        | Override each service's pull_policy: "missing" or "always"
 -q, --quiet                | Pull without showing progress
 """,
     ),

@@ -125,7 +125,10 @@ def _mount(project: Project, volume: JsonDict) -> JsonDict:
         mount["VolumeOptions"] = {
             "NoCopy": bool(options.get("nocopy")),
             "Subpath": options.get("subpath") or "",
+            "Labels": options.get("labels") or {},
         }
+    elif kind == "image" and volume.get("image"):
+        mount["ImageOptions"] = {"Subpath": volume["image"].get("subpath") or ""}
     return mount
 
 

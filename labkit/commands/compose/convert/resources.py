@@ -59,7 +59,7 @@ def network_body(project: Project, key: str) -> JsonDict:
         if network.get(name) is not None:
             body[field] = bool(network[name])
     ipam = network.get("ipam") or {}
-    if ipam.get("driver") or ipam.get("config"):
+    if any(ipam.values()):
         pools = [
             {
                 "Subnet": pool.get("subnet") or "",

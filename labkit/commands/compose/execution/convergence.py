@@ -20,6 +20,7 @@ from labkit.commands.compose.convert.resources import resources
 from labkit.commands.compose.execution.dry_run import DryRunExecutor
 from labkit.commands.compose.execution.executor import PlanExecutor
 from labkit.commands.compose.execution.images import ensure_images
+from labkit.commands.compose.invocation import is_true
 from labkit.commands.compose.output.progress import DONE, ProgressWriter
 from labkit.commands.compose.planning.observe import observe
 from labkit.commands.compose.planning.plan import Action, Container, Plan, Resource, State, Stop
@@ -173,7 +174,8 @@ def _goal(
         for name in names
     ]
     orphaned = desired_state.orphans(state.containers, {*project.services, *project.disabled})
-    if orphaned and not options.remove_orphans and not os.environ.get("COMPOSE_IGNORE_ORPHANS"):
+    ignores_orphans = is_true(project.environment.get("COMPOSE_IGNORE_ORPHANS"))
+    if orphaned and not options.remove_orphans and not ignores_orphans:
         orphan_names = " ".join(container.name for container in orphaned)
         call.warn(
             f"Found orphan containers ([{orphan_names}]) for this project. If you removed or "

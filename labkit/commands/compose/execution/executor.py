@@ -175,7 +175,7 @@ class PlanExecutor:
         except LabkitError as error:
             report(label, "Error", FAILED)
             reason = getattr(error, "sentence", error.message)
-            message = f"failed to create {label.lower()}: {reason}"
+            message = f"failed to create {label[0].lower()}{label[1:]}: {reason}"
             raise CommandError(message, hint=error.hint) from None
         report(label, "Created", DONE)
         if response.get("Warning"):

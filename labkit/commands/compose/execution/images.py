@@ -63,12 +63,19 @@ def ensure_images(
         service: _policy(project.services[service], pull, images[name])
         for service, name in names.items()
     }
+    for service in services:
+        definition = project.services[service]
+        if definition.get("build") and build:
+            policies[service] = "build"
+        elif not definition.get("image") and policies[service] != "build":
+            policies[service] = "never"  # no registry has a name made from the project's
     builds = [
         service
         for service, name in names.items()
         if project.services[service].get("build")
+        and build is not False
         and policies[service] != "always"
-        and (build or policies[service] == "build" or (images[name] is None and build is not False))
+        and (policies[service] == "build" or images[name] is None)
     ]
     built = {
         names[service] for service in builds
@@ -76,7 +83,7 @@ def ensure_images(
     pulls: dict[str, ParallelTask] = {}
     for service_name, name in names.items():
         needs_pull = policies[service_name] == "always" or (
-            images[name] is None and policies[service_name] != "never"
+            images[name] is None and policies[service_name] not in ("never", "build")
         )
         if needs_pull and name not in pulls and name not in built:
             definition = project.services[service_name]

@@ -64,6 +64,7 @@ class LogFollower:
         self.printer = printer
         self.shown = shown
         self.services = frozenset(services)
+        self.timestamps = False  # whether the engine stamps the lines of later containers
         self._queue: queue.Queue[tuple[str, Any]] = queue.Queue(_QUEUE_SIZE)
         self._streams: dict[str, _Stream] = {}
         self._open_streams = 0
@@ -199,11 +200,9 @@ class LogFollower:
             self._awaited.discard(container_id)
         elif container_id not in self._streams:
             with contextlib.suppress(LabkitError):  # the container may have been removed
-                self.logs(
-                    container_id,
-                    name,
-                    {"follow": True, "since": self._previous_exit_time(container_id)},
-                )
+                since = self._previous_exit_time(container_id)
+                query = {"follow": True, "since": since, "timestamps": self.timestamps}
+                self.logs(container_id, name, query)
 
     def _previous_exit_time(self, container: str) -> str | None:
         """Return when a container's previous run ended, or None if this is its first run.

@@ -7,8 +7,9 @@ from typing import TYPE_CHECKING
 from labkit.base.errors import CommandError, LabkitError
 from labkit.commands.compose.execution.images import build_service, find_image, pull_task
 from labkit.commands.compose.execution.task_runner import ParallelTask, run_parallel
-from labkit.commands.compose.output.progress import DONE, WARNING
+from labkit.commands.compose.output.progress import DONE, WARNING, ProgressWriter
 from labkit.commands.compose.planning.plan import topological_order
+from labkit.commands.docker.options.reference import parse_image_name
 
 if TYPE_CHECKING:
     from labkit.commands.compose.invocation import ComposeCall
@@ -52,11 +53,14 @@ def pull(call: ComposeCall) -> int:
         for name in names:
             service = project.services[name]
             image = naming.image(service, name)
-            if service.get("build") and (flags["ignore-buildable"] or not service.get("image")):
+            policy = flags["policy"] if flags.given("policy") else service.get("pull_policy")
+            if policy in ("never", "build"):
+                board.report(name, "Skipped", DONE)
+            elif service.get("build") and (flags["ignore-buildable"] or not service.get("image")):
                 board.report(name, "Skipped - Image can not be pulled", WARNING)
             elif image in work:
                 board.report(name, f"Skipped - Image is already being pulled by {image}", DONE)
-            elif flags["policy"] == "missing" and find_image(call.client, image) is not None:
+            elif policy in ("missing", "if_not_present") and _is_current(call, image):
                 board.report(name, "Skipped - Image is already present locally", DONE)
             else:
                 work[image] = pull_task(call.client, name, image, service, quiet=flags["quiet"])
@@ -67,11 +71,15 @@ def pull(call: ComposeCall) -> int:
     return 0
 
 
-def _pull_all(call: ComposeCall, work: list[ParallelTask], board: object) -> None:
-    """Run the pulls. With --ignore-pull-failures, a failed pull is only a warning."""
-    from labkit.commands.compose.output.progress import ProgressWriter
+def _is_current(call: ComposeCall, image: str) -> bool:
+    """Return whether the engine has an image. Compose never takes `latest` to be current."""
+    reference = parse_image_name(image)
+    is_latest = not reference.digest and (reference.tag or "latest") == "latest"
+    return not is_latest and find_image(call.client, image) is not None
 
-    assert isinstance(board, ProgressWriter)
+
+def _pull_all(call: ComposeCall, work: list[ParallelTask], board: ProgressWriter) -> None:
+    """Run the pulls. With --ignore-pull-failures, a failed pull is only a warning."""
     if not call.flags["ignore-pull-failures"]:
         run_parallel(work, board, at_most=call.at_most)
         return
@@ -100,16 +108,13 @@ def publish(_: ComposeCall) -> int:
 
 
 def _push(call: ComposeCall, project: Project, names: list[str]) -> int:
-    naming = call.naming(project.name)
-    code = 0
     for name in names:
         service = project.services[name]
         if not service.get("image"):
             call.warn(f"{name} has no `image:` to push to")
             continue
-        args = ["push", *(["-q"] if call.flags["quiet"] else []), naming.image(service, name)]
-        failed = call.docker(*args)
-        if failed and not call.flags.get("ignore-push-failures"):
-            raise CommandError(f"failed to push service {name}")
-        code = max(code, 0 if call.flags.get("ignore-push-failures") else failed)
-    return code
+        for tag in (service["image"], *service["build"].get("tags", ())):
+            failed = call.docker("push", *(["-q"] if call.flags["quiet"] else []), tag)
+            if failed and not call.flags.get("ignore-push-failures"):
+                raise CommandError(f"failed to push service {name}")
+    return 0

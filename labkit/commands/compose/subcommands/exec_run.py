@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import os
 import secrets
+import shlex
 import threading
 import time
 from collections.abc import Sequence
@@ -170,7 +171,9 @@ def run(call: ComposeCall) -> int:
     """Run a command in a one-off container of a service, after starting its dependencies."""
     flags = call.flags
     name = call.args[0]
-    project = call.project([name])
+    if flags["service-ports"] and flags["publish"]:
+        raise CommandError("--service-ports and --publish are incompatible")
+    project = call.project([name], dependencies=not flags["no-deps"])
     needs_session = not call.surface.is_terminal and _is_interactive_command(call)
     terminal = needs_session or _wants_terminal(call)
     service = _apply_run_overrides(call, project, project.services[name], terminal=terminal)
@@ -181,10 +184,11 @@ def run(call: ComposeCall) -> int:
     )
     options = UpOptions(
         build=True if flags["build"] else None,
+        pull=flags["pull"],
         quiet_pull=flags["quiet-pull"],
         remove_orphans=call.removes_orphans,
     )
-    if dependencies.services and not flags["no-deps"]:
+    if dependencies.services or options.remove_orphans:
         converge(call, dependencies, options)
     if call.skips(f"One-off container of service {name}"):
         return 0
@@ -301,9 +305,10 @@ def _apply_run_overrides(
     if call.args[1:]:
         changed["command"] = call.args[1:]
     if flags.given("entrypoint"):
-        import shlex
-
-        changed["entrypoint"] = shlex.split(flags["entrypoint"])
+        try:
+            changed["entrypoint"] = shlex.split(flags["entrypoint"])
+        except ValueError as error:
+            raise CommandError(f"invalid --entrypoint: {str(error).lower()}") from None
         changed["command"] = call.args[1:]
     environment = dict(service.get("environment") or {})
     for file in flags["env-from-file"]:
@@ -325,6 +330,8 @@ def _apply_run_overrides(
         *(cap for cap in service.get("cap_drop") or () if cap not in added),
         *dropped,
     ]
+    if any("=" not in text for text in flags["label"]):
+        raise CommandError("label must be set as KEY=VALUE")
     extra_labels = dict(text.partition("=")[::2] for text in flags["label"])
     changed["labels"] = {**(service.get("labels") or {}), **extra_labels}
     changed["ports"] = [

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import queue
 import threading
 from collections.abc import Mapping, Sequence
 from types import MappingProxyType
@@ -64,11 +65,16 @@ def start(call: ComposeCall) -> int:
     plan = Plan()
     _start_in_order(plan, project, containers)
     if call.flags["wait"]:
-        for service in sorted({container.service for container in containers}):
+        services = sorted({container.service for container in containers})
+        for service in services:
             names = tuple(
                 container.name for container in containers if container.service == service
             )
-            plan.add(Wait(service, READY, names), range(len(plan)))
+            conditions = [
+                _dependency(project, other, service).get("condition") for other in services
+            ]
+            condition = COMPLETED if COMPLETED in conditions else READY
+            plan.add(Wait(service, condition, names), range(len(plan)))
     return _execute_plan(call, project, name, plan)
 
 
@@ -83,9 +89,10 @@ def _start_in_order(plan: Plan, project: Project | None, containers: Sequence[Co
         after: list[int] = []
         for dependency in dependencies.get(service, ()):
             after += started.get(dependency, [])
-            condition = _condition(project, service, dependency)
-            if condition in (HEALTHY, COMPLETED) and names.get(dependency):
-                wait = Wait(dependency, condition, tuple(names[dependency]))
+            spec = _dependency(project, service, dependency)
+            if spec.get("condition") in (HEALTHY, COMPLETED) and names.get(dependency):
+                is_required = spec.get("required", True)
+                wait = Wait(dependency, spec["condition"], tuple(names[dependency]), is_required)
                 after.append(plan.add(wait, started.get(dependency, ())))
         started[service] = [
             plan.add(Start(service, container.name), after)
@@ -94,11 +101,12 @@ def _start_in_order(plan: Plan, project: Project | None, containers: Sequence[Co
         ]
 
 
-def _condition(project: Project | None, service: str, dependency: str) -> str:
+def _dependency(project: Project | None, service: str, dependency: str) -> Mapping[str, Any]:
+    """Return a service's `depends_on` entry for `dependency`, which is empty if there is none."""
     if project is None or service not in project.services:
-        return ""
+        return {}
     depends_on = project.services[service].get("depends_on") or {}
-    return str((depends_on.get(dependency) or {}).get("condition") or "")
+    return depends_on.get(dependency) or {}
 
 
 def stop(call: ComposeCall) -> int:
@@ -224,7 +232,7 @@ def kill(call: ComposeCall) -> int:
     if call.removes_orphans:
         _, name, containers = call.containers(call.args, one_off=True)
     else:
-        _, name, containers = call.members(call.args)
+        _, name, containers = call.members(call.args, one_off=True)
     running = [container for container in containers if container.is_up]
     if not running:
         raise CommandError(f'no container to kill in project "{name}"')
@@ -278,29 +286,28 @@ def remove(call: ComposeCall) -> int:
 
 
 def wait(call: ComposeCall) -> int:
-    """Wait until the first of the services' containers exits, and return its exit code."""
+    """Wait until the services' containers have exited, and return the last exit code."""
     _, name, containers = call.containers(call.args)
     running = [container for container in containers if container.is_up]
     if not running:
         raise CommandError(f'no containers for project "{name}"')
-    exits: list[tuple[str, int]] = []
-    has_exited = threading.Event()
+    exits: queue.SimpleQueue[tuple[str, int]] = queue.SimpleQueue()
 
     def watch(container: Container) -> None:
+        code = 1
         try:
             with call.client.open("POST", f"/containers/{container.id}/wait") as stream:
-                response = next(iter(stream.json_lines()))
-            exits.append((container.id, int(response["StatusCode"])))
+                code = int(next(iter(stream.json_lines()))["StatusCode"])
         except (LabkitError, OSError, StopIteration):
-            exits.append((container.id, 1))
-        has_exited.set()
+            pass  # the container or the engine is gone
+        finally:
+            exits.put((container.id, code))
 
     for container in running:
         threading.Thread(target=watch, args=(container,), daemon=True).start()
-    while not has_exited.wait(0.2):
-        pass
-    first, code = exits[0]
-    call.surface.out(f'container "{first}" exited with status code {code}\n')
+    for _ in running:
+        container_id, code = exits.get()
+        call.surface.out(f'container "{container_id}" exited with status code {code}\n')
     if call.flags["down-project"]:
         from labkit.commands.compose import main
 

@@ -152,11 +152,12 @@ def ls(call: ComposeCall) -> int:
     projects: dict[str, list[Mapping[str, Any]]] = {}
     for row in call.client.json("GET", "/containers/json", query=query):
         projects.setdefault(_label(row, labels.PROJECT), []).append(row)
-    for expression in flags["filter"]:
-        name, _, value = expression.partition("=")
-        if name != "name":
-            raise CommandError(f"invalid filter '{name}'", hint="--filter name=PROJECT")
-        projects = {key: rows for key, rows in projects.items() if re.search(value, key)}
+    if patterns := [_name_filter(expression) for expression in flags["filter"]]:
+        projects = {
+            name: rows
+            for name, rows in projects.items()
+            if any(pattern.search(name) for pattern in patterns)
+        }
     if flags["quiet"]:
         call.surface.out("".join(f"{name}\n" for name in sorted(projects)))
         return 0
@@ -168,6 +169,18 @@ def ls(call: ComposeCall) -> int:
         table_rows.append((name, status, ",".join(path for path in files if path) or "N/A"))
     _print_table(call, ("NAME", "STATUS", "CONFIG FILES"), table_rows, flags["format"])
     return 0
+
+
+def _name_filter(expression: str) -> re.Pattern[str]:
+    name, _, value = expression.partition("=")
+    if name != "name":
+        raise CommandError(f"invalid filter '{name}'", hint="--filter name=PROJECT")
+    try:
+        return re.compile(value)
+    except re.error as error:
+        raise CommandError(
+            f"invalid filter '{expression}': {error}", hint="the name is a regular expression"
+        ) from None
 
 
 def images(call: ComposeCall) -> int:
@@ -184,7 +197,7 @@ def images(call: ComposeCall) -> int:
         )
         call.surface.out("".join(f"{image_id}\n" for image_id in identifiers))
         return 0
-    rows = []
+    rows, records = [], []
     for container in sorted(containers, key=lambda container: container.name):
         image = details.get(container.image) or {}
         names = [name for name in image.get("RepoTags") or () if name != "<none>:<none>"]
@@ -195,6 +208,20 @@ def images(call: ComposeCall) -> int:
         rows.append(
             (container.name, repository, tag, platform, short_id(container.image), size, created)
         )
+        records.append(
+            {
+                "ID": container.image,
+                "ContainerName": container.name,
+                "Repository": repository,
+                "Tag": tag,
+                "Platform": platform,
+                "Size": image.get("Size") or 0,
+                "Created": image.get("Created"),
+            }
+        )
+    if call.flags["format"] == "json":
+        call.surface.out(json.dumps(records, separators=(",", ":"), ensure_ascii=False) + "\n")
+        return 0
     columns = ("CONTAINER", "REPOSITORY", "TAG", "PLATFORM", "IMAGE ID", "SIZE", "CREATED")
     _print_table(call, columns, rows, call.flags["format"])
     return 0

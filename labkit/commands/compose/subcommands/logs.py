@@ -23,6 +23,7 @@ def logs(call: ComposeCall) -> int:
     colour = wants_colour(call.surface, call.ansi, no_colour=flags["no-color"])
     printer = LogPrinter(call.surface, prefix=not flags["no-log-prefix"], colour=colour)
     follower = LogFollower(call.client, name, printer, call.naming(name).short, call.args)
+    follower.timestamps = flags["timestamps"]
     query = {
         "follow": flags["follow"],
         "timestamps": flags["timestamps"],

@@ -16,6 +16,14 @@ if TYPE_CHECKING:
 __all__ = ["create", "read_scales", "scale", "up"]
 
 _POLICIES = ("always", "missing", "never", "policy", "build", "if_not_present")
+_NEED_ATTACHING = (
+    "abort-on-container-exit",
+    "abort-on-container-failure",
+    "attach",
+    "attach-dependencies",
+    "exit-code-from",
+    "watch",
+)
 
 
 def up(call: ComposeCall) -> int:
@@ -23,7 +31,7 @@ def up(call: ComposeCall) -> int:
     flags = call.flags
     _check_flags(call)
     project = call.project(call.args, dependencies=not flags["no-deps"])
-    if flags["watch"] and not flags["no-build"]:
+    if flags["watch"]:
         from labkit.commands.compose.subcommands.watch import with_fresh_images
 
         project = with_fresh_images(project)
@@ -39,18 +47,20 @@ def up(call: ComposeCall) -> int:
 
 def _check_flags(call: ComposeCall) -> None:
     flags = call.flags
-    aborts = flags["abort-on-container-exit"] or flags["abort-on-container-failure"]
-    if flags["exit-code-from"]:
-        aborts = True
-    if flags["detach"] and (aborts or flags["attach"] or flags["attach-dependencies"]):
+    if any(flags[name] for name in _NEED_ATTACHING) and (flags["detach"] or flags["wait"]):
         raise CommandError(
-            "--detach cannot be combined with --abort-on-container-exit, "
-            "--abort-on-container-failure, --attach or --attach-dependencies"
+            f"--{'wait' if flags['wait'] else 'detach'} cannot be combined with "
+            "--abort-on-container-exit, --abort-on-container-failure, --attach, "
+            "--attach-dependencies or --watch"
         )
-    if flags["wait"] and aborts:
-        raise CommandError("--wait cannot be combined with --abort-on-container-exit")
-    if flags["force-recreate"] and flags["no-recreate"]:
-        raise CommandError("--force-recreate and --no-recreate are incompatible")
+    if flags["abort-on-container-exit"] and flags["abort-on-container-failure"]:
+        raise CommandError(
+            "--abort-on-container-failure cannot be combined with --abort-on-container-exit"
+        )
+    if flags["attach"] and flags["attach-dependencies"]:
+        raise CommandError("cannot combine --attach and --attach-dependencies")
+    if flags["no-build"] and flags["watch"]:
+        raise CommandError("--no-build and --watch are incompatible")
     if flags["always-recreate-deps"] and flags["no-recreate"]:
         raise CommandError("--always-recreate-deps and --no-recreate are incompatible")
 
@@ -60,6 +70,8 @@ def _up_options(call: ComposeCall, project: Project) -> UpOptions:
     flags = call.flags
     if flags["build"] and flags["no-build"]:
         raise CommandError("--build and --no-build are incompatible")
+    if flags["force-recreate"] and flags["no-recreate"]:
+        raise CommandError("--force-recreate and --no-recreate are incompatible")
     if flags["pull"] not in _POLICIES:
         raise CommandError(
             f"invalid --pull option {flags['pull']!r}", hint="use always, missing or never"

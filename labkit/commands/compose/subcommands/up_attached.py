@@ -173,23 +173,28 @@ class _AttachedSession:
 
     def _stream_until_exit(self) -> int:
         flags = self.call.flags
-        aborts = flags["abort-on-container-exit"] or bool(self.leader)
+        on_failure = flags["abort-on-container-failure"]
+        aborts = flags["abort-on-container-exit"] or (self.leader and not on_failure)
         for exit_event in self.follower.run(until=self._is_finished):
             if exit_event.service not in self.names:
                 continue
             if exit_event.service in self.heard:
                 name = self.follower.shown(exit_event.name)
                 self.follower.printer.status(name, f"exited with code {exit_event.code}")
-            if aborts or (flags["abort-on-container-failure"] and exit_event.code):
+            if aborts or (on_failure and exit_event.code):
                 return self._abort(exit_event)
         if self.failure is not None:
             raise self.failure
-        return 0
+        # The last containers can be seen to have exited before their events arrive.
+        return self._leader_exit_code() if self.leader else 0
 
     def _abort(self, first: ContainerExit) -> int:
         self._stop_all("Aborting on container exit...")
         if not self.leader or self.leader == first.service:
             return first.code
+        return self._leader_exit_code()
+
+    def _leader_exit_code(self) -> int:
         for container in self._containers():
             if container.service == self.leader:
                 details = self.call.client.json("GET", f"/containers/{container.id}/json")
