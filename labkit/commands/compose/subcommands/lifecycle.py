@@ -305,6 +305,7 @@ def wait(call: ComposeCall) -> int:
 
     for container in running:
         threading.Thread(target=watch, args=(container,), daemon=True).start()
+    code = 0
     for _ in running:
         container_id, code = exits.get()
         call.surface.out(f'container "{container_id}" exited with status code {code}\n')

@@ -55,6 +55,7 @@ def test_service_keys_set_the_container_config(create, keys, expected):
 @pytest.mark.parametrize(
     ("keys", "expected"),
     [
+        ("init: false", {"Init": False, "Memory": None, "Privileged": None}),
         ("restart: always", {"RestartPolicy": {"Name": "always", "MaximumRetryCount": 0}}),
         (
             "restart: always, deploy: {restart_policy: {condition: on-failure, max_attempts: 4}}",

@@ -269,3 +269,21 @@ def test_an_impossible_command_is_refused(compose, engine, line, message):
     compose("up -d db")
     assert compose.error(line) == message
     assert compose.docker == engine.actions == []
+
+
+def test_a_one_off_container_can_join_a_running_service(compose, engine, one_off):
+    compose.write("services: {web: {image: app, network_mode: 'service:db'}, db: {image: app}}")
+    compose("up -d db")
+    assert one_off("--no-deps").host["NetworkMode"] == f"container:{engine.containers[FIRST].id}"
+
+
+def test_run_needs_the_external_resources_too(compose):
+    compose.write(SHOP.replace("data: }", "data: {external: true}}"))
+    assert compose.error("run --no-deps web") == 'external volume "data" not found'
+
+
+def test_only_a_finished_one_off_container_is_an_orphan(compose, engine, one_off):
+    one_off()
+    assert "orphan" not in compose("up -d").stderr
+    engine.exit("task", 0)
+    assert "Found orphan containers ([task])" in compose("up -d").stderr

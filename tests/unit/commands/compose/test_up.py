@@ -236,6 +236,8 @@ def test_external_resources_must_exist_and_are_never_removed(compose, engine):
     engine.json("POST", "/volumes/create", {"Name": "rows"})
     compose("up -d")
     assert engine.sent("POST", "/(networks|volumes)/create") == []
+    compose("--all-resources up -d")
+    assert engine.actions == []
     compose("down --volumes")
     assert (list(engine.networks), list(engine.volumes)) == (["office"], ["rows"])
 
@@ -372,3 +374,10 @@ def test_a_second_command_waits_for_the_projects_lock(compose, engine, tmp_path)
         screen = Screen(when={"Waiting for another compose command": holder.close})
         compose("scale web=2", screen=screen)
         assert holder.closed
+
+
+def test_a_link_names_a_container_that_already_exists(compose, engine):
+    compose.write("services: {web: {image: app, links: [db]}, db: {image: app}}")
+    compose("--compatibility up -d db")
+    compose("up -d web")
+    assert "shop_db_1:db" in engine.containers["shop-web-1"].endpoints["shop_default"]["Links"]
