@@ -1,15 +1,17 @@
 """One real sandbox, seen from its cells: what docs/security.md and docs/grading.md promise.
 
-The tests share it, and the last one ends it.
+The tests share it and run in order: the last ones end it, and then its zygote.
 """
 
 import os
+import signal
 from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
+from labkit.base.errors import Unavailable
 from labkit.base.polling import wait_until
 from labkit.notebook.grading.sandbox.lab import LabFactory
 from labkit.notebook.grading.sandbox.launcher import Zygote
@@ -58,6 +60,7 @@ PROPERTIES = {
         "not [name for name in os.listdir('/') if name.startswith('.')]"
     ),
     "it cannot change the system": "all(map(is_read_only, ['/', '/etc', '/usr', '/run/labkit']))",
+    "it cannot change the class's images": "is_read_only('/var/lib/labkit-images')",
     "it cannot see the lab's data": "os.listdir('/var/lib/labkit') == []",
     "it has directories to write to": (
         "all(map(can_write, ['.', '/student', '/tmp', '/dev/shm', '/run/labkit/bin']))"
@@ -91,12 +94,16 @@ def labs(zygote, tmp_path_factory):
 
 
 @pytest.fixture(scope="module")
-def lab(labs, tmp_path_factory):
+def exercise(tmp_path_factory):
     folder = tiny.write_exercise(tmp_path_factory.mktemp("exercises"))
     (folder / "app").mkdir()
     for name in ("app/main.py", "data.txt"):
         (folder / name).write_text("given")
-    exercise = replace(Exercise.load(folder), lab=True)
+    return replace(Exercise.load(folder), lab=True)
+
+
+@pytest.fixture(scope="module")
+def lab(labs, exercise):
     with closing(labs.open(exercise, attachments=[Attachment("app/main.py", b"edited")])) as opened:
         opened.wait_ready()
         run(opened, PRELUDE)
@@ -108,6 +115,11 @@ def run(lab, source):
     outcome = lab.session.run(source, 60)
     assert outcome.ok, outcome.outputs
     return "".join(output.get("text", "") for output in outcome.outputs).strip()
+
+
+def have_ended(pids):
+    """Wait for processes to end. A zombie has no working directory."""
+    return wait_until(lambda: not any(os.path.exists(f"/proc/{pid}/cwd") for pid in pids), 60)
 
 
 @pytest.mark.parametrize("condition", PROPERTIES.values(), ids=PROPERTIES)
@@ -163,4 +175,20 @@ def test_the_ends_of_the_shell_and_the_daemon_are_reported_and_nothing_remains(l
     assert lab.state()["daemon"] == 0
     remaining = processes_of(zygote.pid)
     assert lab.close() == []
-    assert wait_until(lambda: not any(os.path.exists(f"/proc/{p}/cwd") for p in remaining), 60)
+    assert have_ended(remaining)
+
+
+def test_a_sandbox_that_cannot_be_built_gives_the_reason(labs, exercise):
+    images = labs.taken.parent
+    moved = images.rename(images.with_name("moved"))
+    with closing(labs.open(exercise)) as broken, pytest.raises(Unavailable, match="No such file"):
+        broken.wait_ready()
+    moved.rename(images)
+
+
+def test_a_sandbox_ends_with_the_process_that_forked_it(labs, exercise, zygote):
+    with closing(labs.open(replace(exercise, lab=False))) as other:
+        run(other, "pass")
+        processes = processes_of(zygote.pid)
+        os.kill(zygote.pid, signal.SIGKILL)
+        assert have_ended(processes)

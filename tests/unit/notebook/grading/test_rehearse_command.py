@@ -5,6 +5,7 @@ import json
 import pytest
 
 from labkit.base.errors import InvalidParameter, Unavailable
+from labkit.notebook.common.answers import record
 from labkit.notebook.grading import rehearsal
 from tests.system.notebook.grading import tiny
 from tests.unit.notebook.grading.fake_labs import FakeLabs
@@ -36,6 +37,12 @@ def test_the_saved_notebook_is_graded_and_compared_with_the_live_lab(folder, cap
     output = capsys.readouterr().out
     assert output.startswith("rehearsal of 07-answers: 3 of 5\n")
     assert "≠ the sum is right: 2 of 2, but 0 of 2 in your lab" in output
+
+
+def test_the_live_lab_is_checked_with_the_notebooks_seed(folder, capsys):
+    record("sum", 8)
+    rehearsal.main([])
+    assert "the same in every check" in capsys.readouterr().out
 
 
 def test_the_files_beside_the_notebook_are_handed_in_with_it(folder, labs, tmp_path, capsys):

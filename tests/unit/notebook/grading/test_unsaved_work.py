@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import json
 
+import pytest
+
 from labkit.client.ownership.record import Entry
 from labkit.notebook.grading.submissions.given_cells import restore_given_cells
 from labkit.notebook.grading.submissions.notebook_file import parse_notebook
-from labkit.notebook.grading.unsaved_work import SavedNotebook, find_unsaved
+from labkit.notebook.grading.unsaved_work import SavedNotebook, current_cells, find_unsaved
 
 CREATE, CONNECT = "%docker network create front", "%docker network connect front web"
 
@@ -107,3 +109,81 @@ def test_an_answer_that_became_markdown_runs_as_code_and_is_named():
     restored, edits = restore_given_cells(notebook("markdown", CREATE), [notebook("code", "")])
     assert [cell.source for cell in restored.code] == [CREATE]
     assert "'level-1' is no longer a code cell" in edits[0]
+
+
+def test_cells_that_ran_since_the_notebook_was_saved_count_as_its_cells():
+    def run(at, cell_id, deleted=(), name="n.ipynb"):
+        detail = {"source": f"run at {at}", "at": at, "deleted": deleted}
+        return Entry("", str(at), "run", "", cell_id, name, detail)
+
+    history = [run(99, "a"), run(101, "new", deleted=["b"]), run(102, "c", name="other.ipynb")]
+    saved = SavedNotebook("n.ipynb", 100, {"a": "saved", "b": "saved"})
+    assert current_cells(history, saved) == {"a": "saved", "new": "run at 101"}
+
+
+def pause(*requests, **effect):
+    """Return the entries of the time between two cells."""
+    details = [{"command": "", "request": "POST /networks", **request} for request in requests]
+    return [
+        *(Entry("", "", "request", "", "", "front", detail) for detail in details),
+        Entry("", "pause", "effect", "", "", "", {"names": {"f00": ["front"]}, **effect}),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("history", "warning"),
+    [
+        (pause({"command": CREATE}), CREATE),
+        (pause({}), "another notebook or program sent the request POST /networks"),
+        (
+            pause({"command": "%docker exec -it web sh", "is_interactive": True}),
+            "what you typed in this terminal is in no cell (%docker exec -it web sh)",
+        ),
+        (
+            pause(created={"f00": "network front"}),
+            "network front was created between two cells, by no cell",
+        ),
+    ],
+    ids=["terminal", "another-program", "container-terminal", "unrecorded"],
+)
+def test_work_outside_the_notebook_is_named(history, warning):
+    assert unsaved(history, "%docker ps") == [warning]
+
+
+def test_only_the_lasting_command_of_a_deleted_cell_is_offered():
+    assert unsaved(ran(1, f"%docker ps\n{CREATE}", CREATE), "x = 1") == [CREATE]
+
+
+def test_a_command_on_an_object_that_is_gone_counts_only_if_it_could_write_to_a_volume():
+    def history(request, *volumes):
+        return ran(1, CONNECT, CONNECT, request=request, names={"gone": ["front", *volumes]})
+
+    assert unsaved(history("POST /containers/front/exec")) == []
+    assert unsaved(history("POST /containers/front/stop", "data")) == []
+    assert unsaved(history("POST /containers/front/exec", "data")) == [CONNECT]
+
+
+def test_a_deleted_removal_counts_only_if_the_replay_creates_the_object():
+    remove, names = "%docker network rm front", {"gone": ["front"]}
+    creation = ran(1, CREATE, CREATE, names=names, created={"gone": "network front"})
+    removal = ran(2, remove, remove, request="DELETE /networks/front", names=names)
+    assert unsaved([*pause(names={}), *creation, *removal], CREATE) == [remove]
+    assert unsaved([*pause(names=names), *removal], "%docker ps") == []
+
+
+def test_a_deleted_cell_counts_if_another_client_in_it_created_an_object():
+    source = "client.networks.create('front')"
+    assert unsaved(ran(1, source, created={"f00": "network front"}), "x = 1") == [source]
+
+
+def test_a_deleted_answer_counts_unless_a_later_cell_gives_it():
+    first, second = "answer('pid', 1)", "print('pid')"
+    history = ran(1, first, answers=["pid"])
+    assert unsaved(history, second) == [first]
+    assert unsaved([*history, *ran(2, second)], second) == []
+
+
+def test_a_deleted_writefile_cell_counts_unless_another_writes_the_file():
+    source = "%%writefile Dockerfile\nFROM busybox"
+    assert unsaved(ran(1, source), "%docker ps") == [source]
+    assert unsaved(ran(1, source), "%%writefile Dockerfile\nFROM alpine") == []

@@ -60,3 +60,10 @@ def test_a_forged_record_changes_no_given_cell_and_brings_no_text_of_its_own():
     )
     assert ids.rewrite(given) == given
     assert ids.rewrite("elsewhere") == "elsewhere"
+
+
+def test_the_id_of_a_removed_object_is_replaced_in_every_cell():
+    source, inventories = "%docker rm 3600", iter([REPLAY, {}])
+    ids = RecordedIds(describe_pasted(source, STUDENT), lambda: next(inventories))
+    ids.rewrite("%docker rm elm")
+    assert [ids.rewrite(source), ids.rewrite(source)] == ["%docker rm 560055555555"] * 2

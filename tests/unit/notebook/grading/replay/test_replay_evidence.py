@@ -125,3 +125,8 @@ def test_runs_with_equal_totals_from_other_checks_are_reviewed_and_the_student_i
 def test_a_second_run_counts_if_the_first_has_no_mark_or_it_is_forbidden():
     assert better_run(run(status="not-gradable-here"), run(0, 0)).score == 0
     assert better_run(run(), run(status="forbidden")).status == "forbidden"
+
+
+def test_the_evidence_shows_both_outputs():
+    (cell,) = first_difference(notebook(text("web")), [(1, [ERROR])])["cells"]
+    assert (cell["source"], cell["saved"], cell["replay"]) == ("cell 1", "web", "KeyError: 'port'")

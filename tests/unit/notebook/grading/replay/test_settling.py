@@ -183,3 +183,15 @@ def test_a_pod_is_awaited_only_once_its_config_map_exists():
     missing = {("configmaps", "default", "rules")}
     assert list(kubernetes_transitions([starting], {}, 1000, missing)) == []
     assert [t.name for t in kubernetes_transitions([starting], {}, 1000)] == ["pod web (1) starts"]
+
+
+def test_the_lab_settles_before_it_is_judged():
+    lab = VirtualLab((Transition("rollout", 30), 4))
+    assert not lab.judge(lambda: lab.now < 4).finish().passed
+
+
+@pytest.mark.parametrize(("saved", "is_confirmed"), [([1], True), ([2], False), ([], False)])
+def test_a_report_is_confirmed_by_an_equal_saved_check(saved, is_confirmed):
+    judge = VirtualLab().judge(lambda: True, lambda: False, saved=saved)
+    judge.finish()
+    assert judge.is_confirmed == is_confirmed

@@ -64,6 +64,12 @@ def test_on_v2_controllers_are_enabled_from_the_top_and_limits_are_set_above_the
     assert group.mounts == [["cgroup2", "", ""]]
 
 
+def test_on_v2_missing_ancestors_are_created(tmp_path):
+    write(tmp_path, {"cgroup.controllers": "memory pids"})
+    group = CgroupHierarchies("v2", {"cgroup2": tmp_path}).make(1, LIMITS, None)
+    assert Path(group.join_shell[0]).parent.is_dir()
+
+
 def test_on_v1_a_cpuset_inherits_its_cpus_and_memory_nodes(tmp_path):
     write(tmp_path, {"cpuset.cpus": "0-3", "cpuset.mems": "0"})
     group = CgroupHierarchies("v1", {"cpuset": tmp_path}, "run").make(1, LIMITS, None)

@@ -129,7 +129,7 @@ import signal
 try:
     signal.raise_signal(signal.SIGALRM)
 except KeyboardInterrupt:
-    print(0 < signal.getitimer(signal.ITIMER_REAL)[0] <= 1)
+    print(0 < signal.setitimer(signal.ITIMER_REAL, 0)[0] <= 1)
 """
     assert shown(shell.run(source, 60)) == ["True\n"]
 
@@ -147,10 +147,13 @@ import signal
 print('before')
 get_ipython().request_check()
 print(signal.getitimer(signal.ITIMER_REAL)[0] > 0)
-signal.raise_signal(signal.SIGALRM)
+try:
+    signal.raise_signal(signal.SIGALRM)
+except KeyboardInterrupt:
+    signal.alarm(0)
 """
     outcome = shell.run(source, 60, judge)
-    assert shown(outcome) == ["before\nTrue\n", "CellTimeoutError"]
+    assert shown(outcome) == ["before\nTrue\n"]
     assert outcome.is_interrupted
     judge()
     assert responses == [[], []]

@@ -194,13 +194,24 @@ def test_an_archive_is_loaded(lab, daemon):
     daemon.on("POST", "/images/load", Answer(lines=[{"stream": "Loaded image: app:1"}]))
     assert lab.load(iter([b"ta", b"r"]))
     assert daemon.requests[-1].body == b"tar"
+    daemon.on("POST", "/images/load", Answer(lines=[{"error": "unexpected EOF"}]))
+    assert not lab.load(iter([b"ta"]))
+
+
+def test_closing_a_lab_releases_its_pinned_sockets(lab, daemon, short_tmp):
+    lab.close()
+    opened = [os.path.realpath(f"/proc/self/fd/{name}") for name in os.listdir("/proc/self/fd")]
+    assert str(short_tmp / "docker.sock") not in opened
 
 
 def test_a_shutdown_waits_for_the_daemon_to_exit(lab, sandbox, daemon):
     daemon.on("POST", "/v1/shutdown", {})
-    sandbox.reply({"daemon": None}, {"daemon": 0}, {"daemon": None})
+    sandbox.reply({"daemon": None}, {"daemon": 0})
     lab.shut_down()
     assert daemon.requests[-1].json == {"stop_containers": True}
+    requests = [json.loads(sandbox.socket.recv(100))["op"] for _ in range(4)]
+    assert requests == ["pin", "pin", "state", "state"]
+    sandbox.reply({"daemon": None})
     with pytest.raises(SystemFailure, match="did not exit"):
         lab.shut_down(timeout_s=-1)
 
