@@ -72,8 +72,7 @@ def environment(
             if reference is None:
                 continue
             obj = _object(kind, reference, lookup)
-            entries = {**(obj.get("data") or {}), **(obj.get("binaryData") or {})}
-            for key in sorted(entries):
+            for key in sorted(obj.get("data") or ()):
                 name = f"{source.get('prefix') or ''}{key}"
                 if _NAME.match(name) is None:
                     skipped.append(name)
@@ -93,7 +92,7 @@ def environment(
 def _object(kind: str, reference: Json, lookup: Lookup) -> Json:
     obj = lookup(kind, reference.get("name", ""))
     if obj is not None:
-        return obj
+        return {"data": obj.get("data")}  # binaryData is only for volumes
     if reference.get("optional"):
         return {}
     kind_name = "configmap" if kind == "configmaps" else "secret"

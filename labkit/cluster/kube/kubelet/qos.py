@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from labkit.base.types import Json
+from labkit.kubeapi.quantity import millis
 
 __all__ = ["qos_class"]
 
@@ -24,11 +25,11 @@ def qos_class(pod: Json) -> str:
     return "Burstable"
 
 
-def _requests_and_limits(resources: Json) -> tuple[dict[str, str], dict[str, str]]:
+def _requests_and_limits(resources: Json) -> tuple[dict[str, int], dict[str, int]]:
     limits = resources.get("limits") or {}
     requests = {**limits, **(resources.get("requests") or {})}  # a missing one is the limit
     return _counted(requests), _counted(limits)
 
 
-def _counted(amounts: Json) -> dict[str, str]:
-    return {name: str(amounts[name]) for name in _COUNTED if str(amounts.get(name, "0")) != "0"}
+def _counted(amounts: Json) -> dict[str, int]:
+    return {name: value for name in _COUNTED if (value := millis(str(amounts.get(name, 0))))}

@@ -16,7 +16,7 @@ from labkit.cluster.kube.kubelet.pod_state import PodState
 from labkit.cluster.kube.kubelet.qos import qos_class
 from labkit.kubeapi.timestamps import stamp
 
-__all__ = ["phase_of", "status_of", "with_times"]
+__all__ = ["phase_of", "readiness_gates", "status_of", "with_times"]
 
 
 _KUBELET_CONDITIONS = (
@@ -113,10 +113,18 @@ def with_times(status: Json, known: Json | None, now: float) -> dict[str, Any]:
 # -- conditions ------------------------------------------------------------------------------------
 
 
+def readiness_gates(pod: Json) -> dict[str, str | None]:
+    """Return the status of each readiness gate's condition, or None if it has not been set."""
+    gates = (gate["conditionType"] for gate in pod["spec"].get("readinessGates") or ())
+    return {gate: (condition(pod.get("status"), gate) or {}).get("status") for gate in gates}
+
+
 def _conditions(run: PodState, phase: str) -> list[Json]:
     is_finished = phase in ("Succeeded", "Failed")
     init_containers = run.of(ContainerKind.INIT, ContainerKind.SIDECAR)
     waiting = [container.name for container in init_containers if not _has_initialized(container)]
+    if any(main.is_alive or main.ended or main.last for main in run.of(ContainerKind.MAIN)):
+        waiting = []  # a sidecar that restarts or stops does not undo the initialization
     serving = [*run.of(ContainerKind.SIDECAR), *run.of(ContainerKind.MAIN)]
     unready = [container.name for container in serving if not container.is_ready]
 
@@ -140,17 +148,15 @@ def _conditions(run: PodState, phase: str) -> list[Json]:
         else ("", "")
     )
     ready = not_ready
-    gates = [
-        gate["conditionType"]
-        for gate in run.pod["spec"].get("readinessGates") or ()
-        if (condition(run.pod.get("status"), gate["conditionType"]) or {}).get("status") != "True"
+    closed_gates = [
+        f'corresponding condition of pod readiness gate "{gate}" does not exist.'
+        if status is None
+        else f'the status of pod readiness gate "{gate}" is not "True", but {status}'
+        for gate, status in readiness_gates(run.pod).items()
+        if status != "True"
     ]
-    if gates and not not_ready[0]:
-        messages = [
-            f'corresponding condition of pod readiness gate "{gate}" does not exist.'
-            for gate in gates
-        ]
-        ready = ("ReadinessGatesNotReady", ", ".join(messages))
+    if closed_gates and not not_ready[0]:
+        ready = ("ReadinessGatesNotReady", ", ".join(closed_gates))
     return [
         {"type": _KUBELET_CONDITIONS[0], "status": "True" if run.network is not None else "False"},
         make_condition("Initialized", *not_initialized),
@@ -190,10 +196,13 @@ def _container_status(run: PodState, container: ContainerState) -> Json:
     image = str(run.spec_of(container.name).get("image", ""))
     identifier = container.id or container.last_id
     completed = container.kind is ContainerKind.INIT and container.exit_code == 0
+    state = _state(run, container)
+    # In CrashLoopBackOff the last state is the exit that caused the wait.
+    last = container.ended if "waiting" in state and container.ended else container.last
     return {
         "name": container.name,
-        "state": _state(run, container),
-        "lastState": {"terminated": container.last} if container.last is not None else {},
+        "state": state,
+        "lastState": {"terminated": last} if last is not None else {},
         "ready": container.is_ready or completed,
         "restartCount": container.attempt,
         "image": image,

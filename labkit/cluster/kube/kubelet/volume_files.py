@@ -30,6 +30,10 @@ __all__ = [
 
 
 _KINDS = {"configMap": "configmaps", "secret": "secrets"}
+_MISSING_KEY = {
+    "configmaps": "configmap references non-existent config key",
+    "secrets": "references non-existent secret key",
+}
 
 
 class File(NamedTuple):
@@ -128,7 +132,7 @@ def _entries(kind: str, source: Json, mode: int, lookup: Lookup) -> Iterator[Fil
         if text is not None:
             yield File(item["path"], text, int(item.get("mode", mode)))
         elif not source.get("optional"):
-            raise NotFound(f"references non-existent {kind[:-1]} key: {item['key']}")
+            raise NotFound(f"{_MISSING_KEY[kind]}: {item['key']}")
 
 
 def shows_changed_metadata(before: Json, pod: Json) -> bool:

@@ -10,6 +10,7 @@ from labkit.cluster.control import Update, View
 from labkit.cluster.control.controller import Event
 from labkit.cluster.kube.controllers.load_balancer import announcing_nodes
 from labkit.cluster.kube.kubelet.hollow import HOLLOW_LABEL, on_node
+from labkit.cluster.kube.kubelet.status import readiness_gates
 from labkit.cluster.kube.kubelet.volume_files import referenced_objects
 from labkit.cluster.kube.network_policy import (
     PodPolicyGroup,
@@ -173,8 +174,8 @@ _IGNORED_METADATA = ("resourceVersion", "managedFields", "generation")
 
 
 def _is_same_for_kubelet(before: Json, now: Json) -> bool:
-    """Return whether two versions of a pod differ only in status or bookkeeping metadata."""
-    if before["spec"] != now["spec"]:
+    """Return whether two versions of a pod differ only in what its kubelet does not read."""
+    if before["spec"] != now["spec"] or readiness_gates(before) != readiness_gates(now):
         return False
     old, new = before["metadata"], now["metadata"]
     return all(old.get(name) == new.get(name) for name in old.keys() | new.keys()

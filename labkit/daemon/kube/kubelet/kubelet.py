@@ -456,9 +456,8 @@ class Kubelet:
 
     def _record_event(self, pod: Json, pod_event: RecordEvent) -> None:
         if pod:
-            field_path = f"#spec.containers{{{pod_event.container}}}" if pod_event.container else ""
             event = (
-                f"{_key(pod)}{field_path}",
+                f"{_key(pod)}{_field_path(pod, pod_event.container)}",
                 pod_event.reason,
                 pod_event.message,
                 pod_event.is_warning,
@@ -559,6 +558,14 @@ class Kubelet:
 def _key(pod: Json) -> str:
     metadata = pod["metadata"]
     return f"pods/{metadata['namespace']}/{metadata['name']}"
+
+
+def _field_path(pod: Json, container: str) -> str:
+    """Return the suffix of a pod's key for an event about a container, or "" for the whole pod."""
+    for field in ("containers", "initContainers", "ephemeralContainers"):
+        if any(spec["name"] == container for spec in pod["spec"].get(field) or ()):
+            return f"#spec.{field}{{{container}}}"
+    return ""
 
 
 def _is_static(pod: Json) -> bool:

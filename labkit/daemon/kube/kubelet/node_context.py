@@ -8,11 +8,14 @@ import binascii
 import ipaddress
 import json
 import os
+import re
 import socket
 from collections.abc import Mapping, Sequence
+from fnmatch import fnmatchcase
 from typing import Any
 
 from labkit.base.errors import InvalidParameter, NotFound, Unavailable, Unsupported
+from labkit.base.image_reference import parse
 from labkit.base.types import Json
 from labkit.cluster.kube.kubelet.environment import Lookup
 from labkit.cluster.kube.network_policy import PodPolicyGroup
@@ -28,6 +31,8 @@ from labkit.host.network.namespaces import NamespaceWorker, open_namespace
 from labkit.host.network.pod_network import PodLinks
 
 __all__ = ["NodeContext", "PodIpAllocator", "mode_problem"]
+
+_DOCKER_HUB_HOSTS = ("index.docker.io", "registry-1.docker.io")
 
 
 class PodIpAllocator:
@@ -193,7 +198,6 @@ class NodeContext:
 
     def credentials(self, pod: Json, image: str) -> Mapping[str, Any] | None:
         """Return the credentials for an image's registry from the pod's `imagePullSecrets`."""
-        registry = image.partition("/")[0]
         lookup = self.lookup(pod)
         for item in pod["spec"].get("imagePullSecrets") or ():
             data = (lookup("secrets", item.get("name", "")) or {}).get("data") or {}
@@ -201,9 +205,9 @@ class NodeContext:
                 auths = json.loads(base64.b64decode(data.get(".dockerconfigjson", "")))["auths"]
             except (binascii.Error, ValueError, KeyError, TypeError):
                 continue
-            for server, entry in auths.items():
-                if registry in server or ("docker.io" in server and "." not in registry):
-                    return {**_account(entry), "serveraddress": server}
+            if servers := [server for server in auths if _serves(server, image)]:
+                server = max(servers, key=_scope)  # the longest path; a name before a wildcard
+                return {**_account(auths[server]), "serveraddress": server}
         return None
 
 
@@ -216,6 +220,24 @@ def mode_problem(pod: Json, volume: str, mode: str | None) -> str:
         if any(usage["name"] == volume for usage in container.get(wrong_field) or ()):
             return f"volume {volume} has volumeMode {mode}, but is specified in {wrong_field}"
     return ""
+
+
+def _scope(server: str) -> tuple[str, str]:
+    """Return the host and the repository prefix of an entry in a Docker configuration."""
+    host, _, path = server.removeprefix("https://").removeprefix("http://").partition("/")
+    host = "docker.io" if host in _DOCKER_HUB_HOSTS else host
+    return host, re.sub(r"^v[12](/|$)", "", path)
+
+
+def _serves(server: str, image: str) -> bool:
+    """Return whether an entry's credentials may be sent for an image. `*` stays in one label."""
+    (host, prefix), reference = _scope(server), parse(image)
+    patterns, labels = (re.split("([.:])", name) for name in (host, reference.domain))
+    return (
+        len(patterns) == len(labels)
+        and all(map(fnmatchcase, labels, patterns))
+        and reference.path.startswith(prefix)
+    )
 
 
 def _account(entry: Json) -> dict[str, str]:

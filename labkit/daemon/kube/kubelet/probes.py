@@ -163,10 +163,12 @@ def _tls(scheme: str, address: str) -> dict[str, Any]:
 
 
 def _request(address: str, port: int, path: str, http_get: Json) -> bytes:
-    fields = {"Host": f"{address}:{port}", "User-Agent": PROBE_USER_AGENT, "Accept": "*/*"}
-    for item in http_get.get("httpHeaders") or ():
-        fields[item["name"]] = item["value"]
-    lines = [f"GET {path} HTTP/1.1", *(f"{name}: {text}" for name, text in fields.items())]
+    defaults = {"Host": f"{address}:{port}", "User-Agent": PROBE_USER_AGENT, "Accept": "*/*"}
+    fields = [(item["name"].title(), item["value"]) for item in http_get.get("httpHeaders") or ()]
+    fields = [*(field for field in defaults.items() if field[0] not in dict(fields)), *fields]
+    # An empty value removes a default header.
+    headers = [f"{name}: {text}" for name, text in fields if text or name not in defaults]
+    lines = [f"GET {path} HTTP/1.1", *headers]
     return "\r\n".join([*lines, "Connection: close", "", ""]).encode()
 
 
@@ -329,5 +331,5 @@ class HandlerRunner:
             return ""
         if outcome.code is None:
             command_line = " ".join(command)
-            return f'command "{command_line}" timed out'
+            return f'command timed out: "{command_line}" timed out after {limit_s:g}s'
         return outcome.output or f"command exited with status {outcome.code}"

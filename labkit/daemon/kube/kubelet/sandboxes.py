@@ -94,8 +94,14 @@ class PodSandboxes:
         """Remove a pod's exited sandboxes and release their addresses."""
         for container in await self.containers_of(uid):
             if container.labels.get("io.kubernetes.container.name") == "POD":
-                self._node.addresses.release(container.labels.get(POD_ADDRESS, ""))
+                self._release_address(uid, container)
                 await self._containers.remove(container.id)
+
+    def _release_address(self, uid: str, container: ObservedContainer) -> None:
+        """Release a sandbox's address, unless another pod has received it since it stopped."""
+        address = container.labels.get(POD_ADDRESS, "")
+        if self._node.uid_by_address.get(address, uid) == uid:
+            self._node.addresses.release(address)
 
     async def end(self, uid: str) -> None:
         """Stop a pod's sandbox and release its address."""
@@ -112,5 +118,5 @@ class PodSandboxes:
         """Remove a pod's sandboxes and every other container of it."""
         self.by_uid.pop(uid, None)
         for container in await self.containers_of(uid):
-            self._node.addresses.release(container.labels.get(POD_ADDRESS, ""))
+            self._release_address(uid, container)
             await self._containers.remove(container.id)

@@ -276,10 +276,11 @@ class Volumes:
         )
 
     def read_own_file(self, uid: str, name: str, most: int) -> str:
-        """Return the start of a file that `own_file` created, or "" if it does not exist."""
+        """Return the end of a file that `own_file` created, or "" if it does not exist."""
         path = self._local_path(self._volume_dir(uid, "etc", in_memory=False)) / name
         try:
             with path.open("rb") as file:
+                file.seek(max(0, path.stat().st_size - most))
                 return file.read(most).decode("utf-8", "replace")
         except OSError:
             return ""
