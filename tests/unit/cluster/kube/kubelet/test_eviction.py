@@ -63,3 +63,9 @@ def test_an_evicted_pod_has_failed_and_says_why():
         "Evicted",
         "no room",
     )
+
+
+def test_a_lower_priority_is_evicted_before_a_larger_excess():
+    used = {"small": {"c": (0, 1 << 20)}, "large": {"c": (0, GIB)}}
+    pods = [pod("large", priority=10), pod("small")]
+    assert select_victim(Shortage("memory", "100Mi", 0), pods, used)[0] == "small"

@@ -36,3 +36,26 @@ def test_dns_config_is_merged_without_duplicates():
         ["default.svc.cluster.local", "svc.cluster.local", "cluster.local"],
         ["ndots:2", "edns0"],
     )
+
+
+def test_a_hostname_override_replaces_the_hostname_and_the_subdomain():
+    value = pod(hostnameOverride="db.example.test", hostname="h", subdomain="s")
+    assert hosts_file(value, "10.244.1.2", "").endswith("10.244.1.2\tdb.example.test\n")
+
+
+@pytest.mark.parametrize(
+    ("spec", "servers"),
+    [
+        ({"dnsPolicy": "ClusterFirst"}, ["10.96.0.10"]),
+        ({"dnsPolicy": "Default"}, []),
+        ({"hostNetwork": True}, []),
+        ({"hostNetwork": True, "dnsPolicy": "ClusterFirstWithHostNet"}, ["10.96.0.10"]),
+    ],
+)
+def test_the_dns_policy_decides_whether_a_pod_uses_the_clusters_server(spec, servers):
+    assert dns_settings(pod(**spec), ["10.96.0.10"])[0] == servers
+
+
+def test_the_dns_policy_none_uses_only_the_pods_settings():
+    value = pod(dnsPolicy="None", dnsConfig={"nameservers": ["192.0.2.1"], "searches": ["a.test"]})
+    assert dns_settings(value, ["10.96.0.10"]) == (["192.0.2.1"], ["a.test"], [])

@@ -88,3 +88,34 @@ def test_a_rule_restarts_all_containers_from_the_first_init_container():
     assert [node.container(name)["restartCount"] for name in "icw"] == [1, 1, 1]
     assert (node.status["phase"], node.state.sandboxes) == ("Running", 1)
     assert condition(node.status, "Ready")["status"] == "True"
+
+
+def test_a_rule_with_not_in_matches_every_other_exit_code():
+    fields = with_rule("Restart", 0)
+    fields["restartPolicyRules"][0]["exitCodes"]["operator"] = "NotIn"
+    for code, restarts in ((0, 0), (7, 1)):
+        node = Node(pod({"name": "c", **fields}), runs={"c": (1, code)}).run(2)
+        assert node.container("c")["restartCount"] == restarts
+
+
+def test_a_withdrawn_resize_is_forgotten():
+    node = Node(sized("100m"), hooks={"resize": ActionFailure("Infeasible", "small")}).run(1)
+    for generation, cpu in enumerate(("9", "100m", "9"), start=2):
+        node.feed(Assigned(sized(cpu, generation)))
+        assert not condition(node.status, "PodResizePending")
+        assert bool(condition(node.run(1).status, "PodResizePending")) == (cpu == "9")
+
+
+def test_a_completed_resize_is_recorded_with_the_new_resources():
+    node = Node(sized("100m")).run(1)
+    node.feed(Assigned(sized("200m", 2)))
+    summary = '{"containers":[{"name":"c","resources":{"requests":{"cpu":"200m"}}}]}'
+    assert node.run(1).told[-1] == ("ResizeCompleted", f"Pod resize completed: {summary}")
+
+
+def test_the_reported_allocation_covers_the_pod_and_its_sidecars():
+    old, new = ({"requests": {"cpu": cpu}} for cpu in "12")
+    value = pod(init=[{"name": "side", "resources": new}], resources=new)
+    assert reported_allocation(value) == {"": new, "side": new}
+    status = {"resources": old, "initContainerStatuses": [{"name": "side", "resources": old}]}
+    assert reported_allocation({**value, "status": status}) == {"": old, "side": old}
