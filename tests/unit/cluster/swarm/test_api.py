@@ -82,7 +82,7 @@ def test_a_service_names_its_networks_by_their_ids(swarm):
         swarm.create("a", desired)
 
 
-def test_a_name_belongs_to_one_service(swarm):
+def test_a_service_name_is_unique_until_the_service_is_removed(swarm):
     swarm.create("a", spec())
     with pytest.raises(Conflict, match="service web already exists"):
         swarm.create("b", spec())
@@ -90,7 +90,7 @@ def test_a_name_belongs_to_one_service(swarm):
     swarm.create("b", spec())
 
 
-def test_a_port_of_the_mesh_belongs_to_one_service(swarm):
+def test_an_ingress_port_cannot_be_published_by_two_services(swarm):
     swarm.create("a", spec(EndpointSpec=port(8080)))
     with pytest.raises(InvalidParameter, match=r"port '8080' is already in use by service 'web'"):
         swarm.create("b", spec("other", EndpointSpec=port(8080)))
@@ -98,7 +98,7 @@ def test_a_port_of_the_mesh_belongs_to_one_service(swarm):
     swarm.create("b", spec("other", EndpointSpec=port(8080)))
 
 
-def test_a_rollback_brings_the_last_spec_back_and_again(swarm):
+def test_rollback_alternates_between_the_last_two_specs(swarm):
     swarm.create("a", spec(image="one"))
     with pytest.raises(InvalidParameter, match="does not have a previous spec"):
         swarm.update("a", {}, rollback=True)
@@ -110,7 +110,7 @@ def test_a_rollback_brings_the_last_spec_back_and_again(swarm):
         assert service.update["State"] == "rollback_started"
 
 
-def test_a_login_belongs_to_the_spec_that_it_came_with(swarm):
+def test_registry_credentials_follow_their_spec_through_rollbacks(swarm):
     def login():
         return swarm.view.value("services/a").login
 
@@ -152,19 +152,19 @@ def test_an_update_with_a_stale_version_is_refused(swarm):
         (spec(EndpointSpec=port(80, target=0)), "is not a pair of ports"),
     ],
 )
-def test_a_spec_that_means_nothing_is_refused(swarm, wrong, message):
+def test_an_invalid_spec_is_refused(swarm, wrong, message):
     with pytest.raises(LabkitError, match=message):
         swarm.create("a", wrong)
 
 
-def test_a_service_keeps_its_name_and_its_mode(swarm):
+def test_a_service_cannot_change_its_name_or_mode(swarm):
     swarm.create("a", spec())
     for other in (spec("other"), spec(Mode={"Global": {}})):
         with pytest.raises(Unsupported):
             swarm.update("a", other)
 
 
-def test_the_last_manager_stays(swarm):
+def test_the_last_manager_cannot_be_demoted_or_removed(swarm):
     swarm.view.put("nodes/n", Node("n", {"Role": "manager"}, role="manager"), 1)
     with pytest.raises(InvalidParameter, match="demote the last manager"):
         update_node(swarm.view, "n", 1, {"Role": "worker", "Availability": "active"}, NOW)
@@ -173,7 +173,7 @@ def test_the_last_manager_stays(swarm):
 
 
 @pytest.mark.parametrize("kind", [SECRET, CONFIG])
-def test_a_file_is_written_once_and_kept_while_it_is_used(swarm, kind):
+def test_secrets_and_configs_are_immutable_and_not_removable_in_use(swarm, kind):
     data = base64.b64encode(b"hello").decode()
     swarm.write(create_file(swarm.view, kind, "f", {"Name": "key", "Data": data}, NOW))
     with pytest.raises(Conflict, match=f"{kind.word} key already exists"):

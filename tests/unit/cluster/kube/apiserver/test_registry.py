@@ -33,7 +33,7 @@ def pod(**spec):
     return {"metadata": {"name": "web"}, "spec": {"containers": [{"name": "c"}], **spec}}
 
 
-async def test_a_new_object_gets_what_only_the_server_gives():
+async def test_a_created_object_gets_its_server_assigned_metadata():
     instance = await cluster()
     created = await instance.create("pods", pod())
     metadata = created["metadata"]
@@ -49,7 +49,7 @@ async def test_a_new_object_gets_what_only_the_server_gives():
         await instance.create("pods", pod())
 
 
-async def test_clients_find_a_status_as_soon_as_an_object_is_there():
+async def test_a_created_object_has_an_initial_status():
     instance = await cluster()
     spec = {"selector": {"matchLabels": {"a": "b"}}, "template": {"metadata": {}, "spec": {}}}
     created = await instance.create("deployments.apps", {"metadata": {"name": "web"}, "spec": spec})
@@ -68,7 +68,7 @@ async def test_the_jobs_of_a_cron_job_get_their_defaults_when_they_are_made():
     assert created["spec"]["backoffLimit"] == 6
 
 
-async def test_a_namespace_outlives_what_is_in_it_and_says_what_holds_it_back():
+async def test_a_terminating_namespace_reports_remaining_content_and_finalizers():
     instance = await cluster()
     await instance.create("namespaces", {"metadata": {"name": "shop"}})
     stuck = {"metadata": {"name": "stuck", "finalizers": ["example.org/never"]}}
@@ -85,7 +85,7 @@ async def test_a_namespace_outlives_what_is_in_it_and_says_what_holds_it_back():
     ]
 
 
-async def test_a_controller_writes_new_objects_revisions_and_fields():
+async def test_controller_writes_create_patch_and_delete_with_revision_checks():
     instance = await cluster()
     key = "deployments.apps/default/web"
     revision = await instance.commit([Write(key, {"spec": {"replicas": 1}}, 0)])
@@ -100,7 +100,7 @@ async def test_a_controller_writes_new_objects_revisions_and_fields():
     assert instance.view.get(key) is None
 
 
-async def test_a_pod_that_runs_gets_its_grace_and_its_kubelet_removes_it():
+async def test_a_scheduled_pod_is_deleted_gracefully_and_removed_by_its_kubelet():
     instance = await cluster()
     await instance.create("pods", pod(nodeName="one", terminationGracePeriodSeconds=5))
     ending = await instance.delete(POD)
@@ -131,7 +131,7 @@ async def test_many_writers_of_one_object_lose_nothing():
     assert sorted(instance.view.value("configmaps/default/a")["data"]) == sorted(keys)
 
 
-async def test_after_a_write_without_an_answer_the_store_is_believed():
+async def test_a_failed_store_write_leaves_the_cache_consistent_with_the_store():
     store = Failing()
     instance = await cluster(store)
     store.broken = Unavailable("no quorum")
@@ -145,7 +145,7 @@ async def test_after_a_write_without_an_answer_the_store_is_believed():
     assert repeated.view.revision == instance.view.revision
 
 
-async def test_nothing_is_made_in_a_namespace_that_ends():
+async def test_creation_in_a_missing_or_terminating_namespace_is_refused():
     instance = await cluster()
     with pytest.raises(StatusError, match='namespaces "lab" not found'):
         await instance.create("pods", pod(), "lab")
@@ -157,7 +157,7 @@ async def test_nothing_is_made_in_a_namespace_that_ends():
         await instance.create("pods", pod(), "lab")
 
 
-async def test_an_event_that_comes_again_is_counted():
+async def test_a_repeated_event_increments_its_count():
     instance = await cluster()
     await instance.create("pods", pod())
     for _ in range(3):
@@ -175,7 +175,7 @@ async def test_an_event_that_comes_again_is_counted():
     assert events[0]["involvedObject"]["fieldPath"] == "spec.containers{c}"
 
 
-async def test_events_end_an_hour_after_they_last_happened():
+async def test_events_expire_an_hour_after_their_last_occurrence():
     instance = await cluster()
     await instance.create("pods", pod())
     instance.record("kubelet", Event(POD, "Pulled", "done"))

@@ -43,7 +43,7 @@ def test_eviction_ranks_by_usage_over_request_then_by_priority():
     assert select_victim(short, [pod("critical", 2_000_000_000)], used) is None
 
 
-def test_an_emptydir_beyond_its_size_takes_its_pod_along():
+def test_an_emptydir_over_its_size_limit_evicts_the_pod():
     full = pod("full")
     full["spec"]["volumes"] = [{"name": "v", "emptyDir": {"sizeLimit": "1Mi"}}]
     assert empty_dir_eviction_message(full, {"v": 1 << 20}) == ""
