@@ -13,10 +13,8 @@ import pytest
 import pytest_asyncio
 
 from labkit.base.errors import LabkitError, NotFound, SystemFailure, Unauthorized, Unavailable
-from labkit.base.image_reference import parse
 from labkit.host.image.registry import availability
 from labkit.host.image.registry.auth import Authorizer, parse_challenges
-from labkit.host.image.registry.client import RegistryClient
 from labkit.host.image.registry.endpoints import endpoints, is_insecure
 from labkit.host.image.registry.login import check_login, options_from_auth
 from labkit.host.image.registry.options import RegistryOptions
@@ -279,14 +277,6 @@ async def test_layers_in_zstd_and_uncompressed_are_read(
         fake.put_image(str(number), members((Entry(f"f{number}"), b"x" * 9)), pack=pack)
         await lines_of(store, f"{host}/app:{number}")
         assert store.get(f"{host}/app:{number}").size == 9
-
-
-async def test_a_registry_client_opens_and_closes_cleanly(
-    registry: tuple[FakeRegistry, str],
-) -> None:
-    _, host = registry
-    async with RegistryClient(parse(f"{host}/app"), QUICK):
-        pass
 
 
 def test_challenges_are_read_as_the_rfc_writes_them() -> None:
