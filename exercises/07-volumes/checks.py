@@ -108,21 +108,21 @@ def auditor(world):
 
 
 @check(
-    title="Level 3: no unused volumes remain",
+    title="Level 3: the exercise's unused volumes are gone",
     points=1,
     out_of=1,
     cell="level-3",
     hint=[
         "docker volume --help lists a command that removes unused anonymous volumes.",
-        "Example: %docker volume prune -f. Named volumes also need --all.",
+        "Example: %docker volume prune -f --filter label=team=shop.",
     ],
 )
 def tidy(world):
     world.container("auditor")
-    names = [volume["Name"] for volume in world.volumes(dangling="true")]
+    names = [volume["Name"] for volume in world.volumes(dangling="true", label="exercise=07")]
     yield expect(
         not names,
-        expected="no unused volumes",
+        expected="no unused volumes with the label exercise=07",
         found=", ".join(name[:12] for name in names) or "none",
-        look="docker volume ls -f dangling=true",
+        look="docker volume ls -f dangling=true -f label=exercise=07",
     )
