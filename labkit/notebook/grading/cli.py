@@ -160,9 +160,9 @@ def read_options(argv: Sequence[str]) -> Options | None:
             "--scheduler cannot be combined with --jobs or --kernel own",
             hint="a Dask worker runs one notebook for each thread, on its machine's kernel",
         )
-    if flags.given("timeout") and flags["timeout"] <= 0:
+    if flags["timeout"] < 0:
         raise CommandLineError(
-            "--timeout must be above 0", hint="leave it out to use the exercise's own limit"
+            "--timeout cannot be negative", hint="leave it out to use the exercise's own limit"
         )
     seed = flags["seed"]
     return Options(

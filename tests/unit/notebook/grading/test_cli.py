@@ -131,13 +131,14 @@ def test_the_deadline_is_stored_and_a_new_time_of_submission_needs_no_regrade(cl
 
 def test_the_roster_is_stored_and_shows_who_handed_in_nothing(classroom):
     classroom.hand_in("Ada Quill_1_assignsubmission_file")
+    classroom.hand_in("Gil Hart_3_assignsubmission_file")
     classroom.hand_in("Eve_9_assignsubmission_file")
     Path("sheet.csv").write_text(MOODLE.format("", "", ""))
     classroom.grade("--roster", "sheet.csv")
     classroom.grade()
     assert list(classroom.scores) == ["Ada Quill_1", "Ada Quill_2", "Eve_9", "Gil Hart_3"]
     assert classroom.review == {"Eve_9": "not on the roster"}
-    assert "2 on the roster handed in nothing" in classroom.out
+    assert "1 on the roster handed in nothing" in classroom.out
 
 
 def test_the_notebooks_own_seed_counts_unless_one_is_given(classroom):
@@ -202,8 +203,7 @@ def test_a_machine_without_what_the_exercise_needs_gives_no_marks(classroom):
         (["--out", "class.csv/grades"], "cannot write the results"),
         (["--out", "class.csv/grades", "--kernel", "own"], "cannot write the results"),
         (["--jobs", "0"], "at least 1"),
-        (["--timeout", "0"], "--timeout must be above 0"),
-        (["--timeout", "-5"], "--timeout must be above 0"),
+        (["--timeout", "-5"], "--timeout cannot be negative"),
         (["--seed", "mine"], "--seed"),
         (["--due", "2026-02-30"], "such as 2026-11-03 23:59"),
         (["--scheduler", "tcp://127.0.0.1:0"], "cannot be combined with --jobs"),
