@@ -50,6 +50,8 @@ def mounts(
         elif kind == "volume" and not source:
             if target in previous:
                 mount_specs.append(_inherited_volume(previous[target]))
+            elif volume.get("read_only") or volume.get("volume"):
+                mount_specs.append(_mount(project, volume))  # `Volumes` has no room for options
             else:
                 anonymous.append(target)
         else:

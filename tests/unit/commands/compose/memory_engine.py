@@ -22,7 +22,6 @@ from tests.unit.commands.fake_daemon import frame
 
 EPOCH_S = 1_767_225_600  # 2026-01-01T00:00:00Z
 NEVER = "0001-01-01T00:00:00Z"
-MAX_REQUESTS = 2000  # more mean that a command polls without end
 PATIENCE_S = 30
 ROUTES = []
 
@@ -180,11 +179,13 @@ class MemoryEngine(Client):
         self.clock = Clock()
         self.containers, self.images, self.networks, self.volumes = {}, {}, {}, {}
         self.registry = set()
+        self.pull_error = None  # replaces the message that ends a failed pull
         self.programs = {}  # by service, or else by the first word of the command
         self.swarm = {"LocalNodeState": "inactive", "ControlAvailable": False}
         self.requests, self.actions, self.events, self.execs = [], [], [], []
         self.subscribers = []
         self.delivers_events = True
+        self.max_requests = 2000  # more mean that a command polls without end
         self._interceptors = []
         self._numbers = itertools.count()
         self._lock = threading.RLock()
@@ -259,7 +260,7 @@ class MemoryEngine(Client):
         request = Request(method, path, query, payload, body, dict(headers or {}))
         with self._lock:
             self.requests.append(request)
-            assert len(self.requests) < MAX_REQUESTS
+            assert len(self.requests) < self.max_requests
             for entry in self._interceptors:
                 if entry[0] == method and entry[1].search(path):
                     self._interceptors.remove(entry)
@@ -510,7 +511,8 @@ class MemoryEngine(Client):
         self.actions.append(("pull", name))
         if name not in self.registry:
             message = f"manifest for {name} not found"
-            return Pipe(*json_lines({"errorDetail": {"message": message}, "error": message}))
+            error = {"errorDetail": {"message": message}, "error": message}
+            return Pipe(*json_lines(self.pull_error or error))
         self.add_image(name)
         steps = [("a", 25, 100), ("b", 75, 300), ("a", 100, 100)]
         layers = [

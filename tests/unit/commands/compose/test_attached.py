@@ -197,3 +197,11 @@ def test_logs_follows_a_container_that_starts_later(compose, engine):
     assert engine.containers[WEB].id in request.path
     assert request.query["timestamps"] == "1"
     assert all(pipe.is_closed for pipe in engine.containers[WEB].readers)
+
+
+def test_ctrl_c_ends_the_wait_for_a_dependency(compose, engine):
+    compose.write(SHOP.replace("[db]", "{db: {condition: service_completed_successfully}}"))
+    engine.programs["db"] = Program("ready\n")
+    engine.max_requests = float("inf")  # the wait polls until the main thread has printed
+    compose("up", code=130, screen=Screen(when={"ready": press_ctrl_c}))
+    assert engine.states() == {DB: "exited", WEB: "created"}

@@ -97,6 +97,7 @@ def test_an_image_of_two_services_is_pulled_once(compose, engine, command):
     assert request.query["platform"] == "linux/arm64"
     assert "X-Registry-Auth" in request.headers
     assert screen.statuses("web") == ["Pulling", "Pulled"]
+    assert ("Skipped - Image is already being pulled" in screen.stderr) is (command == "pull")
 
 
 def test_an_image_that_another_service_builds_is_not_pulled(compose, engine):
@@ -286,3 +287,19 @@ def test_a_failed_push_is_an_error_unless_ignored(compose, option, code):
     compose.docker_exit_code = 1
     compose(f"push --quiet {option}", code=code)
     assert compose.docker[0].options == {"quiet": True}
+
+
+@pytest.mark.parametrize("error", [{"error": "denied"}, {"errorDetail": {"message": "denied"}}])
+def test_either_field_of_the_stream_reports_a_failed_pull(compose, engine, error):
+    write_web(compose, "image: 'absent:1'")
+    engine.pull_error = {**error, "hint": "log in first"}
+    screen = compose("pull", code=1)
+    assert screen.stderr.endswith("Error response from daemon: denied\n")
+    assert screen.hints == ["log in first"]
+
+
+def test_a_builds_output_starts_below_the_finished_pulls(compose):
+    write_web(compose, "build: .", "  db: {image: 'remote:1'}")
+    frames = compose("create", screen=Cell()).frames
+    assert {"db": ("Pulled", None)} in frames
+    assert "db" not in frames[-1]

@@ -381,3 +381,11 @@ def test_a_link_names_a_container_that_already_exists(compose, engine):
     compose("--compatibility up -d db")
     compose("up -d web")
     assert "shop_db_1:db" in engine.containers["shop-web-1"].endpoints["shop_default"]["Links"]
+
+
+def test_a_read_only_anonymous_volume_stays_read_only(compose, engine):
+    compose.up(SHOP.replace("/cache", "{type: volume, target: /cache, read_only: true}"))
+    before = engine.containers["shop-db-1"].mounts
+    assert [mount["RW"] for mount in before] == [True, False]
+    compose("up -d --force-recreate")
+    assert engine.containers["shop-db-1"].mounts == before

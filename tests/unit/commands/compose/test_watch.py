@@ -107,7 +107,8 @@ def test_files_that_a_bind_mount_shows_are_not_synced(compose, engine, watch, vo
     ],
 )
 def test_an_action_can_restart_or_run_a_command(compose, engine, watch, action, last_action, paths):
-    watch(f"path: src, action: {action}", saving(compose, "src/page"))
+    screen = watch(f"path: src, action: {action}", saving(compose, "src/page"))
+    assert ("service web restarted" in screen.stdout) is (last_action == "restart")
     assert (engine.actions[-1], list(synced(engine))) == ((last_action, WEB), paths)
 
 
