@@ -22,7 +22,7 @@ SELECTOR = "selector: {matchLabels: {app: a}}"
 
 
 def parse(fields):
-    return yaml.safe_load(f"{{{fields}}}")
+    return yaml.load(f"{{{fields}}}", yaml.CSafeLoader)
 
 
 def pod_spec(fields="", image="v1"):

@@ -87,6 +87,9 @@ def test_a_workload_at_its_target_is_left_alone():
     store = workload(2)
     measure(store, 50, 50)
     assert (autoscale(store), store.events) == (2, [])
+    since = stamp(store.now)
+    store.advance(30)
+    assert store.condition(SCALER, "ScalingActive", "lastTransitionTime") == (since,)
     assert store.condition(SCALER, "AbleToScale") == ("True", "ReadyForNewScale")
 
 
@@ -153,10 +156,16 @@ def test_pods_without_metrics_dampen_a_change(usage, desired):
     ids=["pending", "no condition", "not ready", "ready only since the sample began"],
 )
 def test_the_cpu_of_a_starting_pod_counts_as_zero_for_a_scale_up(change):
-    store = workload(2, age_s=60)
-    store.patch("pods/default/p1", change)
-    measure(store, 150, 900)
+    store = workload(3, age_s=60)
+    store.patch("pods/default/p2", change)
+    measure(store, 80, 80, 900)
     assert autoscale(store) == 3
+
+
+def test_a_new_pod_counts_once_it_was_ready_for_a_whole_sample():
+    store = workload(2, age_s=60)
+    measure(store, 100, 100)
+    assert autoscale(store) == 4
 
 
 def test_a_pod_that_became_unready_long_after_its_start_still_counts():

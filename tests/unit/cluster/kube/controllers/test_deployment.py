@@ -247,6 +247,14 @@ def test_a_pod_that_fails_after_a_complete_rollout_misses_no_deadline():
     assert progress(store) == ("True", "NewReplicaSetAvailable")
 
 
+def test_a_rollback_after_a_complete_rollout_can_miss_the_deadline():
+    store = deploy(1)
+    roll_out(store, "v2")
+    set_image(store, "v1")
+    store.advance(601)
+    assert progress(store) == ("False", "ProgressDeadlineExceeded")
+
+
 def test_the_largest_deadline_means_none():
     store = deploy(1)
     store.patch(WEB, "spec: {progressDeadlineSeconds: 2147483647}")
@@ -289,6 +297,14 @@ def test_the_history_limit_spares_a_set_that_still_has_pods():
     set_image(store, "broken")
     store.patch(WEB, "spec: {paused: true}")
     assert sizes(store) == [1, 1]
+
+
+def test_a_paused_deployment_finishes_with_the_old_set_once_the_new_one_is_saturated():
+    store = deploy(2, rolling("100%", 0))
+    set_image(store, "v2")
+    store.patch(WEB, "spec: {paused: true}")
+    store.run_pending()
+    assert sizes(store) == [0, 2]
 
 
 def test_a_deployment_that_is_being_deleted_does_not_replace_its_set():

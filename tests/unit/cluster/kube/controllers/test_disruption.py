@@ -51,6 +51,15 @@ def test_the_surge_of_a_rollout_does_not_raise_the_expected_pods():
     assert (len(store.pods()), store.status(BUDGET, *COUNTS)) == (4, (3, 3, 2, 1))
 
 
+def test_an_absolute_min_available_expects_only_the_pods_that_exist():
+    store = protect(DB, "minAvailable: 1")
+    store.delete("pods/default/db-0")
+    store.stop_terminating()
+    store.patch(DB, "spec: {replicas: 9}")
+    store.patch(BUDGET, "spec: {minAvailable: 2}")
+    assert store.status(BUDGET, *COUNTS) == (3, 2, 2, 0)
+
+
 def test_the_status_follows_a_change_of_the_budget():
     store = protect(WEB, "minAvailable: 1")
     store.patch(BUDGET, "spec: {minAvailable: 3}")

@@ -80,6 +80,14 @@ def test_a_pod_without_ports_is_listed_only_by_a_service_without_ports(fields, i
     assert bool(serve(fields)[ENDPOINTS].get("subsets")) is is_listed
 
 
+def test_a_new_pod_joins_the_slice_that_has_room():
+    store = serve()
+    store.create(
+        f"{POD}2", f"metadata: {{labels: {{app: a}}}}, {pod_spec()}, status: {{podIP: 10.0.0.3}}"
+    )
+    assert [len(store[key]["endpoints"]) for key in store.list(SLICES)] == [2]
+
+
 def test_managed_endpoints_without_a_service_are_deleted():
     store = Store(EndpointsController())
     managed = "endpoints.kubernetes.io/managed-by: endpoint-controller"
@@ -93,6 +101,7 @@ def test_mirroring_keeps_readiness_and_hostnames_and_skips_invalid_addresses():
     ready = "addresses: [{ip: 192.0.2.1, hostname: a}, {ip: nonsense}]"
     store.create(ENDPOINTS, f"subsets: [{{{ready}, notReadyAddresses: [{{ip: 192.0.2.2}}]}}]")
     [key] = store.list(SLICES)
+    assert store[key]["addressType"] == "IPv4"
     assert store[key]["endpoints"] == [
         {"addresses": ["192.0.2.1"], "conditions": {"ready": True}, "hostname": "a"},
         {"addresses": ["192.0.2.2"], "conditions": {"ready": False}},

@@ -70,6 +70,13 @@ def test_adoption_and_release_keep_the_other_owners(store):
     assert len(store.pods()) == 2
 
 
+def test_a_finished_pod_is_not_adopted(store):
+    store.create(STRAY, LABELLED)
+    store.finish(STRAY)
+    create(store, 1)
+    assert "ownerReferences" not in store[STRAY]["metadata"]
+
+
 def test_a_terminating_pod_is_not_adopted(store):
     store.create(STRAY, LABELLED)
     store.run(STRAY)
