@@ -155,7 +155,7 @@ def sort_for_scale_down(pods: Sequence[Object], now: float) -> list[Object]:
             bool(node_of(value)),
             ("Pending", "Unknown", "Running").index(phase(value)),
             ready_since is not None,
-            int(cost) if cost.lstrip("-").isdigit() else 0,
+            int(cost) if cost.removeprefix("-").isdecimal() else 0,
             -ready_per_node[node_of(value)],
             -(ready_since or now),
             -restarts(value),

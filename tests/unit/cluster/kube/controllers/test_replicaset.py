@@ -134,3 +134,13 @@ def test_the_first_creation_failure_is_reported_until_all_pods_exist(store):
     create(store, 1)
     store.patch(SET, f"status: {{conditions: {[*first, {'type': 'Other', 'status': 'True'}]}}}")
     assert [item["type"] for item in store[SET]["status"]["conditions"]] == ["Other"]
+
+
+@pytest.mark.parametrize("cost", ["--5", "²"])
+def test_a_deletion_cost_that_is_no_number_counts_as_zero(store, cost):
+    create(store, 2)
+    older, _ = store.pods()
+    annotations = {"controller.kubernetes.io/pod-deletion-cost": cost}
+    store.patch(older, f"metadata: {{annotations: {annotations}}}")
+    store.patch(SET, "spec: {replicas: 1}")
+    assert store.pods() == [older]
