@@ -146,7 +146,7 @@ def test_the_shell_and_the_lab_are_in_separate_cgroups(lab, labs, zygote):
     memberships = "".join(Path(f"/proc/{p}/cgroup").read_text() for p in processes_of(zygote.pid))
     assert "/1/shell\n" in memberships
     assert "/1/lab" in memberships
-    assert run(lab, "print(any(Path('/sys/fs/cgroup').rglob('cgroup.procs')))") == "True"
+    assert run(lab, "print(any(Path('/sys/fs/cgroup').rglob('pids.max')))") == "True"
 
 
 def test_when_root_grades_the_sandbox_has_ids_that_own_nothing(lab, labs, zygote):
