@@ -40,6 +40,7 @@ __all__ = ["BoxProcess", "BoxReply"]
 _REPLY_MAX = 12 << 20
 _REPLY_GRACE_S = 15.0
 _MAX_RUN_S = 300.0
+_VITAL_MOUNTS = ("/", "/dev", "/proc", "/sys")
 _CREDENTIALS = struct.Struct("=iII")
 
 
@@ -189,9 +190,22 @@ class BoxProcess:
                     float(args.get("timeout_s") or operations.DEFAULT_TIMEOUT_S), _MAX_RUN_S
                 )
             encoded_args = operations.encode_arguments(op, args)
+            self._protect_lab_host(op, str(args.get("target", "")))
             timeout_s = float(args.get("timeout_s", 0)) + _REPLY_GRACE_S
             return self._process_reply(
                 op, await self._exchange(encode_request(op, encoded_args), timeout_s)
+            )
+
+    def _protect_lab_host(self, op: str, target: str) -> None:
+        """Refuse what the kernel would allow, but after which the lab host could start nothing."""
+        is_vital = op in ("mount", "umount") and os.path.normpath(target) in _VITAL_MOUNTS
+        if self._host is None or not (is_vital or op == "pivot_root"):
+            return
+        if self.namespaces.get("mnt") == view.namespaces_of(self._host.anchor_pid).get("mnt"):
+            raise InvalidParameter(
+                f"{op} refused: the box shares the lab host's mount namespace, so this would "
+                f"change {target or 'the root'} for the whole lab host",
+                hint='call unshare("mnt") on the box first',
             )
 
     def _process_reply(self, op: str, reply: BoxReply) -> BoxReply:

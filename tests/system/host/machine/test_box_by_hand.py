@@ -178,7 +178,17 @@ async def test_seccomp_and_dropped_capabilities_apply_to_later_commands(box: Box
     assert refused.steps[-1].error == 1
 
 
+async def test_a_box_cannot_replace_the_lab_hosts_root_or_proc(
+    box: BoxProcess, rootfs: Path
+) -> None:
+    with pytest.raises(InvalidParameter, match="shares the lab host's mount namespace"):
+        await box.call("pivot_root", new=str(rootfs))
+    with pytest.raises(InvalidParameter, match="change /proc/ for the whole lab host"):
+        await box.call("mount", source="proc", target="/proc/", fstype="proc")
+
+
 async def test_a_refusal_is_a_reply_with_a_reason_and_a_hint(box: BoxProcess) -> None:
+    await do(box, "unshare", kinds="mnt")
     reply = await box.call("pivot_root", new="/etc")
     assert not reply.ok
     assert reply.message.startswith("pivot_root")
