@@ -58,6 +58,11 @@ class ShellEscapes:
             shell.var_expand = lambda text, *_, **__: text
             try:
                 return run(expanded)
+            except UnboundLocalError as error:
+                # IPython's handler of an interrupt fails if the command has not started yet.
+                if isinstance(error.__context__, KeyboardInterrupt):
+                    raise error.__context__ from None
+                raise
             finally:
                 shell.var_expand = current
 

@@ -74,3 +74,12 @@ def test_a_line_without_an_equivalent_names_what_to_use():
     with pytest.raises(CommandError, match="no equivalent") as raised:
         translate("minikube", ["tunnel"])
     assert "labkit kube service" in raised.value.hint
+
+
+def test_an_interrupt_before_a_shell_command_has_started_is_an_interrupt(shell, monkeypatch):
+    def interrupted(*_, **__):
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr("pexpect.spawn", interrupted)
+    with pytest.raises(KeyboardInterrupt):
+        shell.system("true")
