@@ -282,11 +282,12 @@ class KubeletEndpoints:
         self._record_heartbeat(name)
         registry, now = self._cluster.registry, self._cluster.now()
 
-        def own_pod(key: str, uid: str) -> Json:
+        def own_pod(key: str, uid: str) -> Json | None:
             """A report may be about an earlier pod of that name, or, if forged, another node's."""
             pod = registry.get_latest(key)
-            is_meant = pod is not None and pod["metadata"]["uid"] == uid
-            return pod if pod and is_meant and pod.get("spec", {}).get("nodeName") == name else None
+            if pod and pod["metadata"]["uid"] == uid and pod["spec"].get("nodeName") == name:
+                return pod
+            return None
 
         writes = []
         for key, uid, status in body.get("statuses") or ():
