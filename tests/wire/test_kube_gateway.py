@@ -220,7 +220,8 @@ def test_tls_ends_at_the_listener_of_that_name(cluster):
             secure.sendall(b"GET / HTTP/1.0\r\nHost: safe.test\r\n\r\n")
             return response.read()
 
-    assert b'"x-forwarded-proto": "https"' in fetch("safe.test")
+    # Just after a reload, a worker with the old routes may still accept a connection.
+    until(lambda: b'"x-forwarded-proto": "https"' in fetch("safe.test"))
     with pytest.raises(ssl.SSLError, match="UNRECOGNIZED_NAME"):
         fetch("other.test")
 
