@@ -259,13 +259,14 @@ class _Remover:
 
     def run(self) -> None:
         for kind in ("box", "cluster", "swarm", "node", *_ENGINE_KINDS, "membership"):
+            if kind == "tag":  # before its image, or a starting pod's node would copy that again
+                self._remove_kube_objects()
             for entry in self._of_kind(kind):
                 with self._reporting(entry):
                     if details := self._targets.inspect(entry):
                         self._remove(entry, details)
             if kind == "service" and self._services:
                 wait_until(self._tasks_are_gone, _GONE_TIMEOUT_S, every_s=_POLL_S)
-        self._remove_kube_objects()
         if kept := files.remove_files(self._chosen):
             listed = ", ".join(kept[:3]) + (f" and {len(kept) - 3} more" if kept[3:] else "")
             self.result.kept.append(f"kept the files that you added or edited: {listed}")
