@@ -186,7 +186,7 @@ def draw(state: Mapping[str, Any]) -> str:
     return drawing.document(y + (len(confined) + 1) // 2 * (HEIGHT + 30) + 4)
 
 
-def picture(client: LabClient, words: list[str]) -> tuple[str, str]:
-    """Return the SVG and text of everything on the host that `words` selects."""
-    state = namespaces_state(locate(client, "".join(words)))
+def picture(client: LabClient, _words: list[str]) -> tuple[str, str]:
+    """Return the SVG and text of everything on the host that `_words` (a released name) selects."""
+    state = namespaces_state(locate(client, "".join(_words)))
     return draw(state), describe(state)

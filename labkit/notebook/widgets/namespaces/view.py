@@ -75,6 +75,6 @@ class NamespacesView(LiveView):
         return draw(self.state), describe(self.state)
 
 
-def make(client: LabClient, words: list[str]) -> NamespacesView:
-    """Return the live widget."""
-    return NamespacesView(client, "".join(words))
+def make(client: LabClient, _words: list[str]) -> NamespacesView:
+    """Return the live widget. `_words`, under its released name, selects what it shows."""
+    return NamespacesView(client, "".join(_words))
