@@ -1,5 +1,7 @@
 """Which of a student's notebooks counts, and when a person must look (docs/grading.md)."""
 
+import json
+
 import pytest
 
 from labkit.notebook.grading.submissions.attempts import CandidateFile, choose_submission
@@ -77,3 +79,11 @@ def test_without_a_notebook_of_the_exercise_the_likeliest_reason_is_given(exerci
     submission = choose(exercise, files)
     assert submission.notebook is None
     assert reason in submission.unreadable
+
+
+def test_an_answer_in_a_markdown_cell_is_graded_as_code_and_listed_for_review(exercise):
+    document = json.loads(WORK)
+    document["cells"][-1]["cell_type"] = "markdown"
+    submission = choose(exercise, {NAMED: json.dumps(document).encode()})
+    assert [cell.source for cell in submission.notebook.code] == ["my_work()"]
+    assert "no longer a code cell" in submission.doubts[-1]
