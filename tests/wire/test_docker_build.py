@@ -500,9 +500,9 @@ def test_the_kept_container_of_a_failed_step_has_no_secret(
         "FROM busybox\nRUN --mount=type=secret,id=TOKEN,env=T exit ${#T}\n"
     )
     assert _ours(lab, ["build", "--secret", "id=TOKEN", str(tmp_path)], "")[0] == len("sesame")
-    kept = lab.ok("ps", "-lq").strip()
-    details = lab.ok("inspect", kept)
-    lab.ok("rm", kept)
+    container_id = lab.ok("ps", "-lq").strip()
+    details = lab.ok("inspect", container_id)
+    lab.ok("rm", container_id)
     assert "exit ${#T}" in details
     assert "sesame" not in details
 
