@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import os
 import re
+import zlib
 from collections import Counter
 from pathlib import Path
 
@@ -19,6 +20,7 @@ from xdist.scheduler import LoadFileScheduling
 TESTS = Path(__file__).parent
 QUICK_DIRECTORIES = (TESTS / "unit", TESTS / "sim")
 SKIP_REASONS_SHOWN = 8
+DRILL_SHARDS = 3
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -80,7 +82,13 @@ class _Scheduling(LoadFileScheduling):
     """Tests of one file share their module's lab and go to one worker; notebooks go one by one."""
 
     def _split_scope(self, nodeid: str) -> str:
-        return nodeid if nodeid.startswith("tests/notebooks/") else super()._split_scope(nodeid)
+        if nodeid.startswith("tests/notebooks/"):
+            return nodeid
+        file = super()._split_scope(nodeid)
+        # The drills take over an hour, much of it waiting, and are independent of each other.
+        if file == "tests/wire/test_drills.py":
+            return f"{file}:{zlib.crc32(nodeid.encode()) % DRILL_SHARDS}"
+        return file
 
 
 @pytest.hookimpl(optionalhook=True)
