@@ -193,9 +193,16 @@ def kubernetes_transitions(
 
 def _is_rolled_out(spec: JsonDict, status: JsonDict) -> bool:
     if "desiredNumberScheduled" in status:
-        return bool(status.get("numberReady", 0) == status["desiredNumberScheduled"])
-    counts = (status.get(name, 0) for name in ("replicas", "readyReplicas"))
-    return all(count == spec.get("replicas", 1) for count in counts)
+        desired = status["desiredNumberScheduled"]
+        counts, updated = ["numberReady"], "updatedNumberScheduled"
+    else:
+        desired = spec.get("replicas", 1)
+        counts, updated = ["replicas", "readyReplicas"], "updatedReplicas"
+    strategy = spec.get("updateStrategy") or {}
+    held_back = (strategy.get("rollingUpdate") or {}).get("partition", 0)
+    # Without a surge, all pods are ready between the replacement of one and that of the next.
+    is_updated = strategy.get("type") == "OnDelete" or status.get(updated, 0) >= desired - held_back
+    return is_updated and all(status.get(name, 0) == desired for name in counts)
 
 
 def _is_ready(pod: JsonDict) -> bool:

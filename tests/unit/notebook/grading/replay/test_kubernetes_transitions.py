@@ -106,10 +106,18 @@ def stuck(**metadata):
     return pod(waiting("ErrImagePull"), metadata=metadata, status=condition("Ready", "False"))
 
 
-HALF = {"replicas": 2, "readyReplicas": 1}
+HALF = {"replicas": 2, "readyReplicas": 1, "updatedReplicas": 2}
+ONE_UPDATED = {"replicas": 2, "readyReplicas": 2, "updatedReplicas": 1}
+COMPLETE = {**ONE_UPDATED, "updatedReplicas": 2}
+DAEMONS = {"desiredNumberScheduled": 3, "numberReady": 3, "updatedNumberScheduled": 3}
+PARTITIONED = {"updateStrategy": {"rollingUpdate": {"partition": 1}}}
 WORKLOADS = {
-    "complete": ({"replicas": 2, "readyReplicas": 2}, {}, [], False),
-    "a surplus pod": ({"replicas": 3, "readyReplicas": 2}, {}, [], True),
+    "complete": (COMPLETE, {}, [], False),
+    "a surplus pod": ({**COMPLETE, "replicas": 3}, {}, [], True),
+    "between two pods": (ONE_UPDATED, {}, [], True),
+    "at its partition": (ONE_UPDATED, PARTITIONED, [], False),
+    "before its partition": ({**ONE_UPDATED, "updatedReplicas": 0}, PARTITIONED, [], True),
+    "updated on deletion": (ONE_UPDATED, {"updateStrategy": {"type": "OnDelete"}}, [], False),
     "half ready": (HALF, {}, [pod(HEALTHY, status=condition("Ready", "True"))], True),
     "not yet observed": ({**HALF, "observedGeneration": 1}, {"paused": True}, [], True),
     "paused": (HALF, {"paused": True}, [], False),
@@ -118,8 +126,9 @@ WORKLOADS = {
     "its stuck pod is deleted": (HALF, {}, [stuck(**DELETED)], True),
     "another app's pod is stuck": (HALF, {}, [stuck(labels={"app": "db"})], True),
     "another namespace's pod is stuck": (HALF, {}, [stuck(namespace="shop")], True),
-    "a complete DaemonSet": ({"desiredNumberScheduled": 3, "numberReady": 3}, {}, [], False),
-    "a starting DaemonSet": ({"desiredNumberScheduled": 3, "numberReady": 2}, {}, [], True),
+    "a complete DaemonSet": (DAEMONS, {}, [], False),
+    "a starting DaemonSet": ({**DAEMONS, "numberReady": 2}, {}, [], True),
+    "a DaemonSet between two nodes": ({**DAEMONS, "updatedNumberScheduled": 1}, {}, [], True),
 }
 
 
