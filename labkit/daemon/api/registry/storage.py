@@ -16,6 +16,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
+from labkit.base.errors import Conflict
 from labkit.daemon.api.registry.errors import RegistryError
 from labkit.daemon.api.registry.layout import Layout, make_durable, read_link, write_link
 from labkit.daemon.api.registry.manifests import Document, describe, read_document
@@ -93,21 +94,37 @@ class Storage:
             raise RegistryError("BLOB_UNKNOWN", {"digest": digest}) from None
 
     def collect(self) -> list[str]:
-        """Remove content that no repository links to, and return its digests.
+        """Remove content that no stored manifest refers to, and return its digests.
 
-        The registry must be stopped: content that is being pushed may not be linked yet.
+        The registry must be stopped: a push sends its manifest last. Raises Conflict, and removes
+        nothing, if a manifest cannot be read.
         """
-        referenced = {
-            path.parent.name
-            for path in self.layout.repositories.rglob("link")
-            if path.parent.parent.name == "sha256"
-        }
+        referenced: set[str] = set()
+        for name in self.layout.names():
+            for link in self.layout.revisions(name).glob("*/link"):
+                referenced |= self._references(name, f"sha256:{link.parent.name}")
         removed = []
         for directory in sorted(self.layout.blobs.glob("??/*")):
-            if directory.name not in referenced:
+            if (digest := f"sha256:{directory.name}") not in referenced:
                 shutil.rmtree(directory)
-                removed.append(f"sha256:{directory.name}")
+                removed.append(digest)
         return removed
+
+    def _references(self, name: str, digest: str) -> set[str]:
+        """Return the digests of a manifest and of what it consists of."""
+        try:
+            document = read_document(self.layout.data(digest).read_bytes())
+        except FileNotFoundError:
+            return set()
+        except RegistryError:
+            raise Conflict(
+                f"nothing was collected: the manifest {name}@{digest} cannot be read, "
+                "so the layers that it needs are unknown",
+                hint="start the registry and delete that manifest by its digest",
+            ) from None
+        # `blobs` leaves out layers that have URLs, although a client may have pushed them too.
+        layers = (layer["digest"] for layer in document.fields.get("layers", ()))
+        return {digest, *document.blobs, *document.manifests, *layers}
 
     # -- manifests -----------------------------------------------------------------------------
 

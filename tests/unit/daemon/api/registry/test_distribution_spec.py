@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
+from labkit.base.errors import Conflict
 from labkit.daemon.api.registry.access import Access
 from labkit.daemon.api.registry.app import build_registry_app
 from labkit.daemon.api.registry.htpasswd import Accounts
@@ -471,6 +472,30 @@ async def test_unreferenced_content_is_collected(
     assert Storage(tmp_path / "registry").collect() == [digest]
     assert (await client.get(f"/v2/me/app/manifests/{pushed}")).status == 200
     assert (await client.get(f"/v2/me/app/blobs/{sha256(b'kept')}")).status == 200
+
+
+async def test_a_deleted_manifests_layers_are_collected_unless_another_needs_them(
+    client: Client, pusher: Pusher, tmp_path: Path
+) -> None:
+    deleted = await pusher.image("me/app", "1", b"shared", b"own")
+    await pusher.image("me/app", "2", b"shared")
+    await pusher.image("you/app", "untagged", b"other")
+    await client.delete(f"/v2/me/app/manifests/{deleted}")
+    await client.delete("/v2/you/app/manifests/untagged")
+    assert Storage(tmp_path / "registry").collect() == sorted([deleted, sha256(b"own")])
+    assert (await client.head(f"/v2/me/app/blobs/{sha256(b'own')}")).status == 404
+    assert await pusher.image("me/app", "1", b"shared", b"own") == deleted
+
+
+async def test_nothing_is_collected_while_a_manifest_is_unreadable(
+    pusher: Pusher, tmp_path: Path
+) -> None:
+    digest = await pusher.image("me/app", "1", DATA)
+    storage = Storage(tmp_path / "registry")
+    storage.layout.data(digest).write_text('{"schemaVersion": 1}')
+    with pytest.raises(Conflict, match=f"me/app@{digest} cannot be read"):
+        storage.collect()
+    assert storage.blob("me/app", sha256(DATA)).read_bytes() == DATA
 
 
 async def test_deleting_can_be_switched_off(tmp_path: Path) -> None:
