@@ -263,6 +263,12 @@ def _client_version(env):
     return json.loads(output)["clientVersion"]["gitVersion"]
 
 
+def _without_empty_fields(output):
+    """Remove the empty fields that kubectl printed before 1.34."""
+    output = re.sub(r"(?m)^( *creationTimestamp: null|preferences: \{\})\n", "", output)
+    return re.sub(r"(?m)^( *)metadata:\n(?!\1 )", r"\1metadata: {}\n", output)
+
+
 @pytest.mark.usefixtures("something")
 @pytest.mark.parametrize("line", SAME)
 def test_our_client_gives_the_same_output_as_kubectl(cluster, ours, line):
@@ -276,7 +282,7 @@ def test_our_client_gives_the_same_output_as_kubectl(cluster, ours, line):
         result = subprocess.run(
             ["kubectl", *args], env=cluster, capture_output=True, text=True, timeout=60
         )
-        theirs = result.returncode, result.stdout, result.stderr
+        theirs = result.returncode, _without_empty_fields(result.stdout), result.stderr
         our_result = ours(*args)
         if our_result == theirs:
             break

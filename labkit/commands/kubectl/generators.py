@@ -100,7 +100,7 @@ def service_body(name: str, selector: JsonDict, ports: list[JsonDict], **spec: A
     return {
         "apiVersion": "v1",
         "kind": "Service",
-        "metadata": {"creationTimestamp": None, "name": name},
+        "metadata": {"name": name},
         "spec": {"ports": ports, "selector": selector, **spec},
         "status": {"loadBalancer": {}},
     }
@@ -119,7 +119,7 @@ def parse_resource_list(text: str) -> dict[str, str]:
 
 
 def new_object(api: str, kind: str, name: str) -> JsonDict:
-    metadata = {"creationTimestamp": None, "name": name}
+    metadata = {"name": name}
     return {"apiVersion": api, "kind": kind, "metadata": metadata}
 
 

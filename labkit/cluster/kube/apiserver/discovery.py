@@ -181,10 +181,7 @@ def aggregated(catalog: Catalog, core: bool, form: str) -> dict[str, Any]:
             }
             for version, served in versions.items()
         ]
-        metadata: dict[str, Any] = {"creationTimestamp": None}
-        if group:
-            metadata = {"name": group, **metadata}
-        items.append({"metadata": metadata, "versions": entries})
+        items.append({"metadata": {"name": group} if group else {}, "versions": entries})
     return {
         "kind": "APIGroupDiscoveryList",
         "apiVersion": f"apidiscovery.k8s.io/{form}",

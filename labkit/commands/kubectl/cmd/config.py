@@ -177,7 +177,6 @@ _EMPTY: JsonDict = {
     "clusters": [],
     "contexts": [],
     "current-context": "",
-    "preferences": {},
     "users": [],
 }
 _REDACTED = {"client-key-data": "DATA+OMITTED", "client-certificate-data": "DATA+OMITTED",
@@ -239,6 +238,8 @@ def _entry(config: JsonDict, field: str, name: str) -> JsonDict | None:
 def view(call: Call) -> int:
     """Run `kubectl config view`."""
     config, flags = _read(call), call.flags
+    if not config.get("preferences"):
+        config.pop("preferences", None)
     if flags["minify"]:
         name = flags["context"] or config["current-context"]
         context = _entry(config, "contexts", name)

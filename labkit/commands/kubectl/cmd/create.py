@@ -136,7 +136,7 @@ def _container_name(image: str) -> str:
 def _pod_template(
     containers: list[JsonDict], labels: JsonDict | None = None, **spec: Any
 ) -> JsonDict:
-    metadata: JsonDict = {"creationTimestamp": None} | ({"labels": labels} if labels else {})
+    metadata: JsonDict = {"labels": labels} if labels else {}
     return {"metadata": metadata, "spec": {"containers": containers, **spec}}
 
 
@@ -154,7 +154,7 @@ def create_deployment(call: Call) -> int:
     value = {
         "apiVersion": "apps/v1",
         "kind": "Deployment",
-        "metadata": {"creationTimestamp": None, "labels": labels, "name": name},
+        "metadata": {"labels": labels, "name": name},
         "spec": {
             "replicas": call.flags["replicas"],
             "selector": {"matchLabels": labels},
@@ -170,7 +170,7 @@ def create_deployment(call: Call) -> int:
 def create_job(call: Call) -> int:
     """Run `kubectl create job`, with `--image` or `--from=cronjob/NAME`."""
     name = call.args[0]
-    metadata: JsonDict = {"creationTimestamp": None, "name": name}
+    metadata: JsonDict = {"name": name}
     if call.flags["from"]:
         kind, source = call.single_resource([call.flags["from"]])
         if kind.kind != "CronJob":
@@ -215,13 +215,13 @@ def create_cronjob(call: Call) -> int:
     containers = [container_spec(name, required_flag(call, "image"), call.after)]
     pod = _pod_template(containers, restartPolicy=call.flags["restart"] or "OnFailure")
     template = {
-        "metadata": {"creationTimestamp": None, "name": name},
+        "metadata": {"name": name},
         "spec": {"template": pod},
     }
     value = {
         "apiVersion": "batch/v1",
         "kind": "CronJob",
-        "metadata": {"creationTimestamp": None, "name": name},
+        "metadata": {"name": name},
         "spec": {"jobTemplate": template, "schedule": required_flag(call, "schedule")},
         "status": {},
     }
@@ -231,7 +231,7 @@ def create_cronjob(call: Call) -> int:
 
 def _create_by_name_handler(kind: str) -> Callable[[Call], int]:
     def make(call: Call) -> int:
-        metadata = {"creationTimestamp": None, "name": call.args[0]}
+        metadata = {"name": call.args[0]}
         value: JsonDict = {"apiVersion": "v1", "kind": kind, "metadata": metadata}
         if kind == "Namespace":
             create_object(call, value | {"spec": {}, "status": {}})

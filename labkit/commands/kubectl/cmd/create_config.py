@@ -153,7 +153,7 @@ def create_configmap(call: Call) -> int:
             data[key] = value.decode()
         except UnicodeDecodeError:
             binary[key] = base64.b64encode(value).decode()
-    metadata = {"creationTimestamp": None, "name": call.args[0]}
+    metadata = {"name": call.args[0]}
     config_map: JsonDict = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata}
     config_map |= ({"data": data} if data else {}) | ({"binaryData": binary} if binary else {})
     create_object(call, config_map, "error: failed to create configmap")
@@ -162,7 +162,7 @@ def create_configmap(call: Call) -> int:
 
 def send_secret(call: Call, data: dict[str, bytes], kind: str) -> int:
     encoded = {key: base64.b64encode(value).decode() for key, value in data.items()}
-    metadata = {"creationTimestamp": None, "name": call.args[0]}
+    metadata = {"name": call.args[0]}
     value: JsonDict = {"apiVersion": "v1", "kind": "Secret", "metadata": metadata}
     value |= ({"data": encoded} if encoded else {}) | ({"type": kind} if kind else {})
     create_object(call, value, "error: failed to create secret")

@@ -82,7 +82,7 @@ def create_ingress(call: Call) -> int:
              **({"secretName": secret} if secret else {})}
             for secret, hosts in tls_hosts.items()
         ]  # fmt: skip
-    metadata: JsonDict = {"creationTimestamp": None, "name": call.args[0]}
+    metadata: JsonDict = {"name": call.args[0]}
     if flags["annotation"]:
         metadata["annotations"] = dict(
             pair.split("=", 1) for pair in flags["annotation"] if "=" in pair

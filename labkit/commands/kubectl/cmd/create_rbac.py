@@ -82,7 +82,7 @@ _VERBS = (
 
 
 def _rbac_object(call: Call, kind: str, group: str = _GROUP) -> JsonDict:
-    metadata = {"creationTimestamp": None, "name": call.args[0]}
+    metadata = {"name": call.args[0]}
     return {"apiVersion": f"{group}/v1", "kind": kind, "metadata": metadata}
 
 

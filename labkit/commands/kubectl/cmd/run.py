@@ -98,7 +98,7 @@ def run(call: Call) -> int:
     if flags["privileged"]:
         fields["securityContext"] = {"privileged": True}
     labels = parse_labels(flags["labels"]) or {"run": name}
-    metadata: JsonDict = {"creationTimestamp": None, "labels": labels, "name": name}
+    metadata: JsonDict = {"labels": labels, "name": name}
     if flags["annotations"]:
         pairs = (annotation.partition("=") for annotation in flags["annotations"])
         metadata["annotations"] = {key: text for key, _, text in pairs}

@@ -48,7 +48,7 @@ def evaluate_review(
     metadata = (body or {}).get("metadata") or {}
     return {
         **kind,
-        "metadata": {"creationTimestamp": None, **metadata},
+        "metadata": metadata,
         "spec": spec,
         "status": status,
     }
