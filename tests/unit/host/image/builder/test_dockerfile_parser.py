@@ -195,6 +195,13 @@ def test_a_parse_error_gives_its_line_and_reason(text: str, line: int, reason: s
     assert str(caught.value).startswith(f"dockerfile parse error on line {line}: {reason}")
 
 
+@pytest.mark.parametrize("command", ["echo hello", "apt-get update", "npm ci"])
+def test_a_shell_command_is_not_taken_for_a_misspelt_instruction(command: str) -> None:
+    with pytest.raises(DockerfileError) as caught:
+        parse(f"FROM x\n{command}\n")
+    assert caught.value.hint == "a shell command needs RUN before it"
+
+
 def test_hints_name_the_nearest_word_and_the_forgotten_backslash() -> None:
     with pytest.raises(DockerfileError) as caught:
         parse("FROM x\nRNU y\n")
