@@ -172,7 +172,11 @@ def test_describe_output_matches_kubectl(kubectl):
     def ask(path, **query):
         return json.loads(kubectl("get", "--raw", f"{path}?{urlencode(query)}"))
 
+    names_ports = "80/TCP (web)" in kubectl("describe", "pod", "rich")  # since kubectl 1.34
+
     def ageless(text):
+        text = text if names_ports else text.replace("/TCP (web)", "/TCP")
+        text = re.sub(r"ConfigMapOptional:( +)<nil>", r"Optional:\1false", text)  # an older one
         return re.sub(r"(?<![\w.])\d+[smhd](\d+[smh])?(?![\w.]) *|(?<= ) +|--+", "~", text)
 
     for resource in ("pods", "deployments.apps", "replicasets.apps", "nodes", "configmaps",

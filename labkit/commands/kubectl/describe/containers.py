@@ -59,7 +59,9 @@ def _basics(text: PrefixWriter, container: Json, status: Json | None) -> None:
     plural = "s" if len(ports) > 1 else ""
     for title, field in (("Port", "containerPort"), ("Host Port", "hostPort")):
         listed = ", ".join(
-            f"{item.get(field, 0)}/{item.get('protocol') or 'TCP'}" for item in ports
+            f"{item.get(field, 0)}/{item.get('protocol') or 'TCP'}"
+            + (f" ({item['name']})" if item.get("name") else "")
+            for item in ports
         )
         text.field(_FIELD_LEVEL, f"{title}{plural}", listed or "<none>")
     for title in ("command", "args"):
@@ -269,19 +271,15 @@ def _projected(source: Json) -> list[tuple[str, Any]]:
         if secret := item.get("secret"):
             fields += [
                 ("SecretName", secret.get("name")),
-                ("SecretOptionalName", _optional_bool(secret.get("optional"))),
+                ("Optional", format_bool(secret.get("optional"))),
             ]
         elif "downwardAPI" in item:
             fields.append(("DownwardAPI", "true"))
         elif config_map := item.get("configMap"):
             fields += [
                 ("ConfigMapName", config_map.get("name")),
-                ("ConfigMapOptional", _optional_bool(config_map.get("optional"))),
+                ("Optional", format_bool(config_map.get("optional"))),
             ]
         elif token := item.get("serviceAccountToken"):
             fields.append(("TokenExpirationSeconds", token.get("expirationSeconds")))
     return fields
-
-
-def _optional_bool(value: Any) -> str:
-    return "<nil>" if value is None else format_bool(value)
