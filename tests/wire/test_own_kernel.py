@@ -356,7 +356,8 @@ def test_the_system_tests_pass_under_the_own_kernel(lab, folder):
             *("-m", "not slow", f"tests/{folder}"),
         ],
         cwd=ROOT,
-        env=lab.env,
+        # A thousand random examples take longer than a test may under this kernel.
+        env={**lab.env, "HYPOTHESIS_PROFILE": "lands"},
         capture_output=True,
         text=True,
         timeout=880,
