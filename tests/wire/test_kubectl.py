@@ -150,8 +150,11 @@ def test_roles_apply_to_their_subjects(kubectl):
 
 
 def test_newer_clients_send_protobuf(cluster):
-    folder = Path(os.path.realpath(shutil.which("kubectl"))).parent
-    newer = [file for file in folder.glob("kubectl.1.*") if int(file.suffix[1:]) >= 32]
+    client = Path(os.path.realpath(shutil.which("kubectl")))
+    # Google Cloud's kubectl dispatches to one of the versions beside it.
+    newer = [file for file in client.parent.glob("kubectl.1.*") if int(file.suffix[1:]) >= 32]
+    if not newer and int(_client_version(cluster).split(".")[1]) >= 32:
+        newer = [client]
     if not newer:
         pytest.skip("needs kubectl 1.32 or later")
 
