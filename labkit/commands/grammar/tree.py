@@ -165,7 +165,7 @@ def check_operands(name: str, command: Command, operands: Sequence[str]) -> None
     elif high is None:
         message, see = f"requires at least {_plural(low)}", "See"
     elif low == 0:
-        message, see = f"requires at most {_plural(high)}", "SRun"  # so spelt in Docker 28
+        message = f"requires at most {_plural(high)}"
     else:
         message = f"requires at least {low} and at most {_plural(high)}"
     raise CommandError(

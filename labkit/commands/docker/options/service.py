@@ -32,8 +32,8 @@ def parse_port(text: str) -> list[JsonDict]:
     published, colon, target = rest.rpartition(":")
     if ":" in published:
         raise ValueError(f"hostip is not supported: {text}")
-    first, last = _span(target)
-    begin, end = _span(published) if colon and published else (0, 0)
+    first, last = _span(target, "containerPort")
+    begin, end = _span(published, "hostPort") if colon and published else (0, 0)
     targets = [*range(first, last + 1)]
     if first == last:  # a range of published ports may lead to one target
         targets *= end - begin + 1
@@ -50,13 +50,13 @@ def parse_port(text: str) -> list[JsonDict]:
     ]
 
 
-def _span(text: str) -> tuple[int, int]:
+def _span(text: str, name: str) -> tuple[int, int]:
     first, dash, last = text.partition("-")
     try:
         begin = parse_uint(first, 16)
         return begin, parse_uint(last, 16) if dash else begin
     except ValueError:
-        raise ValueError(f"invalid containerPort: {text}") from None
+        raise ValueError(f"invalid {name}: {text}") from None
 
 
 def _long_port(text: str) -> JsonDict:

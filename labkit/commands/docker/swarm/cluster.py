@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from labkit.base.errors import CommandError
 from labkit.base.text_files import read_text
 from labkit.base.types import JsonDict
+from labkit.client.errors import ApiError
 from labkit.commands.docker.swarm.lookup import get_object, self_id
 from labkit.commands.grammar.tree import help_text
 
@@ -61,9 +62,10 @@ def init(call: Call) -> None:
     _print_join_command(call, "worker", node_id)
     call.surface.out(
         "To add a manager to this swarm, run 'docker swarm join-token manager' and follow the "
-        "instructions.\n\n"
+        "instructions.\n"
     )
     if flags["autolock"]:
+        call.surface.out("\n")
         _print_unlock_key(call)
 
 
@@ -140,8 +142,16 @@ def update(call: Call) -> None:
 # -- locks ---------------------------------------------------------------------------------------
 
 
+def _unlock_key(call: Call) -> str:
+    try:
+        return str(call.client.request("GET", "/swarm/unlockkey").json()["UnlockKey"])
+    except ApiError as error:
+        message = f"could not fetch unlock key: {error.sentence}"
+        raise CommandError(message, hint=error.hint) from None
+
+
 def _print_unlock_key(call: Call) -> None:
-    key = call.client.request("GET", "/swarm/unlockkey").json()["UnlockKey"]
+    key = _unlock_key(call)
     if not key:
         raise CommandError("no unlock key is set")
     call.surface.out(
@@ -168,8 +178,7 @@ def unlock_key(call: Call) -> None:
             call.surface.out("Successfully rotated manager unlock key.\n\n")
     if not call.flags["quiet"]:
         return _print_unlock_key(call)
-    key = call.client.request("GET", "/swarm/unlockkey").json()["UnlockKey"]
-    call.surface.out(f"{key}\n")
+    call.surface.out(f"{_unlock_key(call)}\n")
     return None
 
 
