@@ -7,6 +7,7 @@ since labkit itself is built with it.
 from __future__ import annotations
 
 import re
+import subprocess
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -49,6 +50,13 @@ def test_dpkg_lists_the_packages_of_the_stand_in(offline: Lab) -> None:
     ]
 
 
+def is_modified_on_this_machine(path: str) -> bool:
+    """A stand-in consists of the machine's files, and so inherits changes to them."""
+    script = 'dpkg --verify "$(dpkg -S "$1" | cut -d: -f1)"'
+    report = subprocess.run(["sh", "-c", script, "sh", path], capture_output=True, text=True)
+    return path in report.stdout.split()
+
+
 def test_every_file_that_dpkg_lists_is_there_as_it_was_packed(offline: Lab) -> None:
     output = offline.ok("run", "--rm", "debian", "sh", "-c", "dpkg --verify || true", timeout_s=120)
     left_out = re.compile(
@@ -56,7 +64,8 @@ def test_every_file_that_dpkg_lists_is_there_as_it_was_packed(offline: Lab) -> N
     )
     others = {path for line in output.splitlines() if not left_out.match(path := line.split()[-1])}
     # These say that it is a stand-in.
-    assert others <= {"/etc/debian_version", "/etc/issue", "/usr/lib/os-release"}
+    others -= {"/etc/debian_version", "/etc/issue", "/usr/lib/os-release"}
+    assert not {path for path in others if not is_modified_on_this_machine(path)}
 
 
 def test_a_dockerfile_installs_a_compiler_and_compiles(offline: Lab, tmp_path: Path) -> None:
