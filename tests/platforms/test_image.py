@@ -3,8 +3,6 @@
 The base is a minimal Debian 12 from debootstrap, so no image registry is needed. Both images stay
 in Podman's storage as a build cache. The lab's own kernel is Debian's package, because compiling
 one takes a quarter of an hour. LABKIT_TEST_IMAGE names an existing image to test instead.
-
-crun refuses hybrid cgroups. On such a machine, set `runtime = "runc"` in containers.conf.
 """
 
 from __future__ import annotations
@@ -29,6 +27,8 @@ from labkit.base.polling import wait_until
 pytestmark = [pytest.mark.platforms, pytest.mark.slow, pytest.mark.root, pytest.mark.timeout(3600)]
 
 ROOT = Path(__file__).resolve().parents[2]
+# Podman's default runtime, crun, refuses a machine with hybrid cgroups.
+PODMAN = ("podman", "--runtime=runc")
 BASE_IMAGE = "localhost/labkit-test-base"
 IMAGE = "localhost/labkit-test"
 LOCAL_AUTHORITIES = Path("/usr/local/share/ca-certificates")
@@ -50,7 +50,7 @@ papermill.execute_notebook(
 def podman(*args: str) -> str:
     """Run Podman and return its output, including standard error. It must succeed."""
     process = subprocess.run(
-        ["podman", *args], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False
+        [*PODMAN, *args], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False
     )
     assert process.returncode == 0, f"podman {' '.join(args)}:\n{process.stdout[-6000:]}"
     return process.stdout.strip()
@@ -68,7 +68,7 @@ def import_base_image(directory: Path) -> None:
 
 @pytest.fixture(scope="module")
 def image(tmp_path_factory) -> str:
-    for program in ("podman", "slirp4netns", "debootstrap"):
+    for program in ("podman", "runc", "slirp4netns", "debootstrap"):
         if shutil.which(program) is None:
             pytest.skip(f"{program} is not installed")
     if existing := os.environ.get("LABKIT_TEST_IMAGE"):
