@@ -344,7 +344,7 @@ def _instruction(line: LogicalLine, escape: str, previous: LogicalLine | None) -
     parser = _PARSERS.get(word.upper())
     if parser is None:
         matches = difflib.get_close_matches(word.upper(), _PARSERS, 1, 0.6)
-        hint = _invisible_character_hint(word) or (
+        hint: str | None = _invisible_character_hint(word) or (
             f"did you mean {matches[0]}?" if matches else "a shell command needs RUN before it"
         )
         if previous is not None and previous.text.endswith(("&&", "||", "|", ";")):
