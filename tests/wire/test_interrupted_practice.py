@@ -48,7 +48,8 @@ def test_a_killed_start_of_a_drill_resumes(lab: Lab, tmp_path: Path) -> None:
         with killed_afterwards(lab, tmp_path, start, lambda: runner.run("docker ps -aq")):
             assert "another command is building" in labkit(lab, tmp_path, "drill show").stderr
         shown = labkit(lab, tmp_path, "drill show")
-        assert "did not finish" in shown.stdout, shown.stderr
+        assert not shown.returncode, shown.stderr
+        assert "did not finish" in shown.stdout
         assert runner.diagnose(drill.faults[0])
         runner.repair()
         assert_passes(runner)

@@ -176,7 +176,8 @@ _FAULTS = (
           "The data may still exist. List the volumes, and see which one is mounted.",
           "docker volume ls --filter name=<app>", "<app>_orders",
           edit=("{name: <volume>, external: true}", "{}"),
-          after="docker run --rm --network none -v <app>_orders:/data busybox chown <uid> /data",
+          after="docker run --rm --name <app>-setup --network none "
+                "-v <app>_orders:/data busybox chown <uid> /data",
           report="Since we moved the shop to Compose, accounting cannot find the earlier orders."),
     Fault("compose-api-published", "09", ISOLATED,
           "`ports` opens the API to the host, although services on one network do not need it.",

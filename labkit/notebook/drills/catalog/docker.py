@@ -407,7 +407,8 @@ _FAULTS = (
           "A restore as root left the volume's files with an owner that the API is not.",
           "Compare the owner of the data with the user of the process.",
           "docker exec <api> sh -c 'id; ls -ln <data>'", r"1 0 +0",
-          after="docker run --rm --network none -v <volume>:/data busybox chown -R 0:0 /data",
+          after="docker run --rm --name <app>-setup --network none "
+                "-v <volume>:/data busybox chown -R 0:0 /data",
           repair="docker run --rm --network none -v <volume>:/data busybox chown -R <uid> /data",
           in_state=True, spares_web=True,
           report="We restored last night's backup, and every order has failed since."),
@@ -421,7 +422,8 @@ _FAULTS = (
           "A misspelled volume name makes Docker create a new, empty volume without a warning.",
           "The data may still exist. List the volumes, and see which one is mounted.",
           _MOUNTS, "<app>-date", edit=("<volume>:<data>", "<app>-date:<data>"),
-          after="docker run --rm --network none -v <app>-date:/data busybox chown <uid> /data",
+          after="docker run --rm --name <app>-setup --network none "
+                "-v <app>-date:/data busybox chown <uid> /data",
           cancels=("volume-owner",), in_state=True,
           report="The API was started again by hand, and accounting cannot find the earlier "
                  "orders."),

@@ -32,6 +32,7 @@ def _judge_recent_orders(app: App) -> str:
 _FROM_IMAGE = Requirement("The catalog of <api> comes from its image", "", _judge_catalog)
 _RECENT_ORDERS = Requirement("Today's orders are kept too", "", _judge_recent_orders)
 _IN_VOLUME = "docker run --rm --network none -v <volume>:/data busybox"
+_SETUP_IN_VOLUME = _IN_VOLUME.replace("--rm", "--rm --name <app>-setup")
 _OTHER_STORAGE = ("volume-name", "data-in-tmpfs")
 _OLD_CATALOG = ("<item> <price>\n", "<item> 1.00\n")
 _NEW_PRICE = "We deployed the new price of <price>, and the shop does not charge it."
@@ -57,13 +58,13 @@ def _common(prefix: str, api: str, back: str, isolated: Requirement, replace_api
               "An archiving job made the file of the orders read-only.",
               "Follow the error from tier to tier, then look at the file.",
               f"docker exec {api} ls -l <data>", "-r--r--r--",
-              after=f"{_IN_VOLUME} chmod 444 /data/orders", repair=f"{_IN_VOLUME} chmod 644 /data/orders",
+              after=f"{_SETUP_IN_VOLUME} chmod 444 /data/orders", repair=f"{_IN_VOLUME} chmod 644 /data/orders",
               cancels=_OTHER_STORAGE, report="No order has succeeded since accounting closed the month."),
         Fault(f"{prefix}nested-restore", "07", KEEPS_ORDERS,
               "The backup was unpacked one directory too deep, so the API began a new file of orders.",
               "The data may still exist. Look at everything in the volume.",
               f"docker exec {api} find <data> -type f", "<data>/backup/orders",
-              after=f"{_IN_VOLUME} sh -c 'cd /data; mkdir backup; cp orders backup/; chown -R <uid> backup; echo order <old_token> > orders'",
+              after=f"{_SETUP_IN_VOLUME} sh -c 'cd /data; mkdir backup; cp orders backup/; chown -R <uid> backup; echo order <old_token> > orders'",
               repair=f"{_IN_VOLUME} sh -c 'cat /data/backup/orders >> /data/orders'",
               keeps=(_RECENT_ORDERS,), cancels=_OTHER_STORAGE,
               report="The restore reported success, but accounting sees only today's orders."),
@@ -123,7 +124,7 @@ _COMPOSE = (
           "A restore as root left the volume's files with an owner that the API is not.",
           "Compare the owner of the data with the user of the process.",
           "docker exec <api>-1 sh -c 'id; ls -ln <data>'", r"1 0 +0",
-          after=f"{_IN_VOLUME} chown -R 0:0 /data", repair=f"{_IN_VOLUME} chown -R <uid> /data",
+          after=f"{_SETUP_IN_VOLUME} chown -R 0:0 /data", repair=f"{_IN_VOLUME} chown -R <uid> /data",
           report="We moved the project to this host with all its data, and every order fails."),
     Fault("compose-orphan", "09", compose.ISOLATED,
           "A service was deleted from the file, but `up` leaves its container running unless told otherwise.",

@@ -50,9 +50,11 @@ AWAIT_API = (
 RECOVERY_S = 90.0
 """How long the tiers may take to run again after a disturbance."""
 CATALOG = "<item> <price>\n"
+# A build that is killed can leave its helper created but unrecorded. Under a name that the drill
+# has reserved, the helper is still removed, and with it the volume that it holds.
 SEED_VOLUME = """
 docker volume create <volume>
-docker run --rm --network none -v <volume>:/data busybox sh -c \
+docker run --rm --name <app>-setup --network none -v <volume>:/data busybox sh -c \
 "echo order <first_order> > /data/orders; chown -R <uid> /data"
 """
 

@@ -264,3 +264,11 @@ def test_the_curriculum_map_names_only_existing_drills() -> None:
     subjects = [row for row in rows if ".ipynb" in row]
     lacking = [row for row in subjects if not in_exam_form & set(re.findall(r"`([\w-]+)`", row))]
     assert [row.split("|")[2].strip() for row in lacking] == ["a highly available control plane"]
+
+
+def test_a_build_names_every_container_so_that_a_killed_one_can_be_removed() -> None:
+    for name, (_, fault) in FAULTS.items():
+        drill = Drill(7, (name,))
+        for line, _ in command_lines(drill.fill(f"{drill.prepare}\n{fault.after}")):
+            if line.startswith(("docker run", "docker create")):
+                assert f"--name {drill.values['app']}" in line, name
