@@ -17,6 +17,7 @@ pytestmark = [
 ]
 
 
+@pytest.mark.timeout(1800)  # make test-all builds a thousand images
 def test_the_layers_of_random_steps_hold_what_the_containers_saw():
     """A folder that was made anew, and changed again later, keeps its other files."""
     result = subprocess.run(

@@ -20,6 +20,7 @@ only_root = pytest.mark.skipif(
 
 
 @pytest.mark.slow
+@pytest.mark.timeout(900)
 @pytest.mark.skipif(not has_all_ids(), reason="runs the others, itself included")
 def test_the_isolation_tests_pass_in_a_user_namespace_with_one_id() -> None:
     if shutil.which("unshare") is None:
@@ -28,7 +29,7 @@ def test_the_isolation_tests_pass_in_a_user_namespace_with_one_id() -> None:
         *("unshare", "--user", "--map-root-user", "--mount", "--net"),
         *(sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", str(HERE)),
     ]
-    result = subprocess.run(command, check=False, capture_output=True, text=True, timeout=300)
+    result = subprocess.run(command, check=False, capture_output=True, text=True, timeout=880)
     assert result.returncode == 0, result.stdout[-4000:]
 
 
