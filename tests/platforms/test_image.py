@@ -33,6 +33,8 @@ BASE_IMAGE = "localhost/labkit-test-base"
 IMAGE = "localhost/labkit-test"
 LOCAL_AUTHORITIES = Path("/usr/local/share/ca-certificates")
 DOCKER_SECCOMP = ROOT / "labkit/host/isolation/seccomp_default.json"
+# Podman's defaults exceed the hard limits of some machines.
+LIMITS = ("--ulimit=nofile=16384:16384", "--ulimit=nproc=16384:16384")
 PRIVILEGED = ("--privileged", "--user=root")
 # Podman's own seccomp profile allows user namespaces; Docker's and Binder's do not.
 UNPRIVILEGED = ("--cap-drop=ALL", "--memory=2g", f"--security-opt=seccomp={DOCKER_SECCOMP}")
@@ -96,7 +98,8 @@ def container(image: str, options: Sequence[str], command: Sequence[str] = ()) -
     try:
         podman(
             "run", "--detach", "--pull=never", f"--name={name}", "--network=slirp4netns",
-            "--publish=127.0.0.1::8888", "--env=LABKIT_OFFLINE=1", *options, image, *command,
+            "--publish=127.0.0.1::8888", "--env=LABKIT_OFFLINE=1", *LIMITS, *options,
+            image, *command,
         )  # fmt: skip
         assert wait_until(lambda: not is_running(name) or is_listening(name), 600)
         assert is_running(name), podman("logs", name)
