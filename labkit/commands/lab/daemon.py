@@ -223,7 +223,8 @@ def status(call: Call) -> int:
     from labkit.client.version_skew import daemon_version
 
     paths = LabPaths.from_environment()
-    running = is_daemon_running(paths)
+    # A busy lab is slow to answer; a stopped one refuses the connection at once.
+    running = is_daemon_running(paths, timeout_s=20)
     lab_status: dict[str, Any] = {"running": running, "home": str(paths.home)}
     if running:
         lab_status |= call.client.json("GET", "/v1/status")
