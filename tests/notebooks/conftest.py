@@ -111,7 +111,7 @@ def need_images(paths: LabPaths, notebook: Path) -> None:
 
 
 def remove_everything(paths: LabPaths) -> None:
-    """Exercises leave their containers to the student; the next test must not see them."""
+    """Exercises leave their work to the student; the next test must not see them."""
     with clients(paths) as (docker, lab):
         if docker.json("GET", "/info")["Swarm"]["LocalNodeState"] != "inactive":
             docker.request("POST", "/swarm/leave", query={"force": "1"})
@@ -125,6 +125,11 @@ def remove_everything(paths: LabPaths) -> None:
                 "DELETE", f"/containers/{container['Id']}", query={"force": "1", "v": "1"}
             )
         docker.request("POST", "/networks/prune")
+        docker.request("POST", "/volumes/prune", query={"filters": '{"all": ["true"]}'})
+        for image in docker.json("GET", "/images/json"):
+            built = () if image["RepoDigests"] else image["RepoTags"] or ()
+            for tag in (tag for tag in built if "/" not in tag):  # the pods' sandbox image stays
+                docker.request("DELETE", f"/images/{tag}", query={"force": "1"})
         for container in lab.json("GET", "/v1/boxes"):
             lab.request("DELETE", f"/v1/boxes/{container['id']}")
         if lab.json("GET", "/v1/kube")["state"] != "absent":
