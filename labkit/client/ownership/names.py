@@ -39,8 +39,8 @@ _PROJECT_LABEL = "com.docker.compose.project"
 def conflicts(owner: str, names: Mapping[str, Any]) -> dict[str, str | None]:
     """Return the objects that hold one of `names` and are not `owner`'s.
 
-    Each comes with the chapter that left it, or None if it is the learner's. `names` has the format
-    of a chapter's `names` metadata. Raises InvalidParameter for an unknown kind.
+    Each comes with the chapter or exercise that left it, or None if it is the learner's. `names`
+    has the format of a chapter's `names` metadata. Raises InvalidParameter for an unknown kind.
     """
     for kind in names.keys() - _KINDS:
         raise InvalidParameter(f"unknown kind of name: {kind}", hint=f"one of: {', '.join(_KINDS)}")
@@ -48,6 +48,9 @@ def conflicts(owner: str, names: Mapping[str, Any]) -> dict[str, str | None]:
     by_owner: dict[str, list[Entry]] = {}
     for entry in record.course_entries(owner):
         by_owner.setdefault(entry.owner, []).append(entry)
+    for other in record.owners():
+        if other.startswith("exercise:") and other not in by_owner:
+            by_owner[other] = record.entries(other)
     holders = {}
     for subject, is_among in chain(_on_engine(names), _in_lab(names), _in_cluster(names)):
         holder = next((name for name, recorded in by_owner.items() if is_among(recorded)), None)

@@ -192,11 +192,17 @@ def require_names(number: str, names: Mapping[str, Any] | None, kind: str = "cha
         if not (holder and ownership.Actor(holder).chapter)
     ]
     if taken:
+        leaving = " and ".join(
+            f"`%lab leave {holder.replace(':', ' ')}`"
+            for holder in sorted(set(filter(None, holders.values())))
+            if holder.startswith("exercise:")
+        )
+        finished = f"; (3) if you have finished that exercise, run {leaving}" if leaving else ""
         raise Conflict(
             f"{kind} {number} cannot start, because it would have to replace or change what is "
             f"yours: {', '.join(taken)}. Nothing of yours was changed.",
             hint="choose one, then run this cell again: (1) run `%lab separate` in a new cell, and "
-            "this notebook gets a lab of its own; (2) rename or remove these yourself",
+            f"this notebook gets a lab of its own; (2) rename or remove these yourself{finished}",
         )
 
 
