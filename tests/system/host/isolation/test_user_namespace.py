@@ -37,7 +37,7 @@ def test_the_isolation_tests_pass_in_a_user_namespace_with_one_id() -> None:
 async def test_an_unmapped_uid_is_refused_with_a_hint(host: Host) -> None:
     with pytest.raises(ContainerStartFailure, match="change user: uid 1000") as caught:
         await host.run("true", uid=1000)
-    assert "newuidmap" in str(caught.value.hint)
+    assert "labkit setup" in str(caught.value.hint)
 
 
 @only_root
