@@ -114,9 +114,7 @@ class Storage:
         """Return the digests of a manifest and of what it consists of."""
         try:
             document = read_document(self.layout.data(digest).read_bytes())
-        except FileNotFoundError:
-            return set()
-        except RegistryError:
+        except (FileNotFoundError, RegistryError):
             raise Conflict(
                 f"nothing was collected: the manifest {name}@{digest} cannot be read, "
                 "so the layers that it needs are unknown",

@@ -487,15 +487,20 @@ async def test_a_deleted_manifests_layers_are_collected_unless_another_needs_the
     assert await pusher.image("me/app", "1", b"shared", b"own") == deleted
 
 
+@pytest.mark.parametrize("is_missing", [False, True])
 async def test_nothing_is_collected_while_a_manifest_is_unreadable(
-    pusher: Pusher, tmp_path: Path
+    pusher: Pusher, tmp_path: Path, is_missing: bool
 ) -> None:
     digest = await pusher.image("me/app", "1", DATA)
     storage = Storage(tmp_path / "registry")
     storage.layout.data(digest).write_text('{"schemaVersion": 1}')
+    if is_missing:
+        storage.layout.data(digest).unlink()
     with pytest.raises(Conflict, match=f"me/app@{digest} cannot be read"):
         storage.collect()
     assert storage.blob("me/app", sha256(DATA)).read_bytes() == DATA
+    storage.remove_manifest("me/app", digest)  # as the error advises
+    assert sha256(DATA) in storage.collect()
 
 
 async def test_deleting_can_be_switched_off(tmp_path: Path) -> None:
