@@ -197,7 +197,10 @@ def require_names(number: str, names: Mapping[str, Any] | None, kind: str = "cha
             for holder in sorted(set(filter(None, holders.values())))
             if holder.startswith("exercise:")
         )
-        finished = f"; (3) if you have finished that exercise, run {leaving}" if leaving else ""
+        finished = leaving and (
+            f"; (3) if you have finished that exercise, run {leaving} to remove what its given "
+            "cells created"
+        )
         raise Conflict(
             f"{kind} {number} cannot start, because it would have to replace or change what is "
             f"yours: {', '.join(taken)}. Nothing of yours was changed.",
