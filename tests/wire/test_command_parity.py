@@ -124,7 +124,8 @@ def _real(lab: Lab, args: list[str], given: str) -> tuple[int, str, str]:
         timeout=60,
         check=False,
     )
-    return result.returncode, result.stdout.decode(), result.stderr.decode()
+    errors = result.stderr.decode().replace("\nSRun '", "\nRun '")  # a typo in Docker 28.2
+    return result.returncode, result.stdout.decode(), errors
 
 
 def _ours(lab: Lab, args: list[str], given: str) -> tuple[int, str, str]:
