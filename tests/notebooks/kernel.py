@@ -61,12 +61,22 @@ class Kernel:
                 pieces[name] = f"{data.get('text/markdown') or data.get('text/plain', '')}\n"
                 shown.html += data.get("text/html", "")
         shown.text = "".join(pieces.values())
-        while (reply := self.client.get_shell_msg(timeout=60))["parent_header"][
-            "msg_id"
-        ] != request:
-            pass
-        shown.payloads = reply["content"].get("payload", [])
+        reply = self._reply(request)
+        assert reply or interrupt_after_s is not None, "the kernel did not reply"
+        shown.payloads = reply.get("payload", [])
         return shown
+
+    def _reply(self, request) -> dict:
+        """Return the content of a finished request's reply, which is empty if there is none.
+
+        ipykernel sends no reply if an interrupt arrives after the cell's code, while it flushes the
+        output. Replies come in order, so the reply to a later request ends the wait.
+        """
+        later, replies = self.client.kernel_info(), {}
+        while later not in replies:
+            reply = self.client.get_shell_msg(timeout=60)
+            replies[reply["parent_header"]["msg_id"]] = reply["content"]
+        return replies.get(request, {})
 
     def _messages(self, request, interrupt_after_s):
         started, interrupt_at = time.monotonic(), None
