@@ -79,21 +79,6 @@ def test_the_setup_of_exercise_07_keeps_finished_work(lab, kernel):
 
 
 @pytest.mark.usefixtures("lab")
-def test_a_chapter_says_how_to_free_the_names_of_a_finished_exercise(kernel):
-    kernel.run('%load_ext labkit\nimport os\nos.environ["LABKIT_OWNER"] = "exercise:14"')
-    kernel.run("%%docker build -q -t shop:1 -\nFROM busybox\nENV VERSION=1")
-    kernel.run('os.environ.pop("LABKIT_OWNER", None)')
-    require = "labkit.notebook.magics.chapter.require_names('16', {'images': ['shop:1']})"
-    attempt = f"try:\n    {require}\nexcept Exception as error:\n    print(error, error.hint)"
-    kernel.run("import labkit.notebook.magics.chapter")
-    refusal = kernel.run(attempt).text
-    assert "image shop:1 (from exercise 14)" in refusal
-    assert "run `%lab leave exercise 14`" in refusal
-    kernel.run("%lab leave exercise 14")
-    assert kernel.run(attempt).text.strip() == ""
-
-
-@pytest.mark.usefixtures("lab")
 def test_free_port_returns_the_same_port_while_the_lab_publishes_it(kernel):
     kernel.run('%load_ext labkit\nimport labkit\nport = labkit.free_port("shop")')
     kernel.run("%docker run -d --name shop -p {port}:80 busybox sleep 600")

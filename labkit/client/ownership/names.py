@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+import os
+import shlex
+from collections.abc import Collection, Iterator, Mapping
 from contextlib import closing
 from functools import partial
 from itertools import chain
 from typing import Any
 
 from labkit.base.errors import InvalidParameter
+from labkit.base.paths import LabPaths
 from labkit.client.engine_api import EngineApi
 from labkit.client.ownership import record
 from labkit.client.ownership.engine_guard import full_tag
@@ -18,7 +21,7 @@ from labkit.client.ownership.lab_objects import Lab
 from labkit.client.ownership.record import Entry
 from labkit.client.spawn import ensure_daemon
 
-__all__ = ["conflicts"]
+__all__ = ["conflicts", "removal_commands"]
 
 _ENGINE = ("containers", "volumes", "networks", "images")
 _SWARM = ("services", "secrets", "configs", "stacks")
@@ -34,6 +37,17 @@ _KINDS = (
     "cluster",
 )
 _PROJECT_LABEL = "com.docker.compose.project"
+_REMOVALS = {
+    "container": "%docker rm -f",
+    "object": "%kubectl delete -n default",
+    "the swarm": "%swarm down",
+    "node": "%lab nodes rm",
+    "the cluster": "%lab kube delete",
+    "network": "%docker network rm",
+    "volume": "%docker volume rm",
+    "image": "%docker rmi",
+}
+"""In the order of removal: an object comes before those that it uses."""
 
 
 def conflicts(owner: str, names: Mapping[str, Any]) -> dict[str, str | None]:
@@ -57,6 +71,28 @@ def conflicts(owner: str, names: Mapping[str, Any]) -> dict[str, str | None]:
         if holder != owner:
             holders[subject] = holder
     return holders
+
+
+def removal_commands(subjects: Collection[str]) -> list[str]:
+    """Return the magics with which the learner can remove the objects that `conflicts` returned."""
+    operands: dict[str, list[str]] = {}
+    for subject in subjects:
+        kind, _, name = subject.partition(" ")
+        if subject in _REMOVALS:
+            operands[subject] = []
+        elif name:
+            operands.setdefault(kind, []).append(name)
+        else:  # a Kubernetes object, as KIND/NAME
+            operands.setdefault("object", []).append(subject)
+    if "object" in operands and os.environ.get("KUBECONFIG"):
+        # The objects are in the lab's cluster. Their namesakes in the selected one must stay.
+        kubeconfig = LabPaths.from_environment().kubeconfig
+        operands["object"].append(f"--kubeconfig={shlex.quote(str(kubeconfig))}")
+    return [
+        " ".join([magic, *sorted(operands[kind])])
+        for kind, magic in _REMOVALS.items()
+        if kind in operands
+    ]
 
 
 Candidates = Iterator[tuple[str, Any]]

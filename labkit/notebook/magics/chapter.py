@@ -186,26 +186,21 @@ def require_names(number: str, names: Mapping[str, Any] | None, kind: str = "cha
                 f"{number} needs their names. To continue there, run its part's first cell again."
             )
         holders = dict.fromkeys(ownership.conflicts(owner, names or {}))
-    taken = [
-        f"{subject} (from {ownership.Actor(holder).title})" if holder else subject
+    taken = {
+        subject: f"{subject} (from {ownership.Actor(holder).title})" if holder else subject
         for subject, holder in holders.items()
         if not (holder and ownership.Actor(holder).chapter)
-    ]
+    }
     if taken:
-        leaving = " and ".join(
-            f"`%lab leave {holder.replace(':', ' ')}`"
-            for holder in sorted(set(filter(None, holders.values())))
-            if holder.startswith("exercise:")
-        )
-        finished = leaving and (
-            f"; (3) if you have finished that exercise, run {leaving} to remove what its given "
-            "cells created"
-        )
+        from labkit.client.ownership.names import removal_commands
+
+        commands = "".join(f"\n       {command}" for command in removal_commands(taken))
         raise Conflict(
             f"{kind} {number} cannot start, because it would have to replace or change what is "
-            f"yours: {', '.join(taken)}. Nothing of yours was changed.",
-            hint="choose one, then run this cell again: (1) run `%lab separate` in a new cell, and "
-            f"this notebook gets a lab of its own; (2) rename or remove these yourself{finished}",
+            f"yours: {', '.join(taken.values())}. Nothing of yours was changed.",
+            hint="do one of these in a new cell, then run this cell again.\n"
+            "  1. Keep yours: `%lab separate` gives this notebook a lab of its own.\n"
+            f"  2. Delete yours, with everything in it.{commands}",
         )
 
 
