@@ -258,7 +258,11 @@ class Learner:
         for name, lines in shown.errors:
             if re.search(r"(?m)^File .*/labkit/", lines) and name != "KeyboardInterrupt":
                 self.complain(f"{cell_id}: a traceback through labkit", shown)
-        if "Error in callback" in shown.text or "internal error" in shown.text:
+        # An interrupt can arrive in any of IPython's callbacks, such as matplotlib's.
+        is_interrupt = {name for name, _ in shown.errors} == {"KeyboardInterrupt"}
+        if "internal error" in shown.text or (
+            "Error in callback" in shown.text and not is_interrupt
+        ):
             self.complain(f"{cell_id}: an internal error", shown)
         if shown.payloads and any(entry["source"] == "set_next_input" for entry in shown.payloads):
             self.complain(f"{cell_id}: the cell is overwritten", shown)
