@@ -41,6 +41,8 @@ __all__ = ["Volumes", "host_path_problem"]
 
 _KUBELET_DIR = "/var/lib/docker/kubelet"
 _MEMORY = f"{_KUBELET_DIR}/memory"
+_CONTAINER_FILES = "container.files"
+"""No volume can have this name. The kubelet would follow a link that a container put there."""
 _SECCOMP_DIR = "/var/lib/kubelet/seccomp"
 _PROFILE_BYTES_MAX = 1 << 20
 
@@ -228,7 +230,7 @@ class Volumes:
 
     def own_file(self, uid: str, name: str, text: str = "") -> str:
         """Create a file to bind into a container, such as its termination log; return its path."""
-        source = self._volume_dir(uid, "etc", in_memory=False)
+        source = self._volume_dir(uid, _CONTAINER_FILES, in_memory=False)
         directory = self._local_path(source)
         directory.mkdir(parents=True, exist_ok=True)
         path = directory / name
@@ -271,13 +273,13 @@ class Volumes:
 
     def remove_own_file(self, uid: str, name: str) -> None:
         """Remove a file that `own_file` created, if it exists."""
-        (self._local_path(self._volume_dir(uid, "etc", in_memory=False)) / name).unlink(
+        (self._local_path(self._volume_dir(uid, _CONTAINER_FILES, in_memory=False)) / name).unlink(
             missing_ok=True
         )
 
     def read_own_file(self, uid: str, name: str, most: int) -> str:
         """Return the end of a file that `own_file` created, or "" if it does not exist."""
-        path = self._local_path(self._volume_dir(uid, "etc", in_memory=False)) / name
+        path = self._local_path(self._volume_dir(uid, _CONTAINER_FILES, in_memory=False)) / name
         try:
             with path.open("rb") as file:
                 file.seek(max(0, path.stat().st_size - most))

@@ -106,3 +106,15 @@ def test_the_termination_message_is_the_end_of_its_file_or_of_the_log(
     assert node.file("/why").stat().st_mode & 0o777 == 0o666
     node.file("/why").write_text(written)
     assert node.exit(code).container_status()["state"]["terminated"].get("message") == message
+
+
+def test_a_link_in_a_volume_named_etc_does_not_redirect_the_termination_log(node, tmp_path):
+    outside = tmp_path / "outside"
+    outside.write_text("private")
+    outside.chmod(0o600)
+    container = {"volumeMounts": [{"name": "etc", "mountPath": "/v"}]}
+    node.apply(pod(container=container, volumes=[{"name": "etc", "emptyDir": {}}]))
+    (node.file("/v") / "c.1").symlink_to(outside)
+    assert node.exit(1).container_status()["restartCount"] == 1
+    assert (outside.read_text(), outside.stat().st_mode & 0o777) == ("private", 0o600)
+    assert [path.name for path in node.file("/v").iterdir()] == ["c.1"]
