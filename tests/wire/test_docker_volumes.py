@@ -279,3 +279,23 @@ def test_the_name_filter_is_a_regular_expression(volumes: Lab) -> None:
         volumes.ok("volume", "create", name)
     assert volumes.ok("volume", "ls", "-q", "-f", "name=^ledger-data$") == "ledger-data\n"
     assert len(volumes.ok("volume", "ls", "-q", "-f", "name=data").split()) == 2
+
+
+def test_a_bind_subpath_that_becomes_a_link_before_the_start_stays_inside(
+    volumes: Lab, tmp_path: Path
+) -> None:
+    """The request that the kubelet sends for a pod's subPath (CVE-2021-25741)."""
+    volume, outside = tmp_path / "volume", tmp_path / "outside"
+    volume.mkdir()
+    (volume / "file").write_text("inside")
+    outside.write_text("private")
+    mount = {"Type": "bind", "Source": str(volume), "Target": "/file"}
+    mount["BindOptions"] = {"Subpath": "file"}
+    body = {"Image": "busybox", "Cmd": ["cat", "/file"], "HostConfig": {"Mounts": [mount]}}
+    volumes.ok("pull", "busybox")
+    volumes.request("POST", "/containers/create?name=reader", body)
+    assert volumes.ok("start", "-a", "reader") == "inside"
+    for target in (outside, "../outside"):
+        (volume / "file").unlink()
+        (volume / "file").symlink_to(target)
+        assert "cannot access path" in refusal(volumes, "start", "-a", "reader")

@@ -150,6 +150,19 @@ def test_memory_beyond_the_limit_ends_a_container(kubectl):
     until(lambda: "OOMKilled" in kubectl("get", "pod", "greedy"))
 
 
+def test_a_sub_path_is_a_directory_a_file_or_a_link_inside_its_volume(kubectl):
+    script = "cd /d; mkdir dir; echo one > dir/f; echo two > file; ln -s dir link"
+    init = {"name": "init", "image": "busybox", "command": ["sh", "-c", script]}
+    init["volumeMounts"] = [{"name": "d", "mountPath": "/d"}]
+    names = ("dir", "file", "link")
+    mounts = [{"name": "d", "mountPath": f"/{name}", "subPath": name} for name in names]
+    spec = {"initContainers": [init], "volumes": [{"name": "d"}], "restartPolicy": "Never"}
+    script = "echo three >> /link/f; cat /dir/f /file"
+    kubectl("apply", "-f", "-", stdin=pod("parts", script, {"volumeMounts": mounts}, **spec))
+    until(lambda: "Completed" in kubectl("get", "pod", "parts"))
+    assert kubectl("logs", "parts", "-c", "c") == "one\nthree\ntwo\n"
+
+
 RICH = {
     "resources": {"limits": {"cpu": "200m", "memory": "64Mi"}},
     "ports": [{"containerPort": 80, "name": "web"}, {"containerPort": 53, "protocol": "UDP"}],

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Iterator, Mapping
+from typing import NamedTuple
 
 from labkit.base.errors import LabkitError, NotFound
 from labkit.base.types import Json
@@ -19,6 +20,14 @@ __all__ = ["PodMounts"]
 
 _HOSTS = "/etc/hosts"
 _TERMINATION_LOG = "/dev/termination-log"
+
+
+class _VolumeMount(NamedTuple):
+    source: str
+    sub_path: str
+    """The part of the path below `source` that a running container could replace with a link."""
+    target: str
+    is_read_only: bool
 
 
 class PodMounts:
@@ -85,12 +94,10 @@ class PodMounts:
         else:
             await asyncio.to_thread(self._volumes.write, pod, volume, files)
 
-    def binds(
-        self, pod: Json, container: Json, attempt: int, known: Mapping[str, str]
-    ) -> list[str]:
-        """Return a container's `Binds` for /containers/create. `known` is its environment."""
+    def _volume_mounts(
+        self, pod: Json, container: Json, env: Mapping[str, str]
+    ) -> Iterator[_VolumeMount]:
         volumes = {item["name"]: item for item in pod["spec"].get("volumes") or ()}
-        bind_specs = []
         for item in container.get("volumeMounts") or ():
             volume = volumes.get(item["name"])
             if volume is None:
@@ -98,14 +105,41 @@ class PodMounts:
             is_read_only = (volume.get("persistentVolumeClaim") or {}).get("readOnly")
             volume = self._node.resolve_volume(pod, volume)
             source = self._volumes.source(pod, volume)
-            sub_path = sub_path_of(item, known)
-            if sub_path:
-                source = self._volumes.sub_path(source, sub_path)
-            # Volumes built from API objects are read-only: the next update would discard any
-            # writes.
-            is_writable = not {"emptyDir", "hostPath"}.isdisjoint(volume)
-            is_read_only = is_read_only or item.get("readOnly") or not is_writable
-            bind_specs.append(f"{source}:{mount_path(item)}:{'ro' if is_read_only else 'rw'}")
+            sub_path = sub_path_of(item, env)
+            path = self._volumes.sub_path(source, sub_path) if sub_path else source
+            if "emptyDir" in volume or "hostPath" in volume:
+                is_read_only = bool(is_read_only or item.get("readOnly"))
+                yield _VolumeMount(source, sub_path, mount_path(item), is_read_only)
+            else:
+                # The next update of a volume from API objects would discard any writes.
+                yield _VolumeMount(path, "", mount_path(item), True)
+
+    def sub_path_mounts(self, pod: Json, container: Json, env: Mapping[str, str]) -> list[Json]:
+        """Return a container's `Mounts`: the subpaths of volumes that containers can write.
+
+        The engine confines these to their volumes at the moment of mounting (CVE-2021-25741).
+        """
+        return [
+            {
+                "Type": "bind",
+                "Source": mount.source,
+                "Target": mount.target,
+                "ReadOnly": mount.is_read_only,
+                "BindOptions": {"Subpath": mount.sub_path},
+            }
+            for mount in self._volume_mounts(pod, container, env)
+            if mount.sub_path
+        ]
+
+    def binds(
+        self, pod: Json, container: Json, attempt: int, known: Mapping[str, str]
+    ) -> list[str]:
+        """Return a container's other mounts, as `Binds`. `known` is its environment."""
+        bind_specs = [
+            f"{mount.source}:{mount.target}:{'ro' if mount.is_read_only else 'rw'}"
+            for mount in self._volume_mounts(pod, container, known)
+            if not mount.sub_path
+        ]
         uid, name = pod["metadata"]["uid"], f"{container['name']}.{attempt}"
         if _HOSTS not in map(mount_path, container.get("volumeMounts") or ()):
             text = hosts_file(pod, self._runtime_info(pod).pod_ip, self._volumes.node_hosts())

@@ -288,6 +288,7 @@ class PodRuntime:
             )
             user = await self._images.run_as(pod, container)
             binds = await asyncio.to_thread(self._mounts.binds, pod, container, attempt, env)
+            mounts = await asyncio.to_thread(self._mounts.sub_path_mounts, pod, container, env)
             profile = await asyncio.to_thread(self._seccomp_profile, pod, container)
             notes = self._mounts.unshared_notes(pod, container)
         except LabkitError as error:
@@ -319,6 +320,7 @@ class PodRuntime:
             node=self._node.node,
             names=self._node.names,
         )
+        body["HostConfig"]["Mounts"] = mounts
         body["HostConfig"]["SecurityOpt"] += [f"seccomp={profile}"] if profile else []
         body["HostConfig"]["UsernsMode"] = self._sandboxes.userns_mode(pod, self.address_of(uid))
         try:

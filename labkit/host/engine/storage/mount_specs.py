@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import posixpath
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Any
 
 from labkit.base.errors import InvalidParameter
@@ -24,8 +24,9 @@ _TMPFS_FLAGS = frozenset(_TMPFS_FLAGS_TEXT.split())
 _TMPFS_KEYS = frozenset({"size", "mode", "uid", "gid", "nr_inodes", "nr_blocks", "mpol"})
 _BIND_KEYS = frozenset(
     {"Propagation", "NonRecursive", "CreateMountpoint", "ReadOnlyNonRecursive",
-     "ReadOnlyForceRecursive"}
+     "ReadOnlyForceRecursive", "Subpath"}
 )  # fmt: skip
+"""Docker has no Subpath for a bind mount. The kubelet needs it for a pod's `subPath`."""
 
 
 def check_mode(mode: str) -> list[str]:
@@ -170,19 +171,23 @@ def _bind_mount(mount_point: MountPoint, target: str, opened: Callable[[str], st
         recursive=not options.get("NonRecursive"),
         writable_below=non_recursive,
         must_exist=not creates,
+        subpath=_subpath("bind", options),
     )
+
+
+def _subpath(kind: str, options: Mapping[str, Any]) -> str:
+    subpath = options.get("Subpath") or ""
+    if not isinstance(subpath, str):
+        raise _invalid(kind, "Subpath must be a string")
+    if subpath.startswith("/") or posixpath.normpath(subpath).split("/")[0] == "..":
+        raise _invalid(kind, "subpath must be a relative path within the volume")
+    return posixpath.normpath(subpath) if subpath else ""
 
 
 def _volume_mount(mount_point: MountPoint, target: str) -> MountRecord:
     options = mount_point.volume_options or {}
-    subpath = options.get("Subpath") or ""
-    if not isinstance(subpath, str):
-        raise _invalid("volume", "Subpath must be a string")
-    if subpath:
-        if not mount_point.source:
-            raise _invalid("volume", "must not set Subpath when using anonymous volumes")
-        if subpath.startswith("/") or posixpath.normpath(subpath).startswith(".."):
-            raise _invalid("volume", "subpath must be a relative path within the volume")
+    if options.get("Subpath") and not mount_point.source:
+        raise _invalid("volume", "must not set Subpath when using anonymous volumes")
     return MountRecord(
         "volume",
         "",
@@ -192,19 +197,14 @@ def _volume_mount(mount_point: MountPoint, target: str) -> MountRecord:
         name=mount_point.source,
         options="nocopy" if options.get("NoCopy") else "",
         anonymous=not mount_point.source,
-        subpath=posixpath.normpath(subpath) if subpath else "",
+        subpath=_subpath("volume", options),
     )
 
 
 def _image_mount(mount_point: MountPoint, target: str) -> MountRecord:
     if not mount_point.source:
         raise _invalid("image", "field Source must not be empty")
-    subpath = (mount_point.image_options or {}).get("Subpath") or ""
-    if not isinstance(subpath, str):
-        raise _invalid("image", "Subpath must be a string")
-    if subpath.startswith("/") or posixpath.normpath(subpath).startswith(".."):
-        raise _invalid("image", "subpath must be a relative path within the volume")
-    subpath = posixpath.normpath(subpath) if subpath else ""
+    subpath = _subpath("image", mount_point.image_options or {})
     return MountRecord("image", "", target, False, options=mount_point.source, subpath=subpath)
 
 

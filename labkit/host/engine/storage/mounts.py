@@ -209,7 +209,7 @@ class Mounts:
         if mount.subpath:
             from labkit.host.engine.storage.subpaths import subpath_source
 
-            source = subpath_source(self._paths, mount)
+            source = subpath_source(self._paths, replace(mount, source=source))
             creates = "dir" if Path(self._paths.from_lab_host(source)).is_dir() else "file"
         propagation: Any = mount.propagation or "rprivate"
         return Mount(

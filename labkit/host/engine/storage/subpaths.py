@@ -1,4 +1,4 @@
-"""`--mount type=volume,volume-subpath=…`: safely mounting one subdirectory of a volume.
+"""`volume-subpath=…` and a pod's `subPath`: safely mounting one subdirectory of a volume.
 
 Another container with the same volume may swap the directory for a symlink while this one starts
 (as in Kubernetes' CVE-2021-25741; see Docker's daemon/volume/safepath). The core opens the source
@@ -40,7 +40,9 @@ def _device_and_inode(paths: HostPaths, mount: MountRecord) -> tuple[int, int]:
     try:
         volume = os.open(paths.from_lab_host(mount.source), flags | os.O_DIRECTORY)
         try:
-            subpath_fd = open_in_root(volume, mount.subpath, flags)
+            subpath_fd = open_in_root(
+                volume, mount.subpath, flags, cross_mounts=mount.kind == "bind"
+            )
         finally:
             os.close(volume)
     except OSError as error:

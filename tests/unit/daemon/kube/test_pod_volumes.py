@@ -26,8 +26,12 @@ def binds(volumes, **mount):
     mounts = PodMounts(
         Mock(resolve_volume=lambda _, volume: volume), volumes, lambda _: PodPlacement(), Mock()
     )
-    specs = mounts.binds(value, value["spec"]["containers"][0], 0, {})
-    return {spec.split(":")[1]: spec.split(":")[0] for spec in specs}
+    [container] = value["spec"]["containers"]
+    specs = mounts.binds(value, container, 0, {})
+    return {spec.split(":")[1]: spec.split(":")[0] for spec in specs} | {
+        mount["Target"]: f"{mount['Source']}/{mount['BindOptions']['Subpath']}"
+        for mount in mounts.sub_path_mounts(value, container, {})
+    }
 
 
 def test_a_new_sub_path_has_the_mode_of_its_volume(volumes, tmp_path):

@@ -82,8 +82,16 @@ def test_a_token_is_readable_by_the_pods_group_or_user(node, owners, security, m
 
 def test_a_mount_can_be_a_read_only_sub_path(node):
     node.apply(with_volume({"emptyDir": {}}, {"readOnly": True, "subPath": "a"}))
-    directory, mode = node.bind("/v")
-    assert (directory.name, directory.is_dir(), mode) == ("a", True, "ro")
+    [mount] = node.container().host_config["Mounts"]
+    assert (mount["Target"], mount["ReadOnly"]) == ("/v", True)
+    assert mount["BindOptions"] == {"Subpath": "a"}
+    assert (node.path(mount["Source"]) / "a").is_dir()
+
+
+def test_a_sub_path_of_a_config_map_is_one_read_only_file(node):
+    node.api.put("configmaps/shop/conf", {"data": {"a": "1"}})
+    file, mode = node.apply(with_volume(CONFIG_MAP, {"subPath": "a"})).bind("/v")
+    assert (file.read_text(), mode) == ("1", "ro")
 
 
 def test_a_secret_is_read_only_and_never_on_disk(node):
