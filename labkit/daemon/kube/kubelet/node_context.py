@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import base64
-import binascii
 import ipaddress
 import json
 import os
@@ -200,11 +199,7 @@ class NodeContext:
         """Return the credentials for an image's registry from the pod's `imagePullSecrets`."""
         lookup = self.lookup(pod)
         for item in pod["spec"].get("imagePullSecrets") or ():
-            data = (lookup("secrets", item.get("name", "")) or {}).get("data") or {}
-            try:
-                auths = json.loads(base64.b64decode(data.get(".dockerconfigjson", "")))["auths"]
-            except (binascii.Error, ValueError, KeyError, TypeError):
-                continue
+            auths = _auths((lookup("secrets", item.get("name", "")) or {}).get("data") or {})
             if servers := [server for server in auths if _serves(server, image)]:
                 server = max(servers, key=_scope)  # the longest path; a name before a wildcard
                 return {**_account(auths[server]), "serveraddress": server}
@@ -220,6 +215,18 @@ def mode_problem(pod: Json, volume: str, mode: str | None) -> str:
         if any(usage["name"] == volume for usage in container.get(wrong_field) or ()):
             return f"volume {volume} has volumeMode {mode}, but is specified in {wrong_field}"
     return ""
+
+
+def _auths(data: Json) -> dict[str, Json]:
+    """Return the entries of a pull secret by server. A malformed secret has none."""
+    try:
+        if ".dockerconfigjson" in data:
+            auths = json.loads(base64.b64decode(data[".dockerconfigjson"]))["auths"]
+        else:  # the type kubernetes.io/dockercfg
+            auths = json.loads(base64.b64decode(data[".dockercfg"]))
+        return {server: dict(entry) for server, entry in dict(auths).items()}
+    except (ValueError, KeyError, TypeError):
+        return {}
 
 
 def _scope(server: str) -> tuple[str, str]:
@@ -241,10 +248,10 @@ def _serves(server: str, image: str) -> bool:
 
 
 def _account(entry: Json) -> dict[str, str]:
-    if "auth" in entry:
+    if entry.get("auth"):
         try:
             user, _, password = base64.b64decode(entry["auth"]).decode().partition(":")
-        except (binascii.Error, ValueError):
+        except (TypeError, ValueError):
             return {}
         return {"username": user, "password": password}
     return {name: str(entry.get(name) or "") for name in ("username", "password")}

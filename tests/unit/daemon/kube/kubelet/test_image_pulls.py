@@ -58,7 +58,7 @@ def test_a_stand_in_is_pulled_again_only_if_docker_hub_is_reachable(
     assert bool(node.engine.images.pulls) == is_pulled
 
 
-@pytest.mark.parametrize("entry", [ACCOUNT, {"auth": encoded("ann:a:b")}])
+@pytest.mark.parametrize("entry", [ACCOUNT, {"auth": encoded("ann:a:b")}, {**ACCOUNT, "auth": ""}])
 def test_an_account_is_written_out_or_encoded(node, entry):
     credentials = credentials_sent(node, "registry.test/web:1", {"registry.test": entry})
     assert credentials == {**ACCOUNT, "serveraddress": "registry.test"}
@@ -82,6 +82,18 @@ def test_an_account_is_written_out_or_encoded(node, entry):
 )
 def test_credentials_go_only_to_their_registry(node, server, image, is_sent):
     assert bool(credentials_sent(node, image, {server: ACCOUNT})) == is_sent
+
+
+@pytest.mark.parametrize("auths", [None, 7, ["registry.test"], {"registry.test": None}])
+def test_a_malformed_pull_secret_does_not_prevent_an_anonymous_pull(node, auths):
+    assert credentials_sent(node, "registry.test/web:1", auths) is None
+
+
+def test_a_pull_secret_may_have_the_dockercfg_format(node):
+    data = {".dockercfg": encoded(json.dumps({"registry.test": ACCOUNT}))}
+    node.api.put("secrets/shop/pull", {"type": "kubernetes.io/dockercfg", "data": data})
+    node.apply(pod(container={"image": "registry.test/web:1"}, imagePullSecrets=[{"name": "pull"}]))
+    assert node.engine.images.pulls[0][1] == {**ACCOUNT, "serveraddress": "registry.test"}
 
 
 def test_the_most_specific_entry_is_used(node):
