@@ -93,12 +93,13 @@ def replicas_for(
         percent = 100 * used // max(1, sum(requests[key] for key in groups.measured))
         current_value["averageUtilization"] = percent
         targets = {key: size * target_percent / 100 for key, size in requests.items()}
+        fallbacks = {key: max(requests[key], size) for key, size in targets.items()}
         message = f"{name} resource utilization (percentage of request)"
     else:
         target_value = float(exact(target["averageValue"]) * _UNITS[name])
-        targets = {pod.key: target_value for pod in pods}
+        targets = fallbacks = {pod.key: target_value for pod in pods}
         message = f"{name} resource"
-    count = _desired_replicas(groups, targets, current)
+    count = _desired_replicas(groups, targets, fallbacks, current)
     source_status = {
         field: field_value for field, field_value in source.items() if field != "target"
     }
@@ -163,8 +164,13 @@ def _pod_request(pod: Json, name: str, container_name: str) -> int:
     return total
 
 
-def _desired_replicas(groups: _PodGroups, targets: Mapping[str, float], current: int) -> int:
-    """Compute the desired replicas, assuming that pods without metrics oppose the change."""
+def _desired_replicas(
+    groups: _PodGroups, targets: Mapping[str, float], fallbacks: Mapping[str, float], current: int
+) -> int:
+    """Compute the desired replicas, assuming that pods without metrics oppose the change.
+
+    `fallbacks` holds the usage that is assumed for them in a scale-down.
+    """
     ratio = _ratio(groups.measured, targets)
     if not groups.missing and not (groups.starting and ratio > 1):
         if abs(1 - ratio) <= _TOLERANCE:
@@ -172,7 +178,7 @@ def _desired_replicas(groups: _PodGroups, targets: Mapping[str, float], current:
         return ceil(ratio * len(groups.measured))
     assumed = dict(groups.measured)
     for pod in groups.missing:
-        assumed[pod.key] = int(targets[pod.key]) if ratio < 1 else 0
+        assumed[pod.key] = int(fallbacks[pod.key]) if ratio < 1 else 0
     if ratio > 1:
         assumed |= {pod.key: 0 for pod in groups.starting}
     conservative = _ratio(assumed, targets)
@@ -265,6 +271,10 @@ class _AutoscalerSync:
         if target is None:
             return
         current = int(target.value["spec"].get("replicas", 1))
+        if self.history.now is None and not self.history.recommended:
+            # The size that a new autoscaler finds is its first recommendation, so it too waits
+            # for the stabilization window.
+            self.history = self.history._replace(recommended=[(self.now, current)])
         self.status["currentReplicas"] = int((target.value.get("status") or {}).get("replicas", 0))
         self._set_condition("AbleToScale", True, "SucceededGetScale",
                    "the HPA controller was able to get the target's current scale")  # fmt: skip
@@ -364,7 +374,11 @@ class _AutoscalerSync:
             message = "recommended size matches current size"
             self._set_condition("AbleToScale", True, "ReadyForNewScale", message)
         bounded = max(min_replicas, min(max_replicas, stabilized))
-        if bounded > current:
+        if bounded > current and not behaviour:
+            # The documented default policies apply only to an autoscaler that has a `behavior`
+            # (calculateScaleUpLimit in Kubernetes' pkg/controller/podautoscaler).
+            bounded = min(bounded, max(2 * current, 4))
+        elif bounded > current:
             bounded = min(bounded, max(current, self._policy_limit(current, up, 1)))
         elif bounded < current:
             bounded = max(bounded, min(current, self._policy_limit(current, down, -1)))

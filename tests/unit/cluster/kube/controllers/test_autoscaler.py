@@ -71,7 +71,7 @@ class Load:
         ((54, 50), 2),  # within a tenth
         ((90, 30), 3),
         ((100,), 2),  # the other one might be idle: nothing speaks for more
-        ((500, 500), 6),  # no more than four at once
+        ((500, 500), 4),  # no more than twice as many
     ],
 )
 def test_desired_replicas_follow_utilization(used, desired):

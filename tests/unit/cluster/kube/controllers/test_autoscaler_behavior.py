@@ -15,6 +15,7 @@ SCALER, WEB = "horizontalpodautoscalers.autoscaling/default/web", "deployments.a
 HALF = "target: {type: Utilization, averageUtilization: 50}"
 CPU = f"{{type: Resource, resource: {{name: cpu, {HALF}}}}}"
 CUSTOM = "{type: Pods, pods: {metric: {name: rate}, target: {type: AverageValue, averageValue: 1}}}"
+AT_ONCE = "behavior: {scaleDown: {stabilizationWindowSeconds: 0}}"
 REQUESTS = "resources: {requests: {cpu: 100m, memory: 100Mi}}"
 JUST_READY = f"type: Ready, status: 'True', lastTransitionTime: '{stamp(START + 55)}'"
 CONTAINER, LOGGER = (f"name: {name}, image: v1, {REQUESTS}" for name in ("c", "log"))
@@ -106,7 +107,7 @@ def test_a_workload_at_its_target_is_left_alone():
 def test_replicas_grow_with_the_largest_ratio_of_usage_to_target(metrics, desired):
     store = workload(2)
     measure(store, 60, 60)
-    assert autoscale(store, metrics=metrics) == desired
+    assert autoscale(store, AT_ONCE, metrics) == desired
 
 
 @pytest.mark.parametrize(
@@ -142,7 +143,7 @@ def test_utilization_is_relative_to_the_requests_that_apply(pod, metric, desired
 def test_pods_without_metrics_dampen_a_change(usage, desired):
     store = workload(4)
     measure(store, *usage)
-    assert autoscale(store, metrics=CPU.replace("50", "100")) == desired
+    assert autoscale(store, AT_ONCE, CPU.replace("50", "100")) == desired
 
 
 @pytest.mark.parametrize(
@@ -264,8 +265,7 @@ def test_select_policy_chooses_the_largest_or_smallest_change(
 def test_min_replicas_limit_a_scale_down():
     store = workload(3)
     measure(store, 1, 1, 1)
-    at_once = behavior("scaleDown", "stabilizationWindowSeconds: 0")
-    assert autoscale(store, at_once, bounds="minReplicas: 2, maxReplicas: 5") == 2
+    assert autoscale(store, AT_ONCE, bounds="minReplicas: 2, maxReplicas: 5") == 2
     assert store.condition(SCALER, "ScalingLimited") == ("True", "TooFewReplicas")
 
 
@@ -308,3 +308,27 @@ def test_a_scale_down_follows_the_highest_recommendation_of_the_window():
         measure(store, usage, usage, usage)
         store.advance(seconds)
         assert replicas(store) == expected
+
+
+@pytest.mark.parametrize(
+    ("fields", "current", "desired"), [("", 1, 4), ("", 3, 6), (AT_ONCE, 1, 5), (AT_ONCE, 3, 7)]
+)
+def test_the_default_scale_up_rate_depends_on_whether_there_is_a_behavior(fields, current, desired):
+    store = workload(current)
+    measure(store, *[900] * current)
+    assert autoscale(store, fields) == desired
+
+
+def test_a_new_autoscaler_waits_five_minutes_before_it_scales_down():
+    store = workload(3)
+    measure(store, 1, 1, 1)
+    autoscale(store)
+    for seconds, expected in ((285, 3), (30, 1)):
+        store.advance(seconds)
+        assert replicas(store) == expected
+
+
+def test_a_scale_down_assumes_that_a_pod_without_metrics_uses_its_whole_request():
+    store = workload(4)
+    measure(store, 10, 10, 10)
+    assert autoscale(store, AT_ONCE) == 3
