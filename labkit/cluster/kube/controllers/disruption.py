@@ -7,15 +7,18 @@ from typing import Any, ClassVar
 
 from labkit.base.types import Json
 from labkit.cluster.control import Update, View, Write
+from labkit.cluster.control.controller import Event
 from labkit.cluster.control.view import IndexOf, kind_of
-from labkit.cluster.kube.controllers.owners import controller_key
+from labkit.cluster.kube.conditions import with_condition
+from labkit.cluster.kube.controllers.owners import controller_key, owned_by
 from labkit.cluster.kube.pods import is_active, is_ready
 from labkit.cluster.kube.selectors import matches
 
-__all__ = ["DisruptionController", "budget_status"]
+__all__ = ["DisruptionController", "allows_eviction", "budget_status"]
 
 
 _KIND = "poddisruptionbudgets.policy"
+_CONDITION = "DisruptionAllowed"
 
 
 class DisruptionController:
@@ -35,52 +38,96 @@ class DisruptionController:
 
     def reconcile(self, view: View, key: str, now: float) -> list[Write]:
         """Write a budget's status if it has changed."""
-        del now
         budget = view.value(key)
         if budget is None:
             return []
         namespace = budget["metadata"]["namespace"]
-        pods = (pod.value for pod in view.every("pods", f"pods/{namespace}/"))
-        status = budget_status(budget, pods, view)
-        return [] if budget.get("status") == status else [Write(key, {"status": status})]
+        pods = _selected(budget, (pod.value for pod in view.every("pods", f"pods/{namespace}/")))
+        counts, before = budget_status(budget, pods, view), budget.get("status") or {}
+        status = {**counts, "conditions": _conditions(before, counts, now)}
+        if {**before, **status} == before:
+            return []
+        return [Write(key, {"status": status}, event=_event(key, budget, pods))]
 
 
 def budget_status(budget: Json, pods: Iterable[Json], view: View | None = None) -> dict[str, int]:
     """Compute a budget's status from the pods of its namespace and their controllers in `view`."""
     spec = budget.get("spec") or {}
-    selected = [
-        pod
-        for pod in pods
-        if is_active(pod) and matches(spec.get("selector"), pod["metadata"].get("labels"))
-    ]
-    healthy = sum(is_ready(pod) for pod in selected)
-    is_absolute = isinstance(spec.get("minAvailable"), int)
-    expected = len(selected) if is_absolute or view is None else _expected_scale(view, selected)
+    selected = _selected(budget, pods)
+    healthy = sum(is_ready(pod) and is_active(pod) for pod in selected)
+    if _is_relative(spec):
+        expected = len(selected) if view is None else _expected_scale(view, selected)
+    else:
+        expected = 0 if spec.get("minAvailable") is None else len(selected)
     desired = _desired_healthy(spec, expected)
     return {
         "currentHealthy": healthy,
         "desiredHealthy": desired,
-        "disruptionsAllowed": max(0, healthy - desired) if selected else 0,
+        "disruptionsAllowed": max(0, healthy - desired) if expected else 0,
         "expectedPods": expected,
         "observedGeneration": budget["metadata"].get("generation", 1),
     }
 
 
+def allows_eviction(budget: Json, status: Mapping[str, int], pod: Json) -> bool:
+    """Return whether a budget with this status lets one of its running pods be evicted."""
+    if status["disruptionsAllowed"]:
+        return True
+    # A pod that is not ready does not count as healthy, so its eviction uses none of the budget.
+    return not is_ready(pod) and (
+        budget["spec"].get("unhealthyPodEvictionPolicy") == "AlwaysAllow"
+        or status["currentHealthy"] >= status["desiredHealthy"] > 0
+    )
+
+
+def _selected(budget: Json, pods: Iterable[Json]) -> list[Json]:
+    selector = (budget.get("spec") or {}).get("selector")
+    return [pod for pod in pods if matches(selector, pod["metadata"].get("labels"))]
+
+
+def _is_relative(spec: Json) -> bool:
+    """Return whether a budget's limit depends on how many pods there should be."""
+    return spec.get("maxUnavailable") is not None or isinstance(spec.get("minAvailable"), str)
+
+
+def _conditions(before: Json, counts: Mapping[str, int], now: float) -> list[Json]:
+    is_allowed = counts["disruptionsAllowed"] > 0
+    reason = "SufficientPods" if is_allowed else "InsufficientPods"
+    conditions = with_condition(
+        before.get("conditions") or (), _CONDITION, str(is_allowed), now, reason=reason
+    )
+    # The schema requires `message`, and Python's client refuses a condition without it.
+    fields = {"message": "", "observedGeneration": counts["observedGeneration"]}
+    return [{**item, **fields} if item.get("type") == _CONDITION else item for item in conditions]
+
+
+def _event(key: str, budget: Json, pods: list[Json]) -> Event | None:
+    if not pods:
+        return Event(key, "NoPods", "No matching pods found")
+    if _is_relative(budget["spec"]) and not all(map(owned_by, pods)):
+        message = (
+            "The budget selects pods without a controller, which it cannot count as expected. "
+            "For such pods, set spec.minAvailable to a whole number."
+        )
+        return Event(key, "UnmanagedPods", message, True)
+    return None
+
+
 def _expected_scale(view: View, pods: Iterable[Json]) -> int:
     """Return the replicas that the pods' workloads ask for, so that a missing pod counts as
-    unavailable. A pod without such a workload counts as one.
+    unavailable. A pod of another kind of controller counts as one, and a bare pod as none.
     """
-    scales, unmanaged = {}, 0
-    for pod in pods:
+    scales, others = {}, 0
+    for pod in filter(owned_by, pods):
         key = controller_key(pod)
         if (owner := view.value(key)) is not None and view.get(parent := controller_key(owner)):
             key = parent  # the ReplicaSets of a rollout share their Deployment's replicas
         replicas = ((view.value(key) or {}).get("spec") or {}).get("replicas")
         if replicas is None:
-            unmanaged += 1
+            others += is_active(pod)
         else:
             scales[key] = int(replicas)
-    return sum(scales.values()) + unmanaged
+    return sum(scales.values()) + others
 
 
 def _desired_healthy(spec: Mapping[str, Any], count: int) -> int:
@@ -93,4 +140,4 @@ def _desired_healthy(spec: Mapping[str, Any], count: int) -> int:
 
     if spec.get("maxUnavailable") is not None:
         return max(0, count - resolve(spec["maxUnavailable"]))
-    return resolve(spec.get("minAvailable", 1))
+    return resolve(spec.get("minAvailable") or 0)

@@ -18,8 +18,8 @@ from labkit.cluster.kube.apiserver.printers import cells
 from labkit.cluster.kube.apiserver.registry.verbs import Requests
 from labkit.cluster.kube.apiserver.resources import Resource
 from labkit.cluster.kube.apiserver.schema.decoder import DecodeError, ObjectDecoder
-from labkit.cluster.kube.controllers.disruption import budget_status
-from labkit.cluster.kube.pods import is_built_in, is_ready, with_disruption
+from labkit.cluster.kube.controllers.disruption import allows_eviction, budget_status
+from labkit.cluster.kube.pods import is_active, is_built_in, phase, with_disruption
 from labkit.cluster.kube.selectors import matches, selector_of
 from labkit.daemon.kube.apiserver.authentication import STREAMS
 from labkit.daemon.kube.apiserver.cluster import Cluster
@@ -240,35 +240,41 @@ class SubresourceHandler:
         return with_disruption(pod, reason, message, self._cluster.now())
 
     def _check_budgets(self, asked: RequestInfo, pod: JsonDict) -> None:
-        """Raise TooManyRequests if a PodDisruptionBudget forbids the eviction.
+        """Raise StatusError if a PodDisruptionBudget forbids the eviction.
 
         Evictions that are not committed yet are counted.
         """
-        registry, kind = self._cluster.registry, "poddisruptionbudgets.policy"
-        labels = pod["metadata"].get("labels")
-        for budget in self._cluster.view.every(kind, f"{kind}/{asked.namespace}/"):
-            if not matches((budget.value.get("spec") or {}).get("selector"), labels):
-                continue
-            pods = registry.every("pods")
-            namespace_pods = (
-                other for other in pods if other["metadata"]["namespace"] == asked.namespace
+        if not is_active(pod) or phase(pod) == "Pending":  # it serves nothing
+            return
+        kind, labels = "poddisruptionbudgets.policy", pod["metadata"].get("labels")
+        budgets = [
+            budget.value
+            for budget in self._cluster.view.every(kind, f"{kind}/{asked.namespace}/")
+            if matches((budget.value.get("spec") or {}).get("selector"), labels)
+        ]
+        if not budgets:
+            return
+        if len(budgets) > 1:
+            message = (
+                "This pod has more than one PodDisruptionBudget, which the eviction subresource "
+                "does not support."
             )
-            policy = budget.value["spec"].get("unhealthyPodEvictionPolicy")
-            if policy == "AlwaysAllow" and not is_ready(pod):
-                continue
-            status = budget_status(budget.value, namespace_pods, self._cluster.view)
-            disruptions_allowed = status["currentHealthy"] - status["desiredHealthy"]
-            if disruptions_allowed < (1 if is_ready(pod) else 0):
-                name = budget.value["metadata"]["name"]
-                message = (
-                    f"The disruption budget {name} needs {status['desiredHealthy']} healthy pods "
-                    f"and has {status['currentHealthy']} currently"
-                )
-                raise errors.StatusError(
-                    "TooManyRequests",
-                    "Cannot evict pod as it would violate the pod's disruption budget.",
-                    details={"causes": [{"reason": "DisruptionBudget", "message": message}]},
-                )
+            raise errors.StatusError("", message, code=500)
+        [budget] = budgets
+        pods = self._cluster.registry.every("pods")
+        namespace_pods = (item for item in pods if item["metadata"]["namespace"] == asked.namespace)
+        status = budget_status(budget, namespace_pods, self._cluster.view)
+        if not allows_eviction(budget, status, pod):
+            message = (
+                f"The disruption budget {budget['metadata']['name']} needs "
+                f"{status['desiredHealthy']} healthy pods and has {status['currentHealthy']} "
+                "currently"
+            )
+            raise errors.StatusError(
+                "TooManyRequests",
+                "Cannot evict pod as it would violate the pod's disruption budget.",
+                details={"causes": [{"reason": "DisruptionBudget", "message": message}]},
+            )
 
 
 def _decoded(type_name: str, body: Any) -> JsonDict:

@@ -9,10 +9,11 @@ from labkit.cluster.kube.controllers.deployment import DeploymentController
 from labkit.cluster.kube.controllers.disruption import DisruptionController
 from labkit.cluster.kube.controllers.replicaset import ReplicaSetController
 from labkit.cluster.kube.controllers.statefulset import StatefulSetController
-from tests.unit.cluster.kube.controllers.kit import SELECTOR, Store, template
+from tests.unit.cluster.kube.controllers.kit import SELECTOR, Store, pod_spec, template
 
 BUDGET = "poddisruptionbudgets.policy/default/budget"
 DB, WEB = "statefulsets.apps/default/db", "deployments.apps/default/web"
+ALWAYS_ALLOW = "unhealthyPodEvictionPolicy: AlwaysAllow"
 COUNTS = "expectedPods", "currentHealthy", "desiredHealthy", "disruptionsAllowed"
 
 
@@ -32,7 +33,12 @@ def protect(workload, limit):
 
 @pytest.mark.parametrize(
     ("limit", "desired"),
-    [("minAvailable: 2", 2), ("minAvailable: 50%", 2), ("maxUnavailable: 50%", 1)],
+    [
+        ("minAvailable: 2", 2),
+        ("minAvailable: 50%", 2),
+        ("maxUnavailable: 50%", 1),
+        ("maxUnavailable: 0%", 3),
+    ],
 )
 def test_percentages_are_rounded_up(limit, desired):
     assert protect(WEB, limit).status(BUDGET, *COUNTS) == (3, 3, desired, 3 - desired)
@@ -78,3 +84,70 @@ async def test_the_api_refuses_a_second_eviction_from_a_stateful_set(plane):
     assert await plane.create(first, subresource="eviction") == []
     [refusal] = await plane.create(second, subresource="eviction")
     assert "would violate the pod's disruption budget" in refusal
+
+
+async def create_bare_pods(plane, states):
+    """Create a pod for each state: Ready, Unready, or a phase other than Running."""
+    keys = [f"pods/default/p{number}" for number in range(len(states))]
+    for key, state in zip(keys, states, strict=True):
+        await plane.create(key, f"metadata: {{labels: {{app: a}}}}, {pod_spec('schedulerName: x')}")
+        phase = "Running" if state in ("Ready", "Unready") else state
+        ready = f"{{type: Ready, status: '{state == 'Ready'}'}}"
+        await plane.patch(key, f"status: {{phase: {phase}, conditions: [{ready}]}}", "status")
+    return keys
+
+
+# The expected values are the answers of a Kubernetes 1.34 control plane.
+@pytest.mark.parametrize(
+    ("limit", "states", "counts", "is_evicted"),
+    [
+        ("minAvailable: 1", "Ready Ready Unready", (3, 2, 1, 1), True),
+        ("minAvailable: 1", "Ready Unready", (2, 1, 1, 0), False),
+        ("minAvailable: 1", "Unready Ready", (2, 1, 1, 0), True),
+        ("minAvailable: 0", "Unready", (1, 0, 0, 0), False),
+        ("minAvailable: 3", "Unready Ready Pending Succeeded", (4, 1, 3, 0), False),
+        ("minAvailable: 3", "Pending Ready Unready Succeeded", (4, 1, 3, 0), True),
+        ("minAvailable: 3", "Succeeded Ready Unready Pending", (4, 1, 3, 0), True),
+        (f"minAvailable: 3, {ALWAYS_ALLOW}", "Unready Ready", (2, 1, 3, 0), True),
+        (f"minAvailable: 3, {ALWAYS_ALLOW}", "Ready Unready", (2, 1, 3, 0), False),
+        ("minAvailable: 50%", "Ready Ready", (0, 2, 0, 0), False),
+        ("maxUnavailable: 1", "Ready Ready Unready", (0, 2, 0, 0), False),
+        ("", "Ready Unready", (0, 1, 0, 0), False),
+    ],
+)
+async def test_a_budget_over_bare_pods_decides_the_first_pods_eviction(
+    plane, limit, states, counts, is_evicted
+):
+    first, *_ = await create_bare_pods(plane, states.split())
+    await plane.create(BUDGET, f"spec: {{{SELECTOR}, {limit}}}")
+    status = plane.view.value(BUDGET)["status"]
+    assert tuple(status[name] for name in COUNTS) == counts
+    assert (await plane.create(first, subresource="eviction") == []) == is_evicted
+
+
+async def test_a_pod_with_two_budgets_cannot_be_evicted(plane):
+    first, _ = await create_bare_pods(plane, ["Ready", "Ready"])
+    for key in (BUDGET, f"{BUDGET}-2"):
+        await plane.create(key, f"spec: {{{SELECTOR}, minAvailable: 1}}")
+    [refusal] = await plane.create(first, subresource="eviction")
+    assert "more than one PodDisruptionBudget" in refusal
+
+
+def test_the_condition_says_whether_a_disruption_is_allowed():
+    fields = "DisruptionAllowed", "status", "reason", "message", "observedGeneration"
+    store = protect(WEB, "minAvailable: 2")
+    assert store.condition(BUDGET, *fields) == ("True", "SufficientPods", "", 1)
+    store.patch(BUDGET, "spec: {minAvailable: 3}")
+    assert store.condition(BUDGET, *fields) == ("False", "InsufficientPods", "", 2)
+
+
+@pytest.mark.parametrize(
+    ("limit", "reasons"),
+    [("maxUnavailable: 1", {"NoPods", "UnmanagedPods"}), ("minAvailable: 1", {"NoPods"})],
+)
+def test_events_report_a_budget_without_pods_or_with_pods_that_it_cannot_count(limit, reasons):
+    store = Store(DisruptionController())
+    store.create(BUDGET, f"spec: {{{SELECTOR}, {limit}}}")
+    store.create("pods/default/p", f"metadata: {{labels: {{app: a}}}}, {pod_spec()}")
+    store.run_pending()
+    assert {event.reason for event in store.events} == reasons

@@ -5,7 +5,6 @@ import random
 import pytest
 
 from labkit.cluster.control import Write
-from labkit.cluster.kube.controllers.disruption import DisruptionController
 from labkit.cluster.kube.controllers.replicaset import ReplicaSetController
 from labkit.cluster.kube.controllers.resource_quota import ResourceQuotaController
 from labkit.daemon.controlplane.memory_store import MemoryStore
@@ -121,29 +120,3 @@ async def test_a_replica_set_creates_the_pods_that_fit_and_reports_the_quota_fai
     await decide()
     assert (await decide())["replicas"] == 4
     assert "conditions" not in instance.view.value("replicasets.apps/default/web")["status"]
-
-
-@pytest.mark.parametrize(
-    ("spec", "allowed"),
-    [
-        ({"minAvailable": 2}, 1),
-        ({"minAvailable": 3}, 0),
-        ({"minAvailable": "50%"}, 1),
-        ({"maxUnavailable": 1}, 1),
-        ({"maxUnavailable": "0%"}, 0),
-    ],
-)
-async def test_a_budget_computes_the_allowed_disruptions(spec, allowed):
-    selector = {"selector": {"matchLabels": {"app": "web"}}}
-    instance = await cluster("poddisruptionbudgets.policy", {**selector, **spec})
-    for number in range(3):
-        value = pod(f"web-{number}")
-        value["metadata"]["labels"] = {"app": "web"}
-        await instance.create("pods", value)
-        ready = [{"type": "Ready", "status": "True"}]
-        status = {"phase": "Running", "conditions": ready}
-        await instance.commit([Write(f"pods/default/web-{number}", {"status": status})])
-    (write,) = DisruptionController().reconcile(
-        instance.view, "poddisruptionbudgets.policy/default/few", 0
-    )
-    assert write.value["status"]["disruptionsAllowed"] == allowed
