@@ -180,13 +180,17 @@ async def _read_response(reader: asyncio.StreamReader) -> ProbeResponse:
         or not status_line[1].isdigit()
     ):
         raise ValueError("malformed HTTP response")
-    location = ""
+    status, location = int(status_line[1]), ""
+    has_body = status not in (204, 304)
     while line := (await reader.readuntil(b"\n")).strip():
         name, _, value = line.decode("utf-8", "replace").partition(":")
         if name.lower() == "location":
             location = value.strip().replace(" ", "%20")
-    body = (await reader.read(_BODY_BYTES_MAX)).decode("utf-8", "replace")
-    return ProbeResponse(int(status_line[1]), body, location)
+        elif name.lower() == "content-length" and value.strip() == "0":
+            has_body = False
+    # A server such as `nc -l` ignores `Connection: close`, so a read would wait for the timeout.
+    body = await reader.read(_BODY_BYTES_MAX) if has_body else b""
+    return ProbeResponse(status, body.decode("utf-8", "replace"), location)
 
 
 _OUTPUT_MAX = 10 * 1024

@@ -17,7 +17,7 @@ from labkit.daemon.kube.kubelet.probes import HandlerRunner
 OK = b"HTTP/1.1 200 OK\r\n\r\n"
 
 
-async def probe(kind, handler, response=OK, tls=None):
+async def probe(kind, handler, response=OK, tls=None, keep_open=False):
     """Probe a server by the port's name. Return the failure and the lines of the request."""
     lines, is_served = [], asyncio.Event()
 
@@ -25,6 +25,8 @@ async def probe(kind, handler, response=OK, tls=None):
         with contextlib.closing(writer), contextlib.suppress(asyncio.IncompleteReadError):
             lines.extend((await reader.readuntil(b"\r\n\r\n")).decode().splitlines())
             writer.write(response)
+            if keep_open:
+                await reader.read()
         with contextlib.suppress(OSError):
             await writer.wait_closed()
         is_served.set()
@@ -71,6 +73,12 @@ async def test_own_headers_replace_or_remove_the_defaults_in_any_letter_case():
 )
 async def test_an_http_probe_fails_without_a_successful_response(response, ending):
     assert (await probe("httpGet", {}, response))[0].endswith(ending)
+
+
+@pytest.mark.parametrize("head", [b"204 No Content", b"200 OK\r\nContent-Length: 0"])
+async def test_a_response_without_a_body_succeeds_while_the_connection_stays_open(head):
+    failure, _ = await probe("httpGet", {}, b"HTTP/1.1 %s\r\n\r\n" % head, keep_open=True)
+    assert failure == ""
 
 
 async def test_an_https_probe_does_not_verify_the_certificate():
