@@ -101,10 +101,12 @@ def sandbox_body(
         "Hostname": "" if on_host else kernel_hostname(pod),
         "Labels": {**labels, POD_ADDRESS: address},
         "HostConfig": {
+            # NodeContext.connect adds the pod's interface after the start, as a CNI plugin would.
             "NetworkMode": "host" if on_host else "none",
             "IpcMode": "host" if spec.get("hostIPC") else "shareable",
             "PidMode": "host" if spec.get("hostPID") else "",
             "RestartPolicy": {"Name": "no"},
+            # The OOM killer takes the sandbox last, because the pod's network ends with it.
             "OomScoreAdj": -998,
             "CgroupParent": cgroup_parent(pod),
             **_dns_config(pod, names),
@@ -157,6 +159,7 @@ def container_body(
         body["HostConfig"] |= _dns_config(pod, names)
     if command is not None:
         body["Entrypoint"] = list(command)
+        # In Kubernetes, `command` also discards the image's CMD.
         body["Cmd"] = list(args or ())
     elif args is not None:
         body["Cmd"] = list(args)
@@ -196,6 +199,7 @@ def resource_settings(resources: Json) -> dict[str, int]:
         "Memory": memory,
         "MemorySwap": memory,  # pods do not swap
         "NanoCpus": millis(limits.get("cpu", "0")) * 1_000_000,
+        # One CPU is 1,024 shares, and the kernel's minimum is 2.
         "CpuShares": max(_CPU_SHARES_MIN, millis(cpu_request) * 1024 // 1000),
     }
 

@@ -45,6 +45,7 @@ def _request(authority: str, service: str) -> bytes:
     while length > 127:  # a protobuf varint
         size.append(length & 127 | 128)
         length >>= 7
+    # The byte 0x0A is the protobuf tag of field 1, `service`.
     message = b"\n" + size + bytes([length]) + service_name
     return (
         _PREFACE
@@ -63,12 +64,15 @@ async def check_health(
     """
     writer.write(_request(authority, service))
     body = b""
+    # A gRPC message has a five-byte prefix that ends with its length. The status is in the next two
+    # bytes: the tag 0x08 and the value.
     while len(body) < 5 or len(body) < 5 + min(int.from_bytes(body[1:5], "big"), 2):
         head = await reader.readexactly(9)
         length, (type_, flags, stream) = (
             int.from_bytes(head[:3], "big"),
             struct.unpack("!BBI", head[3:]),
         )
+        # An answer in HTTP/1.1 starts with "HTT", which reads as a length of over 4 MB.
         if length > _FRAME_BYTES_MAX:
             return f"error: health rpc probe failed: {authority} does not speak HTTP/2"
         payload = await reader.readexactly(length)

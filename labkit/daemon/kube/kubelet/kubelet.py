@@ -233,6 +233,7 @@ class Kubelet:
             workloads: Workloads[Json, Json] = Workloads(
                 PodLifecycle(), runner.perform, file, on_error=self._on_pod_error
             )
+            # Subscribe first, so that no exit is lost between the listing and the watch.
             self._exits = await runner.watch()
             workloads.adopt_existing(await runner.recover())
         except BaseException:
@@ -302,6 +303,7 @@ class Kubelet:
             self._routes = message["routes"]
             await self._sync_network("routes", self._sync_routes)
         changed = _merge(self._objects, message["objects"])
+        # One invalid entry must not keep the proxy from programming the other Services.
         self._sanitize(changed)
         self._node_context.objects = self._objects
         proxy_inputs = (*_SERVICE_PREFIXES, COREFILE_KEY)
@@ -509,6 +511,8 @@ class Kubelet:
             for uid, pod in list(self._desired_pods.items()):
                 state, now = self._workloads.state(uid), time.time()
                 is_running = state is not None and state.is_mounted and not state.is_resting
+                # The age is negative after the clock was set back, and the token then looks issued
+                # in the future.
                 is_due = not 0 <= now - renewed_at.get(uid, 0.0) < _TOKEN_S
                 if is_running and is_due and await self._remount(pod):
                     renewed_at[uid] = now

@@ -86,6 +86,7 @@ class PodMounts:
                 copy_files = await self._images.volume_source(pod, volume["image"])
                 await asyncio.to_thread(self._volumes.populate, pod, volume, copy_files)
             return
+        # Called for its check: it refuses a volume type that the lab does not support.
         self._volumes.source(pod, volume)
         files = files_of(pod, volume, self._node.lookup(pod), runtime_info, tokens=tokens)
         if files is None:

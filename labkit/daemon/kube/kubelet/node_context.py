@@ -52,6 +52,7 @@ class PodIpAllocator:
     def next(self) -> str:
         """Allocate a free address. Raises Unavailable."""
         for step in range(1, self._size):
+            # Skip the network's address, the node's and the broadcast address.
             offset = 2 + (self._last - 2 + step) % (self._size - 3)
             if offset not in self._taken:
                 self._taken.add(offset)
@@ -107,6 +108,7 @@ class NodeContext:
         `process` runs in the pod's namespaces.
         """
         self.uid_by_address[address] = uid
+        # The kernel may still have the rules of the pod that had this address before.
         rules = (*self._policy_rules, *(self._applied_rules or ()))
         if any(uid in rule.pods or address in rule.pods for rule in rules):
             await self._apply_policies()
@@ -233,6 +235,7 @@ def _scope(server: str) -> tuple[str, str]:
     """Return the host and the repository prefix of an entry in a Docker configuration."""
     host, _, path = server.removeprefix("https://").removeprefix("http://").partition("/")
     host = "docker.io" if host in _DOCKER_HUB_HOSTS else host
+    # A key may be the URL of the API, whose version is no part of a repository name.
     return host, re.sub(r"^v[12](/|$)", "", path)
 
 

@@ -13,6 +13,7 @@ from labkit.kubeapi.timestamps import stamp
 __all__ = ["conditions", "node_status", "pressures"]
 
 
+# The defaults of the kubelet's maxPods and nodeStatusMaxImages.
 _PODS_MAX = 110
 _IMAGES_MAX = 50
 _ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}

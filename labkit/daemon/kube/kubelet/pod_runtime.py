@@ -51,6 +51,7 @@ __all__ = ["PodRuntime"]
 
 _LOG = logging.getLogger("labkit.kubelet")
 
+# The limits in "Determine the Reason for Pod Failure" at kubernetes.io.
 _TERMINATION_MESSAGE_MAX = 4096
 _TAIL_BYTES = 2048
 _TAIL_LINES = 80
@@ -174,6 +175,7 @@ class PodRuntime:
         try:
             inspected = await self._engine.containers.inspect(reference)
         except NotFound:  # it was removed by hand
+            # 128 + SIGKILL, which is what the kubelet reports for a container that has vanished.
             return ContainerExit(container, attempt, 137, time.time())
         end = _exit(inspected, container, attempt)
         uid = inspected["Config"]["Labels"].get("io.kubernetes.pod.uid", "")
@@ -329,6 +331,7 @@ class PodRuntime:
                     f"container:{await self._running_container_id(uid, target)}"
                 )
             container_name = container_config.container_name(pod, name, attempt)
+            # The environment may hold the values of Secrets.
             return await self._containers.make(container_name, body, is_confidential=True)
         except InsufficientMemory as error:
             return ActionFailure(actions.INSUFFICIENT_MEMORY, error.message)

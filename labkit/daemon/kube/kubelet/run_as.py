@@ -32,6 +32,7 @@ def run_as(pod: Json, container: Json, image_user: str, image_files: RootFiles) 
 def _check_non_root(run_as_user: int | None, user: str, location: str) -> None:
     if run_as_user == 0:
         raise InvalidParameter(f"container's runAsUser breaks non-root policy ({location})")
+    # No user, "0" and "00" all mean root.
     if not user.strip("0"):
         raise InvalidParameter(
             f"container has runAsNonRoot and image will run as root ({location})"

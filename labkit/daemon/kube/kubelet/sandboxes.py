@@ -61,6 +61,7 @@ class PodSandboxes:
         on_host = bool(pod["spec"].get("hostNetwork"))
         if not await self._images.find(container_config.PAUSE):
             await asyncio.to_thread(self._provide_pause)
+            # The image is in the shared store now; finding it makes it available on this node.
             await self._images.find(container_config.PAUSE)
         await self._remove_ended(uid)
         if self._cgroups is not None:  # the runtime removes the cgroup with its last container

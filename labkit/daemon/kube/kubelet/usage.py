@@ -63,5 +63,6 @@ def working_set_bytes(sample: Json) -> int:
     """Return the working set: the usage without the page cache that can be reclaimed at once."""
     memory = sample.get("memory_stats") or {}
     detail = memory.get("stats") or {}
+    # The first name is cgroup v2's. Cgroup v1 has both; the second includes child groups.
     cache = detail.get("inactive_file", detail.get("total_inactive_file", 0))
     return max(0, int(memory.get("usage") or 0) - int(cache))

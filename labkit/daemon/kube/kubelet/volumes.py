@@ -104,6 +104,7 @@ class Volumes:
         directory = self._local_path(self.source(pod, volume))
         group = (pod["spec"].get("securityContext") or {}).get("fsGroup")
         directory.mkdir(parents=True, exist_ok=True)
+        # With the setgid bit, new files belong to the fsGroup too.
         directory.chmod(0o2777 if group is not None else 0o777)
         if group is not None:
             os.chown(directory, -1, int(group))
@@ -235,6 +236,7 @@ class Volumes:
         directory.mkdir(parents=True, exist_ok=True)
         path = directory / name
         path.write_text(text)
+        # The container may run as any user.
         path.chmod(0o666)
         return f"{source}/{name}"
 
@@ -307,6 +309,7 @@ class Volumes:
 
 def host_path_problem(path: Path, wanted: str) -> str:
     """Return the kubelet's error message for a hostPath of the wrong type, or ""."""
+    # `path` is /proc/PID/root/PATH, and the user knows only PATH.
     display_path = f"/{str(path).partition('/root/')[2]}"
     checks = {
         "Directory": (path.is_dir, "a directory"),
@@ -341,6 +344,7 @@ def _make_directories(root: Path, names: Sequence[str], mode: int) -> None:
 
 def _size(path: Path) -> int:
     try:
+        # st_blocks is in units of 512 bytes on every file system, and leaves out a file's holes.
         return path.lstat().st_blocks * 512
     except OSError:  # the pod removed it in the meantime
         return 0
