@@ -26,7 +26,10 @@ pytestmark = [pytest.mark.quick, pytest.mark.namespaces, pytest.mark.user_namesp
 PRELUDE = """
 import os, resource, signal, socket, stat, subprocess
 from pathlib import Path
+from labkit.base.paths import LabPaths
 
+uplink = f"lk-{LabPaths.from_environment().instance}"
+routes = lambda: Path("/proc/net/route").read_text().splitlines()[1:]
 status = dict(line.rstrip().partition(":\\t")[::2] for line in open("/proc/self/status"))
 answers = Path(os.environ["LABKIT_ANSWERS"])
 is_read_only = lambda path: bool(os.statvfs(path).f_flag & os.ST_RDONLY)
@@ -48,9 +51,12 @@ PROPERTIES = {
     "it has no handler for children": "signal.getsignal(signal.SIGCHLD) == signal.SIG_DFL",
     "it has its own host name": "socket.gethostname() == 'lab' in Path('/etc/hosts').read_text()",
     "it has loopback": "Path('/sys/class/net/lo/operstate').read_text() != 'down\\n'",
-    "it has no other network": (
-        "[name for _, name in socket.if_nameindex()] == os.listdir('/sys/class/net') == ['lo']"
+    # The sandbox's own lab adds the link to its lab host shortly after it has started.
+    "it has no other network than its lab's": (
+        "{*dict(socket.if_nameindex()).values(), *os.listdir('/sys/class/net')} - {uplink}"
+        " == {'lo'}"
     ),
+    "it has no default route": "all(int(row.split()[1], 16) for row in routes())",
     "it has the lab's Docker socket": "Path('/var/run/docker.sock').is_socket()",
     "it has none of the grader's variables": "'GRADERS_TOKEN' not in os.environ",
     "it cannot read them from /proc": (
