@@ -32,8 +32,9 @@ SECTIONS = {
 NEED_NETWORKS = frozenset(
     {"networks", "networks that do not go together", "published ports", "run and its flags"}
 )
-# What the real client logs when the engine refuses an archive before it has read all of it.
-_CLOSED_PIPE = re.compile(r'time="<moment>" level=error msg="Can\'t .*\n')
+# What the real client logs when the engine refuses an archive before it has read all of it,
+# and what conda-forge's build logs about its own telemetry with --debug.
+_CLIENT_LOG = re.compile(r'time="<moment>" level=(error msg="Can\'t|debug msg="otel) .*\n')
 
 
 def _folder(lab: Lab, name: str) -> Path:
@@ -61,7 +62,7 @@ def _ours(args: list[str], given: str) -> tuple[int, str, str]:
 def _plain(answer: tuple[int, str, str], folder: Path) -> tuple[int, str, str]:
     code, *texts = answer
     out, err = (
-        _CLOSED_PIPE.sub("", _normal(text).replace(str(folder), "<folder>")) for text in texts
+        _CLIENT_LOG.sub("", _normal(text).replace(str(folder), "<folder>")) for text in texts
     )
     return code, _facts(out), _facts(err)
 
