@@ -130,13 +130,15 @@ static bool put_timestamp(char *out, const char *at, const char *end) {
  * record is filtered out), or NULL if the record has another format. */
 static char *frame(const char *at, const char *end, char *out, int flags) {
     char *const begin = out;
-    char *text = out + (flags & LK_FRAMES_RAW ? 0 : FRAME) + (flags & LK_FRAMES_TIMES ? STAMP : 0);
+    const size_t stamp = flags & LK_FRAMES_TIMES ? STAMP : 0;
     const size_t head = sizeof TEXT_BEGIN - 1, middle = sizeof STREAM_BEGIN - 1;
-    if (!starts_with(at, end, TEXT_BEGIN, head))
+    if ((size_t)(end - at) < head + stamp || !starts_with(at, end, TEXT_BEGIN, head))
         return NULL;
-    /* The stream name follows the text, but is checked first: the record may be filtered out. */
+    char *text = out + (flags & LK_FRAMES_RAW ? 0 : FRAME) + stamp;
     at += head;
-    char *stop = decode_text(&at, end, text);
+    /* The timestamp moves from behind the text to before it. A truncated record has none, and its
+     * text would be written past the end of the buffer. */
+    char *stop = decode_text(&at, end - stamp, text);
     if (stop == NULL || !starts_with(at, end, STREAM_BEGIN, middle) || at + middle == end)
         return NULL;
     const bool errors = at[middle] == 'e';

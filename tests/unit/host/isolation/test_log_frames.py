@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import json
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from labkit.host.isolation.native import log_frames
+from labkit.host.isolation.native import _core, log_frames
 
 TEXTS = st.text(
     alphabet=st.one_of(
@@ -58,6 +59,17 @@ def test_corrupt_input_never_yields_more_bytes_than_it_has(
     frames, taken = both(block, timestamps=timestamps)
     assert len(frames) <= len(block)
     assert 0 <= taken <= len(block)
+
+
+@pytest.mark.parametrize("flags", range(16))
+def test_a_truncated_record_is_not_written_past_the_buffer(flags: int) -> None:
+    ffi, lib = _core().ffi, _core().lib
+    record, guard = line('a "quoted" word\n', "stdout"), b"\xff" * 64
+    for length in range(len(record)):
+        block = record[:length] + b"\n"
+        buffer = bytearray(len(block)) + guard
+        lib.lk_log_frames(block, len(block), ffi.from_buffer(buffer), flags, ffi.new("size_t *"))
+        assert buffer.endswith(guard), block
 
 
 def test_a_foreign_log_line_is_left_to_the_caller() -> None:
