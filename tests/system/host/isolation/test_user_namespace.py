@@ -22,15 +22,17 @@ only_root = pytest.mark.skipif(
 @pytest.mark.slow
 @pytest.mark.timeout(900)
 @pytest.mark.skipif(not has_all_ids(), reason="runs the others, itself included")
-def test_the_isolation_tests_pass_in_a_user_namespace_with_one_id() -> None:
+def test_the_isolation_tests_pass_in_a_user_namespace_with_one_id(short_tmp: Path) -> None:
     if shutil.which("unshare") is None:
         pytest.skip("unshare is missing (Debian package util-linux)")
     command = [
         *("unshare", "--user", "--map-root-user", "--mount", "--net"),
         *(sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", str(HERE)),
+        # By default pytest removes earlier runs' directories, whose owners are not mapped here.
+        f"--basetemp={short_tmp / 't'}",
     ]
     result = subprocess.run(command, check=False, capture_output=True, text=True, timeout=880)
-    assert result.returncode == 0, result.stdout[-4000:]
+    assert result.returncode == 0, result.stdout[-4000:] + result.stderr[-4000:]
 
 
 @only_root
