@@ -107,9 +107,7 @@ def served(world):
 )
 def back(world):
     vote = world.object("deployments.apps", "vote")
-    tried = any(
-        image(endpoint_slice) == "vote:2" for endpoint_slice in world.objects("replicasets.apps")
-    )
+    tried = any(image(replica_set) == "vote:2" for replica_set in world.objects("replicasets.apps"))
     status, expected = vote["status"], vote["spec"]["replicas"]
     available = status.get("availableReplicas", 0)
     yield expect(
