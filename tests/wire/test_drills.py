@@ -146,9 +146,7 @@ def assert_shows_its_fault(runner: Runner) -> None:
     if seconds := settling_time_s(drill):  # it is not merely still starting
         assert not passes_within(runner, seconds)
     if drill.scenario.url:
-        # A request can time out in the moment in which a crashing server loses its address.
-        kinds = (kind_of(drill.judge(PAGE, runner.world).found) for _ in range(2))
-        assert kind_of(runner.observation) in kinds
+        assert kind_of(runner.observation) == kind_of(drill.judge(PAGE, runner.world).found)
     if fault.in_state:
         given = {path.name: path.read_text() for path in runner.directory.iterdir()}
         assert given == drill.given_files(broken=False)
