@@ -15,11 +15,14 @@ FIRST = int(os.environ.get("LABKIT_TEST_SEED", "0"))
 @pytest.mark.parametrize("profile", sorted(PROFILES))
 def test_raft_invariants_hold_under_every_fault_profile(profile: str) -> None:
     faults: Counter[str] = Counter()
+    committed = 0
     for seed in range(FIRST, FIRST + 4):
         outcome = explore(seed, 10.0, profile)
         faults += outcome.faults
         assert outcome.failure is None, f"profile {profile!r}, seed {seed}: {outcome.failure}"
-        assert outcome.committed > 10, f"seed {seed} committed next to nothing"
+        committed += outcome.committed
+    # One seed may commit next to nothing: Raft promises no progress while servers keep crashing.
+    assert committed > 40, "too little was committed to test the invariants"
     assert faults, "nothing went wrong, so nothing was shown"
 
 
