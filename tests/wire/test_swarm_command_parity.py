@@ -191,6 +191,8 @@ def test_both_clients_give_the_same_output(lab: Lab) -> None:
         code, out, err = _ours(lab, args, given)
         if (code, _plain(out), _plain(err)) != expected:
             differences.append((line, expected, (code, _plain(out), _plain(err))))
+        if args[:2] == ["service", "rollback"]:  # or its end may fall between two clients' reads
+            until(lambda: "rollback_completed" in lab.ok("service", "inspect", "web"))
     assert not differences, "\n".join(f"{a}\n  {b}\n  {c}" for a, b, c in differences)
 
 
