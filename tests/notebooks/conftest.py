@@ -12,6 +12,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import pytest
+from traitlets.config import Config
 
 from labkit.base.errors import Conflict, LabkitError
 from labkit.base.paths import LabPaths
@@ -73,6 +74,13 @@ def clients(paths: LabPaths) -> Iterator[tuple[Client, LabClient]]:
     finally:
         docker.close()
         lab.close()
+
+
+@contextmanager
+def over_unix_sockets() -> Iterator[Config]:
+    """Settings for nbclient. A parallel test can take a TCP port before the kernel binds it."""
+    with tempfile.TemporaryDirectory(prefix="lkk", dir="/tmp") as sockets:
+        yield Config(KernelManager={"transport": "ipc", "ip": f"{sockets}/kernel"})
 
 
 def objects(paths: LabPaths) -> set[str]:

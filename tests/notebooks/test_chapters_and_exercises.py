@@ -21,7 +21,7 @@ from labkit.notebook.grading.self_check import run_self_check
 from labkit.notebook.grading.submissions.exercise import Exercise
 from tests.rotation import in_turn
 
-from .conftest import ROOT, need_images, remove_everything, with_quick
+from .conftest import ROOT, need_images, over_unix_sockets, remove_everything, with_quick
 
 CHAPTERS = sorted((ROOT / "notebooks").glob("*.ipynb"))
 UPSTREAM_CHAPTER = ROOT / "notebooks/24-control-plane.ipynb"  # in .ci/slow-sample.txt
@@ -38,7 +38,7 @@ def name(path: Path) -> str:
 
 def execute(path: Path, out: Path, *, engine: str | None, seed: int, cwd: Path) -> Any:
     """Run a notebook as `papermill PATH OUT -p seed N [--engine …]` does."""
-    with warnings.catch_warnings():
+    with warnings.catch_warnings(), over_unix_sockets() as config:
         warnings.simplefilter("ignore")
         import papermill
 
@@ -53,6 +53,7 @@ def execute(path: Path, out: Path, *, engine: str | None, seed: int, cwd: Path) 
             progress_bar=False,
             cwd=str(cwd),
             execution_timeout=90,
+            config=config,
             **({"own_lab": False} if engine else {}),  # the tests' lab has the images
         )
 

@@ -23,7 +23,7 @@ from labkit.notebook.course.progress import TOPICS
 from labkit.notebook.drills.drill import choose_drill
 from labkit.notebook.drills.runner import Runner
 
-from .conftest import ROOT, need_images, remove_everything
+from .conftest import ROOT, need_images, over_unix_sockets, remove_everything
 from .decoys import Decoys, lab_api, names_in, succeed
 from .writes import Writes, trash
 
@@ -82,13 +82,15 @@ def run(
 ) -> str:
     """Run cells in a new kernel, and return all that they showed."""
     notebook = nbformat.v4.new_notebook(cells=cells)
-    NotebookClient(
-        notebook,
-        timeout=300,
-        allow_errors=allow_errors,
-        resources={"metadata": {"path": str(cwd)}},
-        on_cell_execute=lambda cell, cell_index: before_cell and before_cell(cell),
-    ).execute()
+    with over_unix_sockets() as config:
+        NotebookClient(
+            notebook,
+            config=config,
+            timeout=300,
+            allow_errors=allow_errors,
+            resources={"metadata": {"path": str(cwd)}},
+            on_cell_execute=lambda cell, cell_index: before_cell and before_cell(cell),
+        ).execute()
     return str([cell.outputs for cell in notebook.cells])
 
 

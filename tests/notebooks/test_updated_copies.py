@@ -20,7 +20,7 @@ from labkit.notebook.course.progress import parts_done
 from labkit.notebook.course.released import earlier_steps
 from labkit.notebook.course.review import cards
 
-from .conftest import ROOT, clients
+from .conftest import ROOT, clients, over_unix_sockets
 from .writes import restore_all
 
 # It runs on the release's own code, under the names that all releases have.
@@ -167,7 +167,9 @@ def test_an_updated_chapter_runs(tmp_path):
     directory = copy_course(tmp_path / "course").folder / "notebooks"
     [path] = directory.glob("04-*.ipynb")
     notebook = nbformat.read(path, 4)
-    NotebookClient(notebook, timeout=300, resources={"metadata": {"path": directory}}).execute()
+    with over_unix_sockets() as config:
+        resources = {"metadata": {"path": directory}}
+        NotebookClient(notebook, config=config, timeout=300, resources=resources).execute()
     outputs = json.dumps([cell.get("outputs") for cell in notebook.cells])
     assert "Correct." in outputs
     assert "earlier version" not in outputs
