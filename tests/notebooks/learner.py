@@ -31,6 +31,10 @@ from .kernel import Kernel
 from .writes import Writes, trash
 
 OWN_NAME = "learners-own"
+CLUSTER_STATE = (
+    "get pods,endpointslices,persistentvolumeclaims -o wide",
+    "get events --field-selector type=Warning",
+)
 
 
 class Learner(Walkthrough):
@@ -77,6 +81,17 @@ class Learner(Walkthrough):
                 f"to repeat: python -m tests.notebooks.learner {self.lesson.number} {options}",
             ]
         )
+
+    def complain(self, problem, shown, step=None):
+        """Record the cluster's state too, which the chapter's cleanup is about to remove."""
+        super().complain(problem, shown, step)
+        if not self.paths.kubeconfig.exists():
+            return
+        kubectl = [sys.executable, "-m", "labkit.cli", "kubectl"]
+        for query in CLUSTER_STATE:
+            command = [*kubectl, "--kubeconfig", self.paths.kubeconfig, *query.split()]
+            result = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
+            self.problems[-1] += f"\n$ kubectl {query}\n{result.stdout}{result.stderr}"
 
     # -- the learner's own objects ---------------------------------------------------------------
 

@@ -22,6 +22,7 @@ from .decoys import lab_api, succeed
 
 PREFIX = ".learners-note-"
 """Hidden, so that it does not change what a chapter's `ls` shows."""
+NODE_DIRECTORY = "/srv"
 
 
 def trash(*args: str) -> BufferSurface:
@@ -50,6 +51,12 @@ def mounted(node: str, source: str) -> Iterator[tuple[Engine, str]]:
             engine.send("DELETE", f"/containers/{container}")
 
 
+def archive_of(node: str, source: str) -> tarfile.TarFile:
+    with mounted(node, source) as (engine, path):
+        body = engine.client.request("GET", path, query={"path": "/data"}).body
+    return tarfile.open(fileobj=io.BytesIO(body))
+
+
 class Writes:
     """The files that a learner has written into what `owner` created. Each holds its own name."""
 
@@ -70,7 +77,7 @@ class Writes:
             if entry.kind == "volume":
                 places.append((entry.place, entry.name))
             elif entry.kind == "node" and entry.name in running:
-                places.append((entry.name, "/srv"))
+                places.append((entry.name, NODE_DIRECTORY))
         return places + sorted(LabPaths.from_environment().home.glob("kube/volumes/pvc-*"))
 
     def write_everywhere(self) -> None:
@@ -78,8 +85,19 @@ class Writes:
             self.write(place)
 
     def write_somewhere(self) -> None:
+        """Write in the middle of a part, when a database may still be about to initialize."""
         if places := self.places():
-            self.write(self.random.choice(places))
+            place = self.random.choice(places)
+            if not self.is_empty_volume(place):  # initdb refuses a directory with any file in it
+                self.write(place)
+
+    def is_empty_volume(self, place: Path | tuple[str, str]) -> bool:
+        if isinstance(place, Path):
+            return place.name.startswith("pvc-") and not any(place.iterdir())
+        if place[1] == NODE_DIRECTORY:
+            return False
+        with archive_of(*place) as tar:
+            return len(tar.getmembers()) == 1
 
     def write(self, place: Path | tuple[str, str]) -> None:
         name = f"{PREFIX}{self.random.getrandbits(48):x}"
@@ -110,8 +128,6 @@ class Writes:
     def read(self, place: Path | tuple[str, str]) -> set[str]:
         if isinstance(place, Path):
             return {path.read_text() for path in place.rglob(f"{PREFIX}*")}
-        with mounted(*place) as (engine, path):
-            body = engine.client.request("GET", path, query={"path": "/data"}).body
-        with tarfile.open(fileobj=io.BytesIO(body)) as tar:
+        with archive_of(*place) as tar:
             members = [member for member in tar if PREFIX in member.name]
             return {tar.extractfile(member).read().decode() for member in members}
