@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import Conflict, InvalidParameter, SystemFailure, Unavailable
+from labkit.base.stdio_connection import open_stdio_connection
 from labkit.base.syscalls import pidfd_send_signal
 from labkit.host.isolation.cgroups import Cgroup
 from labkit.host.isolation.protocol import Connection, Kind, Message
@@ -253,7 +254,7 @@ class Shim:
         streams = Streams.of(stdin=stdin, stdout=stdout, stderr=stderr)
         if self.first_client is not None and self.first_client[0] == streams:
             daemon_socket, self.first_client = self.first_client[1], None
-            return await asyncio.open_connection(sock=daemon_socket)
+            return await open_stdio_connection(sock=daemon_socket)
         daemon_socket, shim_socket = socket.socketpair(socket.AF_UNIX, socket.SOCK_STREAM)
         with shim_socket:
             try:
@@ -262,7 +263,7 @@ class Shim:
                 )
                 if reply.status < 0:
                     raise Conflict(f"cannot attach: {os.strerror(-reply.status).lower()}")
-                return await asyncio.open_connection(sock=daemon_socket)
+                return await open_stdio_connection(sock=daemon_socket)
             except BaseException:
                 daemon_socket.close()
                 raise

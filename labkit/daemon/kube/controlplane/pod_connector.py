@@ -18,6 +18,7 @@ from urllib.parse import urlencode
 
 from labkit.base.errors import LabkitError, NotFound, SystemFailure, Unavailable
 from labkit.base.paths import LabPaths
+from labkit.base.stdio_connection import open_stdio_connection
 from labkit.base.types import Json
 from labkit.cluster.control.executor import Logs, Request
 from labkit.cluster.kube.pods import is_built_in
@@ -30,7 +31,6 @@ __all__ = ["EnginePodConnector"]
 
 
 _API = "/v1.50"
-_HEAD_MAX = 1 << 16
 _CHUNK_BYTES = 1 << 16
 # Docker's stream frames start with the channel, three zero bytes and a 32-bit length.
 _HEADER = 8
@@ -96,7 +96,7 @@ class _EngineClient:
     ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter, dict[str, str]]:
         """Send a request and read the response headers; the caller reads the body."""
         try:
-            reader, writer = await asyncio.open_unix_connection(self._path, limit=_HEAD_MAX)
+            reader, writer = await open_stdio_connection(self._path)
         except OSError as error:
             raise Unavailable(f"the node does not respond: {error.strerror}") from None
         try:

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from aiohttp import web
 
 from labkit.base.errors import Conflict
+from labkit.base.stdio_connection import open_stdio_connection
 from labkit.daemon.http.call import Call
 from labkit.daemon.http.hijack import hijack, relay
 from labkit.daemon.http.routing import Route, post
@@ -39,7 +40,7 @@ async def connect(call: Call[Lab]) -> web.StreamResponse:
     fleet = await call.state.fleet()
     node = fleet.nodes.get(call.params["name"])
     try:
-        reader, writer = await asyncio.open_unix_connection(node.socket_path)
+        reader, writer = await open_stdio_connection(str(node.socket_path))
     except OSError as error:
         hint = f"labkit nodes start {node.name}"
         raise Conflict(f"the engine of {node.name} is not running", hint=hint) from error
