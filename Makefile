@@ -3,7 +3,7 @@
 PYTHON ?= python3
 VENV   := .venv
 BIN    := $(VENV)/bin
-# Student code and the tests of two workers share two cores; more workers only wait for each other.
+# The quick tier keeps a core busy with each worker; more workers only wait for each other.
 WORKERS ?= 2
 SEEDS ?= 1000
 TIERS ?= quick long
@@ -104,6 +104,8 @@ kernel-wheel: kernel ## the same as a wheel in dist/, for machines that cannot b
 test: packages-test check ## the quick tier: lint, types, unit tests, and every part once with real containers
 	$(PARALLEL) --tier quick
 
+# Chapters and clusters wait for timers about half of the time, so more workers pay.
+test-long: WORKERS = 4
 test-long: packages-long $(VENV)/.dev ## what CI runs after the quick tier, apart from the browser
 	$(PARALLEL) --cache-clear --tier long -m "not online" --ignore=tests/browser $(RETRY)
 	$(ONLINE) sh -c '$(PARALLEL) --cache-clear --tier long -m online tests/notebooks $(RETRY)'
@@ -112,8 +114,7 @@ test-all: ## every test: test-full, then test-platforms
 	$(MAKE) --no-print-directory test-full
 	$(MAKE) --no-print-directory test-platforms
 
-# The slow tests wait for timers about half of the time, so more workers pay. The learner's brief walk
-# through each chapter is contained in the thorough one.
+# The learner's brief walk through each chapter is contained in the thorough one.
 test-full: WORKERS = 5
 test-full: packages-long packages-browser check ## all tiers and the browser, with the day's seed
 	export HYPOTHESIS_PROFILE=explores; $(PARALLEL) --cache-clear --ignore=tests/platforms \
