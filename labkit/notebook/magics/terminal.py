@@ -31,7 +31,7 @@ from labkit.notebook.magics.one_shot import without_tty
 
 __all__ = ["MIME", "Server", "find_server", "open_terminal", "paste_line"]
 
-# The MIME type that labextension/static/terminal.js renders.
+# The MIME type that labextension/modules/terminal.js renders.
 MIME = "application/vnd.labkit.terminal+json"
 _TIMEOUT_S = 15.0
 _ASKED_FOR_S = 5.0  # the timeout of one request to the Jupyter server

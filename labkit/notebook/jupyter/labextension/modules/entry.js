@@ -1,5 +1,8 @@
 // The extension's entry point, which needs no build step. JupyterLab loads this script and uses `_JUPYTERLAB.labkit`
 // as a module federation container: `init` receives the shared packages, and `get` returns a module factory.
+//
+// This directory must not be named `static`: JupyterLab serves the files there as immutable, because it expects hashes
+// in their names, and a browser would keep them after an upgrade.
 (() => {
   const here = document.currentScript.src;
   let shared = {};
