@@ -237,6 +237,23 @@ def test_without_cell_ids_a_cell_is_recognized_by_its_exact_text(notebook):
     assert "Correct." in run("total = 3\ntotal += 1", 4)
 
 
+def test_in_vs_code_a_cell_is_recognized_by_its_metadata(notebook):
+    metadata = {cell["id"]: cell["metadata"] for cell in learners_form(CHAPTER)["cells"]}
+
+    def run(source, number, cell_id=None):
+        uri = f"vscode-notebook-cell:/99.ipynb#W{number}sZmlsZQ%3D%3D"
+        return notebook.run(source, uri, metadata=metadata.get(cell_id)).text
+
+    run(LEARNERS["p1"], 0, "p1")
+    assert run("total = 4", 20) == ""  # the learner's own cell
+    assert "Not yet" in run("# a note\ntotal = 5", 4, "sum")
+    assert run("other = 1", 21, "sum") == ""  # a copy, rewritten
+    assert "Correct." in run("total = 4", 22, "sum")  # cut and pasted
+    run(LEARNERS["p1"], 0, "p1")
+    assert "Correct." in run("# a note\ntotal = 4", 22, "sum")
+    assert notebook.run("total = 4", "copy-in-jupyterlab", metadata=metadata["sum"]).text == ""
+
+
 def test_a_broken_experiment_has_no_verdict_and_the_part_repairs_it(notebook):
     shown = notebook.cells("p1", "ask", "list")
     assert "exited with status 1. Your prediction was not judged." in shown.text

@@ -51,10 +51,11 @@ class Kernel:
         frontend: bool = True,
         deleted: Sequence[str] = (),
         interrupt_after_s: float | None = None,
+        metadata: Mapping[str, Any] | None = None,
     ) -> Shown:
         """Run a cell. papermill sends no `cell_id` and is no `frontend`."""
         self.client.session.metadata = (
-            {"cellId": cell_id, "deletedCells": deleted} if cell_id else {}
+            {"cellId": cell_id, "deletedCells": deleted, **(metadata or {})} if cell_id else {}
         )
         request = self.client.execute(source, allow_stdin=frontend, stop_on_error=False)
         shown = Shown()

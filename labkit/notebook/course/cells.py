@@ -1,16 +1,18 @@
 """Which cell of a chapter a kernel is asked to run.
 
 JupyterLab and Notebook 7 send the cell's ID from the notebook file. VS Code sends a URI of its
-own, and papermill and nbclient send nothing. Once one ID of the chapter has arrived, a cell with
-any other ID is the learner's own, whatever its text. Until then, only the exact text counts.
+own and the cell's metadata, in which a learner's copy repeats the ID. papermill and nbclient send
+nothing. Once one ID of the chapter has arrived, a cell with any other ID is the learner's own,
+whatever its text. Until then, only the exact text counts.
 
 Pure: nothing in here touches a kernel or a disk.
 """
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Literal
+from typing import Any, Literal
 
 from labkit.notebook.course.lesson import Lesson, Step
 from labkit.notebook.course.markup import without_marks
@@ -41,6 +43,26 @@ class CellMatcher:
         """The index of the step that ran last."""
         self._has_ids = False
         self._aliases: dict[str, Cell] = {}
+        self._uris: dict[str, str] = {}
+        """The first URI under which VS Code ran each cell since the part began, by cell ID."""
+
+    def id_in_file(self, sent: str | None, metadata: Mapping[str, Any], source: str) -> str | None:
+        """Return the cell ID behind one of VS Code's URIs if the request has it, else `sent`."""
+        ours = metadata.get("labkit")
+        if not (sent and sent.startswith("vscode-notebook-cell:") and isinstance(ours, Mapping)):
+            return sent
+        cell_id, cells = str(ours.get("id")), self._cells()
+        if any(part.id == cell_id for part in self.lesson.parts):
+            self._uris.clear()
+            return cell_id
+        if cell_id not in cells:
+            return sent
+        if self._uris.setdefault(cell_id, sent) == sent:
+            return cell_id
+        # A pasted cell has a new URI and the old metadata, whether it was cut or copied.
+        cell, texts = cells[cell_id]
+        is_intact = _comparable(source) in texts or cell.step.is_around(source.strip())
+        return cell_id if is_intact else sent
 
     def match(self, cell_id: str | None, source: str) -> Cell | None:
         """Return the chapter's cell that this is, or None for any other."""

@@ -131,7 +131,7 @@ class Guide:
 
         Raises CommandError if one of them fails.
         """
-        self.cells.note(_cell_id(self.shell), None)
+        self.cells.note(self._cell_id(""), None)
         self.cells.position = sum(step.part < part for step in self.lesson.steps) - 1
         self.ran -= {step.id for step in self.lesson.steps if step.part >= part}
         if self._run is not None:  # the call may stand in any cell, which is not judged
@@ -153,7 +153,7 @@ class Guide:
         """
         text = "".join(lines)
         is_nested = self._run is not None or self.state.is_restoring
-        cell = None if is_nested else self.cells.match(_cell_id(self.shell), text)
+        cell = None if is_nested else self.cells.match(self._cell_id(text), text)
         if cell is not None or not self.tells:  # a learner's own cell has no marks
             text = without_marks(text)
         if cell is not None and cell.role == "step":
@@ -163,6 +163,11 @@ class Guide:
             text = with_waits(text, cell.step)
         return without_task_label(text).splitlines(keepends=True)
 
+    def _cell_id(self, source: str) -> str | None:
+        metadata = _request_metadata(self.shell)
+        sent = metadata.get("cellId")
+        return self.cells.id_in_file(sent, metadata, source) if isinstance(sent, str) else None
+
     def _is_unfilled(self, step: Step, source: str) -> bool:
         return step.gap is not None and BLANK in source and has_frontend()
 
@@ -170,7 +175,8 @@ class Guide:
         """Identify the cell, and prepare the lab for it if it is one of the chapter's."""
         if self._run is not None:
             return  # a cell that runs another, as %%capture does
-        cell_id = getattr(info, "cell_id", None)
+        sent = getattr(info, "cell_id", None)
+        cell_id = self.cells.id_in_file(sent, _request_metadata(self.shell), info.raw_cell)
         cell = self.cells.match(cell_id, info.raw_cell)
         self.cells.note(cell_id, cell)
         run = self._run = _Run(info.raw_cell, cell)
@@ -451,12 +457,11 @@ class Guide:
             _show(answer_note(step.source))
 
 
-def _cell_id(shell: Any) -> str | None:
-    """Return the ID that the front end sent with the request that the kernel is handling."""
+def _request_metadata(shell: Any) -> dict[str, Any]:
+    """Return what the front end sent with the request that the kernel is handling."""
     kernel = getattr(shell, "kernel", None)
     request = kernel.get_parent() if hasattr(kernel, "get_parent") else {}  # type: ignore[union-attr]
-    cell_id = (request.get("metadata") or {}).get("cellId")
-    return cell_id if isinstance(cell_id, str) else None
+    return request.get("metadata") or {}
 
 
 def _show(displayable: Any) -> None:

@@ -446,6 +446,7 @@ def learners_form(document: Mapping[str, Any]) -> dict[str, Any]:
             changed["source"] = _OTHER_ENGINES.sub("", source_of(cell))  # `%lab chapter` shows it
         if cell.get("cell_type") == "code":
             source = source_of(cell)
+            metadata["labkit"] = {"id": cell.get("id")}  # VS Code sends the metadata, not the ID
             step = by_id.get(str(cell.get("id")))
             changed["source"] = step.shown if step else source
             if part := _PART.search(source):
