@@ -210,7 +210,7 @@ def run_rehearse(notebook: Notebook, text: str) -> None:
                 hint="for more options: !labkit rehearse --help",
             )
         folder = instant.find_exercise()
-        path = args[0] if args else notebook_file(folder.name)
+        path = args[0] if args else notebook_file(folder.name, notebook.shell)
         notebook.session.ensure()
         live = instant.check(str(folder))
         surface.out(f"Grading {path}, as last saved, in a new lab…\n")

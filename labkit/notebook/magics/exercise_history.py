@@ -31,8 +31,11 @@ _HANDED_IN = (".ipynb", ".zip")
 _MAX_ENTRIES = 4000
 
 
-def notebook_file(exercise: str) -> str:
-    """Return the file name of this kernel's notebook if Jupyter set it, else the exercise's."""
+def notebook_file(exercise: str, shell: Any = None) -> str:
+    """Return this kernel's notebook if VS Code or Jupyter names it, else the exercise's."""
+    path = str(shell.user_ns.get("__vsc_ipynb_file__", "")) if shell else ""
+    if path.endswith(".ipynb"):
+        return path
     name = Path(os.environ.get("JPY_SESSION_NAME", "")).name
     return name if name.endswith(".ipynb") and Path(name).is_file() else f"{exercise}.ipynb"
 
@@ -56,7 +59,7 @@ class ExerciseHistory:
         self.exercise = exercise
         self._shell = shell
         self._owner = history.owner_of(exercise)
-        self.path = path or Path(notebook_file(exercise)).absolute()
+        self.path = path or Path(notebook_file(exercise, shell)).absolute()
         self._inventory = Inventory({}, is_complete=False)
         self._known: dict[str, Item] = {}
         """Every object that this kernel has seen: a cell may name one that it has removed."""
@@ -125,6 +128,8 @@ class ExerciseHistory:
         return dict((getattr(self._shell, "parent_header", None) or {}).get(part) or {})
 
     def _before_cell(self, info: Any) -> None:
+        if self._request("content").get("store_history") is False:
+            return  # no cell: VS Code runs code of its own for widgets and its variables view
         if not self._run:  # else the cell runs this code itself, as `%%capture` does
             self._begin(info.raw_cell or "", getattr(info, "cell_id", None))
 

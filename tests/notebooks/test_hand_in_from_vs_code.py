@@ -1,0 +1,39 @@
+"""`%handin` in a kernel that gets the requests of VS Code's Jupyter extension."""
+
+import zipfile
+from contextlib import closing
+
+import pytest
+
+from labkit.notebook.grading.authoring.template import notebook_cell, notebook_text
+
+from .kernel import Kernel
+
+pytestmark = pytest.mark.namespaces
+
+CHECKS = """
+from labkit.checks import check
+
+@check(title="anything")
+def anything(world):
+    return True
+"""
+
+
+def test_the_copy_made_by_save_as_is_packed(lab, tmp_path):
+    folder = tmp_path / "till"
+    folder.mkdir()
+    (folder / "checks.py").write_text(CHECKS)
+    for name, answer in (("till", ""), ("my till", "my_work = 1")):
+        setup = notebook_cell("code", "setup", "%load_ext labkit")
+        task = notebook_cell("code", "task", answer, is_solution=True)
+        (folder / f"{name}.ipynb").write_text(notebook_text([setup, task]))
+    with closing(Kernel(folder)) as kernel:
+        kernel.run(f"__vsc_ipynb_file__ = '{folder}/my till.ipynb'")
+        kernel.run("%load_ext labkit")
+        kernel.client.execute_interactive("import ipywidgets", store_history=False, timeout=60)
+        assert "packed as you saved it" in kernel.run("%handin").text
+        (folder / "my till.ipynb").rename(folder / "renamed.ipynb")
+        assert "cannot hand in my till.ipynb: there is no such file" in kernel.run("%handin").text
+    with zipfile.ZipFile(folder / "till.zip") as archive:
+        assert b"my_work" in archive.read("till/till.ipynb")
