@@ -2,7 +2,8 @@
 
 The palette is Okabe and Ito's (https://jfly.uni-koeln.de/color/), which readers with common forms
 of colour blindness can distinguish; no information relies on colour alone. Text and backgrounds use
-JupyterLab's or VS Code's variables, so light and dark themes both work.
+VS Code's or JupyterLab's variables, so light and dark themes both work. VS Code's come first,
+because its widget support defines JupyterLab's too, with light colours in every theme.
 """
 
 from __future__ import annotations
@@ -23,14 +24,14 @@ OKABE_ITO = {
 }
 
 CSS = """
-.lk{--lk-fg:var(--jp-ui-font-color1,var(--vscode-foreground,inherit));
---lk-soft:var(--jp-ui-font-color2,var(--vscode-descriptionForeground,#777));
---lk-font:var(--jp-ui-font-family,var(--vscode-font-family,system-ui,sans-serif));
---lk-line:var(--jp-border-color2,var(--vscode-panel-border,#8884));
---lk-edge:var(--jp-border-color1,var(--vscode-panel-border,#8888));
---lk-mono:var(--jp-code-font-family,var(--vscode-editor-font-family,monospace));
---lk-groove:var(--jp-layout-color3,var(--vscode-input-background,#8883));
---lk-hover:var(--jp-layout-color2,var(--vscode-list-hoverBackground,#8881));
+.lk{--lk-fg:var(--vscode-foreground,var(--jp-ui-font-color1,inherit));
+--lk-soft:var(--vscode-descriptionForeground,var(--jp-ui-font-color2,#777));
+--lk-font:var(--vscode-font-family,var(--jp-ui-font-family,system-ui,sans-serif));
+--lk-line:var(--vscode-panel-border,var(--jp-border-color2,#8884));
+--lk-edge:var(--vscode-panel-border,var(--jp-border-color1,#8888));
+--lk-mono:var(--vscode-editor-font-family,var(--jp-code-font-family,monospace));
+--lk-groove:var(--vscode-input-background,var(--jp-layout-color3,#8883));
+--lk-hover:var(--vscode-list-hoverBackground,var(--jp-layout-color2,#8881));
 color:var(--lk-fg);font-family:var(--lk-font);
 font-size:13px;line-height:1.45}
 .lk-scroll{overflow-x:auto;max-width:100%;container-type:inline-size}

@@ -418,7 +418,8 @@ def _kube(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int
 
 # A page in a frame cannot see the notebook's theme.
 _DARKENED = (
-    '[data-jp-theme-light="false"] iframe[title=dashboard]{filter:invert(.9) hue-rotate(180deg)}'
+    ':is([data-jp-theme-light="false"],.vscode-dark) iframe[title=dashboard]'
+    "{filter:invert(.9) hue-rotate(180deg)}"
 )
 
 

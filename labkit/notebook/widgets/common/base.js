@@ -4,12 +4,13 @@
 const SVG = "http://www.w3.org/2000/svg";
 const BEAT_MS = 10_000;
 
-// Declarations for a view's own first rule: the colours of JupyterLab, of VS Code, or light ones.
-const THEME = `--fg:var(--jp-ui-font-color1,var(--vscode-foreground,#1f2328));--soft:var(--jp-ui-font-color2,var(--vscode-descriptionForeground,#656d76));
---line:var(--jp-border-color2,var(--vscode-panel-border,#d0d7de));--back:var(--jp-layout-color1,var(--vscode-editor-background,#fff));
---panel:color-mix(in srgb,var(--jp-layout-color2,var(--vscode-sideBar-background,#f0f2f5)) 55%,var(--back));--focus:var(--jp-brand-color1,var(--vscode-focusBorder,#0072B2));
+// Declarations for a view's own first rule: the colours of VS Code, of JupyterLab, or light ones. VS Code's come first,
+// because its widget support defines JupyterLab's too, with light colours in every theme.
+const THEME = `--fg:var(--vscode-foreground,var(--jp-ui-font-color1,#1f2328));--soft:var(--vscode-descriptionForeground,var(--jp-ui-font-color2,#656d76));
+--line:var(--vscode-panel-border,var(--jp-border-color2,#d0d7de));--back:var(--vscode-editor-background,var(--jp-layout-color1,#fff));
+--panel:color-mix(in srgb,var(--vscode-sideBar-background,var(--jp-layout-color2,#f0f2f5)) 55%,var(--back));--focus:var(--vscode-focusBorder,var(--jp-brand-color1,#0072B2));
 --mono:var(--jp-code-font-family,ui-monospace,Menlo,monospace);color:var(--fg);font:13px/1.45 var(--jp-ui-font-family,system-ui,sans-serif)`;
-const STRONG_LINE = "--line:var(--jp-border-color1,var(--vscode-panel-border,#c4cad1))"; // after THEME
+const STRONG_LINE = "--line:var(--vscode-panel-border,var(--jp-border-color1,#c4cad1))"; // after THEME
 const WARNING = "border:1px solid #D55E00;border-radius:7px;padding:5px 10px;margin-bottom:8px";
 const UNSEEN =
   "position:absolute;margin-top:-1px;width:1px;height:1px;overflow:hidden;clip-path:inset(50%);white-space:nowrap"; // hidden, but read by screen readers
@@ -33,6 +34,12 @@ function populateElement(node, attributes, children) {
 const h = (tag, attributes = {}, ...children) => populateElement(document.createElement(tag), attributes, children);
 const s = (tag, attributes = {}, ...children) =>
   populateElement(document.createElementNS(SVG, tag), attributes, children);
+
+// Returns a view's style sheet. It also removes the white that VS Code puts behind every widget.
+function styleElement(css) {
+  const backdrop = ".cell-output-ipywidget-background:has(style.lk-view){background:transparent!important}";
+  return h("style", { class: "lk-view" }, css, backdrop);
+}
 
 // Parses a drawing made in Python and applies the colours of `root`. Returns null if it is not a drawing.
 function themed(text, root) {
@@ -71,7 +78,7 @@ function onTheme(act) {
   const themes = new MutationObserver(() => setTimeout(act, 60));
   themes.observe(document.body, {
     attributes: true,
-    attributeFilter: ["data-jp-theme-light", "data-jp-theme-name", "class"],
+    attributeFilter: ["data-jp-theme-light", "data-jp-theme-name", "data-vscode-theme-name", "class"],
   });
   return () => themes.disconnect();
 }

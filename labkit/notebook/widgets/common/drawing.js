@@ -38,7 +38,7 @@ const NARROW_PX = 640;
 
 function render({ model, el }) {
   const root = h("section", { class: "lkd" });
-  el.replaceChildren(h("style", {}, CSS), root);
+  el.replaceChildren(styleElement(CSS), root);
   let last = "";
   let picked = null; // the hovered or focused group
   let selected = null; // the group whose details are open

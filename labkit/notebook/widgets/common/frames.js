@@ -110,7 +110,7 @@ function render({ model, el }) {
   const scroll = h("div", { class: "lkfr-scroll" });
   scroll.append(svg);
   root.append(head, warning, scroll, frame.bar);
-  el.replaceChildren(h("style", {}, CSS), root);
+  el.replaceChildren(styleElement(CSS), root);
   draw();
   const gone = whileVisible(model, el, { state: draw });
   return () => {

@@ -36,7 +36,7 @@ const describeEvent = (row) =>
 
 function render({ model, el }) {
   const root = h("section", { class: "lke", "aria-label": "Events view" });
-  el.replaceChildren(h("style", {}, CSS), root);
+  el.replaceChildren(styleElement(CSS), root);
   let selected = null;
   let isOpen = false;
 

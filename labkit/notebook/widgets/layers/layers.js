@@ -114,7 +114,7 @@ function render({ model, el }) {
     details,
   );
   const spoken = h("div", { class: "lky-sr", "aria-live": "polite" });
-  el.replaceChildren(h("style", {}, CSS + STEPS_CSS), root, spoken);
+  el.replaceChildren(styleElement(CSS + STEPS_CSS), root, spoken);
 
   function drawScene() {
     const [, topic, caption, , placements] = frames()[position()];

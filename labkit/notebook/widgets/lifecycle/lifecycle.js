@@ -10,7 +10,7 @@ const CSS = `
 .lkl svg{display:block;width:100%;max-width:980px;height:auto}
 .lkl svg text{font-family:inherit;fill:var(--fg)}
 .lkl .arrow path{fill:none;stroke:var(--soft);stroke-width:1.4;transition:stroke .2s}
-.lkl .arrow text{fill:var(--soft);font-size:11.5px;paint-order:stroke;stroke:var(--jp-layout-color0,var(--back));stroke-width:4px}
+.lkl .arrow text{fill:var(--soft);font-size:11.5px;paint-order:stroke;stroke:var(--vscode-editor-background,var(--jp-layout-color0,#fff));stroke-width:4px}
 .lkl .node rect{fill:var(--back);stroke:var(--line);stroke-width:1.5}
 .lkl .node text{text-anchor:middle;font-size:14px;fill:var(--soft)}
 .lkl .node.full rect{stroke:none}
@@ -25,7 +25,7 @@ const CSS = `
 @media (prefers-reduced-motion:reduce){.lkl .arrow.go path{stroke-dasharray:none}}
 .lkl-list{display:grid;gap:6px;margin-top:6px}
 .lkl-row{all:unset;box-sizing:border-box;display:grid;grid-template-columns:minmax(7em,13em) minmax(8em,15em) 1fr;gap:2px 14px;
-padding:6px 10px;border-radius:8px;border:1px solid var(--jp-border-color2,var(--vscode-panel-border,#d0d7de));cursor:pointer;align-items:baseline}
+padding:6px 10px;border-radius:8px;border:1px solid var(--vscode-panel-border,var(--jp-border-color2,#d0d7de));cursor:pointer;align-items:baseline}
 .lkl-row:hover{background:var(--panel)}
 .lkl-row[aria-pressed=true]{border-color:var(--fg);background:var(--panel)}
 .lkl-row:focus-visible{outline:2.5px solid var(--focus);outline-offset:1px}
@@ -48,7 +48,7 @@ function render({ model, el }) {
   const spoken = h("div", { class: "lkl-sr", "aria-live": "polite" });
   let selected = null;
   let before = new Map();
-  el.replaceChildren(h("style", {}, CSS), root);
+  el.replaceChildren(styleElement(CSS), root);
 
   function map(state, moved) {
     const way = state.containers.find((container) => container.id === selected)?.steps ?? [];

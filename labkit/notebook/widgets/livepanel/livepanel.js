@@ -27,7 +27,7 @@ function render({ model, el }) {
   const stop = h("button", { type: "button" }, "Stop");
   const output = h("pre", { tabindex: 0, role: "log" });
   const root = h("section", { class: "lkp" }, h("div", { class: "lkp-head" }, dot, title, status, stop), output);
-  el.replaceChildren(h("style", {}, CSS), root);
+  el.replaceChildren(styleElement(CSS), root);
 
   stop.addEventListener("click", () => {
     stop.disabled = true;

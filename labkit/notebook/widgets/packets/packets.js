@@ -69,7 +69,7 @@ function render({ model, el }) {
     class: isOverlay ? "lkpk lkpk-overlay" : "lkpk",
     "aria-label": isOverlay ? "Overlay view" : "Packets view",
   });
-  el.replaceChildren(h("style", {}, CSS + STEPS_CSS), root);
+  el.replaceChildren(styleElement(CSS + STEPS_CSS), root);
   let step = 0;
   let renderedKey = ""; // the recording and packet whose steps are shown
 

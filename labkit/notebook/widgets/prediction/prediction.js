@@ -1,16 +1,16 @@
 // Draws a multiple-choice question. Python holds the state.
 
 const STYLE = `
-.lk-predict { border-left: 4px solid var(--jp-brand-color1, #0072b2); padding: .6em 1em; margin: .3em 0;
-  background: var(--jp-layout-color2, rgba(127,127,127,.08)); color: var(--jp-ui-font-color1, inherit);
+.lk-predict { ${THEME}; border-left: 4px solid var(--focus); padding: .6em 1em; margin: .3em 0;
+  background: rgba(127,127,127,.13);
   font: var(--jp-content-font-size1, 14px)/1.5 var(--jp-content-font-family, system-ui, sans-serif); border-radius: 2px; }
 .lk-predict fieldset { border: 0; margin: 0; padding: 0; }
 .lk-predict legend { padding: 0; font-weight: 600; }
-.lk-predict code { font: .93em var(--jp-code-font-family, monospace); background: var(--jp-layout-color1, rgba(127,127,127,.15)); padding: 0 .3em; border-radius: 3px; }
+.lk-predict code { font: .93em var(--mono); color: inherit; background: var(--back); padding: 0 .3em; border-radius: 3px; }
 .lk-predict label { display: block; padding: .15em .4em; border-radius: 3px; cursor: pointer; }
-.lk-predict label:hover { background: var(--jp-layout-color3, rgba(127,127,127,.15)); }
-.lk-predict input { margin-right: .6em; accent-color: var(--jp-brand-color1, #0072b2); }
-.lk-predict .note { color: var(--jp-ui-font-color2, inherit); font-size: .9em; min-height: 1.5em; }
+.lk-predict label:hover { background: rgba(127,127,127,.25); }
+.lk-predict input { margin-right: .6em; accent-color: var(--focus); }
+.lk-predict .note { color: var(--soft); font-size: .9em; min-height: 1.5em; }
 `;
 
 // Renders `code` and *emphasis* as the notebook's Markdown does. No other markup is supported.
@@ -29,8 +29,7 @@ function renderInline(text) {
 function render({ model, el }) {
   const root = document.createElement("div");
   root.className = "lk-predict";
-  const style = document.createElement("style");
-  style.textContent = STYLE;
+  const style = styleElement(STYLE);
   const fieldset = document.createElement("fieldset");
   const legend = document.createElement("legend");
   legend.append(...renderInline(model.get("question")));

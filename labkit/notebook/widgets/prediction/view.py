@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 import anywidget
 import traitlets
+
+from labkit.notebook.widgets.common.base import view_module
 
 __all__ = ["PredictionWidget"]
 
@@ -13,7 +13,7 @@ __all__ = ["PredictionWidget"]
 class PredictionWidget(anywidget.AnyWidget):
     """A prediction question with radio buttons; `chosen` is the answer, or empty."""
 
-    _esm = Path(__file__).with_name("prediction.js")
+    _esm = view_module("prediction.js")
 
     question = traitlets.Unicode().tag(sync=True)
     choices = traitlets.List(traitlets.Unicode()).tag(sync=True)

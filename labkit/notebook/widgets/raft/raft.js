@@ -27,7 +27,7 @@ function render({ model, el }) {
   const nodeGroups = new Map();
 
   const root = h("section", { class: "lkr", "aria-label": "Raft view", onpointermove: wake, onfocusin: wake });
-  el.replaceChildren(h("style", {}, CSS + STEPS_CSS + TOUR_CSS), root);
+  el.replaceChildren(styleElement(CSS + STEPS_CSS + TOUR_CSS), root);
   const state = () => model.get("state");
   const colour = (term) => (term > 0 ? state().colours[(term - 1) % state().colours.length] : "var(--soft)");
   const ink = (term) => (term > 0 ? (LIGHT_TEXT.has(colour(term)) ? "#fff" : "#111") : "var(--back)");

@@ -180,7 +180,7 @@ function render({ model, el }) {
     why,
   );
   if (state.problem) root.append(h("p", {}, `The kernel’s steps are not known here: ${state.problem}`));
-  el.replaceChildren(h("style", {}, CSS), root);
+  el.replaceChildren(styleElement(CSS), root);
   if (rows.length) {
     place();
     choose(0, false);

@@ -7,6 +7,7 @@ from collections import Counter
 from pathlib import Path
 
 from labkit.notebook import widgets
+from labkit.notebook.common.style import CSS
 
 _FIRST_RULE = re.compile(r"^const CSS = `\n\.(\w+)\{", re.MULTILINE)
 
@@ -19,10 +20,18 @@ def test_every_widget_has_class_names_of_its_own() -> None:
 
 
 def test_shared_view_code_is_in_one_module() -> None:
-    copied = re.compile(r"var\(--jp-ui-font-color1,var\(|type: \"beat\"|new DOMParser|2000/svg\"")
+    copied = re.compile(r"--jp-ui-font-color1|type: \"beat\"|new DOMParser|2000/svg\"")
     folder = Path(widgets.__file__).parent
     copies = {path.name for path in folder.rglob("*.js") if copied.search(path.read_text())}
     assert copies == {"base.js"}
+
+
+def test_a_colour_of_jupyterlab_is_only_the_fallback_for_one_of_vs_code() -> None:
+    """VS Code defines JupyterLab's light colours in its dark themes too."""
+    modules = [path.read_text() for path in Path(widgets.__file__).parent.rglob("*.js")]
+    for text in (CSS, *modules):
+        preferred = re.sub(r"--vscode-[\w-]+,\s*var\(--jp-", "", text)
+        assert re.findall(r"var\(--jp-[\w-]*color\d", preferred) == []
 
 
 def test_no_view_declares_a_name_of_the_shared_module_again() -> None:
