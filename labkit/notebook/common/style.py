@@ -27,10 +27,10 @@ CSS = """
 .lk{--lk-fg:var(--vscode-foreground,var(--jp-ui-font-color1,inherit));
 --lk-soft:var(--vscode-descriptionForeground,var(--jp-ui-font-color2,#777));
 --lk-font:var(--vscode-font-family,var(--jp-ui-font-family,system-ui,sans-serif));
---lk-line:var(--vscode-panel-border,var(--jp-border-color2,#8884));
---lk-edge:var(--vscode-panel-border,var(--jp-border-color1,#8888));
+--lk-line:var(--vscode-editorWidget-border,var(--jp-border-color2,#8884));
+--lk-edge:var(--vscode-charts-lines,var(--jp-border-color1,#8888));
 --lk-mono:var(--vscode-editor-font-family,var(--jp-code-font-family,monospace));
---lk-groove:var(--vscode-input-background,var(--jp-layout-color3,#8883));
+--lk-groove:var(--vscode-editorWidget-border,var(--jp-layout-color3,#8883));
 --lk-hover:var(--vscode-list-hoverBackground,var(--jp-layout-color2,#8881));
 color:var(--lk-fg);font-family:var(--lk-font);
 font-size:13px;line-height:1.45}

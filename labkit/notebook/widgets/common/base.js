@@ -7,10 +7,10 @@ const BEAT_MS = 10_000;
 // Declarations for a view's own first rule: the colours of VS Code, of JupyterLab, or light ones. VS Code's come first,
 // because its widget support defines JupyterLab's too, with light colours in every theme.
 const THEME = `--fg:var(--vscode-foreground,var(--jp-ui-font-color1,#1f2328));--soft:var(--vscode-descriptionForeground,var(--jp-ui-font-color2,#656d76));
---line:var(--vscode-panel-border,var(--jp-border-color2,#d0d7de));--back:var(--vscode-editor-background,var(--jp-layout-color1,#fff));
+--line:var(--vscode-editorWidget-border,var(--jp-border-color2,#d0d7de));--back:var(--vscode-editor-background,var(--jp-layout-color1,#fff));
 --panel:color-mix(in srgb,var(--vscode-sideBar-background,var(--jp-layout-color2,#f0f2f5)) 55%,var(--back));--focus:var(--vscode-focusBorder,var(--jp-brand-color1,#0072B2));
 --mono:var(--jp-code-font-family,ui-monospace,Menlo,monospace);color:var(--fg);font:13px/1.45 var(--jp-ui-font-family,system-ui,sans-serif)`;
-const STRONG_LINE = "--line:var(--vscode-panel-border,var(--jp-border-color1,#c4cad1))"; // after THEME
+const STRONG_LINE = "--line:var(--vscode-charts-lines,var(--jp-border-color1,#c4cad1))"; // after THEME
 const WARNING = "border:1px solid #D55E00;border-radius:7px;padding:5px 10px;margin-bottom:8px";
 const UNSEEN =
   "position:absolute;margin-top:-1px;width:1px;height:1px;overflow:hidden;clip-path:inset(50%);white-space:nowrap"; // hidden, but read by screen readers

@@ -25,7 +25,7 @@ const CSS = `
 @media (prefers-reduced-motion:reduce){.lkl .arrow.go path{stroke-dasharray:none}}
 .lkl-list{display:grid;gap:6px;margin-top:6px}
 .lkl-row{all:unset;box-sizing:border-box;display:grid;grid-template-columns:minmax(7em,13em) minmax(8em,15em) 1fr;gap:2px 14px;
-padding:6px 10px;border-radius:8px;border:1px solid var(--vscode-panel-border,var(--jp-border-color2,#d0d7de));cursor:pointer;align-items:baseline}
+padding:6px 10px;border-radius:8px;border:1px solid var(--vscode-editorWidget-border,var(--jp-border-color2,#d0d7de));cursor:pointer;align-items:baseline}
 .lkl-row:hover{background:var(--panel)}
 .lkl-row[aria-pressed=true]{border-color:var(--fg);background:var(--panel)}
 .lkl-row:focus-visible{outline:2.5px solid var(--focus);outline-offset:1px}

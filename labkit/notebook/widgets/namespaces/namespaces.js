@@ -83,7 +83,7 @@ color:var(--soft);white-space:nowrap;overflow:hidden;text-overflow:ellipsis}
 .lkn-verdict{margin-top:5px;min-height:1.4em}
 .lkn-verdict b.yes{color:#00694d}.lkn-verdict b.no{color:#a63c00}
 :is(body[data-jp-theme-light="false"],body.vscode-dark) .lkn-verdict b.yes{color:#5fd3ae}:is(body[data-jp-theme-light="false"],body.vscode-dark) .lkn-verdict b.no{color:#ff9f66}
-.lkn-chip{font:10.5px var(--jp-ui-font-family,system-ui,sans-serif);border:1px solid var(--vscode-panel-border,var(--jp-border-color1,#b6bcc4));color:var(--soft);
+.lkn-chip{font:10.5px var(--jp-ui-font-family,system-ui,sans-serif);border:1px solid var(--vscode-charts-lines,var(--jp-border-color1,#b6bcc4));color:var(--soft);
 border-radius:8px;padding:0 6px;margin-left:8px;white-space:nowrap}
 .lkn-say{margin-top:10px;color:var(--soft);font-size:12.5px;min-height:2.9em;border-top:1px solid var(--line);padding-top:7px}
 .lkn-say b{color:var(--fg)}
