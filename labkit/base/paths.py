@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 import stat
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -93,17 +94,20 @@ class LabPaths:
         return self.home / "hosts" / node / "docker"
 
     def prepare(self) -> None:
-        """Create both directories with mode 0700.
+        """Create both directories with mode 0700, and claim them for the lab.
 
         Raises SystemFailure if a directory cannot be created or belongs to another user, or if
-        socket paths beneath `run` would not fit into a socket address.
+        socket paths beneath `run` would not fit into a socket address. Raises Conflict if the lab
+        would overwrite a file that is there.
         """
+        from labkit.base.lab_files import HOME, RUN  # most commands find the lab running
+
         if len(os.fsencode(self.run / "nodes" / ("n" * 32) / "docker.sock")) > MAX_SOCKET_PATH:
             raise SystemFailure(
                 f"cannot use {self.run} for sockets: the path is too long for a unix socket",
                 hint="set LABKIT_RUN to a shorter path, for example /tmp/lab",
             )
-        for directory in (self.home, self.run):
+        for directory, layout in ((self.home, HOME), (self.run, RUN)):
             try:
                 directory.mkdir(mode=0o700, parents=True, exist_ok=True)
                 status = directory.lstat()
@@ -117,5 +121,7 @@ class LabPaths:
                     f"refusing {directory}: it is not a directory owned by you",
                     hint="remove it, or set LABKIT_HOME and LABKIT_RUN elsewhere",
                 )
+            with suppress(OSError):  # a lab on a full disk must still start and stop
+                layout.claim(directory)
             if stat.S_IMODE(status.st_mode) & 0o077:
                 directory.chmod(0o700)

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import hashlib
 import os
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from functools import partial
-from itertools import count
+from itertools import count, filterfalse
 from pathlib import Path, PurePosixPath
 
 from labkit.base.stored_file import replace_file
@@ -25,6 +25,14 @@ _MAX_TEXT_BYTES = 64 << 20
 def content_hash(data: bytes) -> str:
     """Return the hash by which a file's content is recorded."""
     return hashlib.sha256(data).hexdigest()[:32]
+
+
+def _alternatives(name: str, label: str) -> Iterator[str]:
+    path = PurePosixPath(name)
+    yield name
+    yield str(path.with_name(f"{path.stem}.{label}{path.suffix}"))
+    for number in count(2):
+        yield str(path.with_name(f"{path.stem}.{label}-{number}{path.suffix}"))
 
 
 class WrittenFiles:
@@ -82,13 +90,14 @@ class WrittenFiles:
 
     def free_name(self, name: str) -> str:
         """Return the first of NAME.EXT, NAME.new.EXT, NAME.new-2.EXT, … that is replaceable."""
-        path, candidate = PurePosixPath(name), name
-        for number in count(1):
-            if self.is_replaceable(candidate):
-                break
-            label = "new" if number == 1 else f"new-{number}"
-            candidate = str(path.with_name(f"{path.stem}.{label}{path.suffix}"))
-        return candidate
+        return next(filter(self.is_replaceable, _alternatives(name, "new")))
+
+    def set_aside(self, name: str) -> Path | None:
+        """Rename a file that is not replaceable to NAME.earlier.EXT, and return that path."""
+        if self.is_replaceable(name):
+            return None
+        paths = (self.root / other for other in _alternatives(name, "earlier"))
+        return (self.root / name).rename(next(filterfalse(os.path.lexists, paths)))
 
     def write(self, name: str, data: bytes, *, mode: int = 0o644) -> bool:
         """Write a whole file, or return False if a file of the user's is in its place."""

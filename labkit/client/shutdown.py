@@ -12,7 +12,8 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import SystemFailure, Unavailable
-from labkit.base.lab_state import AS_OWNER, ASKED, LEARNERS_FILES
+from labkit.base.lab_files import HOME, RUN
+from labkit.base.lab_state import AS_OWNER, ASKED
 from labkit.base.paths import LabPaths
 from labkit.base.polling import wait_until
 from labkit.client.client import LabClient
@@ -112,22 +113,19 @@ def _is_alive(pid: int) -> bool:
 
 
 def remove_lab(paths: LabPaths) -> None:
-    """Remove LABKIT_HOME and LABKIT_RUN, except the learner's files. The lab must be down.
+    """Remove the lab's own files from LABKIT_HOME and LABKIT_RUN. The lab must be down.
 
     Raises SystemFailure naming the first path that could not be removed.
     """
-    if paths.home.is_dir() and not paths.home.is_symlink():
-        for entry in paths.home.iterdir():
-            if entry.name in LEARNERS_FILES and not entry.is_symlink():
-                continue
-            if entry.is_symlink() or not entry.is_dir():
-                entry.unlink()
+    for directory, layout in ((paths.run, RUN), (paths.home, HOME)):
+        if directory.is_symlink():
+            continue
+        for path in layout.owned(directory):
+            if path.is_symlink() or not path.is_dir():
+                path.unlink(missing_ok=True)
             else:
-                _remove_directory(entry)
-        if not any(paths.home.iterdir()):
-            _remove_directory(paths.home)
-    if paths.run.exists() and not paths.run.is_symlink():
-        _remove_directory(paths.run)
+                _remove_directory(path)
+        layout.remove_empty_directories(directory)
 
 
 def _remove_directory(directory: Path) -> None:

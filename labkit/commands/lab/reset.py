@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 from labkit.base.lab_state import LEARNERS_FILES
 from labkit.base.paths import LabPaths
+from labkit.base.sanitize import for_terminal
 from labkit.client.shutdown import remove_lab, take_down
 
 __all__ = ["describe_reset", "reset_labs", "stop_labs"]
+
+_MAX_NAMED = 8
 
 
 def _labs(paths: LabPaths) -> list[LabPaths]:
@@ -28,7 +33,8 @@ def describe_reset(paths: LabPaths) -> str:
     return (
         f"A reset erases every container, image, volume, node and cluster in {homes}, "
         "with the volumes in the trash and the lab's settings, logins and logs. "
-        "It keeps your notebooks, your progress in the course and the files in the trash."
+        "It keeps your notebooks, your progress in the course, the files in the trash "
+        "and any other files of yours there."
     )
 
 
@@ -37,9 +43,24 @@ def reset_labs(paths: LabPaths) -> str:
     text = ""
     for lab in _labs(paths):
         take_down(lab, remove_data=True)
+        if lab != paths and (lab.home / "answers").is_symlink():  # %lab separate shares progress
+            (lab.home / "answers").unlink()
         remove_lab(lab)
         text += f"Removed the containers, images, volumes, nodes and clusters in {lab.home}.\n"
         kept = [name for name in LEARNERS_FILES if (lab.home / name).exists()]
         if kept:
             text += f"Kept your progress and files there: {', '.join(kept)}.\n"
+        text += _describe_others(lab.home, kept)
+        if lab.run != lab.home:
+            text += _describe_others(lab.run, [])
     return text
+
+
+def _describe_others(directory: Path, mentioned: list[str]) -> str:
+    names = sorted(path.name for path in directory.glob("*") if path.name not in mentioned)
+    if not names:
+        return ""
+    listed = for_terminal(", ".join(names[:_MAX_NAMED]))
+    if len(names) > _MAX_NAMED:
+        listed += f" and {len(names) - _MAX_NAMED} more"
+    return f"Kept what labkit does not know as its own in {directory}: {listed}.\n"

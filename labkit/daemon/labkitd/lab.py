@@ -5,19 +5,20 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
-import shutil
 import time
 from collections.abc import Callable
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import LabkitError
+from labkit.base.lab_files import HOME
+from labkit.base.lab_state import is_state
 from labkit.base.paths import LabPaths
 from labkit.base.tasks import failing_tasks
 from labkit.base.types import JsonDict
 from labkit.daemon.common.files import remove_directory
 from labkit.daemon.common.machine import Machine
 from labkit.daemon.common.version import ENGINE_VERSION
-from labkit.daemon.controlplane.directory import ClusterDirectory
 from labkit.daemon.controlplane.supervisor import ControlProcesses
 from labkit.daemon.docker_host.host import Host, open_host
 from labkit.daemon.labkitd.anchor_watch import AnchorWatch
@@ -240,8 +241,7 @@ class Lab:
         if self.host is not None:
             await asyncio.to_thread(anchor.stop_anchor, self.paths, self.node)
         if remove_data:
-            await asyncio.to_thread(remove_directory, self.paths.home / "hosts")
-            await asyncio.to_thread(_remove_fleet_records, self.paths)
+            await asyncio.to_thread(_remove_state, self.paths.home)
         self._stop()
         return running
 
@@ -303,9 +303,10 @@ class Lab:
         return [{"name": entry.name, "summary": entry.summary} for entry in Catalog().entries()]
 
 
-def _remove_fleet_records(paths: LabPaths) -> None:
-    """Remove the records of nodes and clusters, after their data has been removed."""
-    for directory in {"swarm", "managers", *ClusterDirectory.known(paths)}:
-        shutil.rmtree(paths.home / directory, ignore_errors=True)
-    for name in ("nodes.json", "swarm-up.json", "chaos.jsonl"):
-        (paths.home / name).unlink(missing_ok=True)
+def _remove_state(home: Path) -> None:
+    """Remove the hosts' data, and then the records of nodes and clusters."""
+    for path in HOME.owned(home):
+        name = path.relative_to(home).parts[0]
+        if name != "catalog" and is_state(home, name):
+            remove_directory(path)
+    HOME.remove_empty_directories(home)

@@ -6,12 +6,11 @@ course.toml or exercise.toml lists it, or a published page links to it.
 
 from __future__ import annotations
 
-import contextlib
 import datetime
 import json
 import shutil
 import tempfile
-from collections.abc import Container
+from collections.abc import Container, Iterable
 from dataclasses import replace
 from pathlib import Path
 
@@ -20,14 +19,15 @@ from labkit.base.errors import Conflict, InvalidParameter
 from labkit.base.image_lock import LOCK_NAME, LockedImage, format_lock, read_lock
 from labkit.base.stored_file import locked, replace_file
 from labkit.base.text_files import read_settings, read_text
+from labkit.base.written_files import WrittenFiles
 from labkit.notebook.authoring.released_ids import record_ids
 from labkit.notebook.common.course_config import Course, load_course
 from labkit.notebook.course.cell_merge import digest
 from labkit.notebook.course.files import document_text, read_document
-from labkit.notebook.course.learner_copy import CopyResult, copy_course, copy_file
+from labkit.notebook.course.learner_copy import CopyResult, copy_course
 from labkit.notebook.course.links import notebooks_of, supporting_files, without_links_outside
 from labkit.notebook.course.markup import source_of
-from labkit.notebook.course.origin import files_in, install_source
+from labkit.notebook.course.origin import SOURCE_LEDGER, files_in, install_source
 from labkit.notebook.grading.authoring.editions import public_editions, record_edition
 from labkit.notebook.grading.authoring.release import release_exercise
 from labkit.notebook.grading.submissions.exercise import EDITIONS_FILE, Exercise
@@ -70,8 +70,8 @@ def write_preview(course: Course, folder: Path) -> CopyResult:
         raise Conflict(f"cannot write the preview: {folder} holds other files", hint="rename it")
     with tempfile.TemporaryDirectory() as staging:
         _write_source(course, Path(staging))
-        install_source(Path(staging), folder)
-    return copy_course(folder)
+        trashed = install_source(Path(staging), folder)
+    return copy_course(folder, trashed)
 
 
 def publish(course: Course, out: Path) -> int:
@@ -83,35 +83,33 @@ def publish(course: Course, out: Path) -> int:
         )
     with tempfile.TemporaryDirectory() as staging, locked(course.root / COURSE_FILE):
         files = files_in(write_preview(course, Path(staging)).folder)
+        del files[SOURCE_LEDGER]
         new = {name: digest(path.read_bytes()) for name, path in files.items()}
-        changed = _changed_files(out, new)
+        record = out / _RECORD
+        old = read_settings(record.read_bytes(), str(record)) if record.exists() else {}
+        published = WrittenFiles(out, old.items())
+        changed = _changed_files(published, old, files)
         # Recorded first: an interrupted run may already have given students something.
         record_ids(course)
         for folder in course.exercises.values():
             record_edition(Exercise.load(folder), course.root / "exercises")
         for name in changed:
             if name in files:
-                copy_file(files[name], out / name)
+                published.copy(name, files[name])
             else:
-                (out / name).unlink()
-                for directory in Path(name).parents[:-1]:
-                    with contextlib.suppress(OSError):
-                        (out / directory).rmdir()
-        replace_file(out / _RECORD, json.dumps(new, indent=1) + "\n", mode=0o644)
+                published.remove(name)
+        replace_file(record, json.dumps(new, indent=1) + "\n", mode=0o644)
     return len(changed)
 
 
-def _changed_files(out: Path, new: dict[str, str]) -> list[str]:
+def _changed_files(published: WrittenFiles, old: Iterable[str], new: dict[str, Path]) -> list[str]:
     """Return what to write or remove. Raises Conflict if that would lose a file made by hand."""
-    record = out / _RECORD
-    old = read_settings(record.read_bytes(), str(record)) if record.exists() else {}
-    changed = []
-    for name in sorted(old | new):
+    out, changed = published.root, []
+    for name in sorted({*old, *new}):
         path = out / name
-        present = digest(path.read_bytes()) if path.exists() else None
-        if present == new.get(name):
+        if published.holds(name, new[name].read_bytes()) if name in new else not path.exists():
             continue
-        if present not in (None, old.get(name)) or out.resolve() not in path.resolve().parents:
+        if not published.is_replaceable(name) or out.resolve() not in path.resolve().parents:
             raise Conflict(
                 f"cannot publish: {path} is not as labkit wrote it, and would be overwritten",
                 hint="make the change in the course itself, then delete that file",

@@ -176,6 +176,8 @@ def load_course(root: Path) -> Course:
         cause = "must be a short name of letters, digits and hyphens"
         raise top.error("id", cause, 'it names the students\' directory: id = "cs340"')
     sections = _read_sections(top)
+    if root.resolve() == builtin_course():
+        sections += _added_to_clone(root, sections)
     chapters = {number_of(path): path for section in sections for path in section.chapters}
     page, lock = top.get("page", str), top.get("image_lock", str)
     prerequisites, topics = _read_relations(top, chapters)
@@ -192,6 +194,23 @@ def load_course(root: Path) -> Course:
         tuple(top.path("files", name) for name in top.strings("files")),
         bool(top.get("share_progress", bool)),
     )
+
+
+def _added_to_clone(root: Path, sections: tuple[Section, ...]) -> tuple[Section, ...]:
+    """Return a section with what an instructor has put beside labkit's own chapters, if anything.
+
+    Up to 0.3.0 that was the way to add a chapter, and it came with the data files beside it.
+    """
+    listed = Course(root, "", "", sections)
+    numbers, names = listed.chapters, listed.exercises
+    chapters = [p for p in available(root, "chapters").values() if number_of(p) not in numbers]
+    exercises = [path for name, path in available(root, "exercises").items() if name not in names]
+    if not chapters and not exercises:
+        return ()
+    private = (".ipynb", ".checks.py", ".pyc", ".lock", "released-ids.json")
+    beside = sorted(root.glob("notebooks/[!.]*"))
+    files = [path for path in beside if path.is_file() and not path.name.endswith(private)]
+    return (Section("More chapters", tuple(chapters), tuple(exercises), files=tuple(files)),)
 
 
 def _parse(file: Path) -> dict[str, Any]:

@@ -12,7 +12,7 @@ import contextlib
 import json
 import re
 import tomllib
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import asdict, dataclass, field
 from itertools import count
 from pathlib import Path
@@ -21,8 +21,12 @@ from typing import Any
 from labkit.base.course_copy import MARK, STATE, current_copy
 from labkit.base.course_directory import course_of, is_course
 from labkit.base.errors import Conflict, InvalidParameter, SystemFailure
+from labkit.base.sanitize import for_terminal
 from labkit.base.stored_file import locked, replace_file
 from labkit.base.text_files import read_text
+from labkit.base.written_files import WrittenFiles
+from labkit.client.trash.displaced import trash_unrecorded
+from labkit.client.trash.files import FileTrash
 from labkit.notebook.common.answers_directory import answers_of_copy, prepare_copy
 from labkit.notebook.common.course_config import Course, load_course, number_of
 from labkit.notebook.common.given_files import given_files
@@ -38,7 +42,7 @@ from labkit.notebook.course.cell_merge import (
 from labkit.notebook.course.files import document_text, read_document
 from labkit.notebook.course.generated_page import write_page
 from labkit.notebook.course.lesson import learners_form, source_of
-from labkit.notebook.course.links import notebooks_of, supporting_files
+from labkit.notebook.course.links import GLOSSARY, notebooks_of, supporting_files
 from labkit.notebook.course.navigation import Navigation
 from labkit.notebook.course.progress import chosen_route, record_route
 from labkit.notebook.course.start_page import start_page
@@ -57,8 +61,6 @@ __all__ = [
 
 _MACHINE_NOTICE = ".labkit-machine.md"
 _FORMAT = 1
-# Releases up to 0.2.0 recorded no hash of these files, and replaced them on each update.
-_REFERENCE_SUFFIXES = (".svg", ".md")
 _LEARN = re.compile(r"""(labkit\.learn\(["']\d\d\.\d+["'])\)""")
 _MAX_NAMED = 8
 
@@ -68,6 +70,7 @@ class CopyResult:
     """The result of `copy_course`: the new, updated and unreadable files.
 
     `kept` maps each notebook with a learner's work that could not be merged to its new version.
+    `skipped` has the other files that are the learner's, and `trashed` those that had to make room.
     """
 
     folder: Path
@@ -75,6 +78,8 @@ class CopyResult:
     updated: list[str] = field(default_factory=list)
     unreadable: list[str] = field(default_factory=list)
     kept: dict[str, str] = field(default_factory=dict)
+    skipped: list[str] = field(default_factory=list)
+    trashed: list[str] = field(default_factory=list)
 
     def update_notices(self) -> list[str]:
         """Return sentences that name the updated notebooks, so that a correction is noticed."""
@@ -84,13 +89,29 @@ class CopyResult:
         return [*notices, *self.kept_notices()]
 
     def kept_notices(self) -> list[str]:
-        """Return one sentence for each notebook that was kept beside its new version."""
-        return [
+        """Return sentences that say where the learner's version of a file is."""
+        notices = [
             f"{new} could not be merged; your work is in {theirs}"
             if ".earlier" in theirs
             else f"{theirs} keeps your work, and is the one to hand in; its new version is {new}"
             for theirs, new in self.kept.items()
         ]
+        if self.skipped:
+            notices.append(
+                f"kept your version of {_listed(self.skipped)}; "
+                "to get the course's, rename yours and update again"
+            )
+        if self.trashed:
+            notices.append(
+                f"the previous version of {_listed(self.trashed)} is in `labkit trash`, "
+                "in case you had changed it"
+            )
+        return notices
+
+
+def _listed(names: list[str]) -> str:
+    more = f" and {len(names) - _MAX_NAMED} more" if len(names) > _MAX_NAMED else ""
+    return for_terminal(", ".join(names[:_MAX_NAMED])) + more
 
 
 @dataclass
@@ -101,12 +122,15 @@ class _Manifest:
     files: dict[str, str] = field(default_factory=dict)
 
 
-def copy_course(folder: Path) -> CopyResult:
-    """Copy the course into `folder`, or update the copy that is there."""
+def copy_course(folder: Path, trashed: Iterable[str] = ()) -> CopyResult:
+    """Copy the course into `folder`, or update the copy that is there.
+
+    The result also reports the files that the caller has `trashed` for this update.
+    """
     from labkit.notebook.course.cheat_sheet import cheat_sheet  # loads every command table
 
     source = course_of(folder)
-    course, result = load_course(source), CopyResult(folder)
+    course, result = load_course(source), CopyResult(folder, trashed=list(trashed))
     if is_course(folder):
         raise Conflict(
             f"cannot copy a course to {folder}: it holds a course's originals",
@@ -119,13 +143,12 @@ def copy_course(folder: Path) -> CopyResult:
             manifest = _read_manifest(folder / MARK)
             with answers_of_copy(folder):
                 navigation = Navigation(course, "" if is_new else chosen_route())
+            _sync_files(supporting_files(course) | _exercise_files(course), manifest, result)
             notebooks = notebooks_of(course)
             for name, path in notebooks.items():
                 _sync_notebook(name, _learners_edition(name, path, navigation), manifest, result)
             for name in manifest.notebooks.keys() - notebooks.keys():
                 _remove_if_untouched(folder, name, manifest)
-            for name, path in (supporting_files(course) | _exercise_files(course)).items():
-                _sync_file(folder, name, path, manifest)
             _write(folder / MARK, json.dumps({"format": _FORMAT, **asdict(manifest)}, indent=1))
         prepare_copy(folder, is_new=is_new)
         write_page(folder, "cheat-sheet.md", cheat_sheet(source, navigation.numbers))
@@ -235,20 +258,21 @@ def _read_manifest(path: Path) -> _Manifest:
         return _Manifest()
 
 
-def _sync_file(folder: Path, name: str, source: Path, manifest: _Manifest) -> None:
-    """Create or update a data file, unless the learner has edited it."""
-    path, content = folder / name, source.read_bytes()
-    theirs = digest(path.read_bytes()) if path.exists() else None
-    if theirs != digest(content):
-        given = manifest.files.get(name, theirs if path.suffix in _REFERENCE_SUFFIXES else None)
-        # Git for Windows checks a file out with CRLF, which is no edit of the learner's.
-        if (
-            theirs not in (None, given)
-            and digest(path.read_bytes().replace(b"\r\n", b"\n")) != given
-        ):
-            return
-        copy_file(source, path)
-    manifest.files[name] = digest(content)
+def _sync_files(sources: dict[str, Path], manifest: _Manifest, result: CopyResult) -> None:
+    """Create or update the data files, except those that the learner wrote or edited."""
+    files = WrittenFiles(result.folder, manifest.files.items())
+    if manifest.notebooks and GLOSSARY not in manifest.files:
+        # Releases up to 0.2.0 recorded no hash of pages and diagrams, which would stay outdated.
+        pages = [n for n in sources if n.startswith("notebooks/") and n.endswith((".md", ".svg"))]
+        outdated = [name for name in pages if not files.holds(name, sources[name].read_bytes())]
+        trash = FileTrash(result.folder.absolute())
+        result.trashed += trash_unrecorded(files, outdated, trash, "before a course update")
+    for name, source in sources.items():
+        revision = digest(source.read_bytes())
+        if files.copy(name, source):
+            manifest.files[name] = revision
+        elif manifest.files.setdefault(name, "") != revision:
+            result.skipped.append(name)
 
 
 def _sync_notebook(

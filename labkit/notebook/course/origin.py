@@ -17,14 +17,25 @@ from labkit.base.errors import CommandError, Conflict, InvalidParameter, LabkitE
 from labkit.base.paths import LabPaths
 from labkit.base.sanitize import for_terminal
 from labkit.base.stored_file import locked, replace_file
+from labkit.base.written_files import WrittenFiles, content_hash
+from labkit.client.trash.displaced import trash_unrecorded
+from labkit.client.trash.files import FileTrash
 from labkit.commands.surface import Surface
 from labkit.notebook.common.course_config import Course, load_course
-from labkit.notebook.course.learner_copy import CopyResult, copy_course, copy_file
+from labkit.notebook.course.learner_copy import CopyResult, copy_course
 
-__all__ = ["files_in", "install_source", "is_own_copy", "take_course", "update_copy"]
+__all__ = [
+    "SOURCE_LEDGER",
+    "files_in",
+    "install_source",
+    "is_own_copy",
+    "take_course",
+    "update_copy",
+]
 
 _CLONE_TIMEOUT_S = 120
 _MAX_BYTES = 500 << 20
+SOURCE_LEDGER = f"{STATE}/source.log"
 _ORIGIN = f"{STATE}/origin"
 
 
@@ -40,16 +51,17 @@ def update_copy(folder: Path, surface: Surface, *, trust: bool = False) -> CopyR
     origin = _origin_of(folder)
     if origin or (folder / SOURCE).is_dir():
         _confirm(folder, origin or str(folder.resolve()), surface, trust)
+    trashed = []
     if origin:
         try:
             with _fetched(origin) as course:
                 _require_same_course(course, folder)
-                install_source(course.root, folder)
+                trashed = install_source(course.root, folder)
         except LabkitError as error:
             if not (folder / SOURCE / COURSE_FILE).exists():
                 raise
             surface.err(f"The course was not updated: {for_terminal(error.message)}\n")
-    return copy_course(folder)
+    return copy_course(folder, trashed)
 
 
 def take_course(
@@ -67,8 +79,8 @@ def take_course(
         _confirm(folder, origin, surface, trust)
         (folder / STATE).mkdir(parents=True, exist_ok=True)
         replace_file(folder / _ORIGIN, os.fsencode(origin))
-        install_source(course.root, folder)
-    return copy_course(folder)
+        trashed = install_source(course.root, folder)
+    return copy_course(folder, trashed)
 
 
 def _origin_of(folder: Path) -> str:
@@ -81,6 +93,8 @@ def _origin_of(folder: Path) -> str:
 def _require_same_course(course: Course, folder: Path) -> None:
     if (folder / SOURCE / COURSE_FILE).exists():
         is_free = load_course(folder / SOURCE).id == course.id
+    elif (folder / SOURCE_LEDGER).exists():  # an interrupted update had trashed course.toml
+        is_free = True
     else:
         is_free = {path.name for path in folder.glob("*")} <= {STATE, SOURCE}
     if not is_free:
@@ -169,13 +183,23 @@ def files_in(root: Path) -> dict[str, Path]:
     return files
 
 
-def install_source(source: Path, folder: Path) -> None:
-    """Make `source` the course of the copy in `folder`. Raises OSError."""
-    files = files_in(source)
+def install_source(source: Path, folder: Path) -> list[str]:
+    """Make `source` the course of the copy in `folder`. Raises OSError.
+
+    The tutor needs the course as it was published, so other files go to the trash. Return those.
+    """
+    new = {f"{SOURCE}/{name}": path for name, path in files_in(source).items()}
     with locked(folder / STATE / "source"):
+        files = WrittenFiles(folder, ledger=folder / SOURCE_LEDGER)
+        for name, path in new.items():
+            files.record(name, content_hash(path.read_bytes()))
+        old = [f"{SOURCE}/{name}" for name in files_in(folder / SOURCE)]
+        trash = FileTrash(folder.absolute())
+        trashed = trash_unrecorded(files, old, trash, "before a course update")
         # In this order, course.toml never names a file that is missing.
-        for name in sorted(files, key=lambda name: name == COURSE_FILE):
-            copy_file(files[name], folder / SOURCE / name)
-        for name, path in files_in(folder / SOURCE).items():
-            if name not in files:
-                path.unlink()
+        for name in sorted(new, key=lambda name: name == f"{SOURCE}/{COURSE_FILE}"):
+            files.copy(name, new[name])
+        for name in old:
+            if name not in new:
+                files.remove(name)
+    return trashed

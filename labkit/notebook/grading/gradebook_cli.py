@@ -12,8 +12,9 @@ from dataclasses import replace
 from difflib import get_close_matches
 from pathlib import Path
 
-from labkit.base.errors import Conflict, InvalidParameter, NotFound
+from labkit.base.errors import CommandError, Conflict, InvalidParameter, NotFound
 from labkit.base.sanitize import for_terminal
+from labkit.base.written_files import WrittenFiles, content_hash
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.output_file import write_output
 from labkit.notebook.grading.command_line import run_subcommand
@@ -104,7 +105,7 @@ TABLE = Tree(
             operands=(1, None),
             flags="""
 --anonymous         | Leave out all names and the table of the term, to show it in a lecture
--o, --output string | The HTML file to write (default "class-report.html")
+-o, --output string | The HTML file to write; by default, class-report.html
 """,
         ),
     ),
@@ -252,16 +253,15 @@ def report(call: Call) -> None:
                 f"{path} would count {name} a second time", hint="give each exercise once"
             )
     term = list(exercises.values())
-    output = Path(call.flags["output"])
+    page = render_class_report(term, is_anonymous=call.flags["anonymous"])
+    output = _write(call, Path("class-report.html"), page)
     if call.flags["anonymous"]:
-        write_output(output, render_class_report(term, is_anonymous=True))
         _print(call, str(output))
         return
     table = output.with_name(f"{output.stem}.term.csv")
     if output.is_symlink() or (output.exists() and not output.is_file()):
         table = Path(table.name)  # the directory of a pipe or a device is no place for files
-    write_output(output, render_class_report(term))
-    write_output(table, csv_text(*term_table(term)))
+    _write_default(call, table, csv_text(*term_table(term)))
     _print(call, f"{output}\n{table}")
 
 
@@ -298,9 +298,30 @@ def _find(grades: Sequence[Result], name: str) -> tuple[str, list[Result]]:
 
 
 def _write(call: Call, default: Path, content: str | bytes) -> Path:
-    path = Path(call.flags["output"] or default)
+    if not call.flags["output"]:
+        _write_default(call, default, content)
+        return default
+    path = Path(call.flags["output"])
     write_output(path, content)
     return path
+
+
+def _write_default(call: Call, path: Path, content: str | bytes) -> None:
+    """Write a file that the user did not name.
+
+    An edited one gives up its name, or a script would upload outdated marks.
+    """
+    data = content.encode(errors="replace") if isinstance(content, str) else content
+    try:
+        files = WrittenFiles(path.parent, ledger=path.with_name(".labkit-written.log"))
+        files.record(path.name, content_hash(data))
+        if earlier := files.set_aside(path.name):
+            _print(
+                call, f"the previous {path.name} may hold changes of yours, and is now {earlier}"
+            )
+        files.write(path.name, data, mode=0o600)
+    except OSError as error:
+        raise CommandError(f"cannot write {path}: {(error.strerror or '').lower()}") from None
 
 
 def _print(call: Call, text: str) -> None:

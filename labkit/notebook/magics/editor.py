@@ -14,6 +14,7 @@ from threading import Thread
 from urllib.parse import quote
 
 from labkit.base.errors import LabkitError
+from labkit.base.written_files import WrittenFiles, content_hash
 from labkit.notebook.common.output import show
 from labkit.notebook.common.style import with_style
 
@@ -30,12 +31,19 @@ def open_tab(name: str, text: str, save: Callable[[str], str]) -> Thread:
     message.
     """
     folder = Path.cwd() / _FOLDER
-    folder.mkdir(exist_ok=True)
-    path = folder / f"{name}.yaml"
-    path.write_text(text, encoding="utf-8")
+    files = WrittenFiles(folder, ledger=folder / ".labkit-written.log")
+    path = folder / files.free_name(f"{name}.yaml")
+    files.write(path.name, text.encode())
+
+    def save_and_record(edited: str) -> str:
+        """An edit that was applied may be replaced. One that was refused exists only here."""
+        message = save(edited)
+        files.record(path.name, content_hash(edited.encode()))
+        return message
+
     token = _newest[path] = uuid.uuid4().hex
     _show_link(path, token, "Open it, change it, save it: each save is applied.", update=False)
-    watch = Thread(target=_watch, args=(path, token, text, save), daemon=True)
+    watch = Thread(target=_watch, args=(path, token, text, save_and_record), daemon=True)
     watch.start()
     return watch
 

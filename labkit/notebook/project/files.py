@@ -7,7 +7,7 @@ from pathlib import Path
 
 from labkit.base.course_directory import builtin_course
 from labkit.base.errors import LabkitError, SystemFailure
-from labkit.base.stored_file import replace_file
+from labkit.base.written_files import WrittenFiles, content_hash
 from labkit.commands.kubectl.serialization import read_yaml
 from labkit.notebook.course.learner_copy import MARK
 
@@ -51,17 +51,21 @@ def catch_up(
     """
     written, kept = [], []
     steps = [files_of(step) for step in range(number + 1)]
+    files = WrittenFiles(directory)
+    for step in steps:
+        for name, data in step.items():
+            files.record(name, content_hash(data))
+            files.record(f"{name}.reference", content_hash(data))
     try:
         for name, data in files_after(number).items():
-            versions = [step[name] for step in steps if name in step]
             path = directory / name
             latest = max(index for index, step in enumerate(steps) if name in step)
-            if _is_replaceable(path, versions) and not _has_counterpart(path, data):
-                written += [name] if _write(path, data) else []
+            if files.is_replaceable(name) and not _has_counterpart(path, data):
+                if not files.holds(name, data) and files.write(name, data):
+                    written.append(name)
             elif latest and latest not in passed:
                 kept.append(name)
-                if _is_replaceable(beside := directory / f"{name}.reference", versions):
-                    _write(beside, data)
+                files.write(f"{name}.reference", data)
     except OSError as error:
         raise SystemFailure(
             f"cannot write the project to {directory}: {error.strerror}",
@@ -91,19 +95,3 @@ def _roles(manifests: bytes) -> set[str]:
         }
     except (LabkitError, KeyError, TypeError):
         return set()  # the check reports an invalid file
-
-
-def _is_replaceable(path: Path, versions: list[bytes]) -> bool:
-    if path.is_symlink():
-        return False
-    if not path.is_file():
-        return not path.exists()
-    return path.read_bytes().replace(b"\r\n", b"\n") in versions  # Git for Windows writes CRLF
-
-
-def _write(path: Path, data: bytes) -> bool:
-    if path.exists() and path.read_bytes() == data:
-        return False
-    path.parent.mkdir(parents=True, exist_ok=True)
-    replace_file(path, data, mode=0o644)
-    return True

@@ -79,13 +79,16 @@ def test_reset_never_follows_a_link_out(own_lab: LabPaths, short_tmp: Path) -> N
     outside.mkdir()
     (outside / "precious").write_text("kept")
     own_lab.prepare()
-    (own_lab.home / "link").symlink_to(outside)
-    stubborn = own_lab.home / "work"
-    stubborn.mkdir()
+    (outside / "blobs").mkdir()
+    (own_lab.home / "catalog").symlink_to(outside)
+    stubborn = own_lab.home / "hosts/default"
+    stubborn.mkdir(parents=True)
+    (stubborn / "link").symlink_to(outside)
     (stubborn / "inner").mkdir(mode=0o000)
     assert cli.main(["reset", "--force"]) == 0
     assert not own_lab.home.exists()
     assert (outside / "precious").read_text() == "kept"
+    assert (outside / "blobs").is_dir()
 
 
 def test_the_course_folder_is_read_from_the_environment(

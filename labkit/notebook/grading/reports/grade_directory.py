@@ -68,6 +68,12 @@ class GradeDirectory:
     def __init__(self, path: Path) -> None:
         self.path = path
         self.store = ResultStore(path)
+        names = {entry.name for entry in (path / "grader").glob("[!.]*")}
+        if names and names.isdisjoint(("lock", "written.log")) and not self.store.load_all():
+            raise Conflict(
+                f"cannot keep grades in {path}: labkit did not write {path / 'grader'}",
+                hint="give another --out",
+            )
         self._settings_path = path / "grader" / "run.settings"
         self._roster_path = path / "grader" / "roster.csv"
         self._statuses_path = path / "grader" / "roster.statuses"

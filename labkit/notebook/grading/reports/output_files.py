@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
-import hashlib
 import json
 import threading
 from pathlib import Path
 
-from labkit.notebook.grading.reports.result import private_folder, private_opener, write_atomically
+from labkit.base.written_files import WrittenFiles, content_hash
+from labkit.notebook.grading.reports.result import (
+    ResultStore,
+    private_folder,
+)
 
 __all__ = ["OutputFiles"]
 
@@ -19,68 +22,57 @@ _OURS = ("*.csv", "*.xlsx", "reports/*", "notebooks/*")
 class OutputFiles:
     """A thread-safe writer that tracks each output file's digest.
 
-    If a file was edited since it was written, the new version goes to NAME.new.csv. The ledger is
-    only appended to, before the file is replaced, so that an interruption looks like no edit.
+    If a file was edited since it was written, the new version goes to NAME.new.csv.
     """
 
     def __init__(self, out: Path) -> None:
         self._out = out
-        self._ledger = private_folder(out / "grader") / _LEDGER
+        ledger = private_folder(out / "grader") / _LEDGER
         self._lock = threading.Lock()
         self.changed: set[str] = set()
         """The files that were edited by hand and left unchanged."""
-        self._written: set[tuple[str, str]] = set()
-        if self._ledger.exists():
-            for line in self._ledger.read_text("utf-8", "replace").splitlines():
-                digest, _, name = line.partition(" ")
-                self._written.add((name, digest))
-        else:
+        self._files = WrittenFiles(out, ledger=ledger)
+        if not ledger.exists():
             for name, digest in self._earlier_digests().items():
-                self._record(name, digest)
+                self._files.record(name, digest)
 
     def _earlier_digests(self) -> dict[str, str]:
         """Return the digests that an earlier release recorded; the first kept only results."""
         try:
-            digests = json.loads(self._ledger.with_name(_OLD_LEDGER).read_text("utf-8"))
+            digests = json.loads((self._out / "grader" / _OLD_LEDGER).read_text("utf-8"))
             return {str(name): str(digest) for name, digest in digests.items()}
         except (OSError, ValueError, AttributeError):
-            return self._current_digests() if any(self._ledger.parent.glob("*.json")) else {}
+            return self._adopt_outputs() if ResultStore(self._out).load_all() else {}
 
-    def _record(self, name: str, digest: str) -> None:
-        with self._lock:
-            if (name, digest) not in self._written:
-                with open(self._ledger, "a", encoding="utf-8", opener=private_opener) as ledger:
-                    ledger.write(f"\n{digest} {name}")  # a full disk may have cut the last line
-                self._written.add((name, digest))
-
-    def _current_digests(self) -> dict[str, str]:
-        paths = [path for pattern in _OURS for path in self._out.glob(pattern)]
-        return {self._name(path): _digest(path.read_bytes()) for path in paths if path.is_file()}
+    def _adopt_outputs(self) -> dict[str, str]:
+        """Return the digests of unrecorded outputs, after a backup: any may have been edited."""
+        backups, digests = WrittenFiles(self._out / "grader" / "earlier"), {}
+        for pattern in _OURS:
+            for path in filter(Path.is_file, self._out.glob(pattern)):
+                name, data = self._name(path), path.read_bytes()
+                if backups.write(name, data, mode=0o600):
+                    digests[name] = content_hash(data)
+        return digests
 
     def _name(self, path: Path) -> str:
         return path.relative_to(self._out).as_posix()
 
     def place(self, path: Path) -> Path:
         """Return the path to write the new version of a file to."""
-        with self._lock:
-            if not path.exists() or (self._name(path), _digest(path.read_bytes())) in self._written:
-                return path
+        target = self._out / self._files.free_name(self._name(path))
+        if target != path:
             self.changed.add(self._name(path))
-            return path.with_name(f"{path.stem}.new{path.suffix}")
+        return target
 
     def wrote(self, path: Path) -> None:
         """Record a file's current digest."""
-        self._record(self._name(path), _digest(path.read_bytes()))
+        with self._lock:
+            self._files.record(self._name(path), content_hash(path.read_bytes()))
 
     def write(self, path: Path, content: str | bytes) -> Path:
         """Write a file atomically and return the path used."""
         data = content.encode(errors="replace") if isinstance(content, str) else content
-        target = self.place(path)
-        self._record(self._name(target), _digest(data))
-        if not target.exists() or target.read_bytes() != data:
-            write_atomically(target, data)
+        with self._lock:
+            target = self.place(path)
+            self._files.write(self._name(target), data, mode=0o600)
         return target
-
-
-def _digest(data: bytes) -> str:
-    return hashlib.sha256(data).hexdigest()[:32]

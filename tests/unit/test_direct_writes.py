@@ -1,0 +1,87 @@
+"""Code that works in a user's directories replaces and deletes through `WrittenFiles`."""
+
+import ast
+import re
+from pathlib import Path
+
+from labkit.base.lab_files import HOME, RUN
+from labkit.base.lab_state import LEARNERS_FILES
+
+SOURCE = Path(__file__).parents[2] / "labkit"
+# These work within the lab's state or a sandbox, or implement the safe operations.
+EXEMPT_PACKAGES = {"base", "cluster", "daemon", "host", "sandbox", "trash", "world"}
+# These write the files that the programs of the same names write.
+EXEMPT_PACKAGES |= {"compose", "docker", "kubectl", "kustomize"}
+DESTRUCTIVE = re.compile(
+    r"\b(unlink|rmtree|remove_tree|rename|write_text|write_bytes|replace_file|write_atomically"
+    r"|copy_file|private_file|os\.(remove|replace)|shutil\.(move|copy|copy2|copyfile))\("
+    r"""|\.replace\([^,=()"'*\n]+\)|open\(.*"wb?"|O_TRUNC|dirs_exist_ok"""
+)
+# The functions that may do it directly, as MODULE.FUNCTION, by the reason why nothing is lost.
+ALLOWED = {
+    "it writes in a temporary directory, or one that it has just created": """
+        assignment.assign assignment.write_exercise dask_cluster._grade_on_worker
+        data._download_volume files.create_directory image_checks._build_variant
+        kubeconfig._pipe_path nbgrader._tidy_up original._without_answers publish._copy_page
+        publish._write_source rehearsal.grade_archive release._write_handout release._write_notebook
+        release.release_exercise sandbox._judge_in_own_kernel second_lab._delete
+        seeds.write_deliveries template.create_exercise
+    """,
+    "the path is the lab's (base/lab_files.py), or in another directory of labkit's own": """
+        downloads.download_packages exam_mode.pause_advice exam_mode.resume_advice
+        history.open_exercise loads.stop node_contexts.select_node record.forget reset.reset_labs
+        self_check._fill_store shell.wrappers_without shutdown._chmod_and_retry
+        shutdown._remove_directory shutdown.remove_lab shutdown.take_down spawn._spawn
+        spawn.ensure_daemon terminal_clients.write_scripts tools._extract tools._verify
+        tools.install_package unexpected._append
+    """,
+    "the file is one of labkit's records": """
+        answers.update answers_directory._migrate grade_directory.save_policy
+        grade_directory.save_progress grade_directory.save_roster grade_directory.save_settings
+        grade_directory.save_statuses learner_copy.set_machine_notice origin.take_course
+        publish.publish result.save result.write_atomically
+    """,
+    "it reads the file, and keeps what the user put there": """
+        editions.record_edition generated_page._keep_earlier generated_page.write_page
+        learner_copy._sync_notebook learner_copy._write marks.write_marks released_ids.record_ids
+        scaffold._append_entry scaffold.take_over written_marks.save
+    """,
+    "it has checked that the path is free or labkit's, or moved it to the trash": """
+        cleanup.remove_drill files.clear_directory hand_in._write learner_copy._remove_if_untouched
+        result.private_file runner._execute runner.run runner.write scaffold._create
+    """,
+    "the user asked for this file": """
+        capture._open_output locked_images.renew_lock output_file.output_file
+        output_file.write_output
+    """,
+}
+
+
+def functions_that_write(path):
+    text = path.read_text()
+    lines = {text.count("\n", 0, match.start()) + 1 for match in DESTRUCTIVE.finditer(text)}
+    for statement in ast.parse(text).body if lines else ():
+        for node in statement.body if isinstance(statement, ast.ClassDef) else [statement]:
+            is_function = isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)
+            if is_function and any(node.lineno < line <= node.end_lineno for line in lines):
+                yield f"{path.stem}.{node.name}"
+
+
+def test_no_other_function_replaces_or_deletes_a_path():
+    allowed = " ".join(ALLOWED.values()).split()
+    direct = []
+    for path in sorted(SOURCE.rglob("*.py")):
+        if EXEMPT_PACKAGES.isdisjoint(path.relative_to(SOURCE).parts):
+            direct += [name for name in functions_that_write(path) if name not in allowed]
+    assert not direct, f"use WrittenFiles, or give the reason in ALLOWED: {' '.join(direct)}"
+
+
+def test_a_reset_knows_each_name_in_the_labs_directories():
+    source = "".join(path.read_text() for path in SOURCE.rglob("*.py"))
+    for attribute, layout in (("home", HOME), ("run", RUN)):
+        known = set(re.split(r"/\S*|[:\s]", f"{layout.claimed} {layout.unmistakable}"))
+        used = set()
+        for prefix in ("paths", r"from_environment\(\)"):
+            used.update(re.findall(rf'{prefix}\.{attribute} / "([^"/]+)', source))
+        assert used
+        assert not used - known - set(LEARNERS_FILES), "add it to labkit/base/lab_files.py"
