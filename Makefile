@@ -33,6 +33,7 @@ PIP_INSTALL := PIP_CONSTRAINT=$(LOCK) PIP_BUILD_CONSTRAINT=$(LOCK) $(BIN)/python
 CHECK_PYTHON := $(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' || { echo "labkit needs Python 3.11 or newer; $(PYTHON) is $$($(PYTHON) -V). Name another: make lab PYTHON=python3.12" >&2; exit 1; }
 # `labkit setup` needs only the standard library, so it can run before the installation.
 SETUP := $(PYTHON) -B -m labkit.cli setup
+IS_CONFINED := $(PYTHON) -B -c 'import sys; from labkit.base.uml_installation import is_confined; sys.exit(not is_confined())' 2>/dev/null
 
 .DEFAULT_GOAL := help
 .PHONY: coverage setup test-online test-rootless test-rootless-uml dist site screenshots test-platforms
@@ -57,8 +58,8 @@ packages-browser: packages
 packages-vm:
 	@$(PYTHON) binder/packages.py tests/vm/apt.txt
 
-packages-kernel:
-	@$(PYTHON) binder/packages.py native/kernel/apt.txt
+packages-kernel: $(VENV)/bin/python
+	@$(BIN)/python binder/packages.py native/kernel/apt.txt --unpack
 
 $(VENV)/bin/python:
 	@$(CHECK_PYTHON)
@@ -75,19 +76,21 @@ lock: $(VENV)/bin/python ## renew constraints.txt: the newest versions that pypr
 	$(BIN)/uv pip compile --quiet --upgrade --universal --python-version 3.11 --all-extras --group core \
 		--no-header --no-annotate --output-file $(LOCK) pyproject.toml
 
-setup: ## list what this machine lacks for a lab without root, and with your consent add it; ARGS=--print or --undo
+# Root's own lab needs only packages, which every target installs without asking.
+setup: ## list what this machine lacks for your lab, and with your consent add it; ARGS=--print or --undo
 	@$(CHECK_PYTHON)
-	@$(SETUP) $(ARGS)
+	@$(SETUP) $(if $(filter 0,$(shell id -u)$(SUDO_USER)$(ARGS)),--yes) $(ARGS)
 
-# An ordinary user is asked once; later, the start page names what is still missing.
+# An ordinary user is asked once; later, the start page names what is still missing. In an ordinary
+# container the lab runs in its own kernel, which needs nothing from root.
 build/.setup-offered:
 	@$(CHECK_PYTHON)
-	@$(SETUP) || echo 'labkit: going on without that; `make setup` offers it again, and `make setup ARGS=--print` prints it.'
+	@$(IS_CONFINED) || $(SETUP) || echo 'labkit: going on without that; `make setup` offers it again, and `make setup ARGS=--print` prints it.'
 	@mkdir -p build && touch $@
 
 lab: $(if $(filter 0,$(shell id -u)),packages,build/.setup-offered) ## set up everything and open JupyterLab on the course
 	@$(MAKE) --no-print-directory --silent $(VENV)/.lab
-	@$(BIN)/python -P -m labkit.daemon.uml.needed || true
+	@$(BIN)/python binder/own_kernel.py
 	@if [ -n "$$(find native/kernel -type f -newer $(KERNEL) 2>/dev/null)" ]; then $(MAKE) --no-print-directory kernel \
 		|| echo "labkit: going on with the kernel that was built before"; fi
 	$(BIN)/labkit lab
@@ -95,8 +98,9 @@ lab: $(if $(filter 0,$(shell id -u)),packages,build/.setup-offered) ## set up ev
 # Beside the environment that labkit is installed in, where labkit looks for it.
 KERNEL ?= $(VENV)/lib/labkit/linux
 
-kernel: packages-kernel $(VENV)/bin/python ## a kernel of the lab's own, for machines that allow no containers
-	native/kernel/build build/kernel $(KERNEL)
+kernel: packages-kernel ## a kernel of the lab's own, for machines that allow no containers
+	@UNPACKED="$(abspath $(VENV))/lib/labkit/packages" native/kernel/build build/kernel $(KERNEL)
+	@echo 'labkit: a running lab changes to it with `labkit down && labkit up`, and keeps its data.'
 
 kernel-wheel: kernel ## the same as a wheel in dist/, for machines that cannot build it
 	@$(PYTHON) native/kernel/wheel.py $(KERNEL) build/kernel dist

@@ -7,12 +7,17 @@ that configuration on, so that a package mirror keeps working, and falls back to
 """
 
 import ast
+import importlib.util
 import os
 import shutil
 import subprocess
 import sys
+import sysconfig
 import time
 from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
+from labkit.base.os_packages import missing_packages, read_package_list
 
 LOCK = "constraints.txt"
 # pip's sections, from the lowest precedence to the highest.
@@ -86,20 +91,44 @@ def install_with_uv(python, *arguments):
     return run(uv, "pip", "install", *options, *arguments, **{**variables, **os.environ})
 
 
+def missing_prerequisites(*, has_environment):
+    """Return what the installation needs and this machine lacks."""
+    missing = []
+    if not has_environment and importlib.util.find_spec("ensurepip") is None:
+        missing.append("Python's venv module")
+    if sys.platform == "linux":  # elsewhere, the C core is not built
+        if not os.environ.get("CC") and not any(map(shutil.which, ("cc", "gcc", "clang"))):
+            missing.append("a C compiler")
+        if not Path(sysconfig.get_path("include"), "Python.h").exists():
+            missing.append("Python's C headers")
+    return missing
+
+
+def failure_message(cause):
+    """Return the cause, with the line that installs the missing OS packages, if there are any."""
+    line = missing_packages(read_package_list(Path(__file__).with_name("apt.txt"))).one_line()
+    if not line:
+        return f"labkit: {cause}."
+    action = "Run" if os.geteuid() == 0 else "Ask an administrator to run"
+    return f"labkit: {cause}. {action} this line, then try again:\n\n    {line}\n"
+
+
 def main(directory, extra):
     start, venv = time.monotonic(), Path(directory).absolute()
     python = venv / "bin" / "python"
+    if missing := missing_prerequisites(has_environment=python.exists()):
+        return failure_message(f"cannot install without {' and '.join(missing)}")
     if not python.exists():
         print(f"labkit: creating the Python environment {directory}", flush=True)
         if not run(sys.executable, "-m", "venv", venv):
             shutil.rmtree(venv, ignore_errors=True)
-            return "labkit: cannot create a Python environment; `make setup` installs venv."
+            return "labkit: cannot create a Python environment; the reason is above."
     print("labkit: installing the Python packages and compiling the C core", flush=True)
     arguments = ("--editable", f".[{extra}]")
     if not install_with_uv(python, *arguments):
         print("labkit: uv failed; installing with pip, which takes a minute or more", flush=True)
         if not install_with_pip(python, *arguments):
-            return "labkit: the installation failed. `make setup` installs a missing C compiler."
+            return "labkit: the installation failed; the reason is above."
     print(f"labkit: installed in {time.monotonic() - start:.0f} s")
     return 0
 

@@ -2,7 +2,8 @@
 
 Only apt is run: for dnf, pacman and zypper the line is printed.
 
-Usage: packages.py LIST. Runs on the system's own Python, before any environment exists.
+Usage: packages.py LIST [--unpack]. Needs only the standard library. With --unpack, a user without
+root gets the packages unpacked into the Python environment that runs this script.
 """
 
 import os
@@ -11,13 +12,29 @@ import sys
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
+from labkit.base.errors import SystemFailure
 from labkit.base.os_packages import missing_packages, read_package_list
+from labkit.base.unpacked_packages import UNPACKED, is_unpacked, unpack_packages
 
 
-def main(path):
+def try_unpack(packages):
+    """Unpack those of the packages that are not unpacked yet; return whether that worked."""
+    names = [name for name in packages if not is_unpacked(name)]
+    if names:
+        print(f"labkit: unpacking OS packages into {UNPACKED}: {' '.join(names)}", flush=True)
+        try:
+            unpack_packages(names)
+        except (SystemFailure, OSError) as error:
+            print(f"labkit: cannot unpack them: {error}", file=sys.stderr)
+            return False
+    return True
+
+
+def provide(packages, *, unpack=False):
+    """Install, unpack or name the missing packages, and return an exit status."""
     if sys.platform != "linux":  # a client of another engine needs no OS packages
         return 0
-    missing = missing_packages(read_package_list(Path(path)))
+    missing = missing_packages(packages)
     commands = missing.commands()
     if commands and missing.manager == "apt-get" and os.geteuid() == 0:
         print(f"labkit: installing OS packages: {' '.join(missing.names)}", flush=True)
@@ -26,6 +43,8 @@ def main(path):
         if status:
             print(f"labkit: apt-get failed; by hand: {commands[-1]}", file=sys.stderr)
         return status
+    if unpack and missing.manager == "apt-get" and try_unpack(missing.names):
+        return 0
     if commands:
         print(f"labkit: some OS packages are missing. As root, run:\n\n    {commands[-1]}\n")
     if missing.unavailable:
@@ -37,4 +56,7 @@ def main(path):
 
 
 if __name__ == "__main__":
-    sys.exit(main(sys.argv[1]))
+    try:
+        sys.exit(provide(read_package_list(Path(sys.argv[1])), unpack="--unpack" in sys.argv))
+    except KeyboardInterrupt:
+        sys.exit(130)

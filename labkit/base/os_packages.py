@@ -63,6 +63,12 @@ class MissingPackages:
         install, no_prompts, _ = _MANAGERS[self.manager]
         return (f"{install} {no_prompts} {names}" if unattended else f"{install} {names}",)
 
+    def one_line(self) -> str:
+        """Return a command line for an administrator, or "" if there is nothing to install."""
+        if self.names and self.manager == "apt-get":
+            return f"apt-get update && apt-get install -y {' '.join(self.names)}"
+        return "".join(self.commands())
+
 
 def read_package_list(path: Path) -> list[str]:
     """Return the packages of a list, without those marked "x86_64 only" on other machines."""

@@ -23,3 +23,15 @@ def test_a_mirror_reaches_uv_with_pips_precedence_and_outside_the_arguments():
         "UV_FIND_LINKS": "/wheels,/more",
     }
     assert "secret" not in " ".join(arguments)
+
+
+def test_a_user_without_venv_gets_one_line_for_an_administrator(tmp_path, monkeypatch):
+    query = tmp_path / "dpkg-query"
+    query.write_text('#!/bin/sh\n[ "$3" = python3-venv ] || printf "install ok installed"\n')
+    query.chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.setattr("importlib.util.find_spec", lambda name: None)
+    message = SCRIPT["main"](tmp_path / "venv", "lab")
+    assert "cannot install without Python's venv module" in message
+    assert message.endswith("\n    apt-get update && apt-get install -y python3-venv\n")
+    assert not (tmp_path / "venv").exists()

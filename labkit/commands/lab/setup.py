@@ -1,4 +1,4 @@
-"""`labkit setup`: prepare this machine for an ordinary user's lab, with one use of sudo.
+"""`labkit setup`: prepare this machine for a lab, with at most one use of sudo.
 
 `make lab` runs this on the system's Python, before labkit's dependencies are installed.
 """
@@ -47,12 +47,19 @@ def main(argv: Sequence[str]) -> int:
         return 0
     if sys.platform != "linux":
         raise Unsupported("cannot set up this machine: the lab's daemon needs Linux")
-    from labkit.host.isolation.machine_setup import MachineSetup, shell_script
+    from labkit.base.uml_installation import is_confined
+    from labkit.host.isolation.machine_setup import MachineSetup, package_steps, shell_script
 
     flags, _ = line
     user = _target_user(flags["user"])
     setup = MachineSetup(user)
-    steps = setup.undo_steps() if flags["undo"] else setup.steps()
+    if flags["undo"]:
+        steps = setup.undo_steps()
+    elif user.pw_uid == 0 or (is_confined() and not flags["user"]):
+        # Neither lab is rootless. With --user, this may be the build of an image that is.
+        steps = package_steps(own_kernel=is_confined())
+    else:
+        steps = setup.steps()
     if not steps:
         print(f"{'# ' * flags['print']}Nothing to {'undo' if flags['undo'] else 'set up'}.")
         return 0
@@ -85,10 +92,6 @@ def _target_user(name: str) -> pwd.struct_passwd:
             f"cannot set up this machine: there is no user {name or os.getuid()}",
             hint="labkit setup --user NAME",
         ) from None
-    if user.pw_uid == 0:
-        raise CommandError(
-            "root's lab needs no setup", hint="name an ordinary user: labkit setup --user NAME"
-        )
     return user
 
 

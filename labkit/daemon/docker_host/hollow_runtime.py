@@ -20,27 +20,21 @@ if TYPE_CHECKING:
 __all__ = ["HollowRuntime"]
 
 
-def _raise_unsupported() -> NoReturn:
-    raise Unsupported(
-        "cannot start a process: this lab runs in hollow mode, because this machine does not "
-        "allow it to create namespaces",
-        hint="`labkit doctor` shows what is missing, and `labkit setup` may add it",
-    )
-
-
 class HollowRuntime:
     """An implementation of the engine's RuntimePort that cannot start any process."""
 
-    def __init__(self, cgroups: CgroupDriver) -> None:
+    def __init__(self, cgroups: CgroupDriver, explanation: str = "See `labkit doctor`.") -> None:
         self.cgroups = cgroups
+        # Docker's API has no field for a hint, so the next step is part of the message.
+        self._refusal = f"cannot start a process: this lab runs in hollow mode. {explanation}"
 
     async def start(self, *_: Any, **__: Any) -> NoReturn:
         """Raise Unsupported."""
-        _raise_unsupported()
+        raise Unsupported(self._refusal)
 
     async def exec(self, *_: Any, **__: Any) -> NoReturn:
         """Raise Unsupported."""
-        _raise_unsupported()
+        raise Unsupported(self._refusal)
 
     def warnings_for(self, limits: ResourceLimits) -> list[str]:
         """Return Docker's warnings for the limits that cannot be enforced here."""

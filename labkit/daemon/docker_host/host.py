@@ -70,6 +70,7 @@ async def open_host(
     from labkit.host.image.store.image_store import ImageStore
     from labkit.host.image.store.owners import restore_owners
     from labkit.host.image.store.snapshots import Snapshotter
+    from labkit.host.isolation.findings import explain_hollow_mode
     from labkit.host.isolation.foreign import Runtimes
     from labkit.host.isolation.runtime import Runtime
 
@@ -81,7 +82,7 @@ async def open_host(
     instance = paths.instance if node == _DEFAULT else f"{paths.instance}.{node}"
     if groups is None:
         groups = CgroupDriver(instance, probe)
-    runtime: Runtime | HollowRuntime = HollowRuntime(groups)
+    runtime: Runtime | HollowRuntime = HollowRuntime(groups, explain_hollow_mode(probe))
     runtimes: Runtimes | None = None
     if namespaces is not None:
         runtime = Runtime(host=namespaces, instance=instance, probe=probe, cgroups=groups)

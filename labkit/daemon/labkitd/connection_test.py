@@ -49,6 +49,8 @@ async def examine_connection(engine: Engine) -> Finding:
     """Return whether a new container reaches PyPI, directly or through the lab's index."""
     if offline_mode():
         return Finding(_NAME, True, "not tested, because LABKIT_OFFLINE is set")
+    if not engine.way_out.can_redirect:
+        return Finding(_NAME, True, "not tested; without nftables, only pip has the lab's index")
     await engine.way_out.refresh(probe=True, afresh=True)
     try:
         async with _container_namespace(engine) as namespace:

@@ -249,11 +249,11 @@ class Lab:
 
     async def status(self) -> JsonDict:
         """Return the body of GET /v1/status."""
-        from labkit.daemon.labkitd.status import image_source, leftovers, limits, warnings
+        from labkit.daemon.labkitd.status import image_source, leftovers, limits, obstacle, warnings
         from labkit.daemon.uml import report
         from labkit.daemon.uml.kernel_selection import inside
 
-        guest = inside()
+        guest, plumbing = inside(), self.engine.plumbing
         return {
             "pid": guest.machine_pid if guest else os.getpid(),
             "version": ENGINE_VERSION,
@@ -267,6 +267,7 @@ class Lab:
             "started_at": self.started_at,
             "uptime_s": round(time.time() - self.started_at, 3),
             "nodes": self.nodes,
+            "obstacle": obstacle(self.machine, plumbing.rules_error if plumbing else ""),
             "warnings": warnings(self.machine)
             + report.warnings(self.paths.home)
             + self._network_warnings()

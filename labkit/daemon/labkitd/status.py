@@ -7,10 +7,12 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from labkit.base.uml_installation import build_advice
 from labkit.daemon.common.sockets import is_listening
 from labkit.daemon.uml import report
+from labkit.daemon.uml.kernel_selection import inside
 from labkit.host.isolation.cgroups.layout import find_layout
-from labkit.host.isolation.findings import SETUP_FIX, Finding
+from labkit.host.isolation.findings import SETUP_FIX, Finding, explain_hollow_mode
 from labkit.host.isolation.spec import ResourceLimits
 
 if TYPE_CHECKING:
@@ -20,7 +22,15 @@ if TYPE_CHECKING:
     from labkit.host.engine.engine import Engine
     from labkit.host.isolation.cgroups import CgroupDriver
 
-__all__ = ["doctor", "image_source", "leftovers", "limits", "one_id_warning", "warnings"]
+__all__ = [
+    "doctor",
+    "image_source",
+    "leftovers",
+    "limits",
+    "obstacle",
+    "one_id_warning",
+    "warnings",
+]
 
 _REGISTRY_WAIT_S = 0.3
 # One sample limit of each kind, valid on every machine. They are only used to query which limits
@@ -44,8 +54,31 @@ def limits(groups: CgroupDriver) -> list[dict[str, Any]]:
     return rows
 
 
+def obstacle(machine: Machine, rules_error: str) -> str:
+    """Return what keeps whole chapters from working, with the cause and the next step, or ""."""
+    if machine.mode == "hollow":
+        return f"The lab cannot run containers here. {explain_hollow_mode(machine.probe)}"
+    if rules_error:
+        return (
+            "Containers run, but each reaches only its own network, because this kernel lacks "
+            f"nftables. Before the chapters on networks, Swarm and Kubernetes: {_firewall_fix()}."
+        )
+    return ""
+
+
+def _firewall_fix() -> str:
+    if inside():
+        return build_advice()
+    return (
+        "update the kernel (`wsl --update`, or a newer Docker Desktop) and restart; "
+        "docs/machines.md lists the options that it needs"
+    )
+
+
 def warnings(machine: Machine) -> list[str]:
     """Return a warning for each feature that this machine lacks."""
+    if machine.mode == "hollow":
+        return [obstacle(machine, "")]
     return [
         f"{finding.name}: {finding.found}" + (f" ({finding.meaning})" if finding.meaning else "")
         for finding in machine.probe.reasons
@@ -142,8 +175,7 @@ def _examine_firewall(rules_error: str) -> Finding:
         False,
         "; ".join(dict.fromkeys(refused.values())),
         f"the kernel refuses the rules for {', '.join(refused)}",
-        "update the kernel (`wsl --update`, a newer Docker Desktop, or `make kernel` for the "
-        "lab's own) and restart; docs/machines.md lists the options that it needs",
+        _firewall_fix(),
     )
 
 
@@ -168,7 +200,8 @@ async def doctor(
         findings += [firewall, connection]
     lines = [_finding_json(finding) for finding in (*report.findings(), *findings)]
     lines += [_finding_json(finding) for finding in report.offer(machine.mode)]
-    lines += [_limit_json(limit, machine) for limit in limits(boxes.groups)]
+    if machine.mode != "hollow":
+        lines += [_limit_json(limit, machine) for limit in limits(boxes.groups)]
     source = await image_source()
     lines.append(
         {

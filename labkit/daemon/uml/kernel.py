@@ -14,6 +14,8 @@ from pathlib import Path
 
 from labkit.base.errors import SystemFailure, Unsupported
 from labkit.base.syscalls import memfd_create
+from labkit.base.uml_installation import installation_advice, installed_kernel
+from labkit.base.unpacked_packages import find_system_program
 
 __all__ = [
     "MEMFD",
@@ -34,7 +36,6 @@ MODULES = Path("/usr/lib/uml/modules")
 """The module directory of Debian's UML kernel; labkit's kernel needs no modules."""
 NAME = "kernel"
 """The name of the kernel's subdirectory of the run directory, which holds its console socket."""
-_KERNEL_PATHS = (Path(sys.prefix, "lib", "labkit", "linux"), Path("/usr/bin/linux.uml"))
 _DISK_BYTES_MAX = 64 << 30
 _MIB = 1 << 20
 _MIN_MIB, _MAX_MIB = 256, 2048
@@ -49,16 +50,17 @@ def find_kernel() -> Path:
     """
     if platform.machine() != "x86_64":
         raise Unsupported(
-            f"no kernel of its own on {platform.machine()}: User-Mode Linux runs on x86_64 only"
+            f"no kernel of its own on {platform.machine()}: User-Mode Linux runs on x86_64 only",
+            hint="run labkit outside of any container, or in one started with --privileged",
         )
-    configured = os.environ.get("LABKIT_LINUX")
-    for candidate in (Path(configured),) if configured else _KERNEL_PATHS:
-        if os.access(candidate, os.X_OK) and candidate.is_file():
-            return candidate
-    raise Unsupported(
-        f"there is no kernel to start at {configured or _KERNEL_PATHS[0]}",
-        hint="build one with: make kernel (or install Debian's: apt-get install user-mode-linux)",
-    )
+    if program := installed_kernel():
+        return program
+    if configured := os.environ.get("LABKIT_LINUX"):
+        raise Unsupported(
+            f"there is no kernel to start at {configured}",
+            hint="unset LABKIT_LINUX, or set it to a kernel that `make kernel` built",
+        )
+    raise Unsupported("User-Mode Linux is not installed", hint=installation_advice())
 
 
 def place_memory(kernel: Path, choices: Iterable[str], available_bytes: int) -> tuple[str, int]:
@@ -168,7 +170,7 @@ def make_disk(path: Path) -> None:
     """
     if path.exists():
         return
-    program = shutil.which("mkfs.ext4", path=f"{os.environ.get('PATH', '')}:{_SYSTEM_PATH}")
+    program = find_system_program("mkfs.ext4")
     if program is None:
         raise Unsupported(
             "no disk for the kernel: mkfs.ext4 is missing",

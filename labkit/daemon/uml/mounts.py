@@ -20,6 +20,7 @@ from labkit.base.syscalls import (
     mount,
     umount,
 )
+from labkit.base.unpacked_packages import UNPACKED, find_system_program
 from labkit.daemon.uml.kernel import MODULES
 from labkit.daemon.uml.kernel_selection import MACHINE
 
@@ -123,13 +124,16 @@ def make_temporary(home: Path) -> str:
 
 def find_modules(run: Path) -> None:
     """Point modprobe at this kernel's modules, if it has any (Debian's does)."""
-    if not (MODULES / os.uname().release).is_dir():
+    modules = MODULES if MODULES.is_dir() else UNPACKED / MODULES.relative_to("/")
+    modprobe = find_system_program("modprobe")
+    if modprobe is None or not (modules / os.uname().release).is_dir():
         return
     directory = run / "modules" / "lib"
     directory.mkdir(parents=True)
-    (directory / "modules").symlink_to(MODULES)
+    (directory / "modules").symlink_to(modules)
     wrapper = run / "modules" / "modprobe"
-    wrapper.write_text(f'#!/bin/sh\nexec modprobe -d {shlex.quote(str(directory.parent))} "$@"\n')
+    command = shlex.join((modprobe, "-d", str(directory.parent)))
+    wrapper.write_text(f'#!/bin/sh\nexec {command} "$@"\n')
     wrapper.chmod(0o700)
     Path("/proc/sys/kernel/modprobe").write_text(str(wrapper))
 

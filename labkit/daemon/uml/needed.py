@@ -1,7 +1,7 @@
 """`python -m labkit.daemon.uml.needed`: check whether this host needs a UML kernel built.
 
 It prints the reason and exits with 0 if the host does not let the user run containers and no UML
-kernel is installed; `make lab` prints this as an offer.
+kernel is installed.
 """
 
 from __future__ import annotations
@@ -9,24 +9,24 @@ from __future__ import annotations
 import platform
 import sys
 
-from labkit.base.errors import LabkitError
-from labkit.daemon.uml.kernel import find_kernel
+from labkit.base.uml_installation import installation_advice, installed_kernel
 from labkit.daemon.uml.kernel_selection import is_chosen, requested_kernel
 
-__all__ = ["main", "reason"]
+__all__ = ["main", "reason", "selection_reason"]
 
 
 def reason() -> str:
     """Return why a UML kernel must be built, or "" if none is needed or possible."""
+    return "" if installed_kernel() else selection_reason()
+
+
+def selection_reason() -> str:
+    """Return why the lab would start in a UML kernel, installed or not, or "" if it would not."""
     if not sys.platform.startswith("linux") or platform.machine() != "x86_64":
         return ""
-    try:
-        find_kernel()
-        return ""
-    except LabkitError:
-        from labkit.host.isolation.probe import probe
+    from labkit.host.isolation.probe import probe
 
-        features = probe()
+    features = probe()
     if not is_chosen(requested_kernel(), "auto", features.mode):
         return ""
     failed_check = next((finding for finding in features.reasons if not finding.ok), None)
@@ -37,11 +37,7 @@ def main() -> int:
     """Return the exit code: 0 if a UML kernel must be built."""
     cause = reason()
     if cause:
-        print(
-            f"labkit: this machine lets you run no containers ({cause}).\n"
-            "  With sudo, `make setup` may fix that in a minute; `labkit doctor` says whether.\n"
-            "  Without sudo, `make kernel` builds a kernel of the lab's own, in about 15 minutes."
-        )
+        print(f"labkit: this machine lets you run no containers ({cause}): {installation_advice()}")
     return not cause
 
 

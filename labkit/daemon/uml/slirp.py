@@ -15,6 +15,7 @@ from pathlib import Path
 
 from labkit.base.polling import wait_until
 from labkit.base.syscalls import loopback_up
+from labkit.base.unpacked_packages import LAUNCHERS, UNPACKED
 from labkit.host.network.netlink import rtnetlink
 from labkit.host.network.netlink.sockets import NetlinkSocket
 
@@ -31,7 +32,7 @@ def start(door: Path) -> bool:
 
     Returns False if it is not installed or does not start.
     """
-    program = shutil.which("slirp4netns")
+    program = shutil.which("slirp4netns") or shutil.which("slirp4netns", path=UNPACKED / LAUNCHERS)
     if program is None:
         return False
     with contextlib.suppress(FileNotFoundError):

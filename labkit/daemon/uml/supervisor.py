@@ -20,10 +20,12 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from labkit.base.errors import LabkitError, SystemFailure
+from labkit.base.errors import LabkitError, SystemFailure, Unsupported
 from labkit.base.lab_state import ASKED, DISK
 from labkit.base.paths import LabPaths
 from labkit.base.syscalls import is_in_memory, memfd_create, pidfd_open
+from labkit.base.uml_installation import installation_advice
+from labkit.base.unpacked_packages import find_system_program
 from labkit.daemon.uml import initial_disk, kernel, kernel_selection, slirp
 from labkit.daemon.uml.available_memory import available_bytes
 from labkit.daemon.uml.host_sync import HostStatusReporter
@@ -254,6 +256,11 @@ def start(
     SystemFailure if it exits during boot.
     """
     program = kernel.find_kernel()
+    if program.name == "linux.uml" and "arguments" in work and not find_system_program("modprobe"):
+        raise Unsupported(
+            "Debian's User-Mode Linux cannot load its modules: kmod is not installed",
+            hint=installation_advice(),
+        )
     candidates = [os.environ.get("TMPDIR", ""), "/dev/shm", str(paths.run), "/tmp", str(paths.home)]  # noqa: S108 - the file has no name
     directory, mib = kernel.place_memory(program, filter(None, candidates), available_bytes())
     # Each connection uses a descriptor of this process, each open host file one of the kernel's.
@@ -343,7 +350,7 @@ def _wait_for_boot(
     serial.close()
     raise SystemFailure(
         f"the lab's own kernel does not start: {_log_tail(paths) or 'no output'}",
-        hint="it needs ptrace: in a container, Docker's default profile allows it",
+        hint="it needs ptrace: in a container, use Docker's default profile or --privileged",
     )
 
 
@@ -392,9 +399,13 @@ def become_guest(
     try:
         return machine, start(paths, work, reason, missing=initial_disk.fill(paths))
     except LabkitError as error:
-        from labkit.host.isolation.findings import Finding
+        from labkit.host.isolation.findings import OWN_KERNEL_FIX, Finding
 
         meaning = "so nothing runs here"
         missing = Finding("kernel of its own", False, error.message, meaning, error.hint or "")
-        probe = replace(machine.probe, reasons=(*machine.probe.reasons, missing))
+        reasons = [
+            replace(finding, fix="") if finding.fix == OWN_KERNEL_FIX else finding
+            for finding in machine.probe.reasons
+        ]
+        probe = replace(machine.probe, reasons=(*reasons, missing))
         return replace(machine, probe=probe), None

@@ -55,7 +55,7 @@ def _check_kernel(probe: Probe, paths: LabPaths) -> Iterable[Finding]:
     release = platform.release()
     digits = "".join(c if c.isdigit() else " " for c in release).split()
     version = tuple(int(number) for number in digits[:2])
-    ok = version >= (5, 11)
+    ok = version >= (5, 11) or os.geteuid() == 0
     yield Finding(
         "kernel",
         ok,
@@ -82,6 +82,8 @@ def _check_privileges(probe: Probe, paths: LabPaths) -> Iterable[Finding]:
 
 def _check_user_namespaces(probe: Probe, paths: LabPaths) -> Iterable[Finding]:
     del paths
+    if probe.mode == "hollow":  # the probe has reported the cause
+        return
     problems = []
     if _read("/proc/sys/user/max_user_namespaces") == "0":
         problems.append(
@@ -92,9 +94,7 @@ def _check_user_namespaces(probe: Probe, paths: LabPaths) -> Iterable[Finding]:
         problems.append(("kernel.unprivileged_userns_clone is 0", fix))
     for problem, fix in problems:
         meaning = "ordinary users cannot run containers" if os.geteuid() else ""
-        yield Finding(
-            "user namespaces", probe.mode != "hollow", problem, meaning, f"as root: {fix}"
-        )
+        yield Finding("user namespaces", True, problem, meaning, f"as root: {fix}")
     if not problems and probe.userns:  # otherwise the probe has already reported the reason
         limit = _read("/proc/sys/user/max_user_namespaces") or "no limit known"
         yield Finding("user namespaces", True, f"allowed, at most {limit}")
@@ -134,6 +134,8 @@ def filesystem_type(path: Path) -> str:
 
 def _check_cgroups(probe: Probe, paths: LabPaths) -> Iterable[Finding]:
     del paths
+    if probe.mode == "hollow":
+        return
     expected = {"memory", "cpu", "pids", "cpuset", "io"}
     missing = sorted(expected - probe.controllers)
     if probe.cgroup == "none":
@@ -232,7 +234,7 @@ def _check_network(probe: Probe, paths: LabPaths) -> Iterable[Finding]:
                 "as root: modprobe tun; chmod 666 /dev/net/tun",
             )
     # Only a running lab can tell that nftables works: it tries its rules.
-    if code := probe.attempts.get("nftables"):
+    if probe.mode != "hollow" and (code := probe.attempts.get("nftables")):
         yield Finding(
             "nftables",
             False,

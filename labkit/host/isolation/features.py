@@ -12,6 +12,8 @@ import shutil
 from pathlib import Path
 
 from labkit.base.paths import LabPaths
+from labkit.base.uml_installation import BUILT_KERNEL, installed_kernel
+from labkit.base.unpacked_packages import find_system_program
 from labkit.host.isolation.findings import Probe
 from labkit.host.isolation.idmap import has_subordinate_ids
 from labkit.host.isolation.outbound import TOOLS
@@ -39,9 +41,18 @@ def gained_features(paths: LabPaths) -> list[str]:
     return [feature for feature in _features(probe(paths)) if feature not in recorded]
 
 
+def _own_kernel_features() -> list[str]:
+    kernel = installed_kernel()
+    if kernel is None or not find_system_program("mkfs.ext4"):
+        return []
+    if kernel == BUILT_KERNEL:
+        return ["labkit's kernel"]
+    return ["User-Mode Linux"] if find_system_program("modprobe") else []
+
+
 def _features(result: Probe) -> list[str]:
     if result.mode != "rootless":
-        return ["containers"] if result.mode == "rootful" else []
+        return ["containers"] if result.mode == "rootful" else _own_kernel_features()
     features = ["containers"]
     if has_subordinate_ids():
         features.append("a range of user IDs")

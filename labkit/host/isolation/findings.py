@@ -5,9 +5,18 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Literal
 
-__all__ = ["SETUP_FIX", "CgroupKind", "Finding", "Mode", "Probe"]
+__all__ = [
+    "OWN_KERNEL_FIX",
+    "SETUP_FIX",
+    "CgroupKind",
+    "Finding",
+    "Mode",
+    "Probe",
+    "explain_hollow_mode",
+]
 
 SETUP_FIX = "run `labkit setup`; without sudo, send `labkit setup --print` to an administrator"
+OWN_KERNEL_FIX = "run the lab in a kernel of its own: `labkit down && labkit up --kernel own`"
 
 CgroupKind = Literal["v1", "v2", "hybrid", "none"]
 
@@ -43,3 +52,17 @@ class Probe:
     initial_userns: bool = True
     mknod: bool = True
     attempts: dict[str, int] = field(default_factory=dict)
+
+
+def explain_hollow_mode(probe: Probe) -> str:
+    """Return two sentences for a hollow lab: why it runs no containers, and the next step."""
+    failures = [finding for finding in probe.reasons if not finding.ok]
+    if not failures:
+        return "It was started with --mode hollow. To fix it: run `labkit down && labkit up`."
+    fix = next((finding.fix for finding in failures if finding.fix), "see `labkit doctor`")
+    causes = []
+    for finding in failures:
+        causes.append(f"{finding.name}: {finding.found}")
+        if finding.fix:
+            break
+    return f"Cause: {'; '.join(causes)}. To fix it: {fix}."

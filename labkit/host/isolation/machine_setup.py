@@ -6,6 +6,7 @@ user only, and none changes a sysctl. This module runs before labkit's dependenc
 
 from __future__ import annotations
 
+import platform
 import pwd
 import re
 import shlex
@@ -14,11 +15,12 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from labkit.base.os_packages import missing_packages, read_package_list
+from labkit.base.uml_installation import KERNEL_PACKAGES
 from labkit.host.isolation.apparmor import restricts_user_namespaces, userns_profile
 from labkit.host.isolation.idmap import granted_ranges
 from labkit.host.isolation.shim_file import built_program, installed_userns_path
 
-__all__ = ["MachineSetup", "SetupStep", "free_range", "shell_script"]
+__all__ = ["MachineSetup", "SetupStep", "free_range", "package_steps", "shell_script"]
 
 _CLONE = Path(__file__).resolve().parents[3]
 _RUNTIME_PACKAGES = ("busybox-static", "iproute2", "procps", "slirp4netns", "uidmap")
@@ -50,6 +52,17 @@ def free_range(taken: Iterable[tuple[int, int]]) -> int:
     return candidate
 
 
+def package_steps(extra: Sequence[str] = (), *, own_kernel: bool = False) -> list[SetupStep]:
+    """Return the step that installs the lab's packages and `extra`, if any of them is missing."""
+    listing = _CLONE / "binder/apt.txt"  # a clone also compiles the C core
+    packages = read_package_list(listing) if listing.exists() else list(_RUNTIME_PACKAGES)
+    if own_kernel and platform.machine() == "x86_64":
+        packages += KERNEL_PACKAGES
+    missing = missing_packages([*packages, *extra])
+    title = f"Install packages: {', '.join(missing.names)}"
+    return [SetupStep(title, missing.commands(unattended=True))] if missing.names else []
+
+
 class MachineSetup:
     """The set-up for one user. `root` is the directory in which the machine's files are read."""
 
@@ -63,14 +76,9 @@ class MachineSetup:
     def steps(self) -> list[SetupStep]:
         """Return the steps that the machine still needs; none if it is ready."""
         delegation, apparmor = self._delegation_steps(), self._apparmor_steps()
-        listing = _CLONE / "binder/apt.txt"  # a clone also compiles the C core
-        packages = read_package_list(listing) if listing.exists() else list(_RUNTIME_PACKAGES)
-        packages += ["dbus-user-session"] if self._has_systemd_with_v2() else []
+        packages = ["dbus-user-session"] if self._has_systemd_with_v2() else []
         packages += ["acl"] if apparmor else []
-        missing = missing_packages(packages)
-        title = f"Install packages: {', '.join(missing.names)}"
-        install = [SetupStep(title, missing.commands(unattended=True))] if missing.names else []
-        return [*install, *self._range_steps(), *delegation, *apparmor]
+        return [*package_steps(packages), *self._range_steps(), *delegation, *apparmor]
 
     def undo_steps(self) -> list[SetupStep]:
         """Return the steps that remove what `steps` added. Packages stay installed."""

@@ -17,10 +17,11 @@ from typing import Literal
 from labkit.base.errors import Unsupported
 from labkit.base.paths import LabPaths
 from labkit.base.privileges import effective_capabilities, is_administrator
+from labkit.base.uml_installation import is_confined
 from labkit.host.isolation.apparmor import restricts_user_namespaces
 from labkit.host.isolation.cgroups.driver import usable_unified_base
 from labkit.host.isolation.cgroups.layout import Layout, find_layout
-from labkit.host.isolation.findings import CgroupKind, Finding, Mode, Probe
+from labkit.host.isolation.findings import OWN_KERNEL_FIX, CgroupKind, Finding, Mode, Probe
 from labkit.host.isolation.idmap import UserNamespaceRefused, unmapped_user_namespace
 from labkit.host.isolation.shim_file import shim_path
 
@@ -192,9 +193,11 @@ def _sysctl_fixes_for_user_namespaces() -> list[str]:
 
 def _failure_finding(name: str, code: int, attempts: dict[str, int]) -> Finding:
     reason = os.strerror(code) if code > 0 else "not tried"
-    fix = "run as root, or give the lab a kernel of its own: `make kernel`, about 15 minutes"
+    fix = OWN_KERNEL_FIX
+    if is_confined():  # no setting of the machine changes that
+        reason = "forbidden by a seccomp filter, as in an ordinary container"
     # EPERM or EACCES. AppArmor may allow the namespace and then deny every capability in it.
-    if name == "user" or (attempts.get("user") == 0 and code in (1, 13)):
+    elif name == "user" or (attempts.get("user") == 0 and code in (1, 13)):
         settings = _sysctl_fixes_for_user_namespaces()
         if settings:
             fix = f"as root: sysctl -w {' '.join(settings)}"
@@ -202,14 +205,11 @@ def _failure_finding(name: str, code: int, attempts: dict[str, int]) -> Finding:
             reason += " (AppArmor restricts user namespaces)"
             fix = "run `labkit setup`, which asks for sudo. Without sudo: `make kernel`"
         elif name == "user" and code == errno.EPERM:
-            fix = (
-                "the sysctl settings allow them, but a chroot (unshare(2)) or a container's "
-                "seccomp filter blocks them: start labkit outside of it, or as root"
-            )
+            reason += " (the sysctl settings allow them, but a chroot or a sandbox does not)"
     return Finding(
         _FEATURE_NAMES.get(name, name),
         False,
         reason,
-        "containers cannot run; only the cluster chapters work here",
+        "containers cannot run in this machine's kernel",
         fix,
     )

@@ -12,16 +12,14 @@ __all__ = ["machine_notice", "start_failure_notice"]
 _EFFECTS = {
     "sub-ids": "Containers can run only as root, so images such as nginx and postgres fail",
     "outbound network": "Containers cannot reach the internet",
-    "nftables": "The kernel refuses firewall rules, so networks and Services do not work fully",
+    "nftables": "The kernel refuses firewall rules, which networks, Swarm and Kubernetes need",
 }
 _FEW_CELLS = (
     "## This machine\n\nThe lab is ready. A few cells need a feature that this machine lacks; "
     "each says so and is skipped. `%lab doctor` shows how to get it.\n"
 )
-_NEXT = (
-    "In a clone, `make setup` runs `labkit setup`. Afterwards, start JupyterLab again. "
-    "`%lab doctor` shows the details.\n"
-)
+_SETUP = "In a clone, `make setup` runs `labkit setup`. Afterwards, start JupyterLab again. "
+_DETAILS = "`%lab doctor` shows the details.\n"
 
 
 def machine_notice(status: Mapping[str, Any], findings: Sequence[Mapping[str, Any]]) -> str:
@@ -31,7 +29,6 @@ def machine_notice(status: Mapping[str, Any], findings: Sequence[Mapping[str, An
         title = "The lab cannot run containers here"
         causes = failed[:1] + [f for f in failed[1:] if f["name"] == "kernel of its own"]
         items = [_item(f"{cause['name']}: {cause['found']}", cause) for cause in causes]
-        items.append("- For the container image on your computer, add `--privileged --user root`.")
     else:
         title = "Some chapters need one more setup step"
         items = [_item(_EFFECTS[f["name"]], f) for f in failed if f["name"] in _EFFECTS]
@@ -41,7 +38,8 @@ def machine_notice(status: Mapping[str, Any], findings: Sequence[Mapping[str, An
             lacks_limits = any(f["name"] in ("memory limits", "cpu limits") for f in failed)
             return _FEW_CELLS if lacks_features or lacks_limits else ""
         items.insert(0, "You can begin anyway: the chapters are below. What is missing:\n")
-    return "\n".join([f"# {title}", "", *items, "", _NEXT])
+    setup = _SETUP if any("labkit setup" in item for item in items) else ""
+    return "\n".join([f"# {title}", "", *items, "", setup + _DETAILS])
 
 
 def start_failure_notice(error: str) -> str:

@@ -50,9 +50,13 @@ def enter(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int
             surface.err(f"chapter {number}: the lab does not answer: {error.message}\n")
             surface.hint(error.hint or "%lab doctor")
             return 1
-        lines = [f"The lab is ready for chapter {number}."]
-        if (status.get("images") or {}).get("source") == "stand-in":
-            lines[0] += " It is offline, so it builds substitutes (stand-ins) for the images."
+        lines = [status.get("obstacle") or f"The lab is ready for chapter {number}."]
+        is_offline = (status.get("images") or {}).get("source") == "stand-in"
+        if is_offline and status["mode"] != "hollow":
+            subject = "The lab" if status.get("obstacle") else "It"
+            lines[0] += (
+                f" {subject} is offline, so it builds substitutes (stand-ins) for the images."
+            )
         summary = escape(" · ".join(describe(status)))
         details = f"<details><summary>Technical details</summary>{summary}</details>"
     else:

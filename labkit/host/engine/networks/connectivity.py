@@ -187,6 +187,11 @@ class ExternalConnectivity:
         return self._lab._known_obstacle() or self._lab._probe_failure
 
     @property
+    def can_redirect(self) -> bool:
+        """Whether the public package servers' names can lead to the index; that needs nftables."""
+        return self._plumbing is None or not self._plumbing.rules_error
+
+    @property
     def has_network(self) -> bool:
         """Whether containers have a route to the machine's network."""
         return self._lab._has_route and self._lab.outside is None

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING
 from labkit.base.package_index import ADDRESS, CACHE_PACKAGES_LABEL, PUBLIC_SERVERS
 from labkit.base.stored_file import replace_file
 from labkit.host.isolation.spec import ContainerSpec, Mount, ProcessSpec
-from labkit.host.offline.package_index import pypi_redirect
+from labkit.host.offline.package_index import INDEX, pypi_redirect
 
 if TYPE_CHECKING:
     from labkit.host.engine.model.container import Definition
@@ -119,6 +119,10 @@ class PackageAccess:
                 await asyncio.to_thread(self._write_bundle)
                 for name in _VARIABLES:
                     variables.setdefault(name, f"{_MOUNT_POINT}/{_BUNDLE}")
+            if not self._way_out.can_redirect:
+                variables.setdefault("PIP_INDEX_URL", f"http://{INDEX}/pypi/simple/")
+                variables.setdefault("PIP_TRUSTED_HOST", ADDRESS)
+                _bypass_proxy(variables, (ADDRESS,))
             if not self._way_out.has_network:
                 _bypass_proxy(variables, PUBLIC_SERVERS)
         return replace(process, env=tuple(f"{name}={value}" for name, value in variables.items()))

@@ -10,6 +10,7 @@ from pathlib import Path
 from types import MappingProxyType
 
 from labkit.base.errors import Unsupported
+from labkit.base.unpacked_packages import UNPACKED
 from labkit.host.offline.host_files.elf import library_closure, read_program
 from labkit.host.offline.host_files.programs import (
     PackageSource,
@@ -50,7 +51,8 @@ TOOLS = tuple(_TOOL_NAMES.split())
 
 def find_busybox() -> Path | None:
     """Return the path of the host's busybox, preferring a static one, or None."""
-    candidates = [Path(location) for location in _BUSYBOX_PATHS if Path(location).is_file()]
+    locations = [*_BUSYBOX_PATHS, *(f"{UNPACKED}{location}" for location in _BUSYBOX_PATHS)]
+    candidates = [Path(location) for location in locations if Path(location).is_file()]
     static = [path for path in candidates if (program := read_program(path)) and not program.needed]
     return (static or candidates or [None])[0]  # type: ignore[list-item]
 

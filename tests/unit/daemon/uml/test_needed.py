@@ -1,4 +1,4 @@
-"""When `make lab` builds a kernel: where the machine allows no containers, and there is none."""
+"""A UML kernel is needed where the machine allows no containers, and none is installed."""
 
 from __future__ import annotations
 

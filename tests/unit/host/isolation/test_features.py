@@ -6,6 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from labkit.base.uml_installation import BUILT_KERNEL
 from labkit.host.isolation import features
 
 HOLLOW, ROOTLESS = SimpleNamespace(mode="hollow"), SimpleNamespace(mode="rootless")
@@ -30,3 +31,14 @@ def test_a_hollow_lab_gains_containers_unless_the_user_chose_that_mode(paths):
     assert "containers" in features.gained_features(paths)
     features.record_features(paths, None)
     assert features.gained_features(paths) == []
+
+
+def test_a_confined_lab_gains_debians_kernel_and_then_labkits(paths, monkeypatch):
+    monkeypatch.setattr(features, "probe", lambda _: HOLLOW)
+    monkeypatch.setattr(features, "find_system_program", lambda name: name)
+    monkeypatch.setattr(features, "installed_kernel", lambda: None)
+    for kernel, name in (("linux.uml", "User-Mode Linux"), (BUILT_KERNEL, "labkit's kernel")):
+        features.record_features(paths, HOLLOW)
+        assert features.gained_features(paths) == []
+        monkeypatch.setattr(features, "installed_kernel", lambda kernel=kernel: kernel)
+        assert features.gained_features(paths) == [name]

@@ -141,3 +141,12 @@ def test_limits_may_be_given_as_a_list_of_names() -> None:
     assert chapter.describe({"mode": "hollow"}) == ["hollow", "limits that hold: none"]
     assert chapter.describe({"mode": "rootful", "kernel": "own"})[0].endswith("kernel of its own")
     assert "limits that hold: memory" in chapter.describe({"mode": "x", "limits": ["memory"]})
+
+
+def test_a_lab_with_an_obstacle_is_not_called_ready(
+    shell: Any, lab: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setitem(STATUS, "obstacle", "The lab cannot run containers here.")
+    text = run(shell, "%lab chapter 1").outputs[0].data["text/plain"]
+    assert text.startswith("The lab cannot run containers here.")
+    assert "is ready" not in text

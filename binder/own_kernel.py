@@ -1,0 +1,70 @@
+"""Give the lab a kernel of its own, if this machine allows no containers.
+
+`make lab` runs this in labkit's environment, in the repository's root. Debian's kernel is installed
+at once. labkit's is built in the background, if the user agrees.
+"""
+
+import os
+import select
+import subprocess
+import sys
+from pathlib import Path
+
+from packages import provide
+
+from labkit.base.errors import LabkitError
+from labkit.base.uml_installation import BUILT_KERNEL, KERNEL_PACKAGES, installed_kernel
+from labkit.daemon.uml.needed import selection_reason
+
+ANSWER = Path("build/kernel-answer")
+ANSWER_TIMEOUT_S = 30
+
+
+def has_consent():
+    """Ask once whether to build. An answer is stored, so that an interrupted build continues."""
+    if not ANSWER.exists():
+        if not sys.stdin.isatty():
+            return False
+        print(
+            "Build it in the background? It takes 2 GB of disk, and about 15 minutes on two cores. "
+            f"[y/N, {ANSWER_TIMEOUT_S} s] ",
+            end="",
+            flush=True,
+        )
+        if not select.select([sys.stdin], [], [], ANSWER_TIMEOUT_S)[0]:
+            print()
+            return False
+        ANSWER.parent.mkdir(exist_ok=True)
+        ANSWER.write_bytes(sys.stdin.buffer.readline())
+    return ANSWER.read_bytes().strip().lower() in (b"y", b"yes")
+
+
+def main():
+    if os.environ.get("LABKIT_LINUX") or BUILT_KERNEL.exists():
+        return
+    reason = selection_reason()
+    if not reason:
+        return
+    print(f"labkit: containers need a kernel of the lab's own here ({reason})", flush=True)
+    provide([*KERNEL_PACKAGES, "busybox-static"], unpack=True)
+    if installed_kernel():
+        print(
+            "labkit: Debian's kernel runs the first chapters. "
+            "Networks, Swarm and Kubernetes need labkit's kernel."
+        )
+    else:
+        print("labkit: no packaged kernel could be installed, so containers need labkit's kernel.")
+    if has_consent():
+        print("labkit: building it meanwhile. Ctrl+C stops the build, and `make lab` continues it.")
+        subprocess.Popen(["nice", "make", "--silent", "kernel"], stdin=subprocess.DEVNULL)
+    else:
+        print("labkit: `make kernel` builds it in about 15 minutes, also while the lab runs.")
+
+
+if __name__ == "__main__":
+    try:
+        main()
+    except LabkitError as error:
+        sys.exit(f"labkit: {error}")
+    except KeyboardInterrupt:
+        sys.exit(130)
