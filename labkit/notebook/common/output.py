@@ -2,7 +2,17 @@
 
 from __future__ import annotations
 
-__all__ = ["show"]
+__all__ = ["VS_CODE_FILE", "in_vs_code", "show"]
+
+VS_CODE_FILE = "__vsc_ipynb_file__"
+"""The variable in which VS Code gives a new kernel the path of its notebook."""
+
+
+def in_vs_code() -> bool:
+    """Return whether VS Code started this kernel."""
+    from IPython import get_ipython
+
+    return VS_CODE_FILE in getattr(get_ipython(), "user_ns", ())
 
 
 def show(
@@ -18,3 +28,7 @@ def show(
         display(data, raw=True)  # type: ignore[no-untyped-call]
     else:
         display(data, raw=True, display_id=name, update=update)  # type: ignore[no-untyped-call]
+        if not update and in_vs_code():
+            # VS Code forgets a cell's newest display ID when it has cleared the previous run's
+            # output, which can be after this one arrives. This empty output takes that loss.
+            display({}, raw=True, display_id=f"{name}-spare")  # type: ignore[no-untyped-call]

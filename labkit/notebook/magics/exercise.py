@@ -15,7 +15,7 @@ from typing import Any
 
 from labkit.base.errors import CommandError, InvalidParameter
 from labkit.base.polling import wait_until
-from labkit.notebook.common.output import show
+from labkit.notebook.common.output import in_vs_code, show
 from labkit.notebook.grading.nbgrader import is_running
 from labkit.notebook.jupyter import SERVER_VARIABLE
 from labkit.notebook.magics.line import Notebook
@@ -159,7 +159,9 @@ def run_handin(notebook: Notebook, text: str) -> None:
         outcome = HandIn(**_run_json("handin", ["--exercise", str(folder), str(path)]))
         if not saved_path:
             outcome.warn_unless_current(history.has_run_since_saved())
-        show(outcome.text(live, unsaved), outcome.html(live, unsaved), name=output, update=True)
+        html = outcome.html(live, unsaved, in_vs_code=in_vs_code())
+        show("", name=output, update=True)
+        show(outcome.text(live, unsaved), html)  # a new output: VS Code can lose an update
         return 0
 
     notebook.guard(work, keep=False)

@@ -14,6 +14,7 @@ from labkit.base.errors import LabkitError
 from labkit.base.paths import LabPaths
 from labkit.client.ownership import files, history, record
 from labkit.notebook.common.answers import answers_for
+from labkit.notebook.common.output import VS_CODE_FILE
 from labkit.notebook.common.statuses import running_magic
 from labkit.notebook.grading.replay.recorded_ids import describe_pasted
 from labkit.notebook.grading.state.bounded_http import BoundedHttpClient, connect_unix
@@ -33,7 +34,7 @@ _MAX_ENTRIES = 4000
 
 def notebook_file(exercise: str, shell: Any = None) -> str:
     """Return this kernel's notebook if VS Code or Jupyter names it, else the exercise's."""
-    path = str(shell.user_ns.get("__vsc_ipynb_file__", "")) if shell else ""
+    path = str(shell.user_ns.get(VS_CODE_FILE, "")) if shell else ""
     if path.endswith(".ipynb"):
         return path
     name = Path(os.environ.get("JPY_SESSION_NAME", "")).name

@@ -63,7 +63,7 @@ class HandIn:
         lines.append(f"Nothing has been sent. Upload this file: {self.archive}")
         return "\n".join(map(for_terminal, lines))
 
-    def html(self, live: Report, unsaved: Sequence[Unsaved]) -> str:
+    def html(self, live: Report, unsaved: Sequence[Unsaved], *, in_vs_code: bool = False) -> str:
         """Return the summary for the notebook, beside which the archive is."""
         parts = [f"<p><b>{escape(self._headline())}</b></p>"]
         style = "margin:0 0 0 1.3em;white-space:pre-wrap"
@@ -72,11 +72,17 @@ class HandIn:
             if block:
                 parts.append(f'<pre style="{style}">{escape(block)}</pre>')
         name, link = escape(Path(self.archive).name), quote(Path(self.archive).name)
-        parts.append(
-            f'<p style="margin-top:.8em">Nothing has been sent. <a href="{link}" '
-            f'download="{name}" style="text-decoration:underline"><b>Download {name}</b></a>, and '
-            "upload it where your instructor collects work.</p>"
-        )
+        if in_vs_code:  # a link would open the archive in an editor
+            advice = (
+                f"Upload <b>{escape(self.archive)}</b> where your instructor collects work. If it "
+                "is on another machine, right-click it in the Explorer and choose Download."
+            )
+        else:
+            advice = (
+                f'<a href="{link}" download="{name}" style="text-decoration:underline">'
+                f"<b>Download {name}</b></a>, and upload it where your instructor collects work."
+            )
+        parts.append(f'<p style="margin-top:.8em">Nothing has been sent. {advice}</p>')
         return with_style("".join(parts))
 
     def _headline(self) -> str:

@@ -1,4 +1,4 @@
-"""`%handin` in a kernel that gets the requests of VS Code's Jupyter extension."""
+"""A kernel that gets the requests of VS Code's Jupyter extension."""
 
 import zipfile
 from contextlib import closing
@@ -32,8 +32,20 @@ def test_the_copy_made_by_save_as_is_packed(lab, tmp_path):
         kernel.run(f"__vsc_ipynb_file__ = '{folder}/my till.ipynb'")
         kernel.run("%load_ext labkit")
         kernel.client.execute_interactive("import ipywidgets", store_history=False, timeout=60)
-        assert "packed as you saved it" in kernel.run("%handin").text
+        receipt = kernel.run("%handin").html
+        assert "packed as you saved it" in receipt
+        assert f"Upload <b>{folder}/till.zip</b>" in receipt
         (folder / "my till.ipynb").rename(folder / "renamed.ipynb")
         assert "cannot hand in my till.ipynb: there is no such file" in kernel.run("%handin").text
     with zipfile.ZipFile(folder / "till.zip") as archive:
         assert b"my_work" in archive.read("till/till.ipynb")
+
+
+def test_an_output_that_will_be_updated_is_not_the_newest_with_an_id(tmp_path):
+    source = "from labkit.notebook.common.output import show\nshow('0%', name='bar')"
+    with closing(Kernel(tmp_path)) as kernel:
+        assert len(kernel.run(source).outputs) == 1
+        kernel.run("__vsc_ipynb_file__ = 'a.ipynb'")
+        bar, spare = kernel.run(source).outputs
+    assert spare["transient"]["display_id"] != bar["transient"]["display_id"]
+    assert spare["data"] == {}
