@@ -27,13 +27,14 @@ jobs:
       options: --privileged --init --cgroupns=host --volume /tmp
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends bzip2 ca-certificates curl git make python3
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           fetch-depth: 0 # the upgrade tests install the earlier releases
           persist-credentials: false
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
+      - run: git config --global --add safe.directory "$PWD"
       - run: python3 binder/packages.py tests/platforms/apt.txt
       - run: .ci/slow ${{ matrix.paths }}
         env:
@@ -52,7 +53,7 @@ jobs:
       LABKIT_OFFLINE: images
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git make python3
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           persist-credentials: false
       - run: git config --global --add safe.directory "$PWD"
@@ -69,10 +70,10 @@ jobs:
       options: --privileged --init --cgroupns=host --volume /tmp
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends bzip2 ca-certificates curl git make python3
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           persist-credentials: false
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
       - run: git config --global --add safe.directory "$PWD"

@@ -18,13 +18,14 @@ jobs:
       options: --privileged --init --cgroupns=host --volume /tmp
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git make python3
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           persist-credentials: false
+      - run: git config --global --add safe.directory "$PWD"
       - run: make packages-long site
         env:
           LABKIT_OFFLINE: images
-      - uses: actions/upload-pages-artifact@v3
+      - uses: actions/upload-pages-artifact@v5
         with:
           path: build/site
 
@@ -36,4 +37,4 @@ jobs:
       id-token: write
     environment: github-pages
     steps:
-      - uses: actions/deploy-pages@v4
+      - uses: actions/deploy-pages@v5

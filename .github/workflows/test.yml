@@ -18,8 +18,9 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
+          fetch-depth: 0 # the upgrade tests read the earlier releases
           persist-credentials: false
       - run: sudo make packages-test
       # Ubuntu forbids unprivileged user namespaces by default, and a rootless lab needs them.
@@ -29,17 +30,20 @@ jobs:
   ci:
     name: .ci/run, as root
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 120
     # The package lists have Debian's names. The tests create namespaces, mounts and cgroups.
     container:
       image: debian:12
       options: --privileged --init --cgroupns=host --volume /tmp
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends bzip2 ca-certificates curl git make python3
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
+          fetch-depth: 0 # the upgrade tests read the earlier releases
           persist-credentials: false
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
+      # The checkout belongs to the runner's user, and git refuses it to the container's root.
+      - run: git config --global --add safe.directory "$PWD"
       - run: .ci/run
