@@ -87,7 +87,7 @@ def test_a_compiler_brings_its_headers_and_libraries(lab: Lab, tmp_path: Path) -
     )
     (tmp_path / "Dockerfile").write_text(
         "FROM alpine\nRUN apk add --no-cache gcc musl-dev\nCOPY hello.c .\n"
-        "RUN gcc -Wall -o hello hello.c && gcc -static -o alone hello.c\n"
+        "RUN gcc -Wall -o hello hello.c -lm && gcc -static -o alone hello.c\n"
         "FROM alpine\nCOPY --from=0 /alone /hello /\nCMD /alone && /hello\n"
     )
     lab.ok("build", "-t", "compiled", str(tmp_path), timeout_s=300)

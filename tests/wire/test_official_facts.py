@@ -23,7 +23,7 @@ def facts_lab() -> Iterator[Lab]:
 
 def pull(lab: Lab, image: str) -> None:
     pulled = lab.docker("pull", "-q", image, timeout_s=300)
-    if "cannot build the" in pulled.stderr:
+    if "cannot be downloaded" in pulled.stderr:
         pytest.skip(pulled.stderr.strip())
     assert pulled.returncode == 0, pulled.stderr
 

@@ -77,7 +77,7 @@ _REDIS = OfficialImage(
 _PYTHON = OfficialImage(
     "python python3 pip pip3 pydoc3 python3-config",
     "/usr/local/bin/python3.* /usr/local/lib/python3.*/site-packages/pip "
-    "/usr/local/include/python3.*/Python.h",
+    "/usr/local/include/python3.*/Python.h /etc/ssl/certs/ca-certificates.crt",
     variables="LANG PYTHON_VERSION",
     command="python3",
 )

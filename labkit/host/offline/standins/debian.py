@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
+import platform
 from dataclasses import replace
 from importlib.resources import files
 from pathlib import Path
@@ -146,21 +148,34 @@ def _build(release: dict[str, str], release_files: dict[str, str]) -> StandIn:
     return StandIn(root, sources, summary, defaults, ('CMD ["/bin/bash"]',))
 
 
+def _debian_release() -> tuple[str, str]:
+    """Return the version and codename of the host's Debian release; 12 on any other system."""
+    with contextlib.suppress(OSError, KeyError):
+        host = platform.freedesktop_os_release()
+        if host["ID"] == "debian":
+            return host["VERSION_ID"], host["VERSION_CODENAME"]
+    return "12", "bookworm"
+
+
 def build_debian(variant: str = "") -> StandIn:
     """Build the debian stand-in. Raises Unsupported if the host has no bash.
 
     `variant` names an old release, whose image still had ping.
     """
+    version, codename = _debian_release()
     stand_in = _build(
         {
-            "PRETTY_NAME": "Debian GNU/Linux 12 (labkit stand-in)",
+            "PRETTY_NAME": f"Debian GNU/Linux {version} (labkit stand-in)",
             "NAME": "Debian GNU/Linux",
-            "VERSION_ID": "12",
-            "VERSION": "12 (bookworm)",
-            "VERSION_CODENAME": "bookworm",
+            "VERSION_ID": version,
+            "VERSION": f"{version} ({codename})",
+            "VERSION_CODENAME": codename,
             "ID": "debian",
         },
-        {"etc/debian_version": "12.0\n", "etc/issue": "labkit's stand-in for Debian \\n \\l\n"},
+        {
+            "etc/debian_version": f"{version}.0\n",
+            "etc/issue": "labkit's stand-in for Debian \\n \\l\n",
+        },
     )
     ping = (find_program("ping") or find_busybox()) if variant else None
     if ping is None:

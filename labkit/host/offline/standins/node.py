@@ -37,7 +37,7 @@ _OF_REGISTRY = """.replace(
 """A patch for Yarn 1, which uses a lock file's URLs whatever registry is set (npm has an
 option).
 """
-_BUILTIN = re.compile(rb"/(usr/share/nodejs/[\w/-]+\.js)\0")
+_BUILTIN = re.compile(rb"/(usr/share/nodejs/[\w./-]+\.js)\0")
 _MANAGERS = ("npm", "npx", "pnpm", "pnpx", "yarn", "yarnpkg")
 _MODULES = "usr/local/lib/node_modules"
 _YARN = "1.22.22"

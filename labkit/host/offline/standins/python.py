@@ -13,6 +13,7 @@ from labkit.host.offline.host_files.apt_packages import DebianPackage
 from labkit.host.offline.host_files.programs import installed_version
 from labkit.host.offline.host_files.rootfs import RootBuilder
 from labkit.host.offline.package_index import INDEX
+from labkit.host.offline.standins.buildpack import add_certificates
 from labkit.host.offline.standins.common import PATH, StandIn
 from labkit.host.offline.standins.recipe import Recipe, build_from_recipe, on_alpine, script
 
@@ -131,6 +132,7 @@ def build_python(variant: str = "") -> StandIn:
         for name in ("python", "python3"):
             root.symlink(f"usr/local/bin/{name}", f"python{minor}")
         _lay_out(root, packages, minor)
+        add_certificates(root)  # Debian's pip has no CA bundle of its own
 
     recipe = Recipe(
         "python",
@@ -153,8 +155,9 @@ def build_python(variant: str = "") -> StandIn:
         left_out=r".*/EXTERNALLY-MANAGED|.*/__pycache__/|/usr/share/(applications|pixmaps)/"
         r"|.*\.a\Z|/usr/src/",
         main=f"/usr/local/bin/python{minor}",
-        # For health checks, for building C extensions, and modules that Debian splits off.
+        # For TLS, health checks and building C extensions, and modules that Debian splits off.
         extras=(
+            "ca-certificates",
             "curl",
             f"libpython{minor}-dev",
             *(("python3-distutils",) if _has_distutils(minor) else ()),

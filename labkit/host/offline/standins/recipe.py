@@ -40,6 +40,13 @@ _LEFT_OUT = re.compile(
     r"|/(usr/)?lib/(systemd|tmpfiles\.d|sysusers\.d|udev)/|/etc/(init\.d|cron\.[a-z]+|logrotate\.d"
     r"|default|ufw|apparmor\.d|init|insserv\.conf\.d)/|/var/log/|/run/"
 )
+_OUTSIDE_USR = {
+    "bash": re.compile(r"/usr(/bin/bash)"),
+    "libc6": re.compile(r"/usr(/lib(64)?/([^/]+/)?[^/]+)"),
+}
+"""Files that Debian 13 packs under /usr, but that scripts, programs and the linker name without it.
+Alpine's /bin and /lib are not symlinks into /usr.
+"""
 
 
 @dataclass(slots=True)
@@ -173,7 +180,10 @@ def add_packages(
         if not package.is_wanted:
             continue
         included = recipe.only.get(package.name)
+        outside_usr = _OUTSIDE_USR.get(package.name) if recipe.base == "alpine" else None
         for path, host_path in package.files():
+            if outside_usr and (match := outside_usr.fullmatch(path)):
+                path = match[1]
             if _LEFT_OUT.match(path) or (excluded is not None and excluded.match(path)):
                 continue
             if included is not None and not re.match(included, path):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from pathlib import Path
 
 from labkit.base.errors import Unsupported
@@ -44,7 +45,7 @@ def build_bash() -> StandIn:
             ('ENTRYPOINT ["docker-entrypoint.sh"]', 'CMD ["bash"]'),
             base="alpine",
             versions={"_BASH_VERSION": "bash"},
-            left_out=r"/etc/|/usr/|/bin/(?!bash\Z)",
+            left_out=r"/etc/|/usr/(?!share/terminfo/)|/bin/(?!bash\Z)",
             main="/usr/local/bin/bash",
             moved={"/bin/bash": "/usr/local/bin/bash"},
             finish=finish,
@@ -172,16 +173,19 @@ def build_docker() -> StandIn:
             source = package_of(path, ("docker-cli", "docker.io"))
             summary = f"the docker client of this machine ({source}), without a daemon"
             return StandIn(root, [*base.sources, source], summary, defaults, steps, base)
-    return build_from_recipe(
-        Recipe(
-            "docker",
-            ("docker.io",),
-            "the docker client",
-            defaults,
-            steps,
-            base="alpine",
-            left_out=r"(?!/usr/bin/docker\Z)",
-            main="/usr/bin/docker",
-            finish=finish,
-        )
+    recipe = Recipe(
+        "docker",
+        ("docker-cli",),
+        "the docker client",
+        defaults,
+        steps,
+        base="alpine",
+        left_out=r"(?!/usr/bin/docker\Z)",
+        main="/usr/bin/docker",
+        finish=finish,
     )
+    try:
+        return build_from_recipe(recipe)
+    except Unsupported:
+        # Before Debian 13, one package has both the client and the daemon.
+        return build_from_recipe(replace(recipe, packages=("docker.io",)))

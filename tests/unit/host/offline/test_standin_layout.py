@@ -43,6 +43,22 @@ def test_debian_paths_are_moved_to_the_official_layout(tmp_path: Path) -> None:
     assert "usr/bin/thing" not in root
 
 
+@pytest.mark.parametrize("prefix", ["", "usr/"], ids=["debian-12", "debian-13"])
+@pytest.mark.parametrize(
+    ("name", "path"),
+    [
+        ("bash", "bin/bash"),
+        ("libc6", "lib64/ld-linux-x86-64.so.2"),
+        ("libc6", "lib/x86_64-linux-gnu/libmvec.so.1"),
+    ],
+)
+def test_alpine_gets_interpreters_and_libc_outside_usr(tmp_path, prefix, name, path) -> None:
+    root = RootBuilder()
+    recipe = Recipe(name, (name,), "", {}, (), base="alpine")
+    add_packages(recipe, root, [package(tmp_path, name, **{prefix + path: ""})], set())
+    assert path in root
+
+
 def test_a_tag_names_the_variant() -> None:
     catalog = Catalog()
     variants = {}
