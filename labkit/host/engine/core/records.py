@@ -347,6 +347,7 @@ def _is_full(error: Exception) -> bool:
 
 def open_database(path: Path) -> sqlite3.Connection:
     """Open or create an engine's database. Raises SystemFailure."""
+    connection = None
     try:
         connection = sqlite3.connect(path, isolation_level=None, check_same_thread=False)
         connection.execute("PRAGMA journal_mode=WAL")
@@ -362,6 +363,8 @@ def open_database(path: Path) -> sqlite3.Connection:
             connection.executescript(_NETWORK_SCHEMA + _RETENTION)
         connection.execute("PRAGMA synchronous=NORMAL")
     except sqlite3.Error as error:
+        if connection is not None:
+            connection.close()
         raise SystemFailure(
             f"cannot open the engine database {path}: {error}",
             hint="check that the disk is not full and LABKIT_HOME is writable; "

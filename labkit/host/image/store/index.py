@@ -151,7 +151,11 @@ class ImageIndex:
             self._db = _open_readonly(path)
         else:
             self._db = sqlite3.connect(path, isolation_level=None, check_same_thread=False)
-            self._prepare(path)
+            try:
+                self._prepare(path)
+            except SystemFailure:
+                self._db.close()
+                raise
 
     def _prepare(self, path: Path) -> None:
         try:

@@ -64,8 +64,9 @@ def test_without_a_browser_the_question_is_text() -> None:
 def test_an_outcome_is_displayed_even_if_it_is_not_the_last_expression() -> None:
     from IPython.core.interactiveshell import InteractiveShell
     from IPython.utils.capture import capture_output
+    from traitlets.config import Config
 
-    shell = InteractiveShell.instance()
+    shell = InteractiveShell.instance(config=Config(HistoryManager={"enabled": False}))
     try:
         with capture_output() as captured:
             shell.push({"outcome": predictions.outcome})

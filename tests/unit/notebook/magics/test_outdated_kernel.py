@@ -4,6 +4,7 @@ import os
 
 import pytest
 from IPython.core.interactiveshell import InteractiveShell
+from traitlets.config import Config
 
 from labkit.base import source_identity as identity
 from labkit.notebook.magics import outdated_kernel
@@ -45,7 +46,8 @@ def test_a_kernel_asks_for_a_restart_once_and_in_place_of_an_import_error(
     monkeypatch.setattr(outdated_kernel, "_INTERVAL_S", 0)
     monkeypatch.setattr(outdated_kernel, "_loaded_identity", [identity.source_identity()])
     InteractiveShell.clear_instance()
-    shell = InteractiveShell.instance(colors="nocolor")
+    config = Config(HistoryManager={"enabled": False})
+    shell = InteractiveShell.instance(colors="nocolor", config=config)
     request.addfinalizer(InteractiveShell.clear_instance)
 
     def run(cell):
