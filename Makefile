@@ -7,11 +7,14 @@ BIN    := $(VENV)/bin
 WORKERS ?= 2
 SEEDS ?= 1000
 TIERS ?= quick long
+# The C compiler is the machine's, and each version has new warnings, so only CI fails on them.
+WERROR ?= OFF
 # What an installation copies away from here, so that a change needs a new one.
 INSTALLED := $(shell find native labkit/notebook/jupyter/labextension -type f 2>/dev/null)
 # Many images set this variable. With it, every process that a test starts compiles labkit again.
 unexport PYTHONDONTWRITEBYTECODE
 BIOME := npm exec --yes --prefer-offline -- @biomejs/biome@2.6.11
+BIOME_SKIPPED := echo "Skipped the JavaScript linter: npm is not installed."
 PYTEST := $(BIN)/python -m pytest
 PARALLEL = $(PYTEST) -n $(WORKERS) --dist loadfile -q -rfE --durations=25
 # Only the long tier retries: some of its tests run five nodes on cores that other tests use too.
@@ -107,6 +110,7 @@ kernel-wheel: kernel ## the same as a wheel in dist/, for machines that cannot b
 
 test: packages-test check ## the quick tier: lint, types, unit tests, and every part once with real containers
 	$(PARALLEL) --tier quick
+	@command -v npm >/dev/null || $(BIOME_SKIPPED)
 
 # Chapters and clusters wait for timers about half of the time, so more workers pay.
 test-long: WORKERS = 4
@@ -182,23 +186,22 @@ sim: $(VENV)/.dev ## live through SEEDS simulated clusters (default 1000) on eve
 diff-docker: $(VENV)/.dev ## the same commands against Docker Engine (as root); prints what differs and why
 	$(BIN)/python -m tests.differential --verbose
 
-check: $(VENV)/.dev ## ruff, mypy strict; Biome and clang-format where npm and clang-format are installed
+check: $(VENV)/.dev ## ruff, mypy strict, clang-format, the C compiler's warnings; Biome where npm is installed
 	$(BIN)/ruff format --check labkit tests exercises docs/site
 	$(BIN)/ruff check labkit tests exercises docs/site
 	$(BIN)/mypy
 	$(BIN)/mypy notebooks/*.checks.py
-	@if command -v npm >/dev/null; then $(BIOME) ci --error-on-warnings; else echo "npm is not installed: the JavaScript is not checked"; fi
+	@if command -v npm >/dev/null; then $(BIOME) ci --error-on-warnings; else $(BIOME_SKIPPED); fi
 	@export PATH="$(abspath $(BIN)):$$PATH"; \
-	cmake -S native -B build/werror --log-level=WARNING -DLABKIT_WERROR=ON -DCMAKE_C_FLAGS="-U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=3" \
+	cmake -S native -B build/werror --log-level=WARNING -DLABKIT_WERROR=$(WERROR) -DCMAKE_C_FLAGS="-U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=3" \
 		-DPython_EXECUTABLE="$(abspath $(BIN))/python" >/dev/null && cmake --build build/werror --parallel $(WORKERS) >/dev/null
-	@command -v clang-format >/dev/null || { echo "clang-format is not installed: the C code is not looked at"; exit 0; }; \
-	clang-format --dry-run -Werror native/*.[ch]
+	$(BIN)/clang-format --dry-run -Werror native/*.[ch]
 
 format: $(VENV)/.dev ## let ruff, Biome and clang-format lay out the code
 	$(BIN)/ruff format labkit tests exercises docs/site
 	$(BIN)/ruff check --fix labkit tests exercises docs/site
 	if command -v npm >/dev/null; then $(BIOME) format --write; fi
-	if command -v clang-format >/dev/null; then clang-format -i native/*.[ch]; fi
+	$(BIN)/clang-format -i native/*.[ch]
 
 bench: $(VENV)/.dev ## ratios against the peers that are installed; asserts nothing
 	@for script in tests/bench/bench_*.py; do echo "== $$script"; $(BIN)/python -m tests.bench.$$(basename $$script .py); done

@@ -173,8 +173,9 @@ static _Noreturn void stage_one(struct lk_child *child, struct clone_args *argum
 }
 
 /* This function is not inlined: the caller's frame must not change between vfork(2)'s returns. */
-static __attribute__((noinline)) pid_t
-run_stage_one(struct lk_child *child, struct clone_args *arguments, int target_kinds) {
+static __attribute__((noinline)) pid_t run_stage_one(struct lk_child *child,
+                                                     struct clone_args *arguments,
+                                                     int target_kinds) {
     const pid_t stage = vfork();
     if (stage == 0)
         stage_one(child, arguments, target_kinds);

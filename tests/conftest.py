@@ -17,6 +17,7 @@ import hypothesis
 import pytest
 
 from labkit.base.paths import LabPaths
+from labkit.base.privileges import is_administrator
 from labkit.client.shutdown import take_down
 
 pytest_plugins = ["tests.tiers"]
@@ -37,6 +38,9 @@ else:
 # No test may ask a public registry, also when `make test` runs outside CI.
 if "MOCK_INTERNET" not in os.environ:
     os.environ.setdefault("LABKIT_OFFLINE", "images")
+
+# Tests compare file modes, and Debian 13 and Ubuntu give users the umask 002.
+os.umask(0o022)
 
 # A shell without job control starts `make test &` with SIGINT ignored, for all its descendants
 # too; the tests of the stop button would then wait for ever.
@@ -106,6 +110,21 @@ def no_namespaces() -> str:
     return f"no containers here: {capabilities.reasons[0].name}: {capabilities.reasons[0].found}"
 
 
+def no_privileged_root() -> str:
+    """Why a lab here would not be rootful, or an empty text."""
+    return no_namespaces() or ("" if is_administrator() else "needs root with CAP_SYS_ADMIN")
+
+
+def no_chown() -> str:
+    """Why files cannot be given to other users here, or an empty text."""
+    with tempfile.TemporaryFile() as file:
+        try:
+            os.fchown(file.fileno(), os.geteuid() + 1, -1)
+        except OSError:
+            return "needs root to change a file's owner"
+    return ""
+
+
 def no_mounted_root() -> str:
     """Why `/` is not the root of its mount namespace, or an empty text.
 
@@ -133,23 +152,42 @@ def no_other_ids() -> str:
     return "" if reached else "needs more ids than this user namespace has"
 
 
+def no_id_range() -> str:
+    """Why containers can have no user but root here, or an empty text."""
+    from labkit.host.isolation.idmap import has_subordinate_ids
+
+    if is_administrator() or has_subordinate_ids():
+        return ""
+    return "needs a range of user IDs, which `make setup` adds"
+
+
+def no_busybox() -> str:
+    """Why the busybox stand-in would lack httpd, wget and nc, or an empty text."""
+    from labkit.host.offline.standins.busybox import find_busybox
+
+    return "" if find_busybox() else "busybox is not installed"
+
+
+REQUIREMENTS = {
+    "root": no_privileged_root,
+    "chown": no_chown,
+    "namespaces": no_namespaces,
+    "mounted_root": no_mounted_root,
+    "user_namespaces": no_user_namespaces,
+    "other_ids": no_other_ids,
+    "id_range": no_id_range,
+    "busybox": no_busybox,
+}
+
+
+@pytest.hookimpl(trylast=True)  # after the other conftest files have added their markers
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Skip what needs root or namespaces, saying so, where there are none."""
-    missing = {"root": "" if os.geteuid() == 0 else "needs root"}
-    for name, reason_of in (
-        ("namespaces", no_namespaces),
-        ("mounted_root", no_mounted_root),
-        ("user_namespaces", no_user_namespaces),
-        ("other_ids", no_other_ids),
-    ):
-        if any(item.get_closest_marker(name) for item in items):
-            missing[name] = reason_of()
-    for name, reason in missing.items():
-        if reason:
-            skip = pytest.mark.skip(reason=reason)
-            for item in items:
-                if item.get_closest_marker(name):
-                    item.add_marker(skip)
+    """Skip the tests whose markers ask for something that this machine cannot do."""
+    for marker, obstacle in REQUIREMENTS.items():
+        marked = [item for item in items if item.get_closest_marker(marker)]
+        if marked and (reason := obstacle()):
+            for item in marked:
+                item.add_marker(pytest.mark.skip(reason=reason))
 
 
 def pytest_collection_finish() -> None:

@@ -11,7 +11,7 @@ from __future__ import annotations
 import os
 import re
 import zlib
-from collections import Counter
+from collections import defaultdict
 from pathlib import Path
 
 import pytest
@@ -19,7 +19,6 @@ from xdist.scheduler import LoadFileScheduling
 
 TESTS = Path(__file__).parent
 QUICK_DIRECTORIES = (TESTS / "unit", TESTS / "sim")
-SKIP_REASONS_SHOWN = 8
 DRILL_SHARDS = 3
 
 
@@ -96,16 +95,21 @@ def pytest_xdist_make_scheduler(config: pytest.Config, log: object) -> LoadFileS
     return _Scheduling(config, log) if config.getoption("dist") == "loadfile" else None
 
 
-def summarize_skips(reasons: list[str]) -> str:
-    """Return one line with the number of skipped tests and the most frequent reasons."""
-    if not reasons:
-        return "Skipped: nothing."
-    counts = Counter(re.sub(r"^Skipped: ", "", reason).partition("\n")[0] for reason in reasons)
-    frequent = counts.most_common(SKIP_REASONS_SHOWN)
-    parts = [f"{reason} ({count})" for reason, count in frequent]
-    if others := len(reasons) - sum(count for _, count in frequent):
-        parts.append(f"other reasons ({others}; `pytest -rs` lists them)")
-    return f"Skipped {len(reasons)}: {'; '.join(parts)}."
+def summarize_skips(skips: list[tuple[str, str]]) -> list[str]:
+    """Return a line for each reason to skip, with its tests' number and directories.
+
+    `skips` has the node ID and the reason of each skipped test.
+    """
+    if not skips:
+        return ["Skipped: nothing."]
+    by_reason = defaultdict(list)
+    for nodeid, reason in skips:
+        directory = "/".join(Path(nodeid.partition("::")[0]).parent.parts[:2])
+        by_reason[reason.removeprefix("Skipped: ").partition("\n")[0]].append(directory)
+    lines = [f"Skipped {len(skips)} (`pytest -rs` lists them):"]
+    for reason, directories in sorted(by_reason.items(), key=lambda item: -len(item[1])):
+        lines.append(f"{len(directories):5} in {', '.join(sorted(set(directories)))}: {reason}")
+    return lines
 
 
 def pytest_unconfigure(config: pytest.Config) -> None:
@@ -119,4 +123,5 @@ def pytest_unconfigure(config: pytest.Config) -> None:
     if "HYPOTHESIS_PROFILE" in os.environ:
         reporter.write_line(f"To repeat: LABKIT_TEST_SEED={os.environ['LABKIT_TEST_SEED']}")
     skipped = reporter.stats.get("skipped", [])
-    reporter.write_line(summarize_skips([report.longrepr[2] for report in skipped]))
+    for line in summarize_skips([(report.nodeid, report.longrepr[2]) for report in skipped]):
+        reporter.write_line(line)

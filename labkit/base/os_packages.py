@@ -24,7 +24,6 @@ _MANAGERS = {
 # Debian's names that differ elsewhere, in the order of _MANAGERS. Empty: there is no such package.
 _RENAMED = {
     "busybox-static": ("busybox", "busybox", "busybox-static"),
-    "clang-format": ("clang-tools-extra", "clang", "clang-tools"),
     "dbus-user-session": ("dbus", "dbus", "dbus-1"),
     "fonts-dejavu-core": ("dejavu-sans-fonts", "ttf-dejavu", "dejavu-fonts"),
     "iproute2": ("iproute", "iproute2", "iproute2"),

@@ -226,6 +226,8 @@ def test_an_exercise_that_needs_a_cluster_to_itself_is_solved_in_a_separate_lab(
     assert decoys.changed() == []
 
 
+@pytest.mark.busybox
+@pytest.mark.id_range
 @pytest.mark.parametrize("topic", sample(list(TOPICS), "volumes"))
 def test_a_drill_leaves_the_learners_objects_alone(
     topic: str, decoys: Decoys, tmp_path: Path

@@ -70,8 +70,14 @@ def test_the_two_tiers_run_every_test_once_and_a_retry_names_the_flaky_one(proje
     ]
 
 
-def test_skips_are_summarized_in_one_line() -> None:
-    reasons = ["Skipped: needs root"] * 2 + [f"Skipped: no {n}\nmore" for n in range(9)]
-    line = tiers.summarize_skips(reasons)
-    assert line.startswith("Skipped 11: needs root (2); no 0 (1); ")
-    assert line.endswith("no 6 (1); other reasons (2; `pytest -rs` lists them).")
+def test_skips_are_summarized_by_reason() -> None:
+    skips = [
+        ("tests/unit/host/test_a.py::test_a", "Skipped: no node\nmore"),
+        ("tests/wire/test_b.py::test_b[a/b]", "Skipped: needs root"),
+        ("tests/escape/test_c.py", "Skipped: needs root"),
+    ]
+    assert tiers.summarize_skips(skips) == [
+        "Skipped 3 (`pytest -rs` lists them):",
+        "    2 in tests/escape, tests/wire: needs root",
+        "    1 in tests/unit: no node",
+    ]

@@ -181,7 +181,7 @@ def test_help_lists_the_same_usage_flags_and_commands_as_the_real_client(spellin
     assert (usage, flags, commands) == help_shape(real.stdout)
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="only root makes device nodes")
+@pytest.mark.root
 def test_an_output_never_takes_the_place_of_a_device(lab: Lab, tmp_path: Path) -> None:
     """`-o /dev/null` by root once left the machine without one. The nodes here are the test's."""
     os.mknod(tmp_path / "null", 0o666 | stat.S_IFCHR, os.makedev(1, 3))

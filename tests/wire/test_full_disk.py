@@ -16,7 +16,7 @@ from labkit.kubeapi.programs import installed_programs
 pytestmark = [
     pytest.mark.slow,
     pytest.mark.namespaces,
-    pytest.mark.skipif(os.geteuid() != 0, reason="mounts a tmpfs, which needs root"),
+    pytest.mark.root,
 ]
 
 EXERCISE = Path(__file__).parents[2] / "exercises/02-running-containers"

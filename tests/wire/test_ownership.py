@@ -276,6 +276,7 @@ def test_a_cluster_and_a_namespace_go_only_if_they_hold_nothing_of_the_learners(
 
 
 @pytest.mark.quick
+@pytest.mark.id_range
 def test_a_volumes_data_goes_to_the_trash_unless_the_learner_removes_it(capsys) -> None:
     trash("empty", "--force")
     write = "busybox sh -c 'mkdir -m 700 /a/d; echo order > /a/d/f; chown -R 999 /a'"

@@ -132,6 +132,7 @@ def test_build_caches_steps_and_the_image_survives_push_and_pull(
     assert docker("run", "--rm", image) == "other\n"
 
 
+@pytest.mark.busybox
 def test_a_network_resolves_names_publishes_ports_and_excludes_others(docker: Docker) -> None:
     docker("network", "create", "front")
     flags = ("--name", "web", "--hostname", "web-1", "--network", "front", "-p", "127.0.0.1::8080")
@@ -151,6 +152,7 @@ def test_a_network_resolves_names_publishes_ports_and_excludes_others(docker: Do
     assert "active endpoints" in docker("network", "rm", "front", status=1)
 
 
+@pytest.mark.busybox
 def test_a_container_reaches_its_own_published_port(docker: Docker) -> None:
     flags = ("--name", "web", "--hostname", "web-1", "-p", "8080")
     docker("run", "-d", *flags, "busybox", "sh", "-c", SERVE_HOSTNAME)
@@ -174,6 +176,7 @@ def test_a_volume_outlives_its_container(docker: Docker) -> None:
     docker("volume", "rm", "data")
 
 
+@pytest.mark.busybox
 def test_compose_waits_for_health_and_down_keeps_volumes(
     docker: Docker, lab: Lab, tmp_path: Path
 ) -> None:
@@ -223,6 +226,7 @@ def test_containers_survive_kill_9_of_the_daemon(docker: Docker, lab: Lab) -> No
     assert docker("start", "-a", "created") == "later\n"
 
 
+@pytest.mark.busybox
 def test_a_swarm_service_is_load_balanced_over_an_overlay(docker: Docker, lab: Lab) -> None:
     def requests_reach_both_nodes() -> None:
         [task] = docker("ps", "-q", node="worker-1").split() or [""]
@@ -247,6 +251,7 @@ def test_a_swarm_service_is_load_balanced_over_an_overlay(docker: Docker, lab: L
         lab.request("DELETE", "/v1/swarm", lab=True)
 
 
+@pytest.mark.busybox
 def test_a_deployment_answers_behind_a_service(lab: Lab) -> None:
     def kubectl(*args: str) -> str:
         return run_labkit(lab, "kubectl", *args)

@@ -84,7 +84,7 @@ def test_network_disabled_works_with_a_64_character_hostname(offline: Lab) -> No
     assert (output[0], "eth0" in output) == ("h" * 64, False)
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
+@pytest.mark.root
 def test_a_device_keeps_its_owner(offline: Lab, short_tmp: Path) -> None:
     node = short_tmp / "null"
     os.mknod(node, stat.S_IFCHR | 0o660, os.makedev(1, 3))

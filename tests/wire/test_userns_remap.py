@@ -18,7 +18,7 @@ from labkit.host.isolation.userns_remap import remapped_ranges
 
 from .conftest import Lab, private_lab
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="userns-remap needs a lab of root")
+pytestmark = pytest.mark.root
 
 
 @pytest.fixture(scope="module")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import pickle
 import shutil
 import subprocess
@@ -20,7 +19,6 @@ from tests.unit.host.image.trees import Tree, apply, archive, describe, make, op
 ROOT = Path(__file__).parents[4]
 pytestmark = [
     pytest.mark.root,
-    pytest.mark.skipif(os.geteuid() != 0, reason="mounting an overlay here needs root"),
     pytest.mark.skipif(shutil.which("unshare") is None, reason="unshare is not installed"),
 ]
 

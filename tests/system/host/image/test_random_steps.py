@@ -15,7 +15,6 @@ SEEDS = 250 if os.environ.get("HYPOTHESIS_PROFILE") == "explores" else 15
 FIRST = (SEED - 1) * SEEDS
 pytestmark = [
     pytest.mark.root,
-    pytest.mark.skipif(os.geteuid() != 0, reason="mounting an overlay here needs root"),
     pytest.mark.skipif(shutil.which("unshare") is None, reason="unshare is not installed"),
 ]
 

@@ -20,7 +20,6 @@ from labkit.host.isolation.spec import RootSpec
 
 pytestmark = [
     pytest.mark.root,
-    pytest.mark.skipif(os.geteuid() != 0, reason="mounting an overlay here needs root"),
     pytest.mark.skipif(shutil.which("unshare") is None, reason="unshare is not installed"),
 ]
 ID = "c" * 64

@@ -58,7 +58,7 @@ def driver(paths: LabPaths) -> Iterator[CgroupDriver]:
 
 @pytest.fixture
 def host(paths: LabPaths, machine: Probe) -> Iterator[HostNamespaces]:
-    if os.geteuid() != 0:
+    if machine.mode != "rootful":
         pytest.skip("needs root: an ordinary user's host is tested in test_rootless.py")
     namespaces = start_anchor(paths, "default", machine)
     yield namespaces

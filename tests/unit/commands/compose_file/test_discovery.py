@@ -128,7 +128,7 @@ def test_the_name_is_a_variable_in_the_file(tmp_path: Path) -> None:
         ("nix.yaml", "no such file or directory"),
         ("folder", "is a directory"),
         ("/dev/zero", "larger than"),
-        ("a\0b", "null byte"),
+        ("a\0b", "embedded null"),
         ("x" * 300, "file name too long"),
     ],
 )

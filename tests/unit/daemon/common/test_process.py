@@ -68,7 +68,7 @@ def test_a_stale_socket_is_replaced_and_a_living_one_is_not(short_tmp: Path) -> 
         assert path.stat().st_ino == inode
 
 
-@pytest.mark.root
+@pytest.mark.chown
 def test_a_socket_can_be_opened_to_a_group(short_tmp: Path) -> None:
     path = short_tmp / "d.sock"
     with sockets.listen_unix(path, gid=sockets.group_id("1")):

@@ -10,7 +10,7 @@ import pytest
 from labkit.host.image.store.owners import restore_owners
 
 
-@pytest.mark.root
+@pytest.mark.chown
 def test_recorded_owners_are_set_inside_the_layer_only(tmp_path):
     layer, outside = tmp_path / "overlay2/abc/diff", tmp_path / "outside"
     layer.mkdir(parents=True)

@@ -224,6 +224,7 @@ async def test_a_client_certificate_from_certs_d_is_presented(
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=str(authority.file))
     context.load_cert_chain(*authority.issue("server"))
     context.verify_mode = ssl.CERT_REQUIRED
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT  # as a registry, accept a home-made CA
     server = TestServer(FakeRegistry().application(), scheme="https")
     await server.start_server(ssl=context)
     try:
