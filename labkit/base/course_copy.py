@@ -9,12 +9,36 @@ from pathlib import Path
 from labkit.base.paths import LabPaths
 from labkit.base.stored_file import replace_file
 
-__all__ = ["MARK", "STATE", "copy_around", "current_copy", "last_copy", "remember_copy"]
+__all__ = [
+    "MARK",
+    "STATE",
+    "copy_around",
+    "current_copy",
+    "hide_trash_from_git",
+    "last_copy",
+    "prepare_for_git",
+    "remember_copy",
+]
 
 MARK = ".labkit-course.json"
 """The file that makes a directory a course copy."""
 STATE = ".labkit"
 """The directory of a course copy in which labkit stores what belongs to the learner."""
+_GITIGNORE = """\
+# The trash may hold copies of files that git ignores, such as .env.
+/trash/
+/before-update/
+*.bak
+*.flock
+.writing-*
+"""
+_GITATTRIBUTES = """\
+# labkit writes these files on each computer, and accepts the lines of both after a merge.
+/start.md merge=union
+/cheat-sheet.md merge=union
+/.labkit/*.generated merge=union
+.labkit-id merge=union
+"""
 
 
 def copy_around(path: Path) -> Path | None:
@@ -49,6 +73,22 @@ def remember_copy(directory: Path) -> None:
         with suppress(OSError):
             _pointer().parent.mkdir(mode=0o700, parents=True, exist_ok=True)
             replace_file(_pointer(), os.fsencode(directory.absolute()))
+
+
+def hide_trash_from_git(copy: Path) -> None:
+    """Make git ignore the trash and the backups of a copy. Raises OSError."""
+    _create(copy / STATE / ".gitignore", _GITIGNORE)
+
+
+def prepare_for_git(copy: Path) -> None:
+    """Hide the trash, and let git merge the generated files. Raises OSError."""
+    hide_trash_from_git(copy)
+    _create(copy / ".gitattributes", _GITATTRIBUTES)
+
+
+def _create(path: Path, text: str) -> None:
+    if not os.path.lexists(path):
+        replace_file(path, text, mode=0o644)
 
 
 def _pointer() -> Path:

@@ -4,27 +4,43 @@ The notebook writes them to one JSON file, which the checks read from outside: `
 set (grading sets it), otherwise EXERCISE.json in the answers directory. EXERCISE is
 LABKIT_EXERCISE or the exercise whose directory contains the notebook. Each file there has a backup,
 EXERCISE.json.bak, which is used if the file is damaged.
+
+A course copy may be shared through git or a synced folder, so there no two computers write the same
+file. Each writes EXERCISE@COMPUTER.json, which maps a key to its time and value, and the newest
+value counts. EXERCISE.json, which releases up to 0.4.0 wrote, is only read and counts as oldest.
 """
 
 from __future__ import annotations
 
+import glob
+import hashlib
 import json
 import os
 import stat
 import sys
+import time
 from collections.abc import Callable
 from contextlib import suppress
 from functools import cache
 from pathlib import Path
 from typing import Any
 
+from labkit.base.course_copy import STATE
 from labkit.base.errors import InvalidParameter, SystemFailure
 from labkit.base.sanitize import replace_surrogates
 from labkit.base.stored_file import locked, replace_file
 from labkit.notebook.common.answers_directory import answers_directory
 from labkit.notebook.common.course_location import exercise_files
 
-__all__ = ["answers_file", "answers_for", "parse_answers", "read_answers", "record", "update"]
+__all__ = [
+    "answers_file",
+    "answers_for",
+    "parse_answers",
+    "read_answers",
+    "read_versions",
+    "record",
+    "update",
+]
 
 MAX_BYTES = 1 << 20
 """The size of an answers file that the grader accepts, and that recording does not exceed."""
@@ -80,20 +96,51 @@ def update(key: str, change: Callable[[Any], Any], *, exercise: str = "") -> Non
     path = answers_file(exercise)
     try:
         with locked(path):
-            stored = _load(path)
-            answers = _last_good(path) if stored is None else stored
-            text = _serialize({**answers, key: change(answers.get(key))}, key)
-            if stored is None:  # it may still hold answers that can be recovered by hand
-                path.rename(path.with_name(f"{path.name}.damaged-{os.urandom(3).hex()}"))
-            replace_file(path, text)
-            if _has_backup(path):
-                with suppress(OSError):  # the answer is stored
-                    replace_file(_backup(path), text)
+            if _is_shared(path):
+                _update_shared(path, key, change)
+            else:
+                answers = _read(path)
+                _write(path, _serialize({**answers, key: change(answers.get(key))}, key))
     except OSError as error:
         raise SystemFailure(
             f"cannot record {key!r} in {path}: {error.strerror}",
             hint="earlier answers are unchanged; check the disk's free space and the permissions",
         ) from error
+
+
+def _update_shared(path: Path, key: str, change: Callable[[Any], Any]) -> None:
+    entries = _entries(path)
+    answers = {name: value for _, name, value in entries}
+    answers[key] = change(answers.get(key))
+    _serialize(answers, key)  # the limits apply to the answers of all computers together
+    # The other computer's clock may be ahead.
+    time_ms = max(time.time_ns() // 10**6, entries[-1][0] + 1 if entries else 0)
+    own = path.with_stem(f"{path.stem}@{_computer_id(path.parent)}")
+    _write(own, json.dumps({**_read(own), key: {"time": time_ms, "value": answers[key]}}, indent=1))
+
+
+def _is_shared(path: Path) -> bool:
+    return _has_backup(path) and path.parent.parent.name == STATE
+
+
+def _computer_id(directory: Path) -> str:
+    """Return a name for this clone on this computer. A stored one would be synced with the rest.
+
+    If it changes, that only adds a file.
+    """
+    identity = f"{os.uname().nodename} {directory.resolve()} {directory.stat().st_ino}"
+    with suppress(OSError):
+        identity += Path("/etc/machine-id").read_bytes().hex()
+    return hashlib.sha256(os.fsencode(identity)).hexdigest()[:10]
+
+
+def _write(path: Path, text: str) -> None:
+    if _load(path) is None:  # it may still hold answers that can be recovered by hand
+        path.rename(path.with_name(f"{path.name}.damaged-{os.urandom(3).hex()}"))
+    replace_file(path, text)
+    if _has_backup(path):
+        with suppress(OSError):  # the answer is stored
+            replace_file(_backup(path), text)
 
 
 def _serialize(answers: dict[str, Any], key: str) -> str:
@@ -114,11 +161,32 @@ def _serialize(answers: dict[str, Any], key: str) -> str:
 
 def read_answers(path: Path) -> dict[str, Any]:
     """Return the recorded answers: the last good ones if the file is damaged, or none."""
-    try:
-        stored = _load(path)
-        return _last_good(path) if stored is None else stored
-    except OSError:
-        return {}
+    return {key: value for _, key, value in _entries(path)}
+
+
+def read_versions(path: Path, key: str) -> list[Any]:
+    """Return the value that each computer has recorded under `key`, oldest first."""
+    return [value for _, name, value in _entries(path) if name == key]
+
+
+def _entries(path: Path) -> list[tuple[int, str, Any]]:
+    """Return the time, key and value of what each computer has recorded, oldest first."""
+    entries = []
+    with suppress(OSError):
+        entries = [(0, key, value) for key, value in _read(path).items()]
+    if _is_shared(path):
+        for file in sorted(path.parent.glob(f"{glob.escape(path.stem)}@*.json")):
+            with suppress(OSError):
+                for key, stored in _read(file).items():
+                    match stored:
+                        case {"time": int(time_ms), "value": value}:
+                            entries.append((time_ms, key, value))
+    return sorted(entries, key=lambda entry: entry[0])
+
+
+def _read(path: Path) -> dict[str, Any]:
+    stored = _load(path)
+    return _last_good(path) if stored is None else stored
 
 
 def _has_backup(path: Path) -> bool:
@@ -136,7 +204,7 @@ def _last_good(path: Path) -> dict[str, Any]:
     outcome = "its last good version is used" if answers else "it has no usable backup"
     _warn_once(
         f"labkit: {path} is damaged, and {outcome}. "
-        f"The next change keeps the damaged file as {path.name}.damaged-*."
+        f"The damaged file is kept, as {path.name}.damaged-* if a change replaces it."
     )
     return answers
 

@@ -6,7 +6,7 @@ from difflib import SequenceMatcher
 from itertools import count
 from pathlib import Path
 
-from labkit.base.course_copy import STATE
+from labkit.base.course_copy import STATE, prepare_for_git
 from labkit.base.stored_file import locked, replace_file
 
 __all__ = ["write_page"]
@@ -21,6 +21,7 @@ def write_page(folder: Path, name: str, text: str) -> None:
     """
     page, original = folder / name, folder / STATE / f"{name}.generated"
     with locked(original):
+        prepare_for_git(folder)
         theirs, generated, notes = _read(page), _read(original), ""
         if theirs is not None and generated:
             notes = _notes(generated, theirs)

@@ -3,6 +3,8 @@
 It is stored with the answers, in course.json of the answers directory: `ran:NN` and `parts:NN`
 hold the IDs, and `milestones` the project's. `steps:NN` is what releases up to 0.2.0 stored, and is
 only read. `attempts:NN` counts the failed attempts at each task's requirements.
+
+The IDs of all computers that share a course copy count, and the highest of their counts.
 """
 
 from __future__ import annotations
@@ -13,7 +15,7 @@ from typing import TYPE_CHECKING
 
 from labkit.base.course_directory import builtin_course
 from labkit.base.errors import LabkitError
-from labkit.notebook.common.answers import answers_file, read_answers, update
+from labkit.notebook.common.answers import answers_file, read_answers, read_versions, update
 from labkit.notebook.common.course_config import TOPIC_NAMES, load_course
 from labkit.notebook.course.lesson import Lesson, Part, Step
 from labkit.notebook.course.released import finished_parts
@@ -70,14 +72,16 @@ def record_route(name: str) -> None:
 
 
 def _stored_ids(key: str) -> list[str]:
-    stored = read_answers(answers_file(_FILE)).get(key)
-    return [str(cell_id) for cell_id in stored] if isinstance(stored, list) else []
+    ids: list[str] = []
+    for stored in read_versions(answers_file(_FILE), key):
+        if isinstance(stored, list):
+            ids += map(str, stored)
+    return list(dict.fromkeys(ids))
 
 
 def _add_id(key: str, cell_id: str) -> None:
-    def add(stored: object) -> list[object]:
-        ids = stored if isinstance(stored, list) else []
-        return ids if cell_id in ids else [*ids, cell_id]
+    def add(_: object) -> list[str]:
+        return list(dict.fromkeys([*_stored_ids(key), cell_id]))
 
     if cell_id not in _stored_ids(key):
         update(key, add, exercise=_FILE)
@@ -108,10 +112,14 @@ def record_part(number: str, part: str) -> None:
 
 def failed_attempts(number: str) -> dict[str, dict[str, int]]:
     """Return how many attempts failed on each requirement in a chapter, by step and title."""
-    stored = read_answers(answers_file(_FILE)).get(f"attempts:{number}")
-    if not isinstance(stored, dict):
-        return {}
-    return {step: counts for step, counts in stored.items() if _has_counts(counts)}
+    attempts: dict[str, dict[str, int]] = {}
+    for stored in read_versions(answers_file(_FILE), f"attempts:{number}"):
+        for step, counts in stored.items() if isinstance(stored, dict) else ():
+            if _has_counts(counts):
+                highest = attempts.setdefault(step, {})
+                for title, count in counts.items():
+                    highest[title] = max(count, highest.get(title, 0))
+    return attempts
 
 
 def _has_counts(value: object) -> bool:

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import os
 import shutil
+import subprocess
+import time
 from pathlib import Path
 
 import pytest
 
+from labkit.base.course_copy import MARK
 from labkit.notebook.common.answers import answers_file, answers_for, record
 from labkit.notebook.course.generated_page import write_page
 from labkit.notebook.course.learner_copy import copy_course
@@ -36,6 +39,41 @@ def test_the_homes_progress_moves_with_the_first_copy(home: Path, tmp_path: Path
     assert "Milestones done: 2" in (copy_course(laptop).folder / "start.md").read_text()
     os.chdir(laptop / "exercises/07-volumes")
     assert (milestones_done(), answers_for("07-volumes")) == ({1, 2}, {"total": 648})
+
+
+def git(*args: str) -> None:
+    identity = ["-c", "user.name=Ada", "-c", "user.email=ada@example.test"]
+    subprocess.run(["git", *identity, *args], check=True)
+
+
+def test_the_progress_of_two_computers_merges_in_git(tmp_path: Path, monkeypatch) -> None:
+    def work_in(copy: Path, milestone: int) -> None:
+        os.chdir(copy)
+        record_milestone(milestone)
+        record(f"only-{milestone}", True, exercise="07-volumes")
+        write_page(copy, "start.md", f"# Course\n{sorted(milestones_done())}\n")
+        git("add", "-A")
+        git("commit", "-qm", "Work")
+
+    desk, laptop = tmp_path / "desk", tmp_path / "laptop"
+    (desk / ".labkit/answers").mkdir(parents=True)
+    (desk / ".labkit/answers/course.json").write_text('{"milestones": ["1"]}')  # of 0.4.0
+    (desk / ".labkit/answers/07-volumes.json").write_text('{"total": 648}')
+    (desk / MARK).touch()
+    git("init", "-q", str(desk))
+    work_in(desk, 2)
+    git("clone", "-q", str(desk), str(laptop))
+    work_in(desk, 3)
+    work_in(laptop, 4)
+    git("pull", "-q", "--no-rebase", "--no-edit")
+    assert milestones_done() == {1, 2, 3, 4}
+    write_page(laptop, "start.md", "# Course\nall\n")
+    assert (laptop / "start.md").read_text() == "# Course\nall\n"
+
+    monkeypatch.setattr(time, "time_ns", lambda: 0)  # the laptop's clock is behind
+    record("only-3", False, exercise="07-volumes")
+    expected = {"total": 648, "only-2": True, "only-3": False, "only-4": True}
+    assert answers_for("07-volumes") == expected
 
 
 def test_homework_outside_a_copy_keeps_its_answers(tmp_path: Path) -> None:
