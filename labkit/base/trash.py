@@ -19,11 +19,20 @@ from typing import NamedTuple
 from labkit.base.paths import LabPaths
 from labkit.base.stored_file import replace_file
 
-__all__ = ["MAX_AGE_DAYS", "MAX_BYTES", "TrashDirectory", "TrashItem", "lab_trash_path"]
+__all__ = [
+    "MAX_AGE_DAYS",
+    "MAX_BYTES",
+    "TrashDirectory",
+    "TrashItem",
+    "abbreviate",
+    "files_in",
+    "lab_trash_path",
+]
 
 MAX_AGE_DAYS = 90
 MAX_BYTES = 10**9
-"""The size of one trash directory above which its largest items are deleted."""
+"""The size of one trash directory above which its largest files are deleted."""
+_NAMES_MAX = 3
 _DAY_S = 86400
 _ID = re.compile(r"[0-9a-f]{8}")
 
@@ -44,6 +53,25 @@ def lab_trash_path(paths: LabPaths) -> Path:
     return paths.host_data().with_name("course-trash")
 
 
+def abbreviate(names: list[str]) -> str:
+    """Return the first names of a list, and the number of the others."""
+    text = ", ".join(names[:_NAMES_MAX])
+    if len(names) > _NAMES_MAX:
+        text += f" and {len(names) - _NAMES_MAX} more"
+    return text
+
+
+def files_in(directory: Path) -> dict[str, os.stat_result]:
+    """Return the status of each file below `directory` by its relative path, following no link."""
+    statuses = {}
+    for parent, _, names in os.walk(directory):
+        prefix = parent[len(str(directory)) + 1 :]
+        for name in names:
+            with suppress(OSError):
+                statuses[os.path.join(prefix, name)] = os.lstat(os.path.join(parent, name))
+    return statuses
+
+
 class TrashDirectory:
     """The items in one directory. Methods that write raise OSError."""
 
@@ -55,10 +83,14 @@ class TrashDirectory:
         """Return the directory with an item's files."""
         return self.path / item.id / "data"
 
+    def prepare(self) -> None:
+        """Create the directory."""
+        self.path.mkdir(mode=0o700, parents=True, exist_ok=True)
+
     def create(self, title: str, owner: str, origin: str) -> TrashItem:
         """Add an empty item."""
         item = TrashItem(os.urandom(4).hex(), title, owner, origin, time.time())
-        self.path.mkdir(mode=0o700, parents=True, exist_ok=True)
+        self.prepare()
         (self.path / item.id).mkdir()
         try:
             self._describe(item)
@@ -89,15 +121,54 @@ class TrashDirectory:
     def expire(self, now: float) -> None:
         """Delete what exceeds the limits, but nothing from the last day.
 
-        The largest items go first, so that one database does not displace a term's notes.
+        The largest files go first, so that an image archive does not take the notes beside it.
         """
-        total = 0
-        for item in sorted(self.items(), key=lambda item: (item.size, -item.time)):
+        older = []
+        for item in self.items():
             age_days = (now - item.time) / _DAY_S
-            if age_days > MAX_AGE_DAYS or (age_days > 1 and total + item.size > MAX_BYTES):
+            if age_days > MAX_AGE_DAYS:
                 self.delete(item)
-            else:
-                total += item.size
+                self._report_dropped(f"{item.title} (older than {MAX_AGE_DAYS} days)")
+            elif age_days > 1 and not self.data(item).is_symlink():
+                older.append(item)
+        if sum(item.size for item in older) > MAX_BYTES:
+            for item, names in self._excess_files(older).items():
+                self._drop_files(item, names)
+
+    def _excess_files(self, items: list[TrashItem]) -> dict[TrashItem, list[str]]:
+        """Return the largest files, as many as must go for the others to fit."""
+        links: dict[tuple[int, TrashItem, int], list[str]] = {}
+        for item in items:
+            for name, status in files_in(self.data(item)).items():
+                links.setdefault((status.st_size, item, status.st_ino), []).append(name)
+        total = sum(size for size, _, _ in links)
+        excess: dict[TrashItem, list[str]] = {}
+        for size, item, inode in sorted(links, key=lambda file: -file[0]):
+            if total <= MAX_BYTES:
+                break
+            excess.setdefault(item, []).extend(links[size, item, inode])
+            total -= size
+        return excess
+
+    def _drop_files(self, item: TrashItem, names: list[str]) -> None:
+        """Delete files of an item. Its title names them first, so that a kill hides no loss."""
+        listed = abbreviate(names)
+        reduced = item._replace(title=f"{item.title}, without {listed} (too large to keep)")
+        self._describe(reduced)
+        for name in names:
+            try:
+                (self.data(item) / name).unlink(missing_ok=True)
+            except PermissionError:
+                self._remove_tree(self.data(item) / name)
+        self._describe(reduced._replace(size=self._measure(item)))
+        self._report_dropped(f"{listed} of item {item.id} (too large to keep)")
+
+    def _measure(self, item: TrashItem) -> int:
+        sizes = {status.st_ino: status.st_size for status in files_in(self.data(item)).values()}
+        return sum(sizes.values())
+
+    def _report_dropped(self, description: str) -> None:
+        """Report what the limits have deleted, if this process has a user to read it."""
 
     def _describe(self, item: TrashItem) -> None:
         replace_file(self.path / item.id / "item.json", json.dumps(item._asdict()))

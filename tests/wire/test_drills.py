@@ -339,7 +339,13 @@ def test_a_drill_without_a_script_keeps_the_learners_own(lab: Lab, tmp_path: Pat
     [directory] = tmp_path.iterdir()
     assert not (directory / "deploy.sh").exists()
     (directory / "deploy.sh").write_text("# mine")
-    assert "kept the files that you added" in labkit(lab, tmp_path, "drill stop").stdout
+    edited = min(path for path in directory.iterdir() if path.name != "deploy.sh")
+    edited.write_text("# my repair")
+    output = labkit(lab, tmp_path, "drill stop").stdout
+    assert "kept the files that you added" in output
+    assert f"moved to the trash: your version of {directory.name}/{edited.name} (" in output
+    trashed = lab.paths.home.glob(f"trash/*/data/{edited.name}")
+    assert "# my repair" in [path.read_text() for path in trashed]
     assert [path.name for path in directory.iterdir()] == ["deploy.sh"]
 
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import itertools
 import os
+from collections.abc import Collection
 from contextlib import suppress
 from pathlib import Path
 
@@ -21,11 +22,14 @@ __all__ = [
     "changed_files",
     "clear_directory",
     "create_directory",
+    "follow_move",
+    "is_in_workdir",
     "outside_work_directories",
     "record_written",
     "remove_files",
     "stamp",
     "watch",
+    "workdir_name",
 ]
 
 _MARKER = ".labkit-id"
@@ -47,13 +51,34 @@ def stamp(path: str) -> str:
 
 def _exists(directory: Entry) -> bool:
     try:
-        return Path(directory.name, _MARKER).read_bytes() == directory.id.encode()
+        # After a merge in git, the file has the ID of each computer.
+        return directory.id.encode() in Path(directory.name, _MARKER).read_bytes().split()
     except OSError:
         return False
 
 
 def _directories(owner: str) -> list[Entry]:
     return [e for e in record.entries(owner) if e.kind == "directory" and _exists(e)]
+
+
+def workdir_name(owner: str) -> str:
+    """Return the name that the owner's work directory gets if it is free."""
+    return f"work-{owner.partition(':')[2]}"
+
+
+def is_in_workdir(path: Path) -> bool:
+    """Return whether `path` is a work directory or is below one."""
+    return any(os.path.exists(directory / _MARKER) for directory in (path, *path.parents))
+
+
+def follow_move(owner: str, parent: Path) -> None:
+    """Record the new path of a work directory that has moved to `parent` with its course copy."""
+    for entry in record.entries(owner):
+        if entry.kind == "directory" and not _exists(entry):
+            moved = entry._replace(name=str(parent / Path(entry.name).name))
+            if _exists(moved):
+                record.add(moved)
+                record.forget(owner, [entry])
 
 
 def outside_work_directories() -> Path:
@@ -124,8 +149,11 @@ def changed_files(owner: str) -> list[dict[str, str]]:
     return [_snapshot(directory).changes() for directory in _directories(owner)]
 
 
-def clear_directory(directory: Entry, *, remove: bool) -> None:
-    """Move a work directory's files to the trash. Raises SystemFailure if some stay in place."""
+def clear_directory(directory: Entry, *, remove: bool, keep: Collection[Path] = ()) -> None:
+    """Move a work directory's files to the trash, except `keep` and the directories around them.
+
+    Raises SystemFailure if others stay in place.
+    """
     path, snapshot = Path(directory.name), _snapshot(directory)
     try:
         snapshot.end()
@@ -134,9 +162,9 @@ def clear_directory(directory: Entry, *, remove: bool) -> None:
             return
         if _is_current(directory.name):
             os.chdir(path.parent if remove else path)
-        if os.listdir(path) != [_MARKER]:
-            _move_to_trash(path, directory.owner)
-        if remove:
+        if os.listdir(path) != [_MARKER] and path not in keep:
+            _move_to_trash(path, directory.owner, keep)
+        if remove and not keep:
             _watched[:] = [other for other in _watched if other != directory]
             (path / _MARKER).unlink()
             with suppress(OSError):  # a file that was saved just now makes it the learner's
@@ -147,13 +175,14 @@ def clear_directory(directory: Entry, *, remove: bool) -> None:
         raise SystemFailure(f"its files cannot be moved to the trash: {error.strerror}") from error
 
 
-def _move_to_trash(path: Path, owner: str) -> None:
+def _move_to_trash(path: Path, owner: str, keep: Collection[Path]) -> None:
     """Empty a work directory. It stays itself if possible, because a terminal may be in it."""
     trash = FileTrash.of(path)
-    children = [child for child in path.iterdir() if child.name != _MARKER]
+    staying = {_MARKER, *(kept.relative_to(path).parts[0] for kept in keep)}
+    children = [child for child in path.iterdir() if child.name not in staying]
     item = trash.create_for(path, f"the files of {path.name}", owner)
     try:
-        if all(os.access(child, os.W_OK) for child in children if child.is_dir()):
+        if keep or all(os.access(child, os.W_OK) for child in children if child.is_dir()):
             for child in children:
                 with suppress(FileNotFoundError):
                     move(child, trash.data(item) / child.name)

@@ -6,6 +6,7 @@ import hashlib
 import json
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from labkit.base.errors import Conflict, Forbidden, LabkitError, NotFound, Unavailable
@@ -13,6 +14,7 @@ from labkit.base.paths import LabPaths
 from labkit.base.polling import wait_until
 from labkit.client.engine_api import EngineApi
 from labkit.client.ownership import data, files, record
+from labkit.client.ownership.bind_mounts import mounts_in
 from labkit.client.ownership.engine_objects import (
     SERVICE_LABEL,
     VOLUME_LABEL,
@@ -284,8 +286,13 @@ class _Remover:
     def clear_directories(self, *, remove: bool) -> None:
         for entry in self._of_kind("directory"):
             with self._reporting(entry):
-                files.clear_directory(entry, remove=remove)
-                if remove:
+                directory = Path(entry.name)
+                mounts = mounts_in(directory)
+                files.clear_directory(entry, remove=remove, keep=mounts)
+                for path, container in sorted(mounts.items()):
+                    name = path.relative_to(directory.parent)
+                    self.result.kept.append(f"kept {name}: container {container} mounts it")
+                if remove and not mounts:
                     self.result.removed.append(entry)
                 else:
                     self.remaining.append(entry)

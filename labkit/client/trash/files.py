@@ -8,13 +8,13 @@ import itertools
 import os
 import shutil
 import subprocess
-from contextlib import suppress
 from pathlib import Path
 
-from labkit.base.course_copy import STATE, copy_around
+from labkit.base.course_copy import STATE, copy_around, hide_trash_from_git
 from labkit.base.lab_state import AS_OWNER
 from labkit.base.paths import LabPaths
-from labkit.base.trash import MAX_AGE_DAYS, TrashDirectory, TrashItem
+from labkit.base.trash import MAX_AGE_DAYS, TrashDirectory, TrashItem, files_in
+from labkit.client.trash import notice
 
 __all__ = ["FileTrash", "files_in", "move"]
 
@@ -33,6 +33,15 @@ class FileTrash(TrashDirectory):
         """Return the trash that takes the files of `directory`."""
         return cls(copy_around(directory))
 
+    def prepare(self) -> None:
+        """Create the directory, out of git's sight."""
+        super().prepare()
+        if self._copy:
+            hide_trash_from_git(self._copy)
+
+    def _report_dropped(self, description: str) -> None:
+        notice.add_dropped(description)
+
     def create_for(self, directory: Path, title: str, owner: str) -> TrashItem:
         """Add an empty item for files of `directory`. It stays valid if the copy is moved."""
         origin = directory.relative_to(self._copy) if self._copy else directory
@@ -43,8 +52,7 @@ class FileTrash(TrashDirectory):
         if not os.listdir(self.data(item)):
             self.delete(item)
             return []
-        sizes = {status.st_ino: status.st_size for status in files_in(self.data(item)).values()}
-        return [self.finish(item, sum(sizes.values()))]
+        return [self.finish(item, self._measure(item))]
 
     def expire(self, now: float) -> None:
         """Apply the limits, also to the snapshots of chapters that were never left."""
@@ -69,17 +77,6 @@ class FileTrash(TrashDirectory):
         renamed = _merge(self.data(item), destination)
         self.delete(item)
         return renamed
-
-
-def files_in(directory: Path) -> dict[str, os.stat_result]:
-    """Return the status of each file below `directory` by its relative path, following no link."""
-    statuses = {}
-    for parent, _, names in os.walk(directory):
-        prefix = parent[len(str(directory)) + 1 :]
-        for name in names:
-            with suppress(OSError):
-                statuses[os.path.join(prefix, name)] = os.lstat(os.path.join(parent, name))
-    return statuses
 
 
 def move(source: Path, target: Path) -> None:
@@ -142,11 +139,11 @@ def _is_directory(path: Path) -> bool:
 
 
 def _remove_tree(path: Path) -> None:
-    if not _is_directory(path):
-        path.unlink(missing_ok=True)
-        return
     try:
-        shutil.rmtree(path)
+        if _is_directory(path):
+            shutil.rmtree(path)
+        else:
+            path.unlink(missing_ok=True)
     except OSError:
         # Without root, what a container wrote through a bind mount belongs to a subordinate ID.
         subprocess.run([*AS_OWNER, "remove", path], capture_output=True, check=False)

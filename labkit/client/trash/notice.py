@@ -10,25 +10,22 @@ import sys
 from typing import TextIO
 
 from labkit.base.sanitize import for_terminal
-from labkit.base.trash import TrashItem
+from labkit.base.trash import TrashItem, abbreviate
 
-__all__ = ["abbreviate", "add", "flush"]
+__all__ = ["abbreviate", "add", "add_dropped", "flush"]
 
-_NAMES_MAX = 3
 _pending: list[TrashItem] = []
-
-
-def abbreviate(names: list[str]) -> str:
-    """Return the first names of a list, and the number of the others."""
-    text = ", ".join(names[:_NAMES_MAX])
-    if len(names) > _NAMES_MAX:
-        text += f" and {len(names) - _NAMES_MAX} more"
-    return text
+_dropped: list[str] = []
 
 
 def add(*items: TrashItem) -> None:
     """Include items in the next line."""
     _pending.extend(items)
+
+
+def add_dropped(description: str) -> None:
+    """Report something that the trash's limits have deleted."""
+    _dropped.append(description)
 
 
 def flush(file: TextIO | None = None) -> None:
@@ -37,6 +34,9 @@ def flush(file: TextIO | None = None) -> None:
         titles = for_terminal(abbreviate([item.title for item in _pending]))
         _pending.clear()
         print(f"moved to the trash: {titles} (`%lab trash` lists and restores)", file=file)
+    if _dropped:
+        print(f"dropped from the trash: {for_terminal(abbreviate(_dropped))}", file=file)
+        _dropped.clear()
 
 
 atexit.register(flush, sys.stderr)  # a command in a cell's pipeline is a process of its own

@@ -54,7 +54,7 @@ class Snapshot:
     def begin(self) -> None:
         """Bring the copy up to date, before a cell runs."""
         self.end()  # of a cell whose kernel was killed
-        self._trash.path.mkdir(mode=0o700, parents=True, exist_ok=True)
+        self._trash.prepare()
         with locked(self._index):
             index = self._read()
             for name, status in files_in(self._directory).items():

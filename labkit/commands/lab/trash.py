@@ -24,7 +24,7 @@ __all__ = ["TABLE", "main", "run"]
 
 _LIMITS = (
     f"Items stay for {MAX_AGE_DAYS} days. Above {format_size(MAX_BYTES)} of files or of volumes, "
-    "the largest go after one day."
+    "the largest files go after one day."
 )
 TABLE = Command(
     "",

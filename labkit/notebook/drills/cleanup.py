@@ -7,22 +7,26 @@ object under exactly such a name is an answer to the drill; any other object is 
 
 from __future__ import annotations
 
+import hashlib
 import os
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import closing, suppress
 from pathlib import Path
 from typing import Any
 
+from labkit.base.errors import SystemFailure
 from labkit.client import ownership
 from labkit.client.ownership.engine_guard import full_tag
 from labkit.client.ownership.engine_objects import VOLUME_LABEL, Engine, identity, labels_of
 from labkit.client.ownership.kube_objects import LAB, lab_cluster, title
 from labkit.client.ownership.lab_objects import node_engine
 from labkit.client.ownership.record import Entry
+from labkit.client.trash import notice
+from labkit.client.trash.files import FileTrash, move
 from labkit.notebook.drills.drill import Drill
 
-__all__ = ["owner_of", "remove_drill"]
+__all__ = ["file_entry", "owner_of", "remove_drill", "trash_edited"]
 
 _GROUP_LABELS = ("com.docker.compose.project", "com.docker.stack.namespace")
 
@@ -30,6 +34,40 @@ _GROUP_LABELS = ("com.docker.compose.project", "com.docker.stack.namespace")
 def owner_of(drill: Drill) -> str:
     """Return the owner under which a drill's objects are recorded."""
     return f"drill:{drill.values['app']}"
+
+
+def file_entry(owner: str, path: Path, content: bytes) -> Entry:
+    """Return the record of a file that a drill writes."""
+    return Entry(owner, "", "file", "", hashlib.sha256(content).hexdigest(), str(path))
+
+
+def trash_edited(owner: str, directory: Path, names: Iterable[str]) -> None:
+    """Move the named files to the trash, unless they are as the drill wrote them.
+
+    Raises SystemFailure.
+    """
+    digests = {entry.id for entry in ownership.entries(owner) if entry.kind == "file"}
+    try:
+        edited = []
+        for name in sorted(names):
+            path = directory / name
+            if path.is_file() and file_entry(owner, path, path.read_bytes()).id not in digests:
+                edited.append(name)
+        if not edited:
+            return
+        trash = FileTrash.of(directory)
+        paths = notice.abbreviate([f"{directory.name}/{name}" for name in edited])
+        item = trash.create_for(directory, f"your version of {paths}", owner)
+        for name in edited:
+            (trash.data(item) / name).parent.mkdir(parents=True, exist_ok=True)
+            move(directory / name, trash.data(item) / name)
+        notice.add(*trash.close(item))
+    except OSError as error:
+        raise SystemFailure(
+            f"cannot move the files that you edited in {directory} to the trash: {error.strerror}",
+            hint="make room on that disk, or move them elsewhere, and try again",
+        ) from error
+    notice.flush()
 
 
 def remove_drill(drill: Drill, directory: Path) -> list[str]:
@@ -43,12 +81,14 @@ def remove_drill(drill: Drill, directory: Path) -> list[str]:
         engine = node_engine("default")
         with closing(engine.client):
             answers += _docker_answers(drill, engine)
-    written = [Path(e.name).name for e in ownership.entries(owner) if e.kind == "file"]
+    names = set(drill.given_files(broken=False))
+    names |= {Path(e.name).name for e in ownership.entries(owner) if e.kind == "file"}
+    trash_edited(owner, directory, names)
     result = ownership.remove(owner, also=answers)
     with suppress(FileNotFoundError):
         if Path.cwd().is_relative_to(directory):
             os.chdir(directory.parent)  # a notebook's kernel needs a working directory
-    for name in (*drill.given_files(broken=False), *written):  # editing these is the repair
+    for name in names:
         with suppress(OSError):
             (directory / name).unlink()
     subdirectories = {(directory / name).parent for name in drill.scenario.files} - {directory}

@@ -29,7 +29,7 @@ from labkit.commands.surface import BufferSurface
 from labkit.kubeapi.gateway_api import GATEWAY_GROUP
 from labkit.kubeapi.programs import find_program
 from labkit.notebook.drills.catalog.shop import PAGE, WRONG_PAGE
-from labkit.notebook.drills.cleanup import owner_of, remove_drill
+from labkit.notebook.drills.cleanup import file_entry, owner_of, remove_drill, trash_edited
 from labkit.notebook.drills.drill import DEPLOY_SCRIPT, Drill
 from labkit.notebook.drills.model import App, Disturbance, Fault
 from labkit.notebook.grading.checklist import Checklist
@@ -169,17 +169,17 @@ class Runner:
     def write(self, files: dict[str, str]) -> None:
         """Write the application's files."""
         owner = owner_of(self.drill)
-        record.add(
-            *(
-                record.Entry(owner, "", "file", "", "-", str(self.directory / name))
-                for name in files
-            )
-        )
+        contents = {
+            self.directory / name: _file_text(name, text, owner).encode()
+            for name, text in files.items()
+        }
+        record.add(*(file_entry(owner, path, content) for path, content in contents.items()))
+        trash_edited(owner, self.directory, files)
         try:
             self.directory.mkdir(parents=True, exist_ok=True)
-            for name, text in files.items():
-                (self.directory / name).parent.mkdir(exist_ok=True)
-                (self.directory / name).write_text(_file_text(name, text, owner), encoding="utf-8")
+            for path, content in contents.items():
+                path.parent.mkdir(exist_ok=True)
+                path.write_bytes(content)
         except OSError as error:
             raise SystemFailure(
                 f"cannot write the drill's files to {self.directory}: {error.strerror}",

@@ -17,6 +17,7 @@ from labkit.base.course_copy import MARK
 from labkit.base.errors import LabkitError, SystemFailure
 from labkit.base.trash import MAX_AGE_DAYS, MAX_BYTES
 from labkit.client import ownership
+from labkit.client.trash import notice
 from labkit.client.trash.files import FileTrash
 from tests.notebooks.writes import restore_all, trash
 
@@ -159,13 +160,33 @@ def test_a_directory_of_a_containers_user_is_restored_with_its_parent(work, monk
     assert contents(work.with_name("work-09.restored")) == {"site/index.html": "given"}
 
 
-def test_the_largest_items_go_first_and_none_on_its_first_day(work: Path) -> None:
+def test_the_largest_files_go_first_and_none_on_its_first_day(work: Path, capsys) -> None:
+    Path("image.tar").touch()
+    os.truncate("image.tar", MAX_BYTES + 1)
+    os.link("image.tar", "site/link.tar")
+    ownership.remove(OWNER)
     files = FileTrash.of(work)
-    for title, size in (("notes", 10), ("database", MAX_BYTES)):
-        files.finish(files.create_for(work, title, OWNER), size)
-    for days, left in ((0, ["notes", "database"]), (2, ["notes"]), (MAX_AGE_DAYS + 1, [])):
-        files.expire(time.time() + days * DAY_S)
-        assert [item.title for item in files.items()] == left
+    [item] = files.items()
+    assert (files.data(item) / "image.tar").exists()
+
+    files.expire(time.time() + 2 * DAY_S)
+    notice.flush()
+    assert "dropped from the trash: image.tar, site/link.tar" in capsys.readouterr().out
+    assert "without image.tar, site/link.tar" in trash().stdout
+    assert contents(files.data(item)) == {"site/index.html": "given"}
+    assert files.items()[0].size == len("given")
+
+    files.expire(time.time() + (MAX_AGE_DAYS + 1) * DAY_S)
+    notice.flush()
+    assert "older than 90 days" in capsys.readouterr().out
+    assert files.items() == []
+
+
+def test_git_stages_nothing_of_the_trash(work: Path) -> None:
+    Path(".env").write_text("TOKEN=secret")
+    ownership.remove(OWNER)
+    staged = subprocess.check_output("git init -q; git add -A; git ls-files", shell=True, text=True)
+    assert staged.split() == [MARK, ".labkit/.gitignore"]
 
 
 def test_an_item_with_a_damaged_description_is_named_and_restored(work: Path) -> None:
