@@ -21,6 +21,7 @@ from labkit.notebook.common.style import note_html
 from labkit.notebook.course.chapter_checks import load_lesson
 from labkit.notebook.course.files import chapter_document
 from labkit.notebook.course.learner_copy import outdated_copy
+from labkit.notebook.course.lesson_entry import entry_of
 from labkit.notebook.course.released import earlier_steps
 from labkit.notebook.widgets.common.display import has_frontend
 
@@ -61,13 +62,19 @@ def _act_for_chapter(shell: Any, number: str) -> None:
     document = chapter_document(number)
     known = {cell["id"] for cell in document["cells"]} | earlier_steps(number)
     known |= load_lesson(number).retired
+    entry, is_chapters = entry_of(shell), True
 
     def before(info: Any) -> None:
+        nonlocal is_chapters
         cell_id = getattr(info, "cell_id", None)
         is_chapters = cell_id in known if cell_id else not has_frontend()
+        if is_chapters:
+            entry.enter(f"chapter:{number}")
         act_for(f"chapter:{number}" if is_chapters else None)
 
     def after(_result: object) -> None:
+        if is_chapters:
+            entry.note_directory()
         act_for(None)
 
     os.environ[CHAPTER_VARIABLE] = number

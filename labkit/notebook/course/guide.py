@@ -14,7 +14,6 @@ import contextlib
 import io
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
-from pathlib import Path
 from typing import Any
 
 from IPython.core.error import InputRejected
@@ -40,6 +39,7 @@ from labkit.notebook.course.execution import (
 from labkit.notebook.course.gaps import judge_gap
 from labkit.notebook.course.learner_copy import refresh_start_page
 from labkit.notebook.course.lesson import BLANK, Gap, Lesson, Step, without_task_label
+from labkit.notebook.course.lesson_entry import entry_of
 from labkit.notebook.course.markup import without_marks
 from labkit.notebook.course.needs import missing_need
 from labkit.notebook.course.progress import complete_step, record_attempt, steps_done
@@ -48,7 +48,7 @@ from labkit.notebook.course.waits import WaitTimeoutError, run_wait, run_waits, 
 from labkit.notebook.grading.checklist import Checklist
 from labkit.notebook.widgets.common.display import has_frontend
 
-__all__ = ["Guide", "UnfilledGap", "guide_of", "start_part", "track_progress"]
+__all__ = ["Guide", "UnfilledGap", "enter_chapter", "guide_of", "start_part", "track_progress"]
 
 _MISSES = 3
 _ATTRIBUTE = "_labkit_guide"
@@ -108,7 +108,8 @@ class Guide:
         self._unsolved: set[str] = set()
         self._hints_shown: dict[str, int] = {}
         self._evidence: dict[str, Attempt] = {}
-        self._course_copy = Path.cwd().parent  # a chapter may change the directory later
+        self.entry = entry_of(shell)
+        self._part = 0
 
     def install(self) -> None:
         """Register the hooks that run before and after each cell."""
@@ -142,6 +143,7 @@ class Guide:
                 with hidden(self.shell), contextlib.suppress(LabkitError):
                     self.state.undo(step)
         self._unsolved.clear()
+        self._part = part
         return self.state.start_part(part)
 
     # -- before a cell runs --------------------------------------------------------------------
@@ -192,6 +194,7 @@ class Guide:
                 run.exit_stack.enter_context(self.state.watching_own_cell())
             else:
                 run.exit_stack.enter_context(self.state.acting(""))
+                run.exit_stack.callback(self.entry.note_directory)
         except (KeyboardInterrupt, LabkitError, OSError, WaitTimeoutError) as error:
             run.failure = describe_failure(error)
 
@@ -207,6 +210,8 @@ class Guide:
 
     def _prepare(self, run: _Run, cell: Cell) -> None:
         step = cell.step
+        if self.state.has_started:
+            self.entry.enter(self.state.owner, needs_workdir=self.lesson.needs_workdir(step))
         if need := missing_need(extension_of(self.shell).session, step.needs):
             run.instead = lambda: self._skip(cell, need)
         elif cell.role == "question":
@@ -243,6 +248,9 @@ class Guide:
     def after(self, result: Any) -> None:
         """Check the executed cell's gap, then show its outcome and explanation."""
         run = self._run
+        if (run is None or run.starts_part) and result and result.success:
+            is_past = self.lesson.calls_workdir(self._part, self.cells.position + 1)
+            self.entry.note_directory(is_past_workdir_call=is_past)
         if run is None:  # the cell that installed this guide
             self._act_for_learner()
             self.state.note_kernel_changes(by_chapter=True)
@@ -291,6 +299,8 @@ class Guide:
         if step.gap is None and step.is_changed(source):
             self._report_changed(step)
             return
+        if step.gap is None or self.entry.is_inside():  # an answer cannot lead the chapter away
+            self.entry.note_directory(is_past_workdir_call=self.lesson.needs_workdir(step))
         if error is not None:
             recording.add_text(f"{type(error).__name__}: {error}\n")
         world = Attempt(self.shell, output=recording.output, statuses=recording.statuses)
@@ -321,7 +331,7 @@ class Guide:
         self.state.advance(step)
         self.ran.add(step.id)
         if complete_step(self.lesson, step):
-            refresh_start_page(self._course_copy)
+            refresh_start_page(self.entry.notebook_directory().parent)
         # Last, so that no interrupt puts "not checked" below a verdict and its explanation.
         if self.tells:
             self._show_explanation(step)
@@ -468,6 +478,21 @@ def _show(displayable: Any) -> None:
     from IPython.display import display
 
     display(displayable)  # type: ignore[no-untyped-call]
+
+
+def enter_chapter(place: str) -> None:
+    """Return to the chapter of `place`. The directory also decides which course that is in."""
+    from IPython import get_ipython
+
+    if (shell := get_ipython()) is None:
+        return
+    number, guide = place.partition(".")[0], guide_of(shell)
+    entry = guide.entry if guide and guide.lesson.number == number else entry_of(shell)
+    try:
+        entry.enter(f"chapter:{number}")
+    except LabkitError as error:
+        omit_traceback(error)
+        raise
 
 
 def start_part(place: str, *, tells: bool) -> None:

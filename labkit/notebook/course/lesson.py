@@ -49,6 +49,7 @@ __all__ = [
 
 BLANK = "____"
 _PART = re.compile(r"""labkit\.(?:part|learn)\(["'](\d\d)\.(\d+)["']\)""")
+_WORKDIR = re.compile(r"^[^#\n]*\bworkdir\(\)", re.MULTILINE)
 _TASK = re.compile(r"^(# Task \d\d\.\w+).*\n?", re.MULTILINE)
 _OTHER_ENGINES = re.compile(r"^\*\*Other engines\.\*\* (.+?)(?:\n\n|\Z)", re.MULTILINE | re.DOTALL)
 _MARKUP = str.maketrans("", "", "`*")  # a title is shown as plain text in many places
@@ -243,6 +244,16 @@ class Lesson:
     steps: tuple[Step, ...]
     retired: frozenset[str] = frozenset()
     """The IDs of cells that were released and then deleted."""
+
+    def calls_workdir(self, part: int, steps: int) -> bool:
+        """Return whether the first `steps` steps or the parts up to `part` call `workdir()`."""
+        sources = [earlier.preamble for earlier in self.parts[:part]]
+        sources += [step.source for step in self.steps[:steps]]
+        return any(_WORKDIR.search(source) for source in sources)
+
+    def needs_workdir(self, step: Step) -> bool:
+        """Return whether `step` starts in the chapter's work directory."""
+        return not step.ends_chapter and self.calls_workdir(step.part, self.steps.index(step))
 
     def step_like(self, source: str) -> Step | None:
         """Return the step that has this text, apart from what was typed in its gap."""

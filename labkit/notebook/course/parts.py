@@ -7,8 +7,9 @@ __all__ = ["learn", "part"]
 
 def part(place: str) -> None:
     """Start a part of a chapter that includes its answers, restoring the state it needs."""
-    from labkit.notebook.course.guide import start_part
+    from labkit.notebook.course.guide import enter_chapter, start_part
 
+    enter_chapter(place)
     start_part(place, tells=False)
 
 
@@ -18,7 +19,8 @@ def learn(place: str, *, earlier: bool = False) -> None:
     `earlier` marks a notebook that an update kept. Its cells run, but nothing checks them.
     """
     from labkit.notebook.course.earlier_version import start_if_earlier
-    from labkit.notebook.course.guide import start_part
+    from labkit.notebook.course.guide import enter_chapter, start_part
 
+    enter_chapter(place)
     if not start_if_earlier(place.partition(".")[0], is_kept=earlier):
         start_part(place, tells=True)

@@ -22,7 +22,7 @@ def workdir() -> Path:
             "labkit.workdir() belongs in a cell of a chapter",
             hint="run the first cell of the part; your own cells then run in that directory",
         )
-    name = f"work-{actor.owner.partition(':')[2]}"
+    name = files.workdir_name(actor.owner)
     path = files.create_directory(*actor, files.outside_work_directories(), name)
     os.chdir(path)
     return path

@@ -61,12 +61,14 @@ class ExerciseSetup:
         self._settings: dict[str, Any] = {}
         self._steps: dict[str, str] = {}
         """The grade ID of each given cell, by its cell ID and by its text."""
+        self._answer_ids: set[str] = set()
         self._refusal = ""
         self._has_images = False
         self.history: ExerciseHistory | None = None
         folder = None if os.environ.get("LABKIT_GRADING") else _exercise_here()
         if folder is None:
             return
+        from labkit.notebook.course.lesson_entry import entry_of
         from labkit.notebook.grading.submissions.notebook_file import read_notebook
         from labkit.notebook.magics import exercise_history
 
@@ -77,10 +79,13 @@ class ExerciseSetup:
         except (OSError, ValueError, LabkitError):
             return  # `%check` explains a damaged exercise
         self._number = folder.name.partition("-")[0]
+        self._entry = entry_of(shell)
         for cell in cells:
             step, source = cell.grade_id, cell.source.strip()
             if step and not cell.solution and source not in _JUDGING:
                 self._steps |= {cell.id or step: step, source: step}
+            elif step:
+                self._answer_ids.add(cell.id or step)
 
     def install(self) -> None:
         """Register the hooks. The cell that loads labkit is a given one, and may end here."""
@@ -117,6 +122,11 @@ class ExerciseSetup:
 
     def _begin(self, source: str, cell_id: str | None) -> None:
         step = self._steps.get(cell_id or "") or self._steps.get(source.strip())
+        try:
+            self._enter(cell_id, is_given=bool(step))
+        except LabkitError as error:
+            self._refusal = f"{error.message}\ntry next: {error.hint}"
+            return
         if step:
             from labkit.notebook.magics.chapter import require_names
             from labkit.notebook.magics.course_images import fetch_images
@@ -131,6 +141,22 @@ class ExerciseSetup:
                 self._refusal = error.message + (f"\ntry next: {error.hint}" if error.hint else "")
         if step in self._settings.get("setup", ()):
             self._acting.enter_context(ownership.acting_for(f"exercise:{self._number}", step))
+
+    def _enter(self, cell_id: str | None, *, is_given: bool) -> None:
+        """Enter the exercise for one of its cells. Answers may use a subdirectory, as if graded."""
+        is_answer = cell_id in self._answer_ids
+        if is_answer:
+            self._note_subdirectory()
+        if is_given or is_answer:
+            self._entry.enter(f"exercise:{self._number}")
+        if is_given:
+            self._acting.callback(self._entry.note_directory)
+        elif is_answer or not cell_id:
+            self._acting.callback(self._note_subdirectory)
+
+    def _note_subdirectory(self) -> None:
+        if self._entry.is_inside():
+            self._entry.note_directory()
 
     def _before_cell(self, info: Any) -> None:
         self._begin(info.raw_cell or "", getattr(info, "cell_id", None))
