@@ -84,6 +84,7 @@ def publish(course: Course, out: Path) -> int:
     with tempfile.TemporaryDirectory() as staging, locked(course.root / COURSE_FILE):
         files = files_in(write_preview(course, Path(staging)).folder)
         del files[SOURCE_LEDGER]
+        files.pop(".gitattributes", None)  # the instructor's repository may have its own
         new = {name: digest(path.read_bytes()) for name, path in files.items()}
         record = out / _RECORD
         old = read_settings(record.read_bytes(), str(record)) if record.exists() else {}
