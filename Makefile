@@ -10,7 +10,7 @@ TIERS ?= quick long
 # The C compiler is the machine's, and each version has new warnings, so only CI fails on them.
 WERROR ?= OFF
 # What an installation copies away from here, so that a change needs a new one.
-INSTALLED := $(shell find native labkit/notebook/jupyter/labextension labkit/notebook/jupyter/ipython_startup.py -type f 2>/dev/null)
+INSTALLED := $(shell find native labkit/notebook/jupyter/labextension labkit/notebook/magics/_ipython_startup.py -type f 2>/dev/null)
 # Many images set this variable. With it, every process that a test starts compiles labkit again.
 unexport PYTHONDONTWRITEBYTECODE
 BIOME := npm exec --yes --prefer-offline -- @biomejs/biome@2.6.11

@@ -14,7 +14,7 @@ if(SKBUILD_DATA_DIR)
   install(FILES ${CMAKE_CURRENT_SOURCE_DIR}/../labkit/notebook/jupyter/server_config.json
           DESTINATION ${SKBUILD_DATA_DIR}/etc/jupyter/jupyter_server_config.d RENAME labkit.json)
   # IPython runs this in each new kernel, so that a lesson's cell finds its directory after a restart.
-  install(FILES ${CMAKE_CURRENT_SOURCE_DIR}/../labkit/notebook/jupyter/ipython_startup.py
+  install(FILES ${CMAKE_CURRENT_SOURCE_DIR}/../labkit/notebook/magics/_ipython_startup.py
           DESTINATION ${SKBUILD_DATA_DIR}/etc/ipython/startup RENAME 50-labkit.py)
   # JupyterLab and Notebook load prebuilt front-end extensions from this directory.
   install(DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR}/../labkit/notebook/jupyter/labextension/

@@ -1,6 +1,6 @@
 """The hooks that recognize a lesson's cell before any cell has loaded labkit, as after a restart.
 
-IPython installs them through jupyter/ipython_startup.py. They read notebooks, but run none of a
+IPython installs them through magics/_ipython_startup.py. They read notebooks, but run none of a
 course's code and start no lab.
 """
 
