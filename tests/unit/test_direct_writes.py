@@ -36,7 +36,7 @@ ALLOWED = {
         tools.install_package unexpected._append
     """,
     "the file is one of labkit's records": """
-        answers.update answers_directory._migrate grade_directory.save_policy
+        answers._write answers_directory._migrate grade_directory.save_policy
         grade_directory.save_progress grade_directory.save_roster grade_directory.save_settings
         grade_directory.save_statuses learner_copy.set_machine_notice origin.take_course
         publish.publish result.save result.write_atomically
