@@ -37,6 +37,7 @@ _GITATTRIBUTES = """\
 /start.md merge=union
 /cheat-sheet.md merge=union
 /.labkit/*.generated merge=union
+/.labkit/source.log merge=union
 .labkit-id merge=union
 """
 
