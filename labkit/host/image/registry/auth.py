@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import base64
+import json
 import re
 import ssl
 import time
@@ -20,11 +21,18 @@ import aiohttp
 from labkit.base.errors import Unauthorized, Unavailable
 from labkit.host.image.registry.endpoints import Endpoint, is_insecure
 from labkit.host.image.registry.options import RegistryOptions
-from labkit.host.image.registry.responses import blocked, rate_limited, read_error, unreachable
+from labkit.host.image.registry.responses import (
+    blocked,
+    rate_limited,
+    read_error,
+    read_limited,
+    unreachable,
+)
 from labkit.host.image.registry.tls import context_for
 
 __all__ = ["Authorizer", "Challenge", "parse_challenges"]
 
+_TOKEN_BYTES_MAX = 1 << 20
 _TOKEN_SECONDS_MIN = 60.0
 """The lifetime of a token without `expires_in` (distribution's token specification)."""
 _TOKEN_MARGIN_SECONDS = 10.0
@@ -161,8 +169,9 @@ async def _read_token(response: aiohttp.ClientResponse, realm: str) -> tuple[str
         raise Unavailable(
             f"the token server {realm} answered {response.status}", hint="try again in a moment"
         )
+    data = await read_limited(response, _TOKEN_BYTES_MAX, "token")
     try:
-        body: Any = await response.json(content_type=None)
+        body: Any = json.loads(data)
     except ValueError:
         body = None
     fields = body if isinstance(body, dict) else {}

@@ -129,7 +129,8 @@ class RegistryClient:
                 auto_decompress=False,
                 # A storage service's signature covers the URL exactly as the registry wrote it.
                 requote_redirect_url=False,
-                headers={"User-Agent": "labkit"},
+                # aiohttp would offer gzip, and a proxy could then compress a blob a second time.
+                headers={"User-Agent": "labkit", "Accept-Encoding": "identity"},
             )
         )
         url = f"{endpoint.url}/v2/"

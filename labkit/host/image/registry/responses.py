@@ -3,16 +3,20 @@
 from __future__ import annotations
 
 import contextlib
+import gzip
+import io
+import json
 import os
 import socket
 import ssl
 import time
+import zlib
 from email.utils import parsedate_to_datetime
 
 import aiohttp
 from yarl import URL
 
-from labkit.base.errors import SystemFailure, Unavailable
+from labkit.base.errors import LabkitError, SystemFailure, Unavailable
 from labkit.base.host_socket import HOST_SOCKET_ENV
 from labkit.host.image.registry.errors import (
     Blocked,
@@ -32,6 +36,7 @@ __all__ = [
     "unreachable",
 ]
 
+_MAX_ERROR_BYTES = 1 << 20
 _MAX_RETRY_DELAY_S = 30.0
 """A longer Retry-After means an hourly rate limit, which is reported instead of awaited."""
 
@@ -83,28 +88,38 @@ def is_url_below(base: str, url: str) -> bool:
 
 
 async def read_limited(response: aiohttp.ClientResponse, limit: int, what: str) -> bytes:
+    """Return a document of at most `limit` bytes, decompressed if the server compressed it."""
     data = bytearray()
     try:
         async for chunk in response.content.iter_chunked(1 << 16):
             data += chunk
             if len(data) > limit:
-                raise SystemFailure(f"the {what} is larger than {limit} bytes: refused")
+                break
     except TimeoutError as error:
         raise RegistryTimeout(
             f"the download of the {what} was interrupted: timeout exceeded"
         ) from error
     except aiohttp.ClientError as error:
         raise Unavailable(f"the download of the {what} was interrupted: {error}") from error
+    is_compressed = response.headers.get("Content-Encoding", "").lower() in ("gzip", "x-gzip")
+    if is_compressed and len(data) <= limit:
+        try:
+            with gzip.open(io.BytesIO(data)) as file:
+                data[:] = file.read(limit + 1)
+        except (OSError, EOFError, zlib.error) as error:
+            raise Unavailable(f"cannot decompress the {what}: {error}") from error
+    if len(data) > limit:
+        raise SystemFailure(f"the {what} is larger than {limit} bytes: refused")
     return bytes(data)
 
 
 async def read_error(response: aiohttp.ClientResponse) -> tuple[str, str]:
     """Return the code and message of the specification's error body, or empty strings."""
     try:
-        body = await response.json(content_type=None)
+        body = json.loads(await read_limited(response, _MAX_ERROR_BYTES, "error message"))
         first = body["errors"][0]
         return str(first.get("code", "")), str(first.get("message", ""))
-    except (aiohttp.ClientError, ValueError, KeyError, IndexError, TypeError, AttributeError):
+    except (LabkitError, ValueError, KeyError, IndexError, TypeError, AttributeError):
         return "", ""
 
 

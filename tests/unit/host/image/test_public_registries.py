@@ -1,6 +1,7 @@
 """The behaviour of public registries, imitated on loopback: redirects, refusals and outages."""
 
 import asyncio
+import gzip
 from dataclasses import replace
 
 import pytest
@@ -25,6 +26,8 @@ class Hub(FakeRegistry):
     failing_path = ""
     status = 429
     is_hanging = False
+    compress = None
+    """A function that encodes every document, whatever the client accepts."""
 
     def application(self):
         @web.middleware
@@ -37,7 +40,14 @@ class Hub(FakeRegistry):
             if "/blobs/" in request.path and request.raw_path.partition("?")[2] != SIGNATURE:
                 location = f"{request.path}?{SIGNATURE}"
                 return web.Response(status=307, headers={"Location": location})
-            return await handler(request)
+            if "/blobs/" in request.path and "gzip" in request.headers["Accept-Encoding"]:
+                body = gzip.compress(self.blobs[request.match_info["digest"]])
+                return web.Response(body=body, headers={"Content-Encoding": "gzip"})
+            response = await handler(request)
+            if self.compress and not response.prepared:
+                response.body = self.compress(response.body)
+                response.headers["Content-Encoding"] = "gzip"
+            return response
 
         app = super().application()
         app.middlewares.append(intercept)
@@ -65,6 +75,25 @@ async def pull_output(store, name, options=QUICK, platform="linux/amd64"):
 
 async def test_a_signed_redirect_is_followed_byte_for_byte(store, hub):
     assert "Downloaded newer image" in await pull_output(store, "team/app")
+
+
+async def test_compressed_tokens_and_manifests_are_read(store, hub):
+    hub.compress = gzip.compress
+    assert "Downloaded newer image" in await pull_output(store, "team/app")
+
+
+@pytest.mark.parametrize(
+    ("compress", "message"),
+    [
+        (bytes, "cannot decompress the token"),
+        (lambda data: gzip.compress(data)[:-9], "cannot decompress the token"),
+        (lambda _: gzip.compress(bytes(2 << 20)), "the token is larger than"),
+    ],
+)
+async def test_a_damaged_or_huge_compressed_token_is_refused(store, hub, compress, message):
+    hub.compress = compress
+    with pytest.raises(LabkitError, match=message):
+        await pull_output(store, "team/app")
 
 
 @pytest.mark.parametrize("path", ["/v2/", "/token", "/latest"])
