@@ -6,10 +6,13 @@ import base64
 import hashlib
 import io
 import json
+import os
+import shutil
 import subprocess
 import sys
 import tarfile
 import zipfile
+from importlib.util import find_spec
 from pathlib import Path
 
 import pytest
@@ -37,10 +40,11 @@ def nowhere(silent: str) -> PipSources:
     return PipSources((f"http://{silent}/simple",))
 
 
-def test_pips_own_settings_say_where_to_look(tmp_path: Path) -> None:
+def test_without_pip_its_files_say_where_to_look(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setattr("sys.executable", str(tmp_path / "missing"))
     settings = tmp_path / "pip.conf"
     settings.write_text(
-        "[global]\nindex-url = https://mirror.example/simple/\ncert = /ca.pem\n"
+        "[global]\nindex_url = https://mirror.example/simple/\ncert = /ca.pem\n"
         "[install]\nextra-index-url =\n    https://one.example\n    https://two.example\n"
     )
     env = {
@@ -57,10 +61,33 @@ def test_pips_own_settings_say_where_to_look(tmp_path: Path) -> None:
     assert pip_sources({**env, "PIP_NO_INDEX": "1"}).indexes == ()
 
 
-def test_npms_own_settings_say_where_to_look(tmp_path: Path) -> None:
+def test_pip_is_asked_for_its_settings(tmp_path: Path) -> None:
+    if find_spec("pip") is None:
+        pytest.skip("needs pip")
+    # pip ignores the user's file when PIP_CONFIG_FILE names another.
+    (tmp_path / ".pip").mkdir()
+    (tmp_path / ".pip/pip.conf").write_text("[install]\nno-index = yes\n")
+    settings = tmp_path / "pip.conf"
+    settings.write_text("[install]\nindex_url = https://mirror.example\nfind_links = /a\n  /b\n")
+    sources = pip_sources({"HOME": str(tmp_path), "PIP_CONFIG_FILE": str(settings)})
+    assert (sources.indexes[0], sources.links) == ("https://mirror.example", ("/a", "/b"))
+
+
+@pytest.mark.skipif(not shutil.which("npm"), reason="needs npm")
+def test_npm_is_asked_again_when_its_settings_change(tmp_path: Path) -> None:
+    env = {"HOME": str(tmp_path), "PATH": os.environ["PATH"], "MIRROR": "npm.example"}
+    (tmp_path / ".npmrc").write_text("registry=https://${MIRROR}/\n")
+    assert npm_source(env).registry == "https://npm.example"
+    (tmp_path / ".npmrc").write_text("registry=https://ann:sesame@npm.example/\n")
+    assert npm_source(env).registry == "https://ann:sesame@npm.example"
+    assert os.listdir(tmp_path) == [".npmrc"]
+
+
+def test_without_npm_its_files_say_where_to_look(tmp_path: Path) -> None:
     (tmp_path / ".npmrc").write_text('fund=false\nregistry = "https://npm.example/"\n')
-    assert npm_source({"HOME": str(tmp_path)}).registry == "https://npm.example"
-    env = {"HOME": str(tmp_path), "npm_config_registry": "http://own/"}
+    env = {"HOME": str(tmp_path), "PATH": str(tmp_path)}
+    assert npm_source(env).registry == "https://npm.example"
+    env["npm_config_registry"] = "http://own/"
     assert npm_source(env).registry == "http://own"
 
 
