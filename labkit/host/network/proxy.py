@@ -28,6 +28,7 @@ __all__ = [
     "TargetResolver",
     "TcpProxy",
     "UdpProxy",
+    "check_port",
     "open_proxy",
     "open_tcp_proxy",
     "port_holder",
@@ -99,6 +100,17 @@ async def publish_port(
         group.proxies.append(proxy)
         group.port = proxy.port
     return group
+
+
+def check_port(protocol: str, port: int) -> None:
+    """Raise the OSError that `publish_port` would raise now."""
+    kind = socket.SOCK_DGRAM if protocol == "udp" else socket.SOCK_STREAM
+    for address in publish_addresses():
+        try:
+            _open_listener(kind, (address, port)).close()
+        except OSError as error:
+            if error.errno not in (errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT):
+                raise
 
 
 def open_tcp_proxy(

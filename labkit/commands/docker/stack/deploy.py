@@ -183,6 +183,7 @@ def _deploy_service(call: Call, spec: JsonDict, old: JsonDict | None) -> str:
         pin_image_digest(call, spec, ask=resolve_policy != "never", quiet=True, login=headers)
         response = _request(call, f"create service {name}", "POST", "/services/create", json=spec,
                    headers=headers)  # fmt: skip
+        _print_warnings(call, response)
         return str(response["ID"])
     call.surface.out(f"Updating service {name} (id: {old['ID']})\n")
     old_spec = old["Spec"]
@@ -196,8 +197,16 @@ def _deploy_service(call: Call, spec: JsonDict, old: JsonDict | None) -> str:
     if not headers:
         query["registryAuthFrom"] = "spec"
     path = f"/services/{old['ID']}/update"
-    _request(call, f"update service {name}", "POST", path, query=query, json=spec, headers=headers)
+    response = _request(
+        call, f"update service {name}", "POST", path, query=query, json=spec, headers=headers
+    )
+    _print_warnings(call, response or {})
     return str(old["ID"])
+
+
+def _print_warnings(call: Call, response: JsonDict) -> None:
+    for warning in response.get("Warnings") or ():
+        call.surface.err(f"{warning}\n")
 
 
 def remove(call: Call) -> None:

@@ -347,14 +347,18 @@ class Membership:
     async def forward(self, request: web.Request) -> web.StreamResponse:
         """Forward a request to this node's manager. Raises Unavailable if it has none."""
         from labkit.daemon.swarm.agent.forwarding import forward
+        from labkit.daemon.swarm.agent.port_warnings import add_port_warnings
 
         if not self._record:
             raise no_manager()
         if not self._is_manager:
             raise Unavailable(errors.WORKER)
-        response = await forward(request, self._control.session(self._host.node), self._host.node)
+        session = self._control.session(self._host.node)
+        response = await forward(request, session, self._host.node)
         if request.path.endswith("/swarm/unlock") and response.status == 200:
             await self._wait_for_manager()
+        if self._host.engine.plumbing is not None:  # a hollow node publishes nothing
+            await add_port_warnings(request, response, session, self._commons.mesh_ports)
         return response
 
     async def _wait_for_manager(self) -> None:

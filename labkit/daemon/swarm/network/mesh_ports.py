@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import errno
 import logging
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from labkit.host.network.proxy import publish_port
+from labkit.host.network.proxy import check_port, publish_port
 
 if TYPE_CHECKING:
     from labkit.host.network.bridge_driver import BridgeDriver
@@ -28,7 +29,8 @@ class MeshPorts:
         self._nodes: dict[str, tuple[BridgeDriver, set[Port]]] = {}
         """For each node, access to its network namespace and its published ports."""
         self._open: dict[Port, tuple[str, Proxy]] = {}
-        self._refused: set[Port] = set()
+        self._refused: dict[Port, str] = {}
+        """The warning for each port that could not be opened."""
         self._lock = asyncio.Lock()
 
     async def hold(self, node: str, plumbing: BridgeDriver | None, ports: Iterable[Port]) -> None:
@@ -38,7 +40,7 @@ class MeshPorts:
             if plumbing is not None:
                 self._nodes[node] = plumbing, set(ports)
             desired = {port for _, published in self._nodes.values() for port in published}
-            self._refused &= desired
+            self._refused = {port: text for port, text in self._refused.items() if port in desired}
             for port, (via_node, proxy) in list(self._open.items()):
                 if port not in self._nodes.get(via_node, (None, set()))[1]:
                     del self._open[port]
@@ -48,11 +50,18 @@ class MeshPorts:
 
     def warnings(self) -> list[str]:
         """Return a warning for each published port that could not be opened on the machine."""
-        return [
-            f"port {number}/{protocol} on this machine is in use by another program, so the "
-            "service is reachable only on the nodes: publish another port, or stop that program"
-            for protocol, number in sorted(self._refused)
-        ]
+        return [self._refused[port] for port in sorted(self._refused)]
+
+    async def check(self, ports: Iterable[Port]) -> list[str]:
+        """Return a warning for each of a new service's ports that the machine refuses."""
+        warnings = []
+        async with self._lock:
+            for port in sorted(set(ports) - set(self._open)):
+                try:
+                    check_port(*port)
+                except OSError as error:
+                    warnings.append(_warning(port, error))
+        return warnings
 
     async def _open_proxy(self, port: Port) -> None:
         node, plumbing = next(
@@ -67,7 +76,23 @@ class MeshPorts:
             # The port still works on the nodes; the next change retries.
             if port not in self._refused:
                 _LOG.warning("port %d/%s of this machine: %s", number, protocol, error.strerror)
-            self._refused.add(port)
+            self._refused[port] = _warning(port, error)
         else:
-            self._refused.discard(port)
+            self._refused.pop(port, None)
             self._open[port] = node, proxy
+
+
+def _warning(port: Port, error: OSError) -> str:
+    protocol, number = port
+    if error.errno == errno.EACCES:
+        cause = "is privileged, and a lab without root cannot listen on it"
+        advice = f"publish a port from 1024 up, such as {8000 + number}"
+    elif error.errno == errno.EADDRINUSE:
+        cause = "is in use by another container or program"
+        advice = "publish another port, or stop what uses this one"
+    else:
+        cause, advice = f"cannot be opened ({error.strerror})", "see `labkit doctor`"
+    return (
+        f"port {number}/{protocol} on this machine {cause}, so the service is reachable only on "
+        f"the nodes: {advice}"
+    )

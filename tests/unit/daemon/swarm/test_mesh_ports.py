@@ -1,7 +1,9 @@
 """Services of a swarm on the machine's own ports, which may be somebody else's."""
 
 import errno
+import os
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
@@ -31,7 +33,7 @@ async def test_a_busy_port_is_reported_and_retried(monkeypatch, publish_on, addr
     ports = mesh_ports.MeshPorts()
     await ports.hold("lab", object(), [("tcp", 8080)])
     (warning,) = ports.warnings()
-    assert "port 8080/tcp on this machine is in use by another program" in warning
+    assert "port 8080/tcp on this machine is in use by another container or program" in warning
     taken.clear()
     await ports.hold("lab", object(), [("tcp", 8080), ("tcp", 9090)])
     assert ports.warnings() == []
@@ -42,3 +44,17 @@ async def test_a_busy_port_is_reported_and_retried(monkeypatch, publish_on, addr
     monkeypatch.setenv("LABKIT_PUBLISH_ON", "none")
     await ports.hold("lab", object(), [("tcp", 8080)])
     assert (opened, ports.warnings()) == ([], [])
+
+
+@pytest.mark.parametrize(
+    ("code", "cause"),
+    [(errno.EACCES, "is privileged"), (errno.EADDRINUSE, "in use"), (errno.EMFILE, "open files")],
+)
+async def test_a_refused_port_is_reported_with_the_kernels_reason(monkeypatch, code, cause):
+    monkeypatch.delenv("LABKIT_PUBLISH_ON", raising=False)
+    monkeypatch.setattr(proxy, "_open_listener", Mock(side_effect=OSError(code, os.strerror(code))))
+    ports = mesh_ports.MeshPorts()
+    (warning,) = await ports.check([("tcp", 80)])
+    assert cause in warning
+    await ports.hold("lab", object(), [("tcp", 80)])
+    assert ports.warnings() == [warning]
