@@ -137,7 +137,7 @@ ADVICE: tuple[tuple[str, str, str], ...] = (
     (r"No public port '\S+' published", "only `docker run -p` publishes a port, when the container is created", ""),
     (
         r"^(?:chown: .*Invalid argument|nginx: .*(?:chown|set[gu]id)\(.*Invalid argument)",
-        "the lab has no such user ID; without root it has only one until `labkit setup` adds a range",
+        "the lab has no such user ID; without root it may have only one, and `labkit doctor` shows how to get a range",
         "",
     ),
     (r"no basic auth credentials", "this registry requires a login: `%docker login HOST:PORT`", ""),

@@ -7,10 +7,12 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from labkit.base.privileges import has_no_new_privs
 from labkit.base.uml_installation import build_advice
 from labkit.daemon.common.sockets import is_listening
 from labkit.daemon.uml import report
 from labkit.daemon.uml.kernel_selection import inside
+from labkit.host.isolation.cgroups.delegation import delegation_fix
 from labkit.host.isolation.cgroups.layout import find_layout
 from labkit.host.isolation.findings import SETUP_FIX, Finding, explain_hollow_mode
 from labkit.host.isolation.spec import ResourceLimits
@@ -91,7 +93,8 @@ def one_id_warning(uid_map: Path = Path("/proc/self/uid_map")) -> list[str]:
     if sum(int(line.split()[2]) for line in uid_map.read_text().splitlines()) > 1:
         return []
     fails = "programs that change their user, as nginx does, fail"
-    return [f"one user id only: {fails}; `labkit setup` adds a range (see `labkit doctor`)"]
+    advice = "NoNewPrivileges is set" if has_no_new_privs() else "`labkit setup` adds a range"
+    return [f"one user id only: {fails}; {advice} (see `labkit doctor`)"]
 
 
 _registry_probe: asyncio.Task[object] | None = None
@@ -151,7 +154,7 @@ def _limit_fix(machine: Machine) -> str:
         # systemd.
         return SETUP_FIX
     if find_layout().uses_unified:
-        return "log in through systemd (not su or sudo), and run `labkit setup`"
+        return delegation_fix(find_layout())
     return (
         "run the lab as root, or boot with systemd.unified_cgroup_hierarchy=1: "
         "cgroup v1 cannot be shared with ordinary users"

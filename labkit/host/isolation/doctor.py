@@ -15,8 +15,10 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 
 from labkit.base.paths import LabPaths
+from labkit.base.privileges import can_set_ids
 from labkit.host.isolation import apparmor
 from labkit.host.isolation.capabilities import ALL_CAPABILITIES, names_from_mask
+from labkit.host.isolation.cgroups.delegation import delegated_service, delegation_fix
 from labkit.host.isolation.cgroups.layout import find_layout
 from labkit.host.isolation.findings import SETUP_FIX
 from labkit.host.isolation.idmap import has_subordinate_ids, subordinate_ranges
@@ -140,7 +142,7 @@ def _check_cgroups(probe: Probe, paths: LabPaths) -> Iterable[Finding]:
     missing = sorted(expected - probe.controllers)
     if probe.cgroup == "none":
         host_kind = find_layout().kind
-        fix = "log in through systemd (not su or sudo), and run `labkit setup`"
+        fix = delegation_fix(find_layout())
         if host_kind in ("v1", "hybrid"):
             fix = "cgroup v1 cannot be shared with ordinary users: run as root, or boot with v2"
         yield Finding(
@@ -157,7 +159,7 @@ def _check_cgroups(probe: Probe, paths: LabPaths) -> Iterable[Finding]:
     if missing and os.geteuid() != 0:
         fix = SETUP_FIX
     yield Finding("cgroups", not missing, summary, meaning, fix)
-    if probe.cgroup == "v2" and os.geteuid() != 0:
+    if probe.cgroup == "v2" and os.geteuid() != 0 and not delegated_service(find_layout()):
         session = Path(os.environ.get("XDG_RUNTIME_DIR") or f"/run/user/{os.getuid()}", "bus")
         ok = session.exists() and shutil.which("busctl") is not None
         yield Finding(
@@ -205,12 +207,20 @@ def _check_subordinate_ids(probe: Probe, paths: LabPaths) -> Iterable[Finding]:
     if has_subordinate_ids():
         yield Finding("sub-ids", True, f"{sum(count for _, count in ranges)} ids")
         return
+    cause = "no range in /etc/subuid and /etc/subgid" if helpers else "newuidmap is missing"
+    fix = SETUP_FIX
+    if not can_set_ids():
+        cause = "NoNewPrivileges is set, so newuidmap cannot work"
+        fix = (
+            "ask an administrator to turn off NoNewPrivileges for the service or container that "
+            "runs the lab: docs/jupyterhub.md has a hub's settings"
+        )
     yield Finding(
         "sub-ids",
         False,
-        "newuidmap is missing" if not helpers else "no range in /etc/subuid and /etc/subgid",
+        cause,
         "one id only: files cannot belong to other users, and programs that switch users may fail",
-        SETUP_FIX,
+        fix,
     )
 
 

@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Literal
 
 from labkit.base.errors import SystemFailure
+from labkit.base.privileges import can_set_ids
 from labkit.host.isolation.shim_file import userns_path
 from labkit.host.isolation.spec import IdMapping
 
@@ -79,11 +80,11 @@ def granted_ranges(file: Path) -> list[tuple[str, int, int]]:
 def root_mapping(kind: Kind) -> tuple[IdMapping, ...]:
     """Return ID mappings that make this user root.
 
-    Subordinate IDs follow from 1 if they are granted and newuidmap or newgidmap is installed.
+    Subordinate IDs follow from 1 if they are granted and newuidmap or newgidmap can map them.
     """
     own_id = os.getuid() if kind == "uid" else os.getgid()
     maps = [IdMapping(0, own_id, 1)]
-    if shutil.which(f"new{kind}map") is None:
+    if shutil.which(f"new{kind}map") is None or not can_set_ids():
         return tuple(maps)
     inside = 1
     for first, count in subordinate_ranges(kind):
