@@ -24,11 +24,14 @@ from labkit.notebook.grading.reports.hand_in_summary import HandIn
 from labkit.notebook.grading.reports.result import Result
 from labkit.notebook.grading.submissions.exercise import Exercise
 from labkit.notebook.grading.submissions.given_cells import notebook_seed
-from labkit.notebook.grading.submissions.notebook_file import parse_notebook, read_notebook
+from labkit.notebook.grading.submissions.notebook_file import (
+    Attachment,
+    parse_notebook,
+    read_notebook,
+)
 from labkit.notebook.grading.submissions.original import original_exercise
 from labkit.notebook.grading.submissions.packing import Work, collect_work, secret_in
 from labkit.notebook.grading.submissions.receipt import PROGRESS_FILE, RECEIPT_FILE, Receipt
-from labkit.notebook.grading.submissions.uploads import Attachment
 from labkit.notebook.grading.submissions.written import written_questions
 from labkit.notebook.magics.exercise_history import ExerciseHistory
 

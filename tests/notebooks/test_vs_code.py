@@ -5,7 +5,7 @@ from contextlib import closing
 
 import pytest
 
-from labkit.notebook.grading.authoring.template import notebook_cell, notebook_text
+from labkit.notebook.grading.submissions.notebook_file import notebook_cell, notebook_text
 
 from .kernel import Kernel
 

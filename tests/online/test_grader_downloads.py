@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from labkit.notebook.grading.authoring.template import notebook_cell, notebook_text
+from labkit.notebook.grading.submissions.notebook_file import notebook_cell, notebook_text
 from tests.online.internet import mock_internet
 from tests.online.servers import SERVER_ADDRESS
 

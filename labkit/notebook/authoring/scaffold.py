@@ -16,7 +16,8 @@ from labkit.base.text_files import read_text
 from labkit.notebook.common.course_config import BUILTIN, CHAPTER_NAME, Course, load_course
 from labkit.notebook.course.learner_copy import copy_file
 from labkit.notebook.course.links import links_in
-from labkit.notebook.grading.authoring.template import create_exercise, notebook_cell, notebook_text
+from labkit.notebook.grading.authoring.template import create_exercise
+from labkit.notebook.grading.submissions.notebook_file import notebook_cell, notebook_text
 
 __all__ = ["add_chapter", "add_exercise", "create_course", "take_over"]
 

@@ -60,8 +60,7 @@ from labkit.notebook.grading.state.inventory import take_inventory
 from labkit.notebook.grading.submissions.discovery import Submission
 from labkit.notebook.grading.submissions.exercise import Exercise, Limits
 from labkit.notebook.grading.submissions.given_cells import notebook_seed
-from labkit.notebook.grading.submissions.notebook_file import Notebook
-from labkit.notebook.grading.submissions.uploads import Attachment
+from labkit.notebook.grading.submissions.notebook_file import Attachment, Notebook
 
 __all__ = ["Cancelled", "Grader", "default_seed", "open_grader"]
 

@@ -10,9 +10,9 @@ import json
 from pathlib import Path
 
 from labkit.base.errors import Conflict, SystemFailure
-from labkit.notebook.grading.authoring.template import notebook_cell, notebook_text
 from labkit.notebook.grading.checks import Verdict, expect
 from labkit.notebook.grading.state.world import World
+from labkit.notebook.grading.submissions.notebook_file import notebook_cell, notebook_text
 from labkit.notebook.project.check import check_project
 from labkit.notebook.project.files import files_after, files_of
 from labkit.notebook.project.findings import Findings, judge_here

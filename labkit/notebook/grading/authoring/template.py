@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-import json
 import re
 from pathlib import Path
-from typing import Any
 
 from labkit.base.errors import Conflict, InvalidParameter
+from labkit.notebook.grading.submissions.notebook_file import notebook_cell, notebook_text
 
-__all__ = ["create_exercise", "notebook_cell", "notebook_text"]
+__all__ = [
+    "create_exercise",
+]
 
 _SETTINGS = """\
 title = "{name}"
@@ -114,37 +115,3 @@ def _notebook(name: str, first_answer: str, second_answer: str) -> str:
         notebook_cell("code", "handin", "%handin"),
     ]
     return notebook_text(cells)
-
-
-def notebook_text(cells: list[dict[str, Any]]) -> str:
-    """Return the file of a notebook with these cells."""
-    kernel = {"name": "python3", "language": "python", "display_name": "Python 3"}
-    document = {
-        "cells": cells,
-        "metadata": {"kernelspec": kernel},
-        "nbformat": 4,
-        "nbformat_minor": 5,
-    }
-    return json.dumps(document, indent=1, ensure_ascii=False) + "\n"
-
-
-def notebook_cell(
-    kind: str, grade_id: str, source: str, *, is_solution: bool = False
-) -> dict[str, Any]:
-    """Return a cell with nbgrader's metadata. Unless it is a solution, it is given."""
-    nbgrader = {
-        "grade": False,
-        "grade_id": grade_id,
-        "locked": not is_solution,
-        "schema_version": 3,
-        "solution": is_solution,
-        "task": False,
-    }
-    tags = {"tags": ["parameters"]} if grade_id == "parameters" else {}
-    return {
-        "cell_type": kind,
-        "id": grade_id,
-        "metadata": {"nbgrader": nbgrader, **tags},
-        "source": source.splitlines(keepends=True),
-        **({"execution_count": None, "outputs": []} if kind == "code" else {}),
-    }

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from dataclasses import replace
 
-from labkit.notebook.grading.submissions.uploads import Attachment
+from labkit.notebook.grading.submissions.notebook_file import Attachment
 
 __all__ = ["portable_file", "portable_text"]
 

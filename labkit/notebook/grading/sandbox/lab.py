@@ -43,7 +43,7 @@ from labkit.notebook.grading.state.bounded_http import BoundedHttpClient, connec
 from labkit.notebook.grading.state.controller_proxy import remote_controller
 from labkit.notebook.grading.state.world import World
 from labkit.notebook.grading.submissions.exercise import Exercise, Limits
-from labkit.notebook.grading.submissions.uploads import Attachment
+from labkit.notebook.grading.submissions.notebook_file import Attachment
 
 __all__ = ["ID_BASE", "Lab", "LabFactory", "refuse_without_namespaces"]
 

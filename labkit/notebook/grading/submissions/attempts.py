@@ -15,9 +15,8 @@ from labkit.base.errors import InvalidParameter
 from labkit.notebook.grading.lms.origin import Origin
 from labkit.notebook.grading.submissions.exercise import Exercise
 from labkit.notebook.grading.submissions.given_cells import restore_given_cells
-from labkit.notebook.grading.submissions.notebook_file import Notebook, parse_notebook
+from labkit.notebook.grading.submissions.notebook_file import Attachment, Notebook, parse_notebook
 from labkit.notebook.grading.submissions.receipt import Receipt
-from labkit.notebook.grading.submissions.uploads import Attachment
 
 __all__ = ["DUPLICATES", "CandidateFile", "Submission", "choose_submission"]
 

@@ -1,4 +1,4 @@
-"""A defensive parser for students' .ipynb files, using plain JSON.
+"""Reading and writing .ipynb files as plain JSON. The reader is defensive: students send them.
 
 nbformat costs most of a second to import and is not needed to look at cells.
 """
@@ -9,14 +9,24 @@ import json
 import os
 import re
 import stat
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import InvalidParameter
 from labkit.base.sanitize import replace_surrogates
 
-__all__ = ["MAX_NOTEBOOK_BYTES", "Cell", "Notebook", "parse_notebook", "read_file", "read_notebook"]
+__all__ = [
+    "MAX_NOTEBOOK_BYTES",
+    "Attachment",
+    "Cell",
+    "Notebook",
+    "notebook_cell",
+    "notebook_text",
+    "parse_notebook",
+    "read_file",
+    "read_notebook",
+]
 
 MAX_NOTEBOOK_BYTES = 64 << 20
 _COMMENT_OR_BLANK = re.compile(r"\s*(#.*)?\Z")
@@ -146,3 +156,46 @@ def _cell(raw: dict[str, Any]) -> Cell:
         id=str(raw.get("id", "")),
         points=points[0] if points else "",
     )
+
+
+def notebook_text(cells: list[dict[str, Any]]) -> str:
+    """Return the file of a notebook with these cells."""
+    kernel = {"name": "python3", "language": "python", "display_name": "Python 3"}
+    document = {
+        "cells": cells,
+        "metadata": {"kernelspec": kernel},
+        "nbformat": 4,
+        "nbformat_minor": 5,
+    }
+    return json.dumps(document, indent=1, ensure_ascii=False) + "\n"
+
+
+def notebook_cell(
+    kind: str, grade_id: str, source: str, *, is_solution: bool = False
+) -> dict[str, Any]:
+    """Return a cell with nbgrader's metadata. Unless it is a solution, it is given."""
+    nbgrader = {
+        "grade": False,
+        "grade_id": grade_id,
+        "locked": not is_solution,
+        "schema_version": 3,
+        "solution": is_solution,
+        "task": False,
+    }
+    tags = {"tags": ["parameters"]} if grade_id == "parameters" else {}
+    return {
+        "cell_type": kind,
+        "id": grade_id,
+        "metadata": {"nbgrader": nbgrader, **tags},
+        "source": source.splitlines(keepends=True),
+        **({"execution_count": None, "outputs": []} if kind == "code" else {}),
+    }
+
+
+@dataclass(frozen=True)
+class Attachment:
+    """A file that was handed in with a notebook. `path` is relative to the notebook."""
+
+    path: str
+    data: bytes = field(repr=False)
+    is_executable: bool = False

@@ -14,13 +14,9 @@ from pathlib import Path
 
 from labkit.base.errors import InvalidParameter
 from labkit.notebook.grading.submissions.exercise import HANDOUT, PLANTED
-from labkit.notebook.grading.submissions.notebook_file import read_file
+from labkit.notebook.grading.submissions.notebook_file import Attachment, read_file
 from labkit.notebook.grading.submissions.receipt import PROGRESS_FILE, RECEIPT_FILE
-from labkit.notebook.grading.submissions.uploads import (
-    MAX_ATTACHED_BYTES,
-    MAX_ATTACHMENTS,
-    Attachment,
-)
+from labkit.notebook.grading.submissions.uploads import MAX_ATTACHED_BYTES, MAX_ATTACHMENTS
 
 __all__ = ["Work", "collect_work", "secret_in"]
 

@@ -16,12 +16,15 @@ from typing import IO
 
 from labkit.base.errors import InvalidParameter
 from labkit.notebook.grading.lms.origin import Origin
-from labkit.notebook.grading.submissions.notebook_file import MAX_NOTEBOOK_BYTES, read_file
+from labkit.notebook.grading.submissions.notebook_file import (
+    MAX_NOTEBOOK_BYTES,
+    Attachment,
+    read_file,
+)
 
 __all__ = [
     "MAX_ATTACHED_BYTES",
     "MAX_ATTACHMENTS",
-    "Attachment",
     "Upload",
     "list_entries",
     "list_folder",
@@ -64,15 +67,6 @@ class Upload:
     @property
     def is_notebook(self) -> bool:
         return not self.is_folder and self.parts[-1].lower().endswith(".ipynb")
-
-
-@dataclass(frozen=True)
-class Attachment:
-    """A file that was handed in with a notebook. `path` is relative to the notebook."""
-
-    path: str
-    data: bytes = field(repr=False)
-    is_executable: bool = False
 
 
 def list_folder(source: Path) -> Iterator[Upload]:

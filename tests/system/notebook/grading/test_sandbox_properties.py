@@ -16,7 +16,7 @@ from labkit.base.polling import wait_until
 from labkit.notebook.grading.sandbox.lab import LabFactory
 from labkit.notebook.grading.sandbox.launcher import Zygote
 from labkit.notebook.grading.submissions.exercise import Exercise
-from labkit.notebook.grading.submissions.uploads import Attachment
+from labkit.notebook.grading.submissions.notebook_file import Attachment
 
 from . import tiny
 from .conftest import processes_of

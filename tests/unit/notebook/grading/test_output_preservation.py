@@ -12,8 +12,7 @@ from labkit.notebook.grading.reports.result import ResultStore
 from labkit.notebook.grading.runner import Grader
 from labkit.notebook.grading.submissions.discovery import Submission
 from labkit.notebook.grading.submissions.exercise import Exercise
-from labkit.notebook.grading.submissions.notebook_file import Cell, Notebook
-from labkit.notebook.grading.submissions.uploads import Attachment
+from labkit.notebook.grading.submissions.notebook_file import Attachment, Cell, Notebook
 from tests.unit.notebook.grading.test_gradebook import result
 from tests.unit.notebook.grading.test_submissions import NAME, exercise
 

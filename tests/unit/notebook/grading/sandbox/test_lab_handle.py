@@ -18,7 +18,7 @@ from labkit.notebook.grading.sandbox import cgroups
 from labkit.notebook.grading.sandbox import lab as lab_module
 from labkit.notebook.grading.sandbox.lab import LabFactory, refuse_without_namespaces
 from labkit.notebook.grading.submissions.exercise import Exercise
-from labkit.notebook.grading.submissions.uploads import Attachment
+from labkit.notebook.grading.submissions.notebook_file import Attachment
 from tests.system.notebook.grading import tiny
 from tests.unit.commands.fake_daemon import Answer, FakeEngine
 
