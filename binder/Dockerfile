@@ -65,7 +65,7 @@ RUN if [ "$KERNEL $(uname -m)" = "package x86_64" ]; then apt-get update \
         && apt-get clean && rm -rf /var/lib/apt/lists/*; fi
 COPY --from=kernel /out /opt/labkit/lib/labkit
 COPY --from=build /out/opt/labkit /opt/labkit
-COPY labkit/notebook/course/jupyterlab/overrides.json /opt/labkit/share/jupyter/lab/settings/
+COPY labkit/tutor/jupyterlab/overrides.json /opt/labkit/share/jupyter/lab/settings/
 COPY binder/jupyter_server_config.json /opt/labkit/etc/jupyter/
 COPY binder/start.py binder/shared_folder.py /opt/labkit/libexec/
 

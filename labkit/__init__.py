@@ -11,16 +11,16 @@ from labkit._compat import install
 from labkit.base.version import __version__
 
 if TYPE_CHECKING:
-    from labkit.notebook.common.answers import record as answer
-    from labkit.notebook.course.box import Box as Box
-    from labkit.notebook.course.iproute import IPRoute as IPRoute
-    from labkit.notebook.course.parts import learn as learn
-    from labkit.notebook.course.parts import part as part
-    from labkit.notebook.course.ports import free_port as free_port
-    from labkit.notebook.course.predictions import outcome as outcome
-    from labkit.notebook.course.predictions import predict as predict
-    from labkit.notebook.course.workdir import workdir as workdir
-    from labkit.notebook.widgets.transfer import transfer as transfer
+    from labkit.coursefiles.answers import record as answer
+    from labkit.tutor.box import Box as Box
+    from labkit.tutor.iproute import IPRoute as IPRoute
+    from labkit.tutor.parts import learn as learn
+    from labkit.tutor.parts import part as part
+    from labkit.tutor.ports import free_port as free_port
+    from labkit.tutor.predictions import outcome as outcome
+    from labkit.tutor.predictions import predict as predict
+    from labkit.tutor.workdir import workdir as workdir
+    from labkit.views.transfer import transfer as transfer
 
 __all__ = [
     "Box",
@@ -56,16 +56,16 @@ def unload_ipython_extension(ipython: Any) -> None:
 
 
 _LAZY_EXPORTS = {
-    "Box": ("labkit.notebook.course.box", "Box"),
-    "IPRoute": ("labkit.notebook.course.iproute", "IPRoute"),
-    "answer": ("labkit.notebook.common.answers", "record"),
-    "free_port": ("labkit.notebook.course.ports", "free_port"),
-    "learn": ("labkit.notebook.course.parts", "learn"),
-    "part": ("labkit.notebook.course.parts", "part"),
-    "outcome": ("labkit.notebook.course.predictions", "outcome"),
-    "predict": ("labkit.notebook.course.predictions", "predict"),
-    "transfer": ("labkit.notebook.widgets.transfer", "transfer"),
-    "workdir": ("labkit.notebook.course.workdir", "workdir"),
+    "Box": ("labkit.tutor.box", "Box"),
+    "IPRoute": ("labkit.tutor.iproute", "IPRoute"),
+    "answer": ("labkit.coursefiles.answers", "record"),
+    "free_port": ("labkit.tutor.ports", "free_port"),
+    "learn": ("labkit.tutor.parts", "learn"),
+    "part": ("labkit.tutor.parts", "part"),
+    "outcome": ("labkit.tutor.predictions", "outcome"),
+    "predict": ("labkit.tutor.predictions", "predict"),
+    "transfer": ("labkit.views.transfer", "transfer"),
+    "workdir": ("labkit.tutor.workdir", "workdir"),
 }
 
 

@@ -1,24 +1,7 @@
 """The check API, for chapters' tasks, exercises, drills, exam tasks and milestones."""
 
-from labkit.notebook.course.attempt import Attempt
-from labkit.notebook.course.chapter_checks import Chapter
-from labkit.notebook.course.expectations import (
-    dig,
-    expect_command,
-    expect_equal,
-    expect_image,
-    expect_in,
-    expect_object,
-    expect_output,
-    expect_pod_running,
-    expect_running,
-    expect_service,
-    expect_tasks,
-    expect_template,
-)
-from labkit.notebook.course.lesson import Wait
-from labkit.notebook.grading.checklist import Checklist, evaluate_all
-from labkit.notebook.grading.checks import (
+from labkit.judging.checklist import Checklist, evaluate_all
+from labkit.judging.checks import (
     CannotJudge,
     Check,
     CheckResult,
@@ -33,11 +16,28 @@ from labkit.notebook.grading.checks import (
     expect_all,
     load_checks,
 )
-from labkit.notebook.grading.state.commands import record_command, recording
-from labkit.notebook.grading.state.leaks import fields_with, leaks_in_namespace, leaks_in_swarm
-from labkit.notebook.grading.state.permissions import Permission, permissions_of
-from labkit.notebook.grading.state.reachability import other_destinations, other_sources
-from labkit.notebook.grading.state.world import ExecResult, World
+from labkit.judging.expectations import (
+    dig,
+    expect_command,
+    expect_equal,
+    expect_image,
+    expect_in,
+    expect_object,
+    expect_output,
+    expect_pod_running,
+    expect_running,
+    expect_service,
+    expect_tasks,
+    expect_template,
+)
+from labkit.judging.state.commands import record_command, recording
+from labkit.judging.state.leaks import fields_with, leaks_in_namespace, leaks_in_swarm
+from labkit.judging.state.permissions import Permission, permissions_of
+from labkit.judging.state.reachability import other_destinations, other_sources
+from labkit.judging.state.world import ExecResult, World
+from labkit.tutor.attempt import Attempt
+from labkit.tutor.chapter_checks import Chapter
+from labkit.tutor.lesson import Wait
 
 __all__ = [
     "Attempt",

@@ -129,7 +129,7 @@ def _complete_subcommand(name: str, words: Sequence[str], current: str) -> list[
 
         return complete_kubectl(words, current, paths=LabPaths.from_environment())
     if name == "view" and not words:
-        from labkit.notebook.widgets import VIEWS
+        from labkit.views import VIEWS
 
         views = ((view, entry.summary) for view, entry in VIEWS.items())
         return [

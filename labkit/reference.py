@@ -63,7 +63,7 @@ def magics_page() -> str:
     from labkit import cli
     from labkit.notebook import magics
     from labkit.notebook.magics.lab import SUBCOMMANDS
-    from labkit.notebook.widgets import VIEWS
+    from labkit.views import VIEWS
 
     magic_rows = []
     for function in magics.documented():

@@ -1,12 +1,12 @@
 cmake_minimum_required(VERSION 3.20)
 project(labkit_native LANGUAGES NONE)
 
-# The course is installed with the package (labkit/notebook/common/course_location.py finds it).
+# The course is installed with the package (labkit/coursefiles/course_location.py finds it).
 if(SKBUILD AND NOT SKBUILD_STATE STREQUAL "editable")
   install(DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR}/../notebooks ${CMAKE_CURRENT_SOURCE_DIR}/../exercises
-          DESTINATION labkit/notebook/course/files
+          DESTINATION labkit/coursefiles/builtin
           PATTERN __pycache__ EXCLUDE PATTERN .ipynb_checkpoints EXCLUDE)
-  install(FILES ${CMAKE_CURRENT_SOURCE_DIR}/../course.toml DESTINATION labkit/notebook/course/files)
+  install(FILES ${CMAKE_CURRENT_SOURCE_DIR}/../course.toml DESTINATION labkit/coursefiles/builtin)
 endif()
 
 # Jupyter enables labkit's server extension through this file (labkit/notebook/jupyter).

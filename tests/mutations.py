@@ -29,14 +29,14 @@ PARTS = {
     "kubelet": ["cluster/kube/kubelet", "daemon/kube/kubelet"],
     "swarm-specs": ["cluster/swarm/api", "cluster/swarm/specs.py"],
     "compose": ["commands/compose", "commands/compose_file"],
-    "grading": ["notebook/grading"],
+    "grading": ["grading", "judging", "sandbox"],
 }
 # The grader's shells and sandboxes are forks of a process that has the hook, so they get the fault.
 # They report no coverage, so the tests that start them are named here.
 FORKED_MODULES = ("processes", "rootfs", "shell", "zygote")
 FORKING_TESTS = (
-    "tests/unit/notebook/grading/sandbox/test_forked_shell.py",
-    "tests/system/notebook/grading/test_sandbox_properties.py",
+    "tests/unit/sandbox/test_forked_shell.py",
+    "tests/system/grading/test_sandbox_properties.py",
 )
 FLIPPED = {
     ast.Eq: ast.NotEq, ast.NotEq: ast.Eq, ast.Lt: ast.GtE, ast.GtE: ast.Lt, ast.Gt: ast.LtE,

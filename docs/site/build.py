@@ -26,13 +26,13 @@ from nbconvert.filters import strip_ansi
 from nbformat import NotebookNode
 from traitlets.config import Config
 
+from labkit.coursefiles.course_config import load_course
+from labkit.coursefiles.markup import read_marks
+from labkit.grading.nbgrader import temporary_lab
 from labkit.kubeapi.programs import installed_programs
-from labkit.notebook.common.course_config import load_course
-from labkit.notebook.course.index import Chapter, chapters
-from labkit.notebook.course.lesson import read_lesson
-from labkit.notebook.course.markup import read_marks
-from labkit.notebook.course.navigation import Navigation
-from labkit.notebook.grading.nbgrader import temporary_lab
+from labkit.tutor.index import Chapter, chapters
+from labkit.tutor.lesson import read_lesson
+from labkit.tutor.navigation import Navigation
 
 ROOT = Path(__file__).resolve().parents[2]
 NAVIGATION = Navigation(load_course(ROOT))

@@ -52,9 +52,9 @@ def builtin_course() -> Path:
     Only labkit's own directory is accepted, never an unrelated one with the same layout.
     """
     here = Path(__file__).resolve()
-    for directory in (here.parents[1] / "notebook" / "course" / "files", here.parents[2]):
+    for directory in (here.parents[1] / "coursefiles" / "builtin", here.parents[2]):
         has_both = (directory / "notebooks").is_dir() and (directory / "exercises").is_dir()
-        if has_both and (directory.name == "files" or (directory / "native").is_dir()):
+        if has_both and (directory.name == "builtin" or (directory / "native").is_dir()):
             return directory
     raise CommandError(
         "this installation of labkit has no course",

@@ -15,7 +15,20 @@ __all__ = ["lab_identity", "source_identity"]
 
 _ROOT = os.path.dirname(os.path.dirname(__file__))
 _SKIPPED = ("__pycache__", "node_modules")
-_CLIENT_PACKAGES = ("client", "commands", "notebook", "targets")
+_CLIENT_PACKAGES = (
+    "authoring",
+    "client",
+    "commands",
+    "coursefiles",
+    "grading",
+    "judging",
+    "notebook",
+    "practice",
+    "sandbox",
+    "targets",
+    "tutor",
+    "views",
+)
 
 
 def lab_identity() -> str:

@@ -1,7 +1,7 @@
-"""The user-facing layer in Jupyter: magics, views, the course and grading.
+"""labkit inside Jupyter: the kernel's `magics`, and the server and JupyterLab extensions.
 
-Nothing here imports `labkit.host`, `labkit.cluster` or `labkit.daemon`: a notebook uses the same
-wire APIs as every other client.
+A magic parses its line, calls a lower package and displays the result. Whatever a terminal needs
+too belongs in that lower package.
 """
 
 from __future__ import annotations

@@ -61,15 +61,15 @@ def lab(argv: Sequence[str]) -> int:
             "`jupyter lab --help` lists them."
         )
         return 0
-    from labkit.notebook.course.launcher import open_lab
+    from labkit.tutor.launcher import open_lab
 
     return open_lab(LabPaths.from_environment(), argv)
 
 
 def view(call: Call) -> None:
     """Run `labkit view`: print a view or write it to a file."""
-    from labkit.notebook.widgets import VIEWS, render_page, render_static
     from labkit.targets.views import view_source
+    from labkit.views import VIEWS, render_page, render_static
 
     name, *view_args = call.args
     if call.flags["namespace"]:
@@ -93,6 +93,6 @@ def view(call: Call) -> None:
 
 def course(call: Call) -> int:
     """Run `labkit course` from a parsed command line, as earlier releases did."""
-    from labkit.notebook.authoring import cli
+    from labkit.authoring.course import cli
 
     return cli.main(call.args, call.surface)

@@ -17,9 +17,9 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
 
-from labkit.notebook.course.progress import TOPICS
-from labkit.notebook.drills.drill import Drill, choose_drill
-from labkit.notebook.drills.runner import Runner
+from labkit.practice.drills.drill import Drill, choose_drill
+from labkit.practice.drills.runner import Runner
+from labkit.tutor.progress import TOPICS
 from tests.wire.conftest import private_lab
 
 

@@ -21,7 +21,7 @@ from typing import Any, NamedTuple
 
 NAME = "01-sum"
 CHECKS = """
-from labkit.notebook.grading.checks import check, expect
+from labkit.judging.checks import check, expect
 
 @check(title="the sum is right", points=1)
 def total(world):

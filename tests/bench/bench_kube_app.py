@@ -17,7 +17,7 @@ from typing import Any
 
 import yaml
 
-from labkit.notebook.course.markup import without_marks
+from labkit.coursefiles.markup import without_marks
 from tests.bench.bench_kube_network import Cluster
 
 CHAPTER = Path(__file__).resolve().parents[2] / "notebooks" / "20-capstone.ipynb"

@@ -43,7 +43,7 @@ CHAPTER = """
 import sys, warnings
 warnings.simplefilter("ignore")
 import papermill
-from labkit.notebook.grading.papermill_engine import register
+from labkit.grading.papermill_engine import register
 register()
 papermill.execute_notebook(sys.argv[1], sys.argv[2], {"seed": 1}, progress_bar=False)
 """

@@ -19,7 +19,7 @@ import time
 from pathlib import Path
 
 from labkit import free_port
-from labkit.notebook.course.markup import without_marks
+from labkit.coursefiles.markup import without_marks
 from tests.bench.peers import ROOT, Engine, dockerd, labkit_engine
 
 LIMIT_S = 300.0

@@ -15,9 +15,9 @@ from typing import Any
 import pytest
 from PIL import Image
 
-from labkit.notebook.grading.reports.class_report import render_class_report
-from labkit.notebook.grading.reports.result import Result
-from labkit.notebook.grading.reports.term import GradedExercise
+from labkit.grading.reports.class_report import render_class_report
+from labkit.grading.reports.result import Result
+from labkit.grading.reports.term import GradedExercise
 
 ROOT = Path(__file__).parents[2]
 README_CELL = re.search(r"```ipython\n(.*?)\n```", (ROOT / "README.md").read_text(), re.DOTALL)[1]

@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from labkit.notebook.course.files import chapter_document
-from labkit.notebook.course.lesson import BLANK, learners_form, read_lesson, source_of
+from labkit.coursefiles.files import chapter_document
+from labkit.tutor.lesson import BLANK, learners_form, read_lesson, source_of
 
 REPLACE_CONTAINER = "cea00c6d"
 

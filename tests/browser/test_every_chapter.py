@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from labkit.notebook.course.files import chapter_document, course_files
-from labkit.notebook.course.learner_copy import copy_course
-from labkit.notebook.course.lesson import BLANK, read_lesson, source_of
+from labkit.coursefiles.files import chapter_document, course_files
+from labkit.tutor.learner_copy import copy_course
+from labkit.tutor.lesson import BLANK, read_lesson, source_of
 from tests.rotation import in_turn
 
 SCREENSHOTS = Path(__file__).parents[2] / "artifacts" / "chapters"

@@ -3,7 +3,7 @@
 import json
 import zipfile
 
-from labkit.notebook.grading.submissions.notebook_file import notebook_cell, notebook_text
+from labkit.coursefiles.notebook_file import notebook_cell, notebook_text
 
 CHECKS = """
 from labkit.checks import check

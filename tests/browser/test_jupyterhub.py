@@ -24,7 +24,7 @@ from typing import Any
 
 import pytest
 
-from labkit.notebook.course.files import chapter_document
+from labkit.coursefiles.files import chapter_document
 
 pytestmark = [pytest.mark.slow, pytest.mark.root, pytest.mark.timeout(1800)]
 

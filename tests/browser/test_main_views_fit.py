@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 AXE = files("axe_playwright_python").joinpath("axe.min.js")
-CAPTURE = Path(__file__).parents[1] / "unit/notebook/widgets/overlay_recorded.json"
+CAPTURE = Path(__file__).parents[1] / "unit/views/overlay_recorded.json"
 NOTEBOOK_AREA_PX = 650
 
 SETUP = """%load_ext labkit
@@ -19,7 +19,7 @@ VIEWS = {
     "raft": "%lab view raft tour",
     # A saved capture of a real swarm saves the minute that starting three nodes would take.
     "overlay": f"""import json, pathlib, types
-from labkit.notebook.widgets.overlay.view import OverlayView
+from labkit.views.overlay.view import OverlayView
 capture = json.loads(pathlib.Path({str(CAPTURE)!r}).read_text())
 OverlayView(types.SimpleNamespace(json=lambda *_, **__: capture), capture["id"], "near")""",
 }

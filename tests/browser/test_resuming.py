@@ -2,8 +2,8 @@
 
 import json
 
-from labkit.notebook.course.files import chapter_document
-from labkit.notebook.course.lesson import learners_form
+from labkit.coursefiles.files import chapter_document
+from labkit.tutor.lesson import learners_form
 
 WIDGET = "application/vnd.jupyter.widget-view+json"
 

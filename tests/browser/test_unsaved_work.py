@@ -1,7 +1,7 @@
 """`%check --add` in JupyterLab restores the code of a cell that was overwritten."""
 
 CHECKS = """
-from labkit.notebook.grading.checks import check
+from labkit.judging.checks import check
 
 @check(title="The volume exists")
 def exists(world):

@@ -20,11 +20,11 @@ import uuid
 from contextlib import chdir
 from pathlib import Path
 
+from labkit.authoring.course.walkthrough import CORRECT, NOT_YET, RESULT, SKIPPED, Walkthrough
 from labkit.client import ensure_daemon
-from labkit.notebook.authoring.walkthrough import CORRECT, NOT_YET, RESULT, SKIPPED, Walkthrough
-from labkit.notebook.course.chapter_checks import load_lesson
-from labkit.notebook.course.learner_copy import copy_course
-from labkit.notebook.course.progress import parts_done
+from labkit.tutor.chapter_checks import load_lesson
+from labkit.tutor.learner_copy import copy_course
+from labkit.tutor.progress import parts_done
 
 from .conftest import ROOT, clients, temporary_lab
 from .kernel import Kernel

@@ -18,9 +18,9 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
-from labkit.notebook.course.files import chapter_document, course_files
-from labkit.notebook.course.learner_copy import copy_course
-from labkit.notebook.course.lesson import source_of
+from labkit.coursefiles.files import chapter_document, course_files
+from labkit.tutor.learner_copy import copy_course
+from labkit.tutor.lesson import source_of
 
 from .conftest import temporary_lab
 from .learner import Learner

@@ -24,13 +24,13 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from labkit.notebook.grading.authoring.release import release_exercise
-from labkit.notebook.grading.reports.report import MIME_TYPE
-from labkit.notebook.grading.runner import open_grader
-from labkit.notebook.grading.self_check import prepare_images, unmet_needs
-from labkit.notebook.grading.submissions.discovery import find_submissions
-from labkit.notebook.grading.submissions.exercise import Exercise
-from labkit.notebook.grading.submissions.given_cells import with_seed
+from labkit.authoring.exercise.release import release_exercise
+from labkit.grading.reports.report import MIME_TYPE
+from labkit.grading.runner import open_grader
+from labkit.grading.self_check import prepare_images, unmet_needs
+from labkit.grading.submissions.discovery import find_submissions
+from labkit.grading.submissions.given_cells import with_seed
+from labkit.judging.exercise import Exercise
 
 from .conftest import ROOT, temporary_lab
 from .kernel import Kernel

@@ -13,12 +13,12 @@ from typing import Any
 import pytest
 
 from labkit.base.paths import LabPaths
-from labkit.notebook.grading.reports.report import MIME_TYPE
-from labkit.notebook.grading.runner import Grader
-from labkit.notebook.grading.sandbox.lab import LabFactory
-from labkit.notebook.grading.sandbox.launcher import Zygote
-from labkit.notebook.grading.self_check import run_self_check
-from labkit.notebook.grading.submissions.exercise import Exercise
+from labkit.grading.reports.report import MIME_TYPE
+from labkit.grading.runner import Grader
+from labkit.grading.self_check import run_self_check
+from labkit.judging.exercise import Exercise
+from labkit.sandbox.lab import LabFactory
+from labkit.sandbox.launcher import Zygote
 from tests.rotation import in_turn
 
 from .conftest import ROOT, need_images, over_unix_sockets, remove_everything, with_quick
@@ -42,7 +42,7 @@ def execute(path: Path, out: Path, *, engine: str | None, seed: int, cwd: Path) 
         warnings.simplefilter("ignore")
         import papermill
 
-        from labkit.notebook.grading.papermill_engine import register
+        from labkit.grading.papermill_engine import register
 
         register()
         return papermill.execute_notebook(

@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from labkit.notebook.course.files import chapter_document
-from labkit.notebook.course.learner_copy import copy_course
-from labkit.notebook.course.lesson import read_lesson, source_of
-from labkit.notebook.grading.reports.report import MIME_TYPE
+from labkit.coursefiles.files import chapter_document
+from labkit.grading.reports.report import MIME_TYPE
+from labkit.tutor.learner_copy import copy_course
+from labkit.tutor.lesson import read_lesson, source_of
 
 from .conftest import ROOT, need_images, temporary_lab
 from .kernel import Kernel

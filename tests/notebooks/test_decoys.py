@@ -18,10 +18,10 @@ from nbclient import NotebookClient
 from labkit.base.paths import LabPaths
 from labkit.client import ownership
 from labkit.client.ownership import record, removal
-from labkit.notebook.course.markup import read_marks
-from labkit.notebook.course.progress import TOPICS
-from labkit.notebook.drills.drill import choose_drill
-from labkit.notebook.drills.runner import Runner
+from labkit.coursefiles.markup import read_marks
+from labkit.practice.drills.drill import choose_drill
+from labkit.practice.drills.runner import Runner
+from labkit.tutor.progress import TOPICS
 
 from .conftest import ROOT, need_images, over_unix_sockets, remove_everything
 from .decoys import Decoys, lab_api, names_in, succeed

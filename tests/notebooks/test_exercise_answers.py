@@ -13,10 +13,10 @@ import pytest
 from nbformat.v4 import new_code_cell
 
 from labkit.checks import load_checks
-from labkit.notebook.grading.runner import Grader
-from labkit.notebook.grading.self_check import prepare_images, unmet_needs
-from labkit.notebook.grading.submissions.exercise import Exercise
-from labkit.notebook.grading.submissions.notebook_file import read_notebook
+from labkit.coursefiles.notebook_file import read_notebook
+from labkit.grading.runner import Grader
+from labkit.grading.self_check import prepare_images, unmet_needs
+from labkit.judging.exercise import Exercise
 
 from .conftest import ROOT
 from .test_chapters_and_exercises import factory  # noqa: F401  # a fixture

@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from labkit.notebook.course.files import course_files
-from labkit.notebook.course.learner_copy import copy_course
-from labkit.notebook.course.lesson import source_of
+from labkit.coursefiles.files import course_files
+from labkit.tutor.learner_copy import copy_course
+from labkit.tutor.lesson import source_of
 from tests.rotation import SEED
 
 from .conftest import need_images

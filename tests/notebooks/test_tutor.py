@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from labkit.notebook.course.lesson import BLANK, learners_form, source_of
+from labkit.tutor.lesson import BLANK, learners_form, source_of
 
 from .conftest import clients
 from .kernel import Kernel
@@ -93,7 +93,7 @@ class Notebook(Kernel):
 @pytest.fixture
 def notebook(lab, tmp_path):
     notebook = Notebook(tmp_path)
-    notebook.run("from labkit.notebook.course import chapter_checks, guide")
+    notebook.run("from labkit.tutor import chapter_checks, guide")
     (tmp_path / "notebooks").mkdir()
     (tmp_path / "notebooks/99-test.ipynb").write_text(json.dumps(CHAPTER))
     (tmp_path / "notebooks/99-test.checks.py").write_text(CHECKS)

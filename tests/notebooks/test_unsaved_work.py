@@ -8,7 +8,7 @@ from contextlib import closing
 import pytest
 
 from labkit.client.engine_api import EngineApi
-from labkit.notebook.grading.reports.report import MIME_TYPE
+from labkit.grading.reports.report import MIME_TYPE
 
 from .conftest import remove_everything
 from .kernel import Kernel
@@ -16,7 +16,7 @@ from .kernel import Kernel
 pytestmark = pytest.mark.namespaces
 
 CHECKS = """
-from labkit.notebook.grading.checks import check
+from labkit.judging.checks import check
 
 @check(title="anything")
 def anything(world):

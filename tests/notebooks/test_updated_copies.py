@@ -11,14 +11,14 @@ import pytest
 from nbclient import NotebookClient
 
 from labkit.client import ownership
-from labkit.notebook.common.answers import answers_for
-from labkit.notebook.course.files import chapter_document, course_files
-from labkit.notebook.course.learner_copy import copy_course
-from labkit.notebook.course.lesson import learners_form, read_lesson, source_of
-from labkit.notebook.course.predictions import stored_predictions
-from labkit.notebook.course.progress import parts_done
-from labkit.notebook.course.released import earlier_steps
-from labkit.notebook.course.review import cards
+from labkit.coursefiles.answers import answers_for
+from labkit.coursefiles.files import chapter_document, course_files
+from labkit.tutor.learner_copy import copy_course
+from labkit.tutor.lesson import learners_form, read_lesson, source_of
+from labkit.tutor.predictions import stored_predictions
+from labkit.tutor.progress import parts_done
+from labkit.tutor.released import earlier_steps
+from labkit.tutor.review import cards
 
 from .conftest import ROOT, clients, over_unix_sockets
 from .writes import restore_all

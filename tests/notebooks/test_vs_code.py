@@ -5,7 +5,7 @@ from contextlib import closing
 
 import pytest
 
-from labkit.notebook.grading.submissions.notebook_file import notebook_cell, notebook_text
+from labkit.coursefiles.notebook_file import notebook_cell, notebook_text
 
 from .kernel import Kernel
 
@@ -42,7 +42,7 @@ def test_the_copy_made_by_save_as_is_packed(lab, tmp_path):
 
 
 def test_an_output_that_will_be_updated_is_not_the_newest_with_an_id(tmp_path):
-    source = "from labkit.notebook.common.output import show\nshow('0%', name='bar')"
+    source = "from labkit.views.common.output import show\nshow('0%', name='bar')"
     with closing(Kernel(tmp_path)) as kernel:
         assert len(kernel.run(source).outputs) == 1
         kernel.run("__vsc_ipynb_file__ = 'a.ipynb'")

@@ -9,8 +9,8 @@ from pathlib import Path
 import papermill
 
 import labkit
-from labkit.notebook.course.files import course_files
-from labkit.notebook.widgets.common.raster import png_of
+from labkit.coursefiles.files import course_files
+from labkit.views.common.raster import png_of
 
 
 def main(folder: str, *numbers: str) -> None:

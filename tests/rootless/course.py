@@ -25,13 +25,13 @@ import traceback
 from pathlib import Path
 
 from labkit.client import ensure_daemon
+from labkit.grading.reports.report import MIME_TYPE
 from labkit.host.isolation.cgroups import find_layout
 from labkit.host.offline.catalog import STAND_IN_LABEL
-from labkit.notebook.course.learner_copy import copy_course
-from labkit.notebook.course.lesson import source_of
-from labkit.notebook.grading.reports.report import MIME_TYPE
-from labkit.notebook.project.files import catch_up
-from labkit.notebook.project.milestones import MILESTONES
+from labkit.practice.project.files import catch_up
+from labkit.practice.project.milestones import MILESTONES
+from labkit.tutor.learner_copy import copy_course
+from labkit.tutor.lesson import source_of
 from tests.notebooks.conftest import ROOT, clients, remove_everything, temporary_lab
 from tests.notebooks.kernel import Kernel
 from tests.notebooks.learner import Learner

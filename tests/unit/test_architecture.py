@@ -19,9 +19,24 @@ PACKAGE = Path(__file__).resolve().parents[2] / "labkit"
 # The formats that clients and servers share. They import only labkit.base.
 SHARED = ("labkit.dockerapi", "labkit.kubeapi")
 
+# The teaching product, lowest first. Each package may import those before it.
+TEACHING = (
+    "labkit.coursefiles",
+    "labkit.views",
+    "labkit.judging",
+    "labkit.sandbox",
+    "labkit.tutor",
+    "labkit.grading",
+    "labkit.practice",
+    "labkit.authoring",
+    "labkit.notebook",
+)
+# They reach a lab as any other client does, never through labkit.daemon or labkit.host.
+CLIENT_SIDE = ("labkit.client", "labkit.commands", "labkit.controller", "labkit.targets")
+
 # What each layer may import besides itself, labkit.base and SHARED. The longest prefix applies.
 ALLOWED: dict[str, tuple[str, ...]] = {
-    "labkit": ("labkit.notebook", "labkit._compat"),
+    "labkit": (*TEACHING, "labkit._compat"),
     "labkit.base": (),
     "labkit._compat": (),
     "labkit.world": (),
@@ -87,27 +102,24 @@ ALLOWED: dict[str, tuple[str, ...]] = {
         "labkit.targets",
         "labkit.host.isolation",
     ),
+    **{package: (*CLIENT_SIDE, *TEACHING[:index]) for index, package in enumerate(TEACHING)},
+    "labkit.coursefiles": (),
     # The sandbox gets its user IDs and cgroups as a rootless lab does.
-    "labkit.notebook.grading.sandbox": (
-        "labkit.notebook",
+    "labkit.sandbox": (
+        "labkit.coursefiles",
+        "labkit.judging",
         "labkit.client",
         "labkit.host.isolation",
     ),
     # The builder's own parser finds a project's base images, before there is a lab to build in.
-    "labkit.notebook.project.builds": (
+    "labkit.practice.project.builds": (
         "labkit.host.image.builder.dockerfile",
         "labkit.host.image.builder.plan",
     ),
-    "labkit.notebook": (
-        "labkit.client",
-        "labkit.commands",
-        "labkit.controller",
-        "labkit.targets",
-    ),
-    "labkit.checks": ("labkit.notebook",),
-    "labkit.reference": ("labkit.notebook", "labkit.cli"),
-    "labkit.completion": ("labkit.cli", "labkit.client", "labkit.commands", "labkit.notebook"),
-    "labkit.cli": ("labkit.notebook", "labkit.client", "labkit.commands"),
+    "labkit.checks": TEACHING,
+    "labkit.reference": (*TEACHING, "labkit.cli"),
+    "labkit.completion": ("labkit.cli", "labkit.client", "labkit.commands", "labkit.views"),
+    "labkit.cli": (*TEACHING, "labkit.client", "labkit.commands"),
 }
 
 # The packages of labkit.daemon, lowest first. Each may import only from earlier rows, which keeps

@@ -9,10 +9,10 @@ import pytest
 
 from labkit.base.daemon_config import KEYS
 from labkit.cli import COMMANDS
-from labkit.notebook.grading.state.world import World
+from labkit.judging.state.world import World
 from labkit.notebook.magics.lab import SUBCOMMANDS
-from labkit.notebook.widgets import VIEWS
 from labkit.reference import magics_page
+from labkit.views import VIEWS
 
 ROOT = Path(__file__).resolve().parents[2]
 PAGES = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/*.md")])

@@ -7,19 +7,19 @@ from pathlib import Path
 
 import pytest
 
+from labkit.authoring.course.cli import main
+from labkit.authoring.exercise.release import release_exercise
 from labkit.base.course_copy import MARK
 from labkit.base.errors import Conflict
 from labkit.base.lab_files import CLAIM
 from labkit.base.paths import LabPaths
 from labkit.commands.lab.reset import reset_labs
-from labkit.notebook.authoring.cli import main
-from labkit.notebook.common import course_config
-from labkit.notebook.grading import gradebook_cli
-from labkit.notebook.grading.authoring.release import release_exercise
-from labkit.notebook.grading.reports.grade_directory import GradeDirectory
-from labkit.notebook.grading.submissions.exercise import Exercise
-from labkit.notebook.project.files import catch_up
-from tests.unit.notebook.grading.test_gradebook import result
+from labkit.coursefiles import course_config
+from labkit.grading import gradebook_cli
+from labkit.grading.reports.grade_directory import GradeDirectory
+from labkit.judging.exercise import Exercise
+from labkit.practice.project.files import catch_up
+from tests.unit.grading.test_gradebook import result
 
 COURSE = 'id = "cs"\ntitle = "CS"\nfiles = {}\n[[weeks]]\nchapters = ["30-a"]\n'
 GIVEN = ["report.md", "data/a.csv", "notebooks/a.svg"]

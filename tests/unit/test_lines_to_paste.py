@@ -15,7 +15,7 @@ import pytest
 
 from labkit.commands.advice.messages import ADVICE, advise
 from labkit.commands.advice.remarks import remark
-from labkit.notebook.widgets.packets.state import no_capture_error
+from labkit.views.packets.state import no_capture_error
 
 PACKAGE = Path(__file__).resolve().parents[2] / "labkit"
 _COMMAND = re.compile(

@@ -18,7 +18,7 @@ import labkit
 from labkit import cli
 from labkit.commands.grammar.tree import Tree
 from labkit.host.offline import catalog
-from labkit.notebook.widgets import VIEWS
+from labkit.views import VIEWS
 
 PACKAGE = Path(labkit.__file__).parent
 ROOT = Path(__file__).resolve().parents[2]
@@ -35,12 +35,12 @@ COMMAND_TREES = {
     "commands.swarm.nodes": "commands.swarm",
     "commands.swarm.raft": "commands.swarm",
     "commands.swarm.swarm": "commands.swarm",
-    "notebook.grading.authoring.cli": "notebook.grading",
-    "notebook.grading.gradebook_cli": "notebook.grading",
-    "notebook.drills.cli": "notebook.drills",
-    "notebook.drills.exam": "notebook.drills",
-    "notebook.project.cli": "notebook.project",
-    "notebook.authoring.cli": "notebook.authoring",
+    "authoring.exercise.cli": "authoring.exercise",
+    "grading.gradebook_cli": "grading",
+    "practice.drills.cli": "practice.drills",
+    "practice.drills.exam": "practice.drills",
+    "practice.project.cli": "practice.project",
+    "authoring.course.cli": "authoring.course",
     "notebook.terminal": "notebook",
 }
 
@@ -112,7 +112,7 @@ def test_lazy_exports_resolve() -> None:
 def test_view_factories_resolve() -> None:
     assert_all_resolve(
         [
-            f"labkit.notebook.widgets.{name}.{target}"
+            f"labkit.views.{name}.{target}"
             for name in VIEWS
             for target in ("view:make", "picture:picture")
         ]

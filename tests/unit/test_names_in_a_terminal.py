@@ -10,6 +10,7 @@ import logging
 
 import pytest
 
+from labkit import views
 from labkit.base import errors
 from labkit.base.sanitize import for_terminal, replace_surrogates
 from labkit.commands.compose.output.progress import ProgressWriter
@@ -20,7 +21,6 @@ from labkit.commands.lab.capture import _LinePrinter
 from labkit.commands.progress import plain_line
 from labkit.commands.surface import BufferSurface, Table
 from labkit.daemon.common.log_setup import start_logging
-from labkit.notebook import widgets
 from labkit.notebook.magics.chapter import _counted
 
 RED = "/d\x1b[31m\x9b2J\x07\u202e"
@@ -51,9 +51,9 @@ def test_the_text_of_a_static_view_escapes_control_characters(monkeypatch):
         def picture(client, args):
             return "<svg/>", f"place {RED}\n\tin two lines"
 
-    monkeypatch.setattr(widgets, "import_module", lambda name: Picture)
-    for name in widgets.VIEWS:
-        assert widgets.render_static(name, None)[1] == f"place {SPELT}\n\tin two lines"
+    monkeypatch.setattr(views, "import_module", lambda name: Picture)
+    for name in views.VIEWS:
+        assert views.render_static(name, None)[1] == f"place {SPELT}\n\tin two lines"
 
 
 def test_tables_escape_control_characters_and_stay_aligned():

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from labkit.notebook.drills.catalog import FAULTS
+from labkit.practice.drills.catalog import FAULTS
 
 K = "kubectl -n <app>"
 UPDATE = "docker service update -d --no-resolve-image"

@@ -17,22 +17,22 @@ from pathlib import Path
 import pytest
 
 from labkit.base.polling import wait_until
+from labkit.coursefiles.files import course_files
 from labkit.host.isolation.idmap import has_subordinate_ids
+from labkit.judging.checklist import result_text
+from labkit.judging.state.bounded_http import BoundedHttpClient, connect_unix
+from labkit.judging.state.world import World
 from labkit.kubeapi.programs import find_program
-from labkit.notebook.course.files import course_files
-from labkit.notebook.course.progress import TOPICS
-from labkit.notebook.course.review import cards
-from labkit.notebook.drills.assignment import judge_assignment
-from labkit.notebook.drills.catalog import FAULTS, SCENARIOS
-from labkit.notebook.drills.catalog.kube_requirements import ROLLED_OUT
-from labkit.notebook.drills.catalog.shop import COMPANIONS_RUN, PAGE
-from labkit.notebook.drills.drill import Drill, choose_drill, topic_of_fault
-from labkit.notebook.drills.exam import DOMAINS, choose_tasks
-from labkit.notebook.drills.model import Goal
-from labkit.notebook.drills.runner import Runner
-from labkit.notebook.grading.checklist import result_text
-from labkit.notebook.grading.state.bounded_http import BoundedHttpClient, connect_unix
-from labkit.notebook.grading.state.world import World
+from labkit.practice.drills.assignment import judge_assignment
+from labkit.practice.drills.catalog import FAULTS, SCENARIOS
+from labkit.practice.drills.catalog.kube_requirements import ROLLED_OUT
+from labkit.practice.drills.catalog.shop import COMPANIONS_RUN, PAGE
+from labkit.practice.drills.drill import Drill, choose_drill, topic_of_fault
+from labkit.practice.drills.exam import DOMAINS, choose_tasks
+from labkit.practice.drills.model import Goal
+from labkit.practice.drills.runner import Runner
+from labkit.tutor.progress import TOPICS
+from labkit.tutor.review import cards
 from tests.rotation import SEED
 
 from .conftest import Lab, private_lab

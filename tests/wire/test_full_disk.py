@@ -23,7 +23,7 @@ EXERCISE = Path(__file__).parents[2] / "exercises/02-running-containers"
 CHAPTER = """
 import sys
 from IPython.core.interactiveshell import InteractiveShell
-from labkit.notebook.course.files import chapter_document
+from labkit.coursefiles.files import chapter_document
 shell = InteractiveShell.instance(colors="nocolor")
 cells = [cell for cell in chapter_document("02")["cells"] if cell["cell_type"] == "code"]
 for cell in cells[:5]:

@@ -8,11 +8,11 @@ from functools import partial
 import pytest
 
 from labkit.client import LabClient
-from labkit.notebook.course.box import BoxError
-from labkit.notebook.course.iproute import IPRoute
-from labkit.notebook.grading.state.bounded_http import BoundedHttpClient, connect_unix
-from labkit.notebook.grading.state.errors import Missing
-from labkit.notebook.grading.state.world import World
+from labkit.judging.state.bounded_http import BoundedHttpClient, connect_unix
+from labkit.judging.state.errors import Missing
+from labkit.judging.state.world import World
+from labkit.tutor.box import BoxError
+from labkit.tutor.iproute import IPRoute
 
 from .conftest import Lab, private_lab
 

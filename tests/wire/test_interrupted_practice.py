@@ -13,9 +13,9 @@ from pathlib import Path
 import pytest
 
 from labkit.base.polling import wait_until
-from labkit.notebook.drills.drill import Drill
-from labkit.notebook.drills.exam import DOMAINS, choose_tasks
-from labkit.notebook.drills.runner import Runner
+from labkit.practice.drills.drill import Drill
+from labkit.practice.drills.exam import DOMAINS, choose_tasks
+from labkit.practice.drills.runner import Runner
 
 from .conftest import Lab
 from .test_drills import assert_passes, in_lab, lab, labkit

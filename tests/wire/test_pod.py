@@ -31,7 +31,7 @@ RUN = """
 import sys, warnings
 warnings.simplefilter("ignore")
 import papermill
-from labkit.notebook.grading.papermill_engine import register
+from labkit.grading.papermill_engine import register
 register()
 papermill.execute_notebook(
     sys.argv[1], "/tmp/out.ipynb", parameters={"seed": 7}, engine_name="labkit",

@@ -14,9 +14,9 @@ from pathlib import Path
 import pytest
 
 from labkit.kubeapi.programs import find_program
-from labkit.notebook.project.check import check_project
-from labkit.notebook.project.files import catch_up
-from labkit.notebook.project.milestones import MILESTONES, Requirement
+from labkit.practice.project.check import check_project
+from labkit.practice.project.files import catch_up
+from labkit.practice.project.milestones import MILESTONES, Requirement
 
 from .conftest import Lab, private_lab
 from .project_answers import RIGHT, WRONG, Answer
@@ -108,7 +108,7 @@ def test_an_answer_is_judged_and_the_lab_stays_as_it_was(
 def test_a_milestone_written_for_release_3_runs_beside_the_learners_lab(
     lab: Lab, tmp_path: Path, number: int
 ) -> None:
-    from labkit.notebook.project.check import check_milestone
+    from labkit.practice.project.check import check_milestone
 
     homes = []
 

@@ -21,7 +21,7 @@ def prepare_hub_user(root: Path, log: logging.Logger) -> threading.Thread | None
     """
     if not os.environ.get("JUPYTERHUB_USER") or os.environ.get("LABKIT_HUB") == "off":
         return None
-    from labkit.notebook.course.learner_copy import copy_course
+    from labkit.tutor.learner_copy import copy_course
 
     try:
         if not os.environ.get("LABKIT_COURSE"):

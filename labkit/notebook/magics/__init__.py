@@ -98,7 +98,7 @@ def load_ipython_extension(ipython: Any) -> None:
     from labkit.notebook.magics import completion
 
     if os.environ.get("NBGRADER_EXECUTION"):
-        from labkit.notebook.grading.nbgrader import own_lab
+        from labkit.grading.nbgrader import own_lab
 
         own_lab()
     loaded = _Loaded(ipython)
@@ -321,14 +321,14 @@ def _cell_magics(ipython: Any, notebook: Callable[[], Notebook]) -> dict[str, An
     @no_var_expand
     def ask(line: str, cell: str) -> Any:
         """%%ask: a question and its choices, one `- choice` a line."""
-        from labkit.notebook.course.questions import ask as ask_it
+        from labkit.tutor.questions import ask as ask_it
 
         return notebook().show_or_explain(lambda: ask_it(f"{line}\n{cell}"))
 
     @no_var_expand
     def outcome(_: str, cell: str) -> Any:
         """%%outcome: Python whose last line is the choice that came true."""
-        from labkit.notebook.course.questions import run_outcome
+        from labkit.tutor.questions import run_outcome
 
         return notebook().show_or_explain(lambda: run_outcome(ipython, cell))
 

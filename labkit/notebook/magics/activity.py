@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from html import escape
 from typing import TYPE_CHECKING
 
-from labkit.notebook.common.style import OKABE_ITO, with_style
+from labkit.views.common.style import OKABE_ITO, with_style
 
 if TYPE_CHECKING:
     from labkit.commands.compose.output.progress import ProgressRow

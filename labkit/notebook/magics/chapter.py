@@ -14,10 +14,10 @@ from labkit.base.paths import LabPaths
 from labkit.base.sanitize import for_terminal
 from labkit.client import ownership
 from labkit.client.ownership.actor import CHAPTER_VARIABLE, OWNER_VARIABLE
-from labkit.notebook.common.style import as_code, note_html
 from labkit.notebook.magics.line import Notebook
 from labkit.notebook.magics.session import CHAPTER_LABEL
 from labkit.notebook.magics.surface import NotebookSurface, show
+from labkit.views.common.style import as_code, note_html
 
 __all__ = ["describe", "enter", "leave", "leftovers", "require_names", "separate"]
 
@@ -67,8 +67,8 @@ def enter(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int
 
 
 def _other_engines_note(number: str) -> str:
-    from labkit.notebook.course.files import chapter_document
-    from labkit.notebook.course.lesson import other_engines_note
+    from labkit.coursefiles.files import chapter_document
+    from labkit.tutor.lesson import other_engines_note
 
     note = ""
     with contextlib.suppress(LabkitError):  # an author's own notebook may use any number
@@ -262,7 +262,7 @@ def leave(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int
     number = number or os.environ.get(_LEFT_VARIABLE)  # the last cell, run twice
     if not number:
         raise InvalidParameter("no chapter was begun here", hint="%lab leave 01")
-    views = sys.modules.get("labkit.notebook.widgets.common.base")
+    views = sys.modules.get("labkit.views.common.base")
     if views is not None and record.entries(_owner(number)):
         views.end_views(f"chapter {number} was left, this is how it stood at the end")
     result = ownership.remove(_owner(number))

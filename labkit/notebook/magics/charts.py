@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import InvalidParameter, Unsupported
 from labkit.base.types import Json
-from labkit.notebook.common.style import OKABE_ITO
+from labkit.views.common.style import OKABE_ITO
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes

@@ -57,7 +57,7 @@ def _kubectl(notebook: Notebook, words: list[str], current: str) -> list[tuple[s
 
 def _lab(notebook: Notebook, words: list[str], current: str) -> list[tuple[str, str]]:
     from labkit.notebook.magics.lab import SUBCOMMANDS
-    from labkit.notebook.widgets import VIEWS
+    from labkit.views import VIEWS
 
     if not words:
         completions = [(name, "command") for name in SUBCOMMANDS]

@@ -8,11 +8,11 @@ from pathlib import Path
 from typing import Any
 
 from labkit.commands.lab.shell import run_shell
-from labkit.notebook.common.style import note_html
 from labkit.notebook.magics.docker import docker_advice, show_remark, start_job
 from labkit.notebook.magics.line import Notebook
 from labkit.notebook.magics.results import Lines, Rows
 from labkit.notebook.magics.surface import NotebookSurface, show
+from labkit.views.common.style import note_html
 
 __all__ = ["run_compose"]
 

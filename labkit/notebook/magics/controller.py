@@ -33,8 +33,8 @@ def judge(notebook: Notebook, words: list[str], surface: NotebookSurface) -> Ver
             "it heard late, crashed half-way, lost a node and a pod, and was asked for fewer.\n"
         )
         return verdict
-    from labkit.notebook.widgets.common.frames import show_frames
-    from labkit.notebook.widgets.judge.picture import judge_state
+    from labkit.views.common.frames import show_frames
+    from labkit.views.judge.picture import judge_state
 
     show_frames(judge_state(verdict, name))
     if verdict.fault.error is not None:

@@ -85,7 +85,7 @@ def _session_keys(words: Sequence[str], client: Client) -> bytes | None:
 def start_job(notebook: Notebook, title: str, script: str, stdin: bytes | None) -> Any:
     """Start a line in the background and show its panel."""
     job = notebook.session.jobs.start(title.rstrip().rstrip("&").rstrip(), script, stdin=stdin)
-    from labkit.notebook.widgets import show_panel
+    from labkit.views import show_panel
 
     show_panel(job)
     return job

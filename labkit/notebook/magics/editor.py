@@ -15,8 +15,8 @@ from urllib.parse import quote
 
 from labkit.base.errors import LabkitError
 from labkit.base.written_files import WrittenFiles, content_hash
-from labkit.notebook.common.output import show
-from labkit.notebook.common.style import with_style
+from labkit.views.common.output import show
+from labkit.views.common.style import with_style
 
 __all__ = ["open_tab"]
 

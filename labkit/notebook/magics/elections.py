@@ -19,7 +19,7 @@ __all__ = ["election_sliders", "run"]
 
 def run(args: list[str], client: LabClient, surface: Surface) -> int:
     """Run `%lab elections`. Without a browser, `--sliders` shows the table. Raises LabkitError."""
-    from labkit.notebook.widgets.common.display import has_frontend
+    from labkit.views.common.display import has_frontend
 
     line = parse_command_line("%lab elections", TABLE, args, surface)
     if line is None:

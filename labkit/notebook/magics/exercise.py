@@ -15,11 +15,11 @@ from typing import Any
 
 from labkit.base.errors import CommandError, InvalidParameter
 from labkit.base.polling import wait_until
-from labkit.notebook.common.output import in_vs_code, show
-from labkit.notebook.grading.nbgrader import is_running
+from labkit.grading.nbgrader import is_running
 from labkit.notebook.jupyter import SERVER_VARIABLE
 from labkit.notebook.magics.line import Notebook
 from labkit.notebook.magics.surface import NotebookSurface
+from labkit.views.common.output import in_vs_code, show
 
 __all__ = ["run_check", "run_handin", "run_hint", "run_rehearse"]
 
@@ -31,7 +31,7 @@ def run_check(notebook: Notebook, text: str, *, keep: bool) -> Any:
     reports: list[Any] = []
 
     def work(surface: NotebookSurface) -> int:
-        from labkit.notebook.grading import instant
+        from labkit.grading import instant
 
         args = notebook.parse(text).words
         names = [arg for arg in args if arg != "--add"]
@@ -59,7 +59,7 @@ def _history() -> Any:
 
 def _own_exercise() -> str | None:
     """Return the directory of this notebook's exercise, which `%cd` does not change."""
-    from labkit.notebook.grading import instant
+    from labkit.grading import instant
 
     history = _history()
     return str(instant.find_exercise(None, history.path.parent)) if history else None
@@ -110,8 +110,8 @@ def run_hint(notebook: Notebook, text: str, *, keep: bool) -> Any:
     hints: list[Any] = []
 
     def work(surface: NotebookSurface) -> int:
-        from labkit.notebook.course.guide import guide_of
-        from labkit.notebook.grading import instant
+        from labkit.grading import instant
+        from labkit.tutor.guide import guide_of
 
         words = notebook.parse(text).words
         if not words and (guide := guide_of(notebook.shell)) and guide.state.has_started:
@@ -137,9 +137,9 @@ def run_handin(notebook: Notebook, text: str) -> None:
         return
 
     def work(_: NotebookSurface) -> int:
-        from labkit.notebook.grading import instant
-        from labkit.notebook.grading.reports.hand_in_summary import HandIn
-        from labkit.notebook.magics.exercise_history import ExerciseHistory
+        from labkit.grading import instant
+        from labkit.grading.exercise_history import ExerciseHistory
+        from labkit.grading.reports.hand_in_summary import HandIn
 
         args = notebook.parse(text).words
         if len(args) > 1 or any(arg.startswith("-") for arg in args):
@@ -201,9 +201,9 @@ def run_rehearse(notebook: Notebook, text: str) -> None:
         return
 
     def work(surface: NotebookSurface) -> int:
-        from labkit.notebook.grading import instant
-        from labkit.notebook.grading.reports.comparison import describe_rehearsal
-        from labkit.notebook.magics.exercise_history import notebook_file
+        from labkit.grading import instant
+        from labkit.grading.exercise_history import notebook_file
+        from labkit.grading.reports.comparison import describe_rehearsal
 
         args = notebook.parse(text).words
         if len(args) > 1 or any(arg.startswith("-") for arg in args):

@@ -17,10 +17,10 @@ from IPython.core.error import InputRejected
 
 from labkit.base.errors import LabkitError
 from labkit.client import ownership
-from labkit.notebook.common.course_location import exercise_files
+from labkit.coursefiles.course_location import exercise_files
 
 if TYPE_CHECKING:
-    from labkit.notebook.magics.exercise_history import ExerciseHistory
+    from labkit.grading.exercise_history import ExerciseHistory
 
 __all__ = ["ExerciseSetup"]
 
@@ -68,9 +68,9 @@ class ExerciseSetup:
         folder = None if os.environ.get("LABKIT_GRADING") else _exercise_here()
         if folder is None:
             return
-        from labkit.notebook.course.lesson_entry import entry_of
-        from labkit.notebook.grading.submissions.notebook_file import read_notebook
-        from labkit.notebook.magics import exercise_history
+        from labkit.coursefiles.notebook_file import read_notebook
+        from labkit.grading import exercise_history
+        from labkit.tutor.lesson_entry import entry_of
 
         self.history = exercise_history.ExerciseHistory(shell, folder.name)
         try:

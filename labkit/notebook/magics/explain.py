@@ -154,12 +154,12 @@ def run_explain(notebook: Notebook, text: str, *, keep: bool) -> Any:
         return None
     state = timeline_state(f"docker {_shown(text)}", recording)
     if keep:
-        from labkit.notebook.widgets.timeline.view import TimelineView
+        from labkit.views.timeline.view import TimelineView
 
         return TimelineView(state)
-    from labkit.notebook import widgets
+    from labkit import views
 
-    widgets.show_timeline(state)
+    views.show_timeline(state)
     return None
 
 

@@ -9,14 +9,14 @@ from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import InvalidParameter
 from labkit.commands.surface import Table
-from labkit.notebook.common.output import show
-from labkit.notebook.common.style import note_html
 from labkit.notebook.magics import chapter
 from labkit.notebook.magics.controller import control, judge
 from labkit.notebook.magics.grammar import MagicLine
 from labkit.notebook.magics.line import Notebook
 from labkit.notebook.magics.surface import NotebookSurface
 from labkit.notebook.magics.until import run_until
+from labkit.views.common.output import show
+from labkit.views.common.style import note_html
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
@@ -84,9 +84,9 @@ def run_lab(notebook: Notebook, text: str, *, keep: bool) -> Any:
             surface.out(f"Usage:  %lab {subcommand.usage}\n\n{subcommand.help}\n")
             return 0
         if name == "view" and keep:
-            from labkit.notebook import widgets
+            from labkit import views
 
-            value.append(widgets.make_view(*_view_arguments(notebook, rest)))
+            value.append(views.make_view(*_view_arguments(notebook, rest)))
             return 0
         if name == "judge" and keep:
             value.append(judge(notebook, rest, surface))
@@ -206,7 +206,7 @@ def _practice(module: str) -> _Run:
     def run(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
         from importlib import import_module
 
-        command = import_module(f"labkit.notebook.{module}")
+        command = import_module(f"labkit.practice.{module}")
         return int(command.run(words, _lab_for(notebook, words), surface, prog="%lab"))
 
     return run
@@ -222,11 +222,11 @@ def _lab_for(notebook: Notebook, words: Sequence[str]) -> LabClient:
 
 
 def _view_name(words: list[str]) -> str:
-    from labkit.notebook import widgets
+    from labkit import views
 
-    if not words or words[0] not in widgets.VIEWS:
+    if not words or words[0] not in views.VIEWS:
         problem = f"'{words[0]}' is not a view" if words else "%lab view needs a name"
-        raise InvalidParameter(problem, hint=f"one of: {', '.join(widgets.VIEWS)}")
+        raise InvalidParameter(problem, hint=f"one of: {', '.join(views.VIEWS)}")
     return words[0]
 
 
@@ -242,9 +242,9 @@ def _view_arguments(notebook: Notebook, words: list[str]) -> tuple[str, LabClien
 
 
 def _view(notebook: Notebook, words: list[str], _surface: NotebookSurface) -> int:
-    from labkit.notebook import widgets
+    from labkit import views
 
-    widgets.show_view(*_view_arguments(notebook, words))
+    views.show_view(*_view_arguments(notebook, words))
     return 0
 
 
@@ -312,7 +312,7 @@ def _logs(_notebook: Notebook, words: list[str], surface: NotebookSurface) -> in
 
 
 def _route(_notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
-    from labkit.notebook.course.learner_copy import choose_route
+    from labkit.tutor.learner_copy import choose_route
 
     surface.out(choose_route(" ".join(words)))
     return 0
@@ -425,7 +425,7 @@ _DARKENED = (
 
 def _frame(url: str) -> None:
     """Show a local page in an iframe, if there is a browser front end."""
-    from labkit.notebook.widgets.common.display import has_frontend
+    from labkit.views.common.display import has_frontend
 
     if has_frontend():
         frame = f"<iframe src='{escape(url)}' width='100%' height='560' title='dashboard'></iframe>"
@@ -438,7 +438,7 @@ def _judge(notebook: Notebook, words: list[str], surface: NotebookSurface) -> in
 
 
 def _begin_chapter(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
-    from labkit.notebook.course.guide import track_progress
+    from labkit.tutor.guide import track_progress
 
     code = chapter.enter(notebook, words, surface)
     track_progress(notebook.shell, words[0].zfill(2))

@@ -9,7 +9,7 @@ from html import escape
 from typing import Any
 
 from labkit.base.quantities import format_size
-from labkit.notebook.common.style import with_style
+from labkit.views.common.style import with_style
 
 __all__ = ["LayerBars", "StepBar"]
 

@@ -20,14 +20,14 @@ from typing import TYPE_CHECKING, Any, NoReturn
 from labkit.base.errors import CommandError, LabkitError
 from labkit.commands.lab.shell import run_shell
 from labkit.commands.surface import BufferSurface, Surface
-from labkit.notebook.common.statuses import report_status, running_magic
-from labkit.notebook.common.style import note_html
 from labkit.notebook.magics.assignment import caller_locals
 from labkit.notebook.magics.grammar import MagicLine, parse, substitute_text
 from labkit.notebook.magics.outdated_kernel import RESTART_ADVICE, is_outdated
 from labkit.notebook.magics.results import Lines, Rows
 from labkit.notebook.magics.session import Session
 from labkit.notebook.magics.surface import NotebookSurface, show
+from labkit.tutor.statuses import report_status, running_magic
+from labkit.views.common.style import note_html
 
 if TYPE_CHECKING:
     from labkit.client import Client

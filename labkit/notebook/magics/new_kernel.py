@@ -17,9 +17,9 @@ from IPython.core.error import InputRejected
 from labkit.base.errors import LabkitError
 from labkit.client.ownership import files
 from labkit.client.ownership.actor import CHAPTER_VARIABLE
-from labkit.notebook.course.files import chapter_document, read_document
-from labkit.notebook.course.lesson import Lesson, read_lesson, source_of
-from labkit.notebook.course.lesson_entry import LessonEntry, current_directory
+from labkit.coursefiles.files import chapter_document, read_document
+from labkit.tutor.lesson import Lesson, read_lesson, source_of
+from labkit.tutor.lesson_entry import LessonEntry, current_directory
 
 __all__ = ["watch_first_cells"]
 

@@ -21,11 +21,11 @@ from urllib.parse import urlsplit
 from labkit.base.errors import CommandError, InvalidParameter, LabkitError, NotFound
 from labkit.base.polling import wait_until
 from labkit.base.relayed_ports import relayed_port
-from labkit.notebook.common.style import as_code, with_style
 from labkit.notebook.magics.exited import exit_error
 from labkit.notebook.magics.kube_forward import forward_port
 from labkit.notebook.magics.line import Notebook
 from labkit.notebook.magics.surface import show
+from labkit.views.common.style import as_code, with_style
 
 if TYPE_CHECKING:
     from labkit.client import Client

@@ -14,7 +14,7 @@ from labkit.client.ownership import current
 if TYPE_CHECKING:
     from labkit.client import Client, LabClient
     from labkit.controller import Running
-    from labkit.notebook.common.jobs import Jobs
+    from labkit.views.common.jobs import Jobs
 
 __all__ = ["CHAPTER_LABEL", "LabelledClient", "Session"]
 
@@ -131,7 +131,7 @@ class Session:
     @property
     def jobs(self) -> Jobs:
         """Commands running in the background."""
-        from labkit.notebook.common.jobs import Jobs
+        from labkit.views.common.jobs import Jobs
 
         with self._lock:
             if self._jobs is None:

@@ -13,8 +13,8 @@ from html import escape
 
 from labkit.base.quantities import format_binary_size
 from labkit.commands.surface import Table
-from labkit.notebook.common.style import OKABE_ITO, with_style
 from labkit.notebook.magics.tables import table_html
+from labkit.views.common.style import OKABE_ITO, with_style
 
 __all__ = ["StatsChart"]
 

@@ -22,12 +22,12 @@ from typing import TYPE_CHECKING, Any, BinaryIO
 from labkit.base.errors import CommandError
 from labkit.commands.advice import OUTPUT_CHARACTERS_MAX
 from labkit.commands.surface import FOREGROUND_NOTICE, Surface, Table
-from labkit.notebook.common.output import show
-from labkit.notebook.common.style import as_code, note_html, with_style
 from labkit.notebook.magics.layers import LayerBars, StepBar
 from labkit.notebook.magics.results import Lines, Rows
 from labkit.notebook.magics.stream import BoundedText
 from labkit.notebook.magics.tables import table_html
+from labkit.views.common.output import show
+from labkit.views.common.style import as_code, note_html, with_style
 
 if TYPE_CHECKING:
     from labkit.commands.compose.output.progress import ProgressRow
@@ -195,7 +195,7 @@ class NotebookSurface(Surface):
                 self._display("", name=name, update=True)
 
     def open_text(self, name: str, text: str, save: Callable[[str], str]) -> bool:
-        from labkit.notebook.widgets.common.display import has_frontend
+        from labkit.views.common.display import has_frontend
 
         if not has_frontend():
             return False

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from html import escape
 
 from labkit.commands.surface import Table
-from labkit.notebook.common.style import OKABE_ITO, with_style
+from labkit.views.common.style import OKABE_ITO, with_style
 
 __all__ = ["table_html"]
 

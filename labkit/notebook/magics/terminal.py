@@ -24,10 +24,10 @@ from typing import Any
 
 from labkit.base.errors import CommandError, Unavailable
 from labkit.commands.surface import Surface
-from labkit.notebook.common.output import show
-from labkit.notebook.common.style import with_style
 from labkit.notebook.jupyter.request import ENVIRONMENT, ROUTE
 from labkit.notebook.magics.one_shot import without_tty
+from labkit.views.common.output import show
+from labkit.views.common.style import with_style
 
 __all__ = ["MIME", "Server", "find_server", "open_terminal", "paste_line"]
 

@@ -24,7 +24,7 @@ from labkit.commands.kubectl.kustomize.builder import build
 from labkit.commands.kubectl.serialization import read_yaml
 from labkit.daemon.api.registry.htpasswd import Accounts
 from labkit.host.engine.core.settings import read_settings
-from labkit.notebook.grading.submissions.exercise import Exercise
+from labkit.judging.exercise import Exercise
 
 SAVED = ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32"]
 HASHED = "ana:$2b$05$abcdefghijklmnopqrstuuDqWcl3NJmaWqyQ0KqRbqEO8GP0Gj5dS"

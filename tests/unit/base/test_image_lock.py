@@ -8,8 +8,8 @@ import pytest
 from labkit.base.course_directory import course_files
 from labkit.base.errors import CommandError
 from labkit.base.image_lock import course_lock, format_lock, lock_key, read_lock
+from labkit.coursefiles.markup import read_marks
 from labkit.host.image.registry.releases import version_candidates
-from labkit.notebook.course.markup import read_marks
 from tests.online.images import PUBLISHED
 
 ENTRY = f'["docker.io/library/redis"]\nversion = "8.0.1"\ndigest = "sha256:{"a" * 64}"\n'

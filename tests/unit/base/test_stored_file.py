@@ -16,9 +16,9 @@ from labkit.client.kubeconfig import read_config
 from labkit.commands import kubectl
 from labkit.commands.docker.registry import credentials
 from labkit.commands.surface import BufferSurface
-from labkit.notebook.common.answers import MAX_BYTES, read_answers, record
-from labkit.notebook.course.progress import record_step, steps_done
-from labkit.notebook.drills import session
+from labkit.coursefiles.answers import MAX_BYTES, read_answers, record
+from labkit.practice.drills import session
+from labkit.tutor.progress import record_step, steps_done
 
 
 @pytest.fixture

@@ -16,8 +16,8 @@ import labkit
 
 _ROOT = Path(labkit.__file__).parent.parent
 _FOLLOWED = re.compile(
-    r"labkit\.(commands(?!\.grammar)|completion|notebook\.terminal|notebook\.authoring\.cli"
-    r"|notebook\.hand_in|notebook\.grading\.(cli|rehearsal|gradebook_cli|authoring\.cli))"
+    r"labkit\.(commands(?!\.grammar)|completion|notebook\.terminal|authoring\.\w+\.cli"
+    r"|grading\.(cli|hand_in|rehearsal|gradebook_cli))"
 )
 Symbol = tuple[str, str]
 

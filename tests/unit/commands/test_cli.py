@@ -19,7 +19,7 @@ from labkit.base.paths import LabPaths
 from labkit.base.privileges import is_administrator
 from labkit.client.shutdown import take_down
 from labkit.commands.terminal import print_error
-from labkit.notebook.course.launcher import course_folder, open_lab
+from labkit.tutor.launcher import course_folder, open_lab
 
 
 @pytest.fixture(autouse=True)

@@ -17,16 +17,16 @@ TREES = {
         f"{COMMANDS}.swarm.{name}": f"{COMMANDS}.swarm"
         for name in ("chaos", "nodes", "raft", "swarm")
     },
-    "labkit.notebook.authoring.cli": "labkit.notebook.authoring",
+    "labkit.authoring.course.cli": "labkit.authoring.course",
     "labkit.notebook.terminal": "labkit.notebook",
-    "labkit.notebook.grading.authoring.cli": "labkit.notebook.grading",
-    "labkit.notebook.grading.gradebook_cli": "labkit.notebook.grading",
+    "labkit.authoring.exercise.cli": "labkit.authoring.exercise",
+    "labkit.grading.gradebook_cli": "labkit.grading",
 }
 SINGLE_COMMANDS = [
     ("labkit.completion", "main"),
-    ("labkit.notebook.grading.cli", "main"),
-    ("labkit.notebook.grading.rehearsal", "main"),
-    ("labkit.notebook.hand_in", "main"),
+    ("labkit.grading.cli", "main"),
+    ("labkit.grading.rehearsal", "main"),
+    ("labkit.grading.hand_in", "main"),
     (f"{COMMANDS}.lab.capture", "run"),
     (f"{COMMANDS}.lab.logs", "main"),
     (f"{COMMANDS}.lab.load", "run"),

@@ -11,15 +11,15 @@ from labkit.base.errors import Conflict
 from labkit.client import ApiError, Client
 from labkit.client.kubeconfig import KubeContext
 from labkit.client.ownership import acting_for, record
-from labkit.notebook.grading.instant import local_world
-from labkit.notebook.grading.state.errors import NotGradableHere
-from labkit.notebook.widgets import VIEWS, render_static
-from labkit.notebook.widgets.apply.picture import apply_state
-from labkit.notebook.widgets.apply.state import steps_of
-from labkit.notebook.widgets.objects.state import moments
+from labkit.grading.instant import local_world
+from labkit.judging.state.errors import NotGradableHere
 from labkit.targets.selection import NeedsLab
 from labkit.targets.views import view_source
 from labkit.targets.workload_history import WorkloadWatcher
+from labkit.views import VIEWS, render_static
+from labkit.views.apply.picture import apply_state
+from labkit.views.apply.state import steps_of
+from labkit.views.objects.state import moments
 from tests.notebooks.writes import restore_all
 from tests.unit.commands.fake_daemon import Answer, FakeEngine
 

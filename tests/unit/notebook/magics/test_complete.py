@@ -10,7 +10,7 @@ from IPython.core.completer import provisionalcompleter
 from labkit.base.errors import Unavailable
 from labkit.commands.grammar.completion import Completion
 from labkit.notebook.magics.session import Session
-from labkit.notebook.widgets import VIEWS
+from labkit.views import VIEWS
 
 
 def complete(shell: Any, text: str) -> list[str]:

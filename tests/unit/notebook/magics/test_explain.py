@@ -17,7 +17,7 @@ from tests.unit.notebook.magics.magic_fakes import FakeClient
 
 ROOT = Path(__file__).parents[4]
 
-from tests.unit.notebook.widgets.view_examples import WEB, namespaces_example, timeline_steps  # noqa: E402
+from tests.unit.views.view_examples import WEB, namespaces_example, timeline_steps  # noqa: E402
 
 
 @pytest.mark.skipif(not (ROOT / "native" / "child.c").exists(), reason="native/ is not here")

@@ -14,7 +14,7 @@ from IPython.utils.capture import capture_output
 
 from labkit.commands.lab import shell as sh
 from labkit.commands.surface import BufferSurface
-from labkit.notebook.common.jobs import Jobs
+from labkit.views.common.jobs import Jobs
 
 
 @pytest.fixture

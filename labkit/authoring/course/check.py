@@ -1,0 +1,214 @@
+"""What can be checked of a course without running it."""
+
+from __future__ import annotations
+
+import json
+import re
+import tempfile
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from difflib import get_close_matches
+from itertools import pairwise
+from pathlib import Path
+from typing import Any
+
+from labkit.authoring.course.images import undeclared_images
+from labkit.authoring.course.publish import locked_images
+from labkit.authoring.course.released_ids import lost_ids
+from labkit.authoring.exercise.release import release_exercise
+from labkit.authoring.exercise.validation import structural_mistakes
+from labkit.base.course_directory import COURSE_FILE, builtin_course
+from labkit.base.errors import LabkitError
+from labkit.base.image_lock import lock_key
+from labkit.coursefiles.course_config import Course, available, load_course
+from labkit.coursefiles.files import read_document
+from labkit.coursefiles.links import links_in, notebooks_of, supporting_files
+from labkit.coursefiles.markup import without_marks
+from labkit.coursefiles.notebook_file import read_notebook
+from labkit.grading.submissions.written import written_questions, written_solutions
+from labkit.judging.exercise import Exercise
+from labkit.tutor.chapter_checks import load_lesson
+from labkit.tutor.lesson import Lesson, Step, part_places, source_of
+from labkit.tutor.needs import describe_need
+from labkit.tutor.questions import read_question
+
+__all__ = ["Problem", "check_course", "describe_step"]
+
+_WARNING = "warning: "
+_TAGS = ("explanation", "keep", "parameters", "raises-exception")
+_GENERATED = ("start.md", "cheat-sheet.md", "playground.ipynb")
+
+
+@dataclass(frozen=True, slots=True)
+class Problem:
+    """A mistake in a file of the course. A warning does not prevent publishing."""
+
+    file: str
+    text: str
+    is_warning: bool = False
+
+
+def check_course(course: Course) -> list[Problem]:
+    """Return the problems of a course. This runs its checks files, but no cell."""
+    checks = [(COURSE_FILE, _check_weeks(course)), (COURSE_FILE, _check_prerequisites(course))]
+    for number, path in course.chapters.items():
+        checks.append((f"notebooks/{path.name}", _check_chapter(course, number)))
+    for name, folder in course.exercises.items():
+        checks.append((f"exercises/{name}", _check_exercise(course, folder)))
+    problems = []
+    for file, check in checks:
+        try:
+            for text in check:
+                is_warning = text.startswith(_WARNING)
+                problems.append(Problem(file, text.removeprefix(_WARNING), is_warning))
+        except LabkitError as error:
+            problems.append(Problem(file, "; ".join(filter(None, (error.message, error.hint)))))
+    return [*problems, *_check_links(course)]
+
+
+def describe_step(step: Step) -> str:
+    """Return words by which an author finds a cell: JupyterLab does not show its ID."""
+    first_line = step.source.strip().partition("\n")[0][:50]
+    return step.task.removeprefix("# ") or f"the cell `{step.name or first_line}`"
+
+
+def _check_weeks(course: Course) -> Iterator[str]:
+    dates = [(week.title, week.date) for week in course.sections if week.date]
+    for (previous_title, previous_date), (title, date) in pairwise(dates):
+        if date < previous_date:
+            yield (
+                f"{title} ({date}) would be released before {previous_title} ({previous_date}): "
+                "correct the date, or move the week"
+            )
+    for kind, listed in (("chapters", course.chapters), ("exercises", course.exercises)):
+        for name, path in available(course.root, kind).items():
+            if path not in listed.values():
+                yield (
+                    f"{_WARNING}students do not get your {path.relative_to(course.root)}: "
+                    f'no week has "{name}" under {kind}'
+                )
+
+
+def _check_prerequisites(course: Course) -> Iterator[str]:
+    orders = {"the course": tuple(course.chapters)}
+    for name, route in course.routes.items():
+        if route.chapters not in orders.values():
+            orders[f"the route {name}"] = route.chapters
+    for subject, order in orders.items():
+        for position, number in enumerate(order):
+            required = course.prerequisites.get(number, [])
+            met = [other for other in required if other in order[:position]]
+            if missing := ", ".join(other for other in required if other not in met):
+                yield (
+                    f"chapter {number} requires {missing}, which {subject} does not have before "
+                    f"it. Add or move that, or write under [prerequisites]: "
+                    f"{number} = {json.dumps(met)}"
+                )
+
+
+def _check_chapter(course: Course, number: str) -> Iterator[str]:
+    path = course.chapters[number]
+    cells = read_document(path)["cells"]
+    ids = {cell.get("id") for cell in cells}
+    if None in ids or len(ids) < len(cells):
+        yield "its cells lack unique IDs: copy them into a new notebook in JupyterLab"
+        return
+    if not cells or cells[0]["cell_type"] != "markdown" or source_of(cells[0])[:2] != "# ":
+        yield "it must begin with a Markdown cell that has its title: # TITLE"
+    lesson, places = load_lesson(number, path), part_places(cells)
+    if not places:
+        yield f'it has no part: add a cell with `import labkit; labkit.part("{number}.1")`'
+    for position, place in enumerate(places, 1):
+        if place != f"{number}.{position}":
+            yield f'labkit.part("{place}") must be labkit.part("{number}.{position}")'
+    yield from _check_cells(cells, number)
+    yield from _check_steps(lesson)
+    questions = [cell for cell in cells if without_marks(source_of(cell)).startswith("%%ask")]
+    if len(questions) > sum(bool(step.question) for step in lesson.steps):
+        yield "a question has no experiment: each %%ask needs a code cell after it"
+    yield from _check_lock(course, [name for part in lesson.parts for name in part.pulls])
+    for name, step in undeclared_images(lesson).items():
+        yield (
+            f"{_WARNING}{describe_step(step)} uses the undeclared image {name}: add `#| pulls: "
+            f"{name}` to its part's first cell, or `#| names: images {name}` if it is not pulled"
+        )
+    for cell_id, kind in lost_ids(course, lesson).items():
+        yield (
+            f"a {kind} that students have received is gone. Restore its cell, or add "
+            f'chapter.retire("{cell_id}") to {path.stem}.checks.py'
+        )
+    for cell_id in sorted(lesson.retired & ids):
+        yield f"the cell {cell_id} is retired, but still there: remove it from chapter.retire"
+
+
+def _check_cells(cells: Iterable[dict[str, Any]], number: str) -> Iterator[str]:
+    for position, cell in enumerate(cells, 1):
+        for tag in cell.get("metadata", {}).get("tags", ()):
+            # Other tools have tags too, so only a near miss is a mistake.
+            similar = get_close_matches(tag.lower(), _TAGS, cutoff=0.8)
+            if similar and tag not in _TAGS:
+                yield f"cell {position} has the tag `{tag}`: write `{similar[0]}`"
+        leave = re.match(r"%lab leave (\d+)", source_of(cell))
+        if leave and leave[1] != number:
+            yield f"`{leave[0]}` must be `%lab leave {number}`"
+
+
+def _check_steps(lesson: Lesson) -> Iterator[str]:
+    for step in lesson.steps:
+        name, gap = describe_step(step), step.gap
+        for need in step.needs.split():
+            describe_need(need)
+        if gap and not (gap.checks or gap.holds or gap.requires):
+            yield f"{name} has no check: add a @step.check to the checks file"
+        if not step.task and step.source.lower().startswith("# task"):
+            yield f"{name} shows its answer: begin a task with `# Task {lesson.number}.{step.part}`"
+        if step.question and step.expected not in read_question(step.question).choices:
+            yield f"the question above {name} has no right choice: mark it as `- [x] CHOICE`"
+        if step.question and not (step.read_outcome or step.outcome):
+            yield f"{name} answers a question, but has no @step.outcome in the checks file"
+
+
+def _check_exercise(course: Course, folder: Path) -> Iterator[str]:
+    exercise = Exercise.load(folder)
+    yield from _check_lock(course, exercise.images)
+    if exercise.listed_files is None and exercise.files:
+        names = json.dumps([path.name for path in exercise.files], ensure_ascii=False)
+        yield (
+            f"say at the top of exercise.toml which of these students get: files = {names}, "
+            "or files = [] for none"
+        )
+    if exercise.solution_path.is_file():
+        yield from structural_mistakes(exercise, read_notebook(exercise.solution_path))
+        for number, question in enumerate(written_questions(exercise.notebook), 1):
+            if question.id not in written_solutions(exercise):
+                yield (
+                    f"students may get the answer to written question {number}: write it in "
+                    f'solution.ipynb, and only "Your answer" in {exercise.notebook_path.name}'
+                )
+    with tempfile.TemporaryDirectory() as directory:
+        release_exercise(exercise, Path(directory))
+
+
+def _check_lock(course: Course, images: Iterable[str]) -> Iterator[str]:
+    for name in sorted(set(map(lock_key, images)) - locked_images(course).keys()):
+        yield f"{_WARNING}the image {name} is not locked: run `labkit images lock {name}`"
+
+
+def _check_links(course: Course) -> Iterator[Problem]:
+    pages = notebooks_of(course) | supporting_files(course)
+    # A link to one of labkit's notebooks that the course drops is published as plain text.
+    known = {*pages, *_GENERATED, *notebooks_of(load_course(builtin_course()))}
+    if course.page:
+        pages[course.page.name] = course.page
+    for page, path in pages.items():
+        for target in sorted(set(links_in(page, path)) - known):
+            if not _is_exercise_file(course, target):
+                yield Problem(page, f"dead link: students get no {target}")
+
+
+def _is_exercise_file(course: Course, target: str) -> bool:
+    name, _, file = target.removeprefix("exercises/").partition("/")
+    if name not in course.exercises:
+        return False
+    exercise = Exercise.load(course.exercises[name])
+    return exercise.folder / file in (*exercise.files, *exercise.given_files)

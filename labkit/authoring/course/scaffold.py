@@ -1,0 +1,170 @@
+"""Starting a course, adding to it from templates, and taking over labkit's chapters."""
+
+from __future__ import annotations
+
+import datetime
+import re
+import secrets
+import shutil
+from pathlib import Path
+
+from labkit.authoring.exercise.template import create_exercise
+from labkit.base.course_directory import COURSE_FILE, builtin_course
+from labkit.base.errors import Conflict, InvalidParameter
+from labkit.base.image_lock import LOCK_NAME
+from labkit.base.stored_file import replace_file
+from labkit.base.text_files import read_text
+from labkit.coursefiles.course_config import BUILTIN, CHAPTER_NAME, Course, load_course
+from labkit.coursefiles.links import links_in
+from labkit.coursefiles.notebook_file import notebook_cell, notebook_text
+from labkit.tutor.learner_copy import copy_file
+
+__all__ = ["add_chapter", "add_exercise", "create_course", "take_over"]
+
+_CHAPTERS_PER_WEEK = 2
+_HEAD = """\
+id = "{name}"  # students get the directory ~/labkit-{name}, so keep it once you have published
+title = "{name}"
+page = "welcome.md"
+image_lock = "images.lock"
+share_progress = false  # whether hand-ins include progress, for the class report
+
+# Delete, move and regroup the chapters as you like. A week is published from its date on.
+# Each chapter brings the exercise of its name, unless the week has a list `exercises = [...]`.
+"""
+_EXPLANATION = "A later `-e` replaces an earlier one."
+_CELLS = (
+    ("markdown", "# NN · TITLE\n\n*How does a container get its settings?*\n\n## 1. Variables"),
+    ("code", '#| minutes: 5\n#| pulls: busybox\nimport labkit; labkit.part("NN.1")'),
+    ("code", "%%ask\nWe set `A` twice. Which value wins?\n- the first\n- [x] the last"),
+    ("code", "#| name: twice\n%docker run --rm -e A=first -e A=last busybox printenv A"),
+    ("markdown", _EXPLANATION),
+    ("markdown", "**Task.** Start a busybox container `shop` with `COLOR` set to `blue`."),
+    ("code", "# Task NN.1\n%docker run -d --name shop -e COLOR=blue busybox sleep 1d"),
+    ("code", "%lab leave NN"),
+)
+_CHECKS = """\
+from labkit.checks import Chapter, expect_equal
+
+chapter = Chapter()
+task = chapter.step("Task NN.1", hint="Use `-d`, `--name` and `-e`.")
+
+
+@chapter.step("twice").outcome
+def winner(world):
+    return f"the {world.output.strip()}"
+
+
+@task.check(title="`COLOR` is `blue`", wrong=["%docker run -d --name shop busybox sleep 1d"])
+def is_blue(world):
+    return expect_equal(world.container("shop").env.get("COLOR"), "blue")
+"""
+
+
+def create_course(folder: Path, start: datetime.date) -> None:
+    """Write a course that names all of labkit's chapters, in weeks from `start` on."""
+    builtin = load_course(builtin_course())
+    name = re.sub(r"[^a-z0-9]+", "-", folder.resolve().name.lower()).strip("-")[:60]
+    text = _HEAD.format(name="mine" if name in ("", "course") else name)
+    entries = [f'"{BUILTIN}{path.stem}"' for path in builtin.chapters.values()]
+    for week, first in enumerate(range(0, len(entries), _CHAPTERS_PER_WEEK)):
+        text += f"\n[[weeks]]\ndate = {start + datetime.timedelta(weeks=week)}\n"
+        text += f"chapters = [{', '.join(entries[first : first + _CHAPTERS_PER_WEEK])}]\n"
+    files = {
+        folder / "welcome.md": "Welcome to the course.\n",
+        folder / LOCK_NAME: read_text(builtin.root / "notebooks" / LOCK_NAME),
+        folder / COURSE_FILE: text,
+    }
+    if not (folder / ".gitignore").exists():
+        files[folder / ".gitignore"] = (
+            "/preview/\nclass-report.*\n.labkit/\n.ipynb_checkpoints/\n__pycache__/\n"
+        )
+    _create(files)
+
+
+def _require_absent(*paths: Path) -> None:
+    for path in paths:
+        if path.exists():
+            raise Conflict(f"cannot create {path}: it exists", hint="edit it, or move it away")
+
+
+def _create(files: dict[Path, str]) -> None:
+    _require_absent(*files)
+    for path, text in files.items():
+        path.parent.mkdir(parents=True, exist_ok=True)
+        replace_file(path, text, mode=0o644)
+
+
+def add_chapter(course: Course, name: str) -> list[Path]:
+    """Write a small working chapter, list it in course.toml, and return its files."""
+    number = name[:2]
+    if not CHAPTER_NAME.fullmatch(name):
+        raise InvalidParameter(
+            f"a chapter cannot be named {name!r}",
+            hint="use two digits, a hyphen and lowercase words, such as 30-variables",
+        )
+    if number in course.chapters:
+        raise Conflict(
+            f"cannot add {name}: {course.chapters[number].stem} has that number",
+            hint="take any free number; the order comes from course.toml",
+        )
+    cells = []
+    for kind, text in _CELLS:
+        source = text.replace("NN", number)
+        source = source.replace("TITLE", name[3:].replace("-", " ").capitalize())
+        metadata = {"tags": ["explanation"]} if text == _EXPLANATION else {}
+        cells.append({**notebook_cell(kind, secrets.token_hex(4), source), "metadata": metadata})
+    path = course.root / "notebooks" / f"{name}.ipynb"
+    checks = path.with_suffix(".checks.py")
+    _create({path: notebook_text(cells), checks: _CHECKS.replace("NN", number)})
+    _append_entry(course, "chapters", name)
+    return [path, checks]
+
+
+def add_exercise(course: Course, name: str) -> list[Path]:
+    """Write a small working exercise, make it part of the course, and return its files."""
+    if name in course.exercises or "/" in name:
+        raise Conflict(
+            f"cannot add the exercise {name}: the name is taken, or is a path",
+            hint="choose another, or change the existing one: labkit course edit exercise NAME",
+        )
+    files = create_exercise(course.root / "exercises" / name)
+    if name not in load_course(course.root).exercises:
+        _append_entry(course, "exercises", name)
+    return files
+
+
+def _append_entry(course: Course, key: str, name: str) -> None:
+    """Add a week at the end. It gets the latest date, so that a draft is not published early."""
+    text = read_text(course.root / COURSE_FILE)
+    text += "\n[[sections]]\n" if "[[sections]]" in text else "\n[[weeks]]\n"
+    if dates := [section.date for section in course.sections if section.date]:
+        text += f"date = {max(dates)}\n"
+    replace_file(course.root / COURSE_FILE, f'{text}{key} = ["{name}"]\n')
+
+
+def take_over(course: Course, kind: str, name: str) -> list[Path]:
+    """Copy one of labkit's chapters or exercises into the course, and return the new files."""
+    entries = (course.chapters if kind == "chapter" else course.exercises).values()
+    name = name.removeprefix(BUILTIN)
+    source = next((path for path in entries if name in (path.stem, path.name[:2])), None)
+    if source is None:
+        known = ", ".join(path.stem for path in entries)
+        raise InvalidParameter(f"the course has no {kind} {name!r}", hint=f"one of: {known}")
+    target = course.root / source.parent.name / source.name
+    created = [target] if kind == "exercise" else [target, target.with_suffix(".checks.py")]
+    _require_absent(*created)
+    if kind == "exercise":
+        shutil.copytree(source, target, ignore=shutil.ignore_patterns("__pycache__"))
+    else:
+        for link in sorted(set(links_in(f"notebooks/{source.name}", source))):
+            picture = course.root / link
+            if picture.suffix not in (".ipynb", ".md") and not picture.exists():
+                created.append(picture)
+        for path in created:
+            copy_file(builtin_course() / path.relative_to(course.root), path)
+    entry = re.escape(source.stem)
+    pattern = rf"""(\b{kind}s\s*=\s*\[[^\]]*?["']){BUILTIN}({entry}["'])"""
+    file = course.root / COURSE_FILE
+    replace_file(file, re.sub(pattern, r"\1\2", read_text(file)))
+    return created

@@ -1,0 +1,103 @@
+"""The `labkit exercise` command."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import Path
+from shlex import quote
+
+from labkit.authoring.exercise.editions import record_edition
+from labkit.authoring.exercise.release import release_exercise
+from labkit.authoring.exercise.template import create_exercise
+from labkit.authoring.exercise.validation import validate_exercise
+from labkit.base.course_directory import builtin_course
+from labkit.base.sanitize import for_terminal
+from labkit.commands.grammar.tree import Call, Command, Tree
+from labkit.grading.command_line import run_subcommand
+from labkit.grading.lms.roster import read_roster
+from labkit.grading.runner import open_grader
+from labkit.judging.exercise import Exercise
+
+__all__ = ["TABLE", "main", "new", "release", "validate"]
+
+TABLE = Tree(
+    program="labkit exercise",
+    description="Write, validate and release an exercise",
+    commands=(
+        Command(
+            "new",
+            "DIR",
+            "Create an exercise from a template that already validates",
+            "cli:new",
+            operands=(1, 1),
+        ),
+        Command(
+            "validate",
+            "DIR",
+            "Grade the solution, the untouched notebook and the planted solutions\n\nThe exit "
+            "code is 1 if any of them gets other points than it should.",
+            "cli:validate",
+            operands=(1, 1),
+        ),
+        Command(
+            "release",
+            "[OPTIONS] DIR",
+            "Write the students' version, without solutions and hidden checks",
+            "cli:release",
+            operands=(1, 1),
+            flags="""
+--out string    | The directory in which the release is created (default "release")
+--roster string | A roster or grade sheet: write a copy with its own seed for each student or group
+""",
+        ),
+    ),
+    groups=(),
+)
+_DELIVERIES = {
+    "moodle-handouts.zip": 'in Moodle, "Upload multiple feedback files in a zip"',
+    "canvas-seeds.csv": "import it into an assignment that does not count towards the final grade",
+}
+
+
+def main(argv: Sequence[str]) -> int:
+    """Run `labkit exercise`. Raises LabkitError."""
+    return run_subcommand(TABLE, argv, "labkit.authoring.exercise")
+
+
+def new(call: Call) -> None:
+    """Run `labkit exercise new`."""
+    for path in create_exercise(Path(call.args[0])):
+        call.surface.out(f"{path}\n")
+    call.surface.out(f"next: labkit exercise validate {quote(call.args[0])}\n")
+
+
+def validate(call: Call) -> int:
+    """Run `labkit exercise validate`."""
+    exercise = Exercise.load(Path(call.args[0]))
+    is_valid = True
+    with open_grader(exercise) as grader:
+        grader.private = (exercise.folder, Path.home())
+        for finding in validate_exercise(grader, lambda text: call.surface.err(f"{text}\n")):
+            is_valid &= finding.is_ok
+            call.surface.out(f"{'✔' if finding.is_ok else '✘'} {for_terminal(finding.text)}\n")
+            for line in "\n".join(finding.details).splitlines():
+                call.surface.out(f"    {for_terminal(line)}\n")
+    return 0 if is_valid else 1
+
+
+def release(call: Call) -> None:
+    """Run `labkit exercise release`."""
+    exercise = Exercise.load(Path(call.args[0]))
+    people = read_roster(Path(call.flags["roster"])).people if call.flags["roster"] else ()
+    folder = release_exercise(exercise, Path(call.flags["out"]), people)
+    if not exercise.folder.is_relative_to(builtin_course() / "exercises"):
+        record_edition(exercise, exercise.folder.parent)
+    hidden = sum(check.hidden for check in exercise.checks)
+    call.surface.out(f"{folder}: {len(exercise.checks) - hidden} checks, {hidden} hidden removed\n")
+    if people:
+        call.surface.out(f"seeds: {folder / 'seeds.csv'}; grade with --seed each\n")
+        for name, action in _DELIVERIES.items():
+            if (folder / name).exists():
+                call.surface.out(f"{folder / name}: {action}\n")
+    if names := ", ".join(path.name for path in exercise.files):
+        call.surface.out(f"students also get: {names}\n")

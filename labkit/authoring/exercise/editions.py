@@ -1,0 +1,54 @@
+"""Recording each handout, so that the grader takes an older one for what it is, not for an edit."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Any
+
+from labkit.base.stored_file import locked, replace_file
+from labkit.base.text_files import read_settings
+from labkit.coursefiles.notebook_file import read_notebook
+from labkit.judging.exercise import EDITIONS_FILE, Exercise, lines_digest
+
+__all__ = ["public_editions", "record_edition"]
+
+
+def record_edition(exercise: Exercise, directory: Path) -> None:
+    """Add the exercise as it is now to the editions that are kept in `directory`."""
+    with locked(directory / EDITIONS_FILE):
+        record, edition = _read(directory), _edition(exercise)
+        editions = record.setdefault(exercise.name, [])
+        if edition not in editions:
+            editions.append(edition)
+            replace_file(directory / EDITIONS_FILE, json.dumps(record, indent=1) + "\n")
+
+
+def public_editions(exercises: Iterable[Path], directory: Path) -> str:
+    """Return the file of these exercises' earlier editions without solutions, for rehearsals."""
+    record, public = _read(directory), {}
+    for folder in exercises:
+        current = _edition(Exercise.load(folder))
+        earlier = [edition for edition in record.get(folder.name, ()) if edition != current]
+        public[folder.name] = [{**edition, "solution": {"cells": []}} for edition in earlier]
+    return json.dumps(public, indent=1) + "\n"
+
+
+def _read(directory: Path) -> dict[str, list[dict[str, Any]]]:
+    path = directory / EDITIONS_FILE
+    return read_settings(path.read_bytes(), str(path)) if path.exists() else {}
+
+
+def _edition(exercise: Exercise) -> dict[str, Any]:
+    files = {}
+    for path in exercise.given_files:
+        files[path.relative_to(exercise.folder).as_posix()] = lines_digest(path.read_bytes())
+    notebook, solution = _cells(exercise.notebook_path), _cells(exercise.solution_path)
+    return {"notebook": notebook, "solution": solution, "files": files}
+
+
+def _cells(path: Path) -> dict[str, Any]:
+    cells = read_notebook(path).document["cells"] if path.exists() else []
+    keys = ("cell_type", "metadata", "source")
+    return {"cells": [{key: cell.get(key) for key in keys} for cell in cells]}

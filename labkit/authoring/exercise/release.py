@@ -1,0 +1,172 @@
+"""`labkit exercise release`: the students' version of an exercise."""
+
+from __future__ import annotations
+
+import json
+import shutil
+import tempfile
+from collections.abc import Sequence
+from copy import deepcopy
+from pathlib import Path
+
+from labkit.authoring.exercise.hidden_checks import without_checks
+from labkit.base.errors import Conflict, InvalidParameter
+from labkit.coursefiles.given_files import given_entries, is_leftover
+from labkit.coursefiles.notebook_file import Cell, read_notebook
+from labkit.grading.lms.roster import Person
+from labkit.grading.reports.result import slug
+from labkit.grading.seeds import seeds_of, write_deliveries
+from labkit.grading.submissions.given_cells import notebook_seed, with_seed
+from labkit.judging.checks import HIDDEN_POINTS, load_checks
+from labkit.judging.exercise import HANDOUT, Exercise
+
+__all__ = ["release_exercise"]
+
+
+def release_exercise(exercise: Exercise, out: Path, people: Sequence[Person] = ()) -> Path:
+    """Write OUT/NAME and return it. Raises LabkitError.
+
+    With `people`, it holds STUDENT/NAME for each student or group, and seeds.csv.
+    """
+    target = out / exercise.name
+    _refuse_unfit(exercise, target, has_seeds=bool(people))
+    out.mkdir(parents=True, exist_ok=True)
+    # The rename makes a release whole or absent.
+    with tempfile.TemporaryDirectory(dir=out, prefix=".releasing-") as staging:
+        handout = Path(staging, exercise.name)
+        _write_handout(exercise, handout)
+        if not people:
+            _keep_original(handout)
+            return handout.rename(target)
+        copies = Path(staging, "students", exercise.name)
+        seeds = seeds_of(exercise, people)
+        for owner, seed in seeds.items():
+            folder = shutil.copytree(handout, copies / slug(owner) / exercise.name)
+            _write_notebook(exercise, folder, seed)
+            _keep_original(folder)
+        write_deliveries(copies, exercise.name, people, seeds)
+        return copies.rename(target)
+
+
+def _keep_original(folder: Path) -> None:
+    """Keep a copy that the student's work does not change. A rehearsal grades against it."""
+    shutil.copytree(folder, folder / HANDOUT / folder.name, ignore=shutil.ignore_patterns(HANDOUT))
+
+
+def _leaked_answer(exercise: Exercise) -> str:
+    """Return the grade_id of an answer in solution.ipynb that the students' notebook holds too."""
+
+    def lines(cell: Cell) -> set[str]:
+        texts = (line.strip().lstrip("# ") for line in cell.source.splitlines())
+        return set(filter(None, texts))
+
+    def code(cell: Cell) -> set[str]:
+        texts = map(str.strip, cell.source.splitlines())
+        return {line for line in texts if line and not line.startswith("#")}
+
+    solution = read_notebook(exercise.solution_path)
+    given = {cell.normal for cell in solution.code if not cell.solution}
+    candidates = [c for c in exercise.notebook.code if c.solution or c.normal not in given]
+    for answer in solution.code:
+        is_answer = answer.solution and answer.does_something
+        if is_answer and any(code(answer) <= lines(cell) for cell in candidates):
+            return answer.grade_id
+    return ""
+
+
+def _leaked_file(exercise: Exercise) -> Path | None:
+    """Return a given file that is a copy of the solution or of checks.py under another name."""
+    hidden = [f"def {check.name}(".encode() for check in exercise.checks if check.hidden]
+    solution = exercise.solution_path.read_bytes() if exercise.solution_path.is_file() else None
+    for path in exercise.given_files:
+        data = path.read_bytes()
+        if data == solution or (b"@check" in data and any(line in data for line in hidden)):
+            return path
+    return None
+
+
+def _refuse_unfit(exercise: Exercise, target: Path, *, has_seeds: bool) -> None:
+    prefix = f"cannot release {exercise.name}"
+    if target.exists():
+        raise Conflict(f"{prefix}: {target} exists", hint="remove it, or give another --out")
+    if target.resolve().is_relative_to(exercise.folder):
+        raise InvalidParameter(f"{prefix} into its own directory", hint="give another --out")
+    if exercise.solution_path.is_file() and exercise.is_blank(
+        read_notebook(exercise.solution_path)
+    ):
+        raise InvalidParameter(
+            f"{prefix}: {exercise.notebook_path.name} contains all the code of solution.ipynb",
+            hint="remove the answers from it",
+        )
+    if exercise.solution_path.is_file() and (grade_id := _leaked_answer(exercise)):
+        raise InvalidParameter(
+            f"{prefix}: {exercise.notebook_path.name} holds the answer to {grade_id!r}",
+            hint='remove it; if the cell is meant to be given, set "solution" to false',
+        )
+    for pattern in exercise.listed_files or ():
+        if not given_entries(exercise.folder, [pattern]):
+            raise InvalidParameter(
+                f"{prefix}: files in exercise.toml names {pattern!r}, which cannot be given",
+                hint="name a file or a whole directory beside the notebook, but no notebook",
+            )
+    if leak := _leaked_file(exercise):
+        raise InvalidParameter(
+            f"{prefix}: {leak.relative_to(exercise.folder)} holds the solution or a hidden check",
+            hint="remove it, or list what students get under files in exercise.toml",
+        )
+    if all(check.hidden for check in exercise.checks):
+        raise InvalidParameter(
+            f"{prefix}: every check is hidden, so %check would have none",
+            hint="add a visible check, for example that an answer was recorded",
+        )
+    if has_seeds and notebook_seed(exercise.notebook) is None:
+        raise InvalidParameter(
+            f"{prefix} with a seed for each student: its notebook has no seed",
+            hint="add a cell `seed = 0` with the tag `parameters`",
+        )
+
+
+def _write_handout(exercise: Exercise, folder: Path) -> None:
+    folder.mkdir()
+    for path in (*exercise.files, exercise.folder / "exercise.toml", exercise.folder / "README.md"):
+        if path.is_dir():
+            shutil.copytree(
+                path, folder / path.name, ignore=lambda _, names: list(filter(is_leftover, names))
+            )
+        elif path.exists():
+            shutil.copy(path, folder)
+    _write_notebook(exercise, folder, None)
+    hidden = [check.name for check in exercise.checks if check.hidden]
+    visible = [check.name for check in exercise.checks if not check.hidden]
+    source = (exercise.folder / "checks.py").read_bytes()
+    if hidden:
+        source = without_checks(source, hidden, visible).encode()
+        points = sum(check.points for check in exercise.checks if check.hidden)
+        source += f"{HIDDEN_POINTS} = {points}\n".encode()
+    (folder / "checks.py").write_bytes(source)
+    try:
+        is_clean = [check.name for check in load_checks(folder)] == visible
+    except InvalidParameter:
+        is_clean = False
+    if not is_clean:
+        raise InvalidParameter(
+            f"cannot release {exercise.name}: its hidden and visible checks cannot be separated",
+            hint="write each as a function of its own at the top level of checks.py",
+        )
+    shutil.rmtree(folder / "__pycache__", ignore_errors=True)
+
+
+def _write_notebook(exercise: Exercise, folder: Path, seed: int | None) -> None:
+    """Write the notebook without saved outputs, which may show the author's results."""
+    document = deepcopy(exercise.notebook.document)
+    document.get("metadata", {}).pop("widgets", None)
+    for raw, cell in zip(document["cells"], exercise.notebook.cells, strict=True):
+        if cell.is_code:
+            raw.update(outputs=[], execution_count=None)
+        if cell.grade_id:  # also unlocks an answer that its author copied from a given cell
+            is_editable = bool(cell.solution or cell.points or "parameters" in cell.tags)
+            raw["metadata"].update(deletable=False, editable=is_editable)
+        if seed is not None and "parameters" in cell.tags:
+            raw["source"] = with_seed(cell.source, seed)
+    text = json.dumps(document, indent=1, ensure_ascii=False) + "\n"
+    (folder / exercise.notebook_path.name).write_text(text, encoding="utf-8")

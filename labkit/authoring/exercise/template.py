@@ -1,0 +1,117 @@
+"""The template of `labkit exercise new`: a small exercise that validates as it is."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+from labkit.base.errors import Conflict, InvalidParameter
+from labkit.coursefiles.notebook_file import notebook_cell, notebook_text
+
+__all__ = [
+    "create_exercise",
+]
+
+_SETTINGS = """\
+title = "{name}"
+minutes = 10
+images = ["busybox"]  # present in the lab before a submission runs
+
+[limits]
+cell_s = 60
+total_s = 300
+"""
+
+_CHECKS = '''\
+"""What must be true of a student's lab. Each function with @check earns points."""
+
+from labkit.checks import check, expect
+
+
+@check(
+    title="the worker runs with its ticket",
+    points=3,
+    out_of=2,  # its two verdicts share the points
+    cell="level-1",
+    hint=["docker run has flags for the name and for variables", "use -d, --name and -e"],
+)
+def worker_runs(world):
+    worker = world.container("worker")
+    yield expect(worker.running, expected="running", found=worker.state, look="docker ps -a")
+    ticket, expected = worker.env.get("TICKET"), str(1000 + world.seed)
+    yield expect(ticket == expected, expected=expected, found=ticket, look="docker inspect worker")
+
+
+@check(title="the PID is right", points=1, cell="level-2", hint="run ps in the container")
+def pid_is_right(world):
+    pid = world.answer("pid")
+    return expect(pid == 1, expected="the PID in the container", found=pid)
+
+
+# A hidden check counts in the grader. `labkit exercise release` removes it for students.
+@check(title="the worker uses busybox", points=1, hidden=True)
+def uses_busybox(world):
+    image = world.container("worker").image
+    return expect("busybox" in image, expected="busybox", found=image)
+'''
+
+_POINTS = """\
+# The points that each notebook in this directory must get: NAME = POINTS
+wrong-ticket = 3.5
+"""
+
+_RUN = "%docker run -d --name worker -e TICKET={ticket} busybox sleep 600"
+_ANSWER = 'answer("pid", 1)'
+_BLANK = "# YOUR CODE HERE"
+
+
+def create_exercise(folder: Path) -> list[Path]:
+    """Write the template into a new directory and return its files. Raises LabkitError."""
+    name = folder.name
+    if not re.fullmatch(r"\w[\w.-]*", name) or name == "solution":
+        raise InvalidParameter(
+            f"cannot create the exercise {name!r}: its notebook could not have that name",
+            hint="use letters, digits and hyphens, such as 21-signals",
+        )
+    if folder.exists() and (not folder.is_dir() or any(folder.iterdir())):
+        raise Conflict(f"cannot create the exercise: {folder} exists", hint="choose another name")
+    files = {
+        f"{name}.ipynb": _notebook(name, _BLANK, _BLANK),
+        "solution.ipynb": _notebook(name, _RUN, _ANSWER),
+        "checks.py": _CHECKS,
+        "exercise.toml": _SETTINGS.format(name=name),
+        "planted/wrong-ticket.ipynb": _notebook(name, _RUN.format(ticket=7), _ANSWER),
+        "planted/points.toml": _POINTS,
+    }
+    for path, text in files.items():
+        (folder / path).parent.mkdir(parents=True, exist_ok=True)
+        (folder / path).write_text(text, encoding="utf-8")
+    return [folder / path for path in files]
+
+
+def _notebook(name: str, first_answer: str, second_answer: str) -> str:
+    intro = f"# {name}\n\nIn {name}, `%check` shows your points, and `%hint` helps."
+    first_task = (
+        "## Level 1\n\nStart a busybox container named `worker` that keeps running. Set its "
+        "variable `TICKET` to the value of `ticket`."
+    )
+    second_task = (
+        "## Level 2\n\nWhich PID does the worker's main process have inside the container? "
+        '`answer("pid", …)`'
+    )
+    cells = [
+        notebook_cell("markdown", "intro", intro),
+        notebook_cell(
+            "code", "parameters", "seed = 0  # Change this only if your instructor asks you to."
+        ),
+        notebook_cell(
+            "code", "setup", "%load_ext labkit\nfrom labkit import answer\n\nticket = 1000 + seed"
+        ),
+        notebook_cell("markdown", "level-1-text", first_task),
+        notebook_cell("code", "level-1", first_answer, is_solution=True),
+        notebook_cell("markdown", "level-2-text", second_task),
+        notebook_cell("code", "level-2", second_answer, is_solution=True),
+        notebook_cell("code", "check", "%check"),
+        notebook_cell("code", "handin", "%handin"),
+    ]
+    return notebook_text(cells)

@@ -1,0 +1,138 @@
+"""`labkit exercise validate`: run an exercise's own notebooks as the grader runs a student's."""
+
+from __future__ import annotations
+
+import inspect
+import tomllib
+from collections import Counter
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from labkit.base.errors import InvalidParameter, Unavailable
+from labkit.base.text_files import read_text
+from labkit.coursefiles.notebook_file import Notebook, read_notebook
+from labkit.grading.reports.report import format_points
+from labkit.grading.runner import Grader, default_seed
+from labkit.grading.self_check import describe_losses, prepare_images, unmet_needs
+from labkit.grading.submissions.given_cells import notebook_seed, restore_given_cells
+from labkit.grading.submissions.written import written_questions, written_solutions
+from labkit.judging.checks import total_weight
+from labkit.judging.exercise import PLANTED, Exercise
+
+__all__ = ["Finding", "structural_mistakes", "validate_exercise"]
+
+_TOLERANCE = 0.005  # points are printed, and copied by authors, with two decimals
+_SEED_OFFSET = 4711
+
+
+@dataclass(frozen=True)
+class Finding:
+    """One line of a validation, with the details of a failure."""
+
+    is_ok: bool
+    text: str
+    details: tuple[str, ...] = ()
+
+
+def validate_exercise(grader: Grader, say: Callable[[str], None]) -> Iterator[Finding]:
+    """Yield a finding for each notebook and each structural mistake. Raises LabkitError."""
+    exercise = grader.exercise
+    solution = _read(exercise.solution_path)
+    planted = [(path, _read(path), points) for path, points in _planted(exercise).items()]
+    yield from (Finding(False, text) for text in structural_mistakes(exercise, solution))
+    for number, question in enumerate(written_questions(exercise.notebook), 1):
+        label = f"written question {number}"
+        yield Finding(True, f"{label}: {format_points(question.points)} more, marked by you")
+        if question.id not in written_solutions(exercise):
+            say(f"note: {label} has the same text in both notebooks; do students get its answer?")
+    if undeclared := [
+        check.name
+        for check in exercise.checks
+        if inspect.isgeneratorfunction(check.function) and total_weight(check) is None
+    ]:
+        say(
+            f"note: a missing object costs all the points of {', '.join(undeclared)}; for partial "
+            "credit, give @check the number of verdicts as out_of"
+        )
+    if unmet := unmet_needs(exercise, grader.factory):
+        raise Unavailable(
+            f"cannot validate {exercise.name}: this machine cannot enforce {', '.join(unmet)}",
+            hint="labkit doctor",
+        )
+    if problems := prepare_images(exercise, grader.factory, say):
+        raise Unavailable(f"cannot validate {exercise.name}: {problems[0]}", hint="labkit doctor")
+    yield _run(grader, "reference solution", solution, exercise.max_score)
+    if notebook_seed(exercise.notebook) is not None:
+        seed = default_seed(exercise.notebook) + _SEED_OFFSET
+        label = f"reference solution with seed {seed}"
+        yield _run(replace(grader, seed=seed), label, solution, exercise.max_score)
+    yield _run(grader, "untouched exercise", exercise.notebook, 0)
+    for path, notebook, points in planted:
+        finding = _run(grader, f"{PLANTED}/{path.name}", notebook, points)
+        if not finding.is_ok:
+            advice = f"if you changed the checks, update {PLANTED}/points.toml"
+            finding = replace(finding, details=(*finding.details, advice))
+        yield finding
+
+
+def _run(grader: Grader, label: str, notebook: Notebook, expected: float) -> Finding:
+    notebook, _ = restore_given_cells(notebook, [grader.exercise.notebook])
+    result = grader.run_notebook(notebook)
+    if result.score is None:
+        return Finding(False, f"{label}: no mark: {result.reason}", tuple(describe_losses(result)))
+    text = f"{label}: {format_points(result.score)} of {format_points(result.max)}"
+    if abs(result.score - expected) <= _TOLERANCE:
+        return Finding(True, text)
+    details = describe_losses(result)
+    if result.score > expected:
+        details = [
+            f"{entry['title']}: gives {format_points(entry['score'])}"
+            for entry in (result.report or {}).get("checks", [])
+            if entry["score"]
+        ]
+    return Finding(False, f"{text}, expected {format_points(expected)}", tuple(details))
+
+
+def _read(path: Path) -> Notebook:
+    try:
+        return read_notebook(path)
+    except InvalidParameter as error:
+        raise InvalidParameter(f"cannot validate {path}: {error.message}") from error
+
+
+def structural_mistakes(exercise: Exercise, solution: Notebook) -> Iterator[str]:
+    """Yield the ways in which the two notebooks and the checks contradict each other."""
+    notebook, name = exercise.notebook, exercise.notebook_path.name
+    for grade_id, count in Counter(cell.grade_id for cell in notebook.cells).items():
+        if grade_id and count > 1:
+            yield f"{count} cells of {name} have the grade_id {grade_id!r}; a copy needs its own"
+    for check in exercise.checks:
+        if check.cell != check.name and notebook.by_grade_id(check.cell) is None:
+            yield f"the check {check.name} names the cell {check.cell!r}, which {name} lacks"
+    given = [path.relative_to(exercise.folder).as_posix() for path in exercise.graded_files]
+    for pattern in exercise.editable:
+        if not any(map(replace(exercise, editable=(pattern,)).is_editable, given)):
+            yield f"editable in exercise.toml names {pattern!r}, which is no given file"
+    for edit in restore_given_cells(solution, [notebook])[1]:
+        yield f"solution.ipynb differs from {name}: {edit}"
+
+
+def _planted(exercise: Exercise) -> dict[Path, float]:
+    """Return each planted solution with the points that its author expects."""
+    folder, name = exercise.folder / PLANTED, f"{PLANTED}/points.toml"
+    path = exercise.folder / name
+    try:
+        table = tomllib.loads(read_text(path, name)) if path.exists() else {}
+    except tomllib.TOMLDecodeError as error:
+        raise InvalidParameter(f"{name}: {error}") from error
+    for notebook in sorted(folder.glob("*.ipynb")):
+        if notebook.stem not in table:
+            raise InvalidParameter(
+                f"{name} does not say what {notebook.name} must get",
+                hint=f'add a line such as: "{notebook.stem}" = 2',
+            )
+    for key, points in table.items():
+        if isinstance(points, bool) or not isinstance(points, int | float):
+            raise InvalidParameter(f"{name}: {key} must be a number of points, not {points!r}")
+    return {folder / f"{key}.ipynb": float(points) for key, points in table.items()}

@@ -1,0 +1,151 @@
+"""The execution of papermill's cells in a shell session."""
+
+from __future__ import annotations
+
+# mypy: allow-untyped-calls
+import contextlib
+import logging
+import sys
+import time
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from functools import cache
+from typing import Any, Protocol
+
+from labkit.sandbox.session import CellOutcome, Ending
+
+__all__ = ["CellRunner", "Journal", "session_engine"]
+
+
+class _Session(Protocol):
+    def run(self, source: str, timeout_s: Any) -> CellOutcome: ...
+
+
+@dataclass
+class Journal:
+    """A record of a notebook's execution, beyond the outputs stored in the notebook.
+
+    `ending` is why the notebook could not continue, `ended_at` the index of that cell.
+    `interrupted` are the indices of cells that took too long, `errors` of those that raised;
+    `dropped_bytes` is the output that was not kept, by cell.
+    """
+
+    ending: Ending = ""
+    ended_at: int = -1
+    unrun: int = 0
+    errors: list[int] = field(default_factory=list)
+    interrupted: list[int] = field(default_factory=list)
+    dropped_bytes: dict[int, int] = field(default_factory=dict)
+    outcomes: list[tuple[int, CellOutcome]] = field(default_factory=list)
+
+
+@dataclass
+class CellRunner:
+    """One run of the cells of papermill's execution `manager`, until the time `end`."""
+
+    manager: Any
+    session: _Session
+    journal: Journal
+    cell_s: float | None
+    end: float | None
+    allow_errors: bool
+    output_options: dict[str, Any] = field(default_factory=dict)
+    """papermill's `log_output`, `stdout_file` and `stderr_file`."""
+
+    def run(self) -> None:
+        cells = self.manager.nb.cells
+        code = [
+            i
+            for i, cell in enumerate(cells)
+            if cell.cell_type == "code"
+            and cell.source.strip()
+            and "skip-execution" not in cell.metadata.get("tags", ())
+        ]
+        for position, index in enumerate(code):
+            self.manager.cell_start(cells[index], index)
+            try:
+                goes_on = self._run_cell(cells[index], index)
+            finally:
+                self.manager.cell_complete(cells[index], cell_index=index)
+            if not goes_on:
+                self.journal.unrun = len(code) - position - 1
+                break
+
+    def _run_cell(self, cell: Any, index: int) -> bool:
+        import nbformat
+
+        limit = self.cell_s
+        if self.end is not None:
+            left = self.end - time.monotonic()
+            if left <= 0:
+                self.journal.ending, self.journal.ended_at = "timeout", index
+                return False
+            limit = left if limit is None else min(limit, left)
+        outcome = self.session.run(cell.source, limit)
+        cell.outputs = [nbformat.from_dict(output) for output in outcome.outputs]
+        cell.execution_count = outcome.count
+        _forward_outputs(outcome.outputs, self.output_options)
+        self.journal.outcomes.append((index, outcome))
+        if outcome.dropped_bytes:
+            self.journal.dropped_bytes[index] = outcome.dropped_bytes
+        if outcome.ending:
+            self.journal.ending, self.journal.ended_at = outcome.ending, index
+            if outcome.ending != "left":
+                self.manager.cell_exception(cell, cell_index=index)
+            return False
+        if outcome.is_interrupted:
+            self.journal.interrupted.append(index)
+        if not outcome.ok:
+            self.journal.errors.append(index)
+            expected = "raises-exception" in cell.metadata.get("tags", [])
+            if not expected and not self.allow_errors:
+                if outcome.is_interrupted:
+                    self.journal.ending, self.journal.ended_at = "timeout", index
+                self.manager.cell_exception(cell, cell_index=index)
+                return False
+        return True
+
+
+def _forward_outputs(outputs: list[dict[str, Any]], options: dict[str, Any]) -> None:
+    """Write a cell's outputs where --log-output, --stdout-file and --stderr-file ask for them."""
+    for output in outputs:
+        stream = output.get("name")
+        text = output["text"] if stream else output.get("data", {}).get("text/plain", "")
+        if text and options.get("log_output"):
+            level = logging.WARNING if stream == "stderr" else logging.INFO
+            logging.getLogger("papermill").log(level, text)
+        if stream and (file := options.get(f"{stream}_file")):
+            file.write(text)
+            file.flush()
+
+
+@cache
+def session_engine() -> str:
+    """Register the papermill engine that runs every cell in a given session; return its name."""
+    with _without_iri_parsers():
+        from papermill.engines import Engine, papermill_engines
+
+    class SessionEngine(Engine):  # type: ignore[misc]
+        @classmethod
+        def execute_managed_notebook(cls, nb_man: Any, _kernel_name: str, **options: Any) -> None:
+            session, journal, cell_s = options["session"], options["journal"], options["cell_s"]
+            CellRunner(nb_man, session, journal, cell_s, None, allow_errors=True).run()
+
+    papermill_engines.register("labkit-session", SessionEngine)
+    return "labkit-session"
+
+
+@contextlib.contextmanager
+def _without_iri_parsers() -> Iterator[None]:
+    """Import jsonschema without what it takes for the format `iri`, which no notebook has.
+
+    rfc3987_syntax builds 38 parsers when it is imported: two thirds of what nbformat costs."""
+    name = "rfc3987_syntax"
+    if name in sys.modules:
+        yield
+        return
+    sys.modules[name] = None  # type: ignore[assignment]  # an import of it fails, and is caught
+    try:
+        yield
+    finally:
+        del sys.modules[name]

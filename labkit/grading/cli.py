@@ -1,0 +1,556 @@
+"""The `labkit grade` command."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import queue
+import re
+import signal
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+from collections import Counter
+from collections.abc import Sequence
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import closing, nullcontext, suppress
+from dataclasses import asdict, dataclass, replace
+from datetime import datetime
+from functools import partial
+from pathlib import Path
+from shlex import quote
+from types import FrameType
+
+from labkit.base.disk_space import require_free_space
+from labkit.base.errors import InvalidParameter, LabkitError, SystemFailure
+from labkit.base.paths import LabPaths
+from labkit.base.syscalls import die_with_parent
+from labkit.commands.grammar.dispatch import (
+    CommandLineError,
+    one_of,
+    parse_command_line,
+    whole_number,
+)
+from labkit.commands.grammar.flags import Validators
+from labkit.commands.grammar.tree import Command
+from labkit.commands.terminal import TerminalSurface
+from labkit.grading.dask_cluster import DaskCluster
+from labkit.grading.lms.matching import RosterIndex
+from labkit.grading.lms.roster import Roster, read_roster
+from labkit.grading.reports.grade_directory import GradeDirectory, Publication, RunSettings
+from labkit.grading.reports.gradebook import Gradebook
+from labkit.grading.reports.marks import read_marks
+from labkit.grading.reports.merging import ABSENT
+from labkit.grading.reports.output_files import OutputFiles
+from labkit.grading.reports.result import Result
+from labkit.grading.reports.written_marks import WrittenMarks
+from labkit.grading.runner import Cancelled, Grader, open_grader
+from labkit.grading.seeds import with_seed_doubts
+from labkit.grading.self_check import format_duration, run_self_check
+from labkit.grading.submissions.discovery import Submission, find_submissions
+from labkit.grading.submissions.written import written_answers, written_solutions
+from labkit.judging.exercise import Exercise
+
+__all__ = ["TABLE", "Options", "main", "open_grader", "read_options"]
+
+_INTERRUPTED = 130
+_MAX_CODE = 20_000
+_TABLE_INTERVAL_S = 10.0
+
+
+TABLE = Command(
+    "",
+    "[OPTIONS] --submissions PATH --out DIR EXERCISE",
+    """Run each submission in a lab of its own and check the resulting state
+
+EXERCISE is the name or the directory of an exercise. If interrupted, the same command resumes
+where it stopped.""",
+    "",
+    operands=(1, 1),
+    flags="""
+--due string         | The deadline, such as "2026-11-03 23:59", for git clones and platforms that record only the time of a submission
+--force              | Grade even if the self-check finds problems
+--jobs int           | The number of notebooks to run in parallel; by default, one per CPU
+--kernel string      | The Linux kernel to grade in: machine (the host's) or own (a separate one) (default "machine")
+!--no-resume         | The same as --resume=false
+--out string         | The directory for grades and reports
+--resume             | Keep results of an earlier run whose files have not changed (default true)
+--roster string      | The list of the class: Moodle's worksheet, Canvas' gradebook or another CSV file
+--scheduler string   | The address of a Dask scheduler whose workers run the notebooks, such as tcp://HOST:8786
+--seed string        | A seed to replace every notebook's own, or "each" to require a different one in each notebook
+--submissions string | The submissions: a platform's zip file, STUDENT/EXERCISE/NAME.ipynb, or a flat directory
+--timeout float      | The time limit for each notebook, in seconds
+""",  # noqa: E501 - wrapped when printed
+)
+
+
+def _seed(text: str) -> str:
+    if text != "each":
+        whole_number(text)
+    return text
+
+
+def _due(text: str) -> str:
+    """Return a deadline in ISO format. It includes the whole day or minute that it names."""
+    if re.fullmatch(r"\d{4}-\d\d-\d\d([ T]\d\d:\d\d(:\d\d)?)?", text):
+        with suppress(ValueError):
+            return str(datetime.fromisoformat(text + "0000-00-00 23:59:59"[len(text) :]))
+    raise ValueError("expected a time such as 2026-11-03 23:59")
+
+
+_VALIDATORS: Validators = {
+    "due": _due,
+    "jobs": whole_number,
+    "kernel": one_of("machine", "own"),
+    "seed": _seed,
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Options:
+    """The parsed options of `labkit grade`."""
+
+    exercise: Path
+    submissions: Path
+    out: Path
+    jobs: int
+    resume: bool
+    timeout_s: float
+    seed: int | None
+    """The seed, or None to use each notebook's own."""
+    seeds_differ: bool
+    in_own_kernel: bool
+    force: bool
+    roster: Path | None = None
+    due: str = ""
+    scheduler: str = ""
+
+
+def main(argv: Sequence[str]) -> int:
+    """Grade and return the exit code: 0 done, 2 cannot start, 130 interrupted."""
+    try:
+        options = read_options(argv)
+        if options is None:
+            return 0
+        try:
+            return _in_own_kernel(argv, options.out) if options.in_own_kernel else _grade(options)
+        except OSError as error:
+            raise SystemFailure(
+                f"cannot write the results: {error.filename or options.out}: {error.strerror}",
+                hint="the same command continues where it stopped",
+            ) from error
+    except LabkitError as error:
+        print(f"labkit grade: {error.message}", file=sys.stderr)
+        if error.hint:
+            print(f"  {error.hint}", file=sys.stderr)
+        return 2
+
+
+def read_options(argv: Sequence[str]) -> Options | None:
+    """Parse the arguments. Return None if help was printed. Raises CommandLineError."""
+    line = parse_command_line("labkit grade", TABLE, argv, TerminalSurface(), _VALIDATORS)
+    if line is None:
+        return None
+    flags, (exercise,) = line
+    for name in ("submissions", "out"):
+        if not flags[name]:
+            raise CommandLineError(f"--{name} is missing", hint="labkit grade --help")
+    if flags["scheduler"] and (flags["kernel"] == "own" or flags.given("jobs")):
+        raise CommandLineError(
+            "--scheduler cannot be combined with --jobs or --kernel own",
+            hint="a Dask worker runs one notebook for each thread, on its machine's kernel",
+        )
+    if flags["timeout"] < 0:
+        raise CommandLineError(
+            "--timeout cannot be negative", hint="leave it out to use the exercise's own limit"
+        )
+    seed = flags["seed"]
+    return Options(
+        exercise=Path(exercise),
+        submissions=Path(flags["submissions"]),
+        out=Path(flags["out"]),
+        jobs=flags["jobs"] if flags.given("jobs") else os.cpu_count() or 1,
+        resume=flags["resume"] and not flags["no-resume"],
+        timeout_s=flags["timeout"],
+        seed=int(seed) if seed not in ("", "each") else None,
+        seeds_differ=seed == "each",
+        in_own_kernel=flags["kernel"] == "own",
+        force=flags["force"],
+        roster=Path(flags["roster"]) if flags["roster"] else None,
+        due=flags["due"],
+        scheduler=flags["scheduler"],
+    )
+
+
+def _in_own_kernel(argv: Sequence[str], out: Path) -> int:
+    """Rerun the command under User-Mode Linux, so hostile code cannot reach the host kernel."""
+    out.mkdir(parents=True, exist_ok=True)
+    python = [sys.executable, "-P", "-m"]
+    guest_command = [*python, "labkit.cli", "grade", *argv, "--kernel", "machine"]
+    command = [*python, "labkit.daemon.uml.run", "--writable", str(out), *guest_command]
+    cancel = threading.Event()
+    # In its own session, the child receives an interrupt only once, from this process.
+    set_parent_death_signal = partial(die_with_parent, signal.SIGTERM)
+    with (
+        _signals(cancel),
+        subprocess.Popen(
+            command, start_new_session=True, preexec_fn=set_parent_death_signal
+        ) as process,
+    ):
+        while process.poll() is None:
+            if cancel.wait(0.1):
+                process.terminate()
+                break
+    return process.returncode
+
+
+def _grade(options: Options) -> int:
+    exercise = Exercise.load(options.exercise)
+    submissions_dir, out = options.submissions.resolve(), options.out.resolve()
+    if out == submissions_dir or out.is_relative_to(submissions_dir):
+        raise InvalidParameter(
+            "the results cannot be written among the submissions",
+            hint="give --out a separate directory",
+        )
+    if options.jobs < 1:
+        raise InvalidParameter("--jobs must be at least 1")
+    _check_disks(out)
+    submissions = find_submissions(submissions_dir, exercise)
+    roster = _read_roster(options.roster, submissions) if options.roster else None
+    if options.due:
+        _report_undated(submissions)
+    directory = GradeDirectory(out)
+    if options.seeds_differ and (listed := roster or directory.roster):
+        submissions = with_seed_doubts(submissions, exercise, listed)
+    read_marks(out)  # a damaged file is reported before the run, not after it
+    WrittenMarks(out)
+    if other := directory.store.other_exercise(exercise.name):
+        suggested_out = f"{options.out}-{exercise.name}"
+        raise InvalidParameter(
+            f"{options.out} holds the grades of {other}",
+            hint=f"give each exercise its own directory: --out {quote(suggested_out)}",
+        )
+    limits = exercise.limits
+    if seconds := options.timeout_s:
+        limits = replace(limits, total_s=seconds, cell_s=min(limits.cell_s, seconds))
+    cancel, address = threading.Event(), options.scheduler
+    with (
+        directory.locked() as products,
+        _signals(cancel),
+        closing(DaskCluster(address, force=options.force)) if address else nullcontext() as cluster,
+        open_grader(exercise) as grader,
+    ):
+        options = replace(options, jobs=cluster.threads) if cluster else options
+        grader = replace(
+            grader,
+            limits=limits,
+            seed=options.seed,
+            seeds_differ=options.seeds_differ,
+            private=(submissions_dir, out, exercise.folder, Path.home()),
+            cancelled=cancel.is_set,
+        )
+        try:
+            if not _self_check(grader, options, len(submissions)):
+                return 2
+            grader = replace(grader, executed=out / "notebooks", products=products)
+            if roster is not None:
+                directory.save_roster(roster)
+            return _GradingRun(grader, directory, options, cancel, products, cluster).run(
+                submissions
+            )
+        except Cancelled:
+            print("interrupted before any submission was graded", file=sys.stderr)
+            return _INTERRUPTED
+
+
+def _report_undated(submissions: Sequence[Submission]) -> None:
+    """Name the submissions on which --due has no effect."""
+    undated = [s.student for s in submissions if not s.is_missing and not s.origin.submitted]
+    if undated:
+        print(
+            f"--due cannot judge {len(undated)} of {len(submissions)} submissions, such as "
+            f"{undated[0]!r}: they have no time from a platform, a commit or timestamp.txt",
+            file=sys.stderr,
+        )
+
+
+def _check_disks(out: Path) -> None:
+    """Raise SystemFailure for a full disk, which would look like a notebook's own failure."""
+    require_free_space("grade", out, Path(tempfile.gettempdir()), LabPaths.from_environment().home)
+
+
+def _read_roster(path: Path, submissions: Sequence[Submission]) -> Roster:
+    roster = read_roster(path)
+    index = RosterIndex(roster)
+    if not any(index.match(s.student, s.origin).people for s in submissions):
+        raise InvalidParameter(
+            f"none of the {len(submissions)} submissions belongs to a student in {path.name}",
+            hint=f"is it the roster of this course? It has {roster.people[0].label!r}, "
+            f"and the submissions have {submissions[0].student!r}",
+        )
+    return roster
+
+
+def _self_check(grader: Grader, options: Options, count: int) -> bool:
+    """Run the self-check, print its findings and return whether grading may start."""
+    progress = _ProgressLine()
+    self_check = run_self_check(grader, jobs=options.jobs, count=count, say=progress.show)
+    progress.clear()
+    for text in self_check.lines:
+        print(f"✔ {text}")
+    for text in self_check.problems:
+        print(f"✘ {text}", file=sys.stderr)
+    if self_check.problems:
+        _check_disks(options.out)
+    grader.images = self_check.images
+    if self_check.unmet:
+        grader.unmet_needs = self_check.unmet
+        return True
+    if self_check.problems and not options.force:
+        print("nothing was graded; use --force to grade anyway", file=sys.stderr)
+        return False
+    return True
+
+
+class _signals:  # noqa: N801 - reads as a statement: with _signals(cancel)
+    """Make Ctrl-C and SIGTERM set the event; a second Ctrl-C raises KeyboardInterrupt."""
+
+    def __init__(self, cancel: threading.Event) -> None:
+        self._cancel = cancel
+        self._before: dict[int, object] = {}
+
+    def __enter__(self) -> None:
+        if threading.current_thread() is threading.main_thread():
+            for number in (signal.SIGINT, signal.SIGTERM):
+                self._before[number] = signal.signal(number, self._handle_signal)
+
+    def __exit__(self, *_: object) -> None:
+        for number, before in self._before.items():
+            signal.signal(number, before)  # type: ignore[arg-type]
+
+    def _handle_signal(self, _: int, __: FrameType | None) -> None:
+        if self._cancel.is_set():
+            raise KeyboardInterrupt
+        self._cancel.set()
+
+
+class _ProgressLine:
+    """A progress line that is redrawn on a terminal and printed line by line elsewhere."""
+
+    def __init__(self) -> None:
+        self.is_live = sys.stderr.isatty()
+        self._last = ""
+
+    def show(self, text: str) -> None:
+        if text == self._last:
+            return
+        self._last = text
+        if self.is_live:
+            sys.stderr.write(f"\r\x1b[2K{text}")
+        else:
+            sys.stderr.write(f"{text}\n")
+        sys.stderr.flush()
+
+    def clear(self) -> None:
+        if self.is_live and self._last:
+            sys.stderr.write("\r\x1b[2K")
+            sys.stderr.flush()
+        self._last = ""
+
+
+def _with_stored_names(
+    submissions: Sequence[Submission], stored: Sequence[Result]
+) -> list[Submission]:
+    """Keep the name of a student who was renamed on the platform, who would else count twice."""
+    current = {submission.student for submission in submissions}
+    names = {
+        (result.origin.platform, result.origin.id): result.student
+        for result in stored
+        if result.origin.id and result.student not in current
+    }
+    return [
+        replace(s, student=names.pop((s.origin.platform, s.origin.id), s.student))
+        for s in submissions
+    ]
+
+
+class _GradingRun:
+    """One run of `labkit grade` over all submissions."""
+
+    def __init__(
+        self,
+        grader: Grader,
+        directory: GradeDirectory,
+        options: Options,
+        cancel: threading.Event,
+        products: OutputFiles,
+        cluster: DaskCluster | None,
+    ) -> None:
+        self._grader = grader
+        self._grade = cluster.start(grader) if cluster else grader.grade
+        self._options = options
+        self._cancel = cancel
+        self._directory = directory
+        self._store = directory.store
+        self._products = products
+        self._book = Gradebook(directory.path, grader.exercise.title, products)
+        self._results: dict[str, Result] = {}
+        self._line = _ProgressLine()
+
+    def run(self, submissions: Sequence[Submission]) -> int:
+        stored = self._store.load_all()
+        submissions = _with_stored_names(submissions, stored)
+        self._keep_earlier_results(submissions, stored)
+        submissions = [s for s in submissions if s.student not in self._results]
+        if earlier := len(self._results):
+            print(f"{earlier} graded earlier and not among these submissions stay in the tables")
+        total = earlier + len(submissions)
+        ungraded = [submission for submission in submissions if not self._is_finished(submission)]
+        if unchanged := len(submissions) - len(ungraded):
+            print(f"{unchanged} of {len(submissions)} are graded already and have not changed")
+        settings = RunSettings(
+            self._grader.exercise.title,
+            self._grader.conditions,
+            self._options.due or self._directory.settings.due,
+            {submission.student: asdict(submission.origin) for submission in ungraded},
+            written_solutions(self._grader.exercise),
+        )
+        self._directory.save_settings(settings)
+        for submission in submissions:
+            if submission.progress:
+                self._directory.save_progress(submission.student, submission.progress)
+        start = time.monotonic()
+        try:
+            self._grade_all(ungraded)
+        finally:
+            self._line.clear()
+        pending = {name: o for name, o in settings.pending.items() if name not in self._results}
+        self._directory.save_settings(replace(settings, pending=pending))
+        publication = self._directory.publish(self._products)
+        return self._summary(total, time.monotonic() - start, publication)
+
+    def _grade_all(self, submissions: Sequence[Submission]) -> None:
+        finished: queue.SimpleQueue[Future[Result]] = queue.SimpleQueue()
+        total = len(self._results) + len(submissions)
+        start = tables_written = time.monotonic()
+        pool = ThreadPoolExecutor(self._options.jobs, "grader")
+        try:
+            tasks = {pool.submit(self._grade, submission): submission for submission in submissions}
+            for future in tasks:
+                future.add_done_callback(finished.put)
+            self._line.show(f"{len(self._results)} of {total} graded")
+            while tasks:
+                _check_disks(self._options.out)  # not only at the end: a sandbox frees its space
+                if self._cancel.is_set():
+                    pool.shutdown(wait=False, cancel_futures=True)
+                try:
+                    future = finished.get(timeout=0.2)
+                except queue.Empty:
+                    continue
+                self._collect_result(future, tasks.pop(future))
+                now = time.monotonic()
+                if now - tables_written > _TABLE_INTERVAL_S:
+                    self._book.write_tables(self._directory.grades(list(self._results.values())))
+                    tables_written = now
+                seconds_each = (now - start) / (len(submissions) - len(tasks))
+                self._show_progress(total, seconds_each * len(tasks))
+        except BaseException:
+            self._cancel.set()  # after a full disk, the notebooks that run could not be saved
+            raise
+        finally:
+            pool.shutdown(cancel_futures=True)
+
+    def _keep_earlier_results(
+        self, submissions: Sequence[Submission], stored: Sequence[Result]
+    ) -> None:
+        """Keep the results of students who have no notebook in this run, such as a latecomer's."""
+        present = {s.student for s in submissions if not s.is_missing}
+        missing = {s.student for s in submissions if s.is_missing}
+        for result in stored:
+            if result.student in present or (result.student in missing and result.score is None):
+                continue
+            self._results[result.student] = result
+
+    def _is_finished(self, submission: Submission) -> bool:
+        if not self._options.resume:
+            return False
+        stored = self._store.load(submission.student, self._grader.mark(submission))
+        if stored is None or (stored.status == "not-gradable-here"):
+            return False  # it may be gradable on another host, or after a fix
+        described = self._described(stored, submission)
+        if described != stored:
+            self._store.save(described)
+        self._results[submission.student] = described
+        return True
+
+    def _described(self, result: Result, submission: Submission) -> Result:
+        """Return a result with the facts about its submission that no points depend on."""
+        notebook = submission.notebook
+        code = "\n\n".join(self._grader.exercise.own_code(notebook)) if notebook else ""
+        work = hashlib.sha256(submission.data)
+        for attachment in submission.attachments:
+            work.update(attachment.data)
+        return replace(
+            result,
+            origin=submission.origin,
+            code=code[:_MAX_CODE],
+            work=work.hexdigest(),
+            written=written_answers(self._grader.exercise, notebook),
+        )
+
+    def _collect_result(self, future: Future[Result], submission: Submission) -> None:
+        if future.cancelled():
+            return
+        try:
+            result = future.result()
+        except Cancelled:
+            return
+        try:
+            self._record(result, submission)
+        except OSError:  # a disk error would affect every submission
+            raise
+        except Exception as error:  # noqa: BLE001 - the error is recorded in place of the result
+            self._record(self._grader.undecided(submission, error), submission)
+
+    def _record(self, result: Result, submission: Submission) -> None:
+        result = self._described(result, submission)
+        self._store.save(result)
+        self._book.write_report(result)
+        self._results[result.student] = result
+
+    def _show_progress(self, total: int, seconds_left: float) -> None:
+        text = f"{len(self._results)} of {total} graded"
+        if seconds_left >= 1 and not self._cancel.is_set():
+            text += f", about {format_duration(seconds_left)} left"
+        self._line.show(text)
+
+    def _summary(self, total: int, seconds: float, publication: Publication) -> int:
+        counts = Counter(result.status for result in self._results.values())
+        breakdown = ", ".join(f"{count} {status}" for status, count in sorted(counts.items()))
+        print(
+            f"{len(self._results)} of {total} graded in {seconds:.1f} s: {breakdown or 'nothing'}"
+        )
+        if absent := sum(row.reason == ABSENT for row in publication.grades):
+            print(f"{absent} on the roster handed in nothing")
+        review = sum(bool(row.review) for row in publication.grades)
+        if review or publication.similar:
+            print(f"{review} to review, {publication.similar} similar: {publication.review_page}")
+        if unmarked := sum(row.unmarked for row in publication.grades):
+            out = quote(str(self._options.out))
+            print(f"{unmarked} written answers to mark: labkit gradebook review {out}")
+        print(f"grades: {publication.table}")
+        print(f"spreadsheet with reasons and points per check: {publication.spreadsheet}")
+        if self._products.changed:
+            names = ", ".join(sorted(self._products.changed))
+            print(f"edited by hand and not overwritten: {names}; the new versions are next to them")
+            print("to set a mark that every table and sheet uses: labkit gradebook mark --help")
+        if self._cancel.is_set():
+            print("interrupted; the same command continues where it stopped", file=sys.stderr)
+            return _INTERRUPTED
+        return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))

@@ -1,0 +1,78 @@
+"""The download of an exercise's images and packages, before any submission runs."""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import os
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
+
+from labkit.base.errors import LabkitError, SystemFailure
+from labkit.base.paths import LabPaths
+from labkit.base.shared_packages import share_packages
+from labkit.client import Client, LabClient
+from labkit.client.shutdown import take_down
+from labkit.client.spawn import ensure_daemon, is_daemon_running
+from labkit.commands.lab.locked_images import fetch_image
+from labkit.commands.surface import BufferSurface
+from labkit.sandbox.lab import Lab
+
+__all__ = ["download_images", "download_packages", "has_registry"]
+
+
+def has_registry() -> bool:
+    """Return whether the user lets the lab ask a registry for official images."""
+    return os.environ.get("LABKIT_OFFLINE", "") in ("", "0")
+
+
+def download_images(names: Sequence[str], own: Client, say: Callable[[str], None]) -> list[str]:
+    """Fetch images into the user's own lab; a sandbox has no network. Return error messages."""
+    if not names:
+        return []
+    paths = LabPaths.from_environment()
+    was_running = is_daemon_running(paths)
+    ensure_daemon(paths)
+    try:
+        for name in names:
+            say(f"fetching the image {name}")
+            try:
+                fetch_image(own, name, BufferSurface())
+            except LabkitError as error:
+                return [f"the image {name} is not available: {error.message}"]
+        return []
+    finally:
+        if not was_running and not _is_in_use(own, paths):
+            take_down(paths)
+
+
+def _is_in_use(own: Client, paths: LabPaths) -> bool:
+    with contextlib.closing(LabClient(f"unix://{paths.lab_socket}")) as lab:
+        return bool(own.json("GET", "/containers/json")) or len(lab.json("GET", "/v1/nodes")) > 1
+
+
+def download_packages(
+    commands: Mapping[str, str], lab: Lab, store: Path, say: Callable[[str], None]
+) -> None:
+    """Run each image's install command, and keep its downloads in the store. Raises LabkitError.
+
+    A command runs once for each image, so that a regrade sees the same versions.
+    """
+    catalog = LabPaths.from_environment().home / "catalog"
+    for image, command in commands.items():
+        key = f"{lab.world().image(image)['Id']} {command}"
+        receipt = store / f"packages-{hashlib.sha256(key.encode()).hexdigest()[:16]}"
+        if receipt.exists():
+            continue
+        say(f"fetching packages for {image}: {command}")
+        pending = receipt.with_suffix(".pending")
+        try:
+            pending.write_text(key, encoding="utf-8")
+            lab.install(image, command)
+            # Not the whole cache, which may hold the instructor's private packages.
+            share_packages(catalog, store, served_since_ns=pending.stat().st_mtime_ns)
+            pending.rename(receipt)
+        except OSError as error:
+            raise SystemFailure(
+                f"cannot store the packages for {image}: {error.strerror}"
+            ) from error

@@ -1,0 +1,201 @@
+"""The hooks that record what each cell of an exercise does, and which IDs were pasted into it."""
+
+from __future__ import annotations
+
+import json
+import os
+import time
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from labkit.base.errors import LabkitError
+from labkit.base.paths import LabPaths
+from labkit.client.ownership import files, history, record
+from labkit.coursefiles.answers import answers_for
+from labkit.grading.replay.recorded_ids import describe_pasted
+from labkit.judging.state.bounded_http import BoundedHttpClient, connect_unix
+from labkit.judging.state.inventory import Inventory, Item, take_inventory
+from labkit.tutor.statuses import running_magic
+from labkit.views.common.output import VS_CODE_FILE
+
+if TYPE_CHECKING:
+    from labkit.grading.reports.report import Unsaved
+    from labkit.grading.unsaved_work import SavedNotebook
+
+__all__ = ["ExerciseHistory", "notebook_file"]
+
+_TIMEOUT_S = 3.0
+_MAX_FILES = 1000
+_HANDED_IN = (".ipynb", ".zip")
+_MAX_ENTRIES = 4000
+
+
+def notebook_file(exercise: str, shell: Any = None) -> str:
+    """Return this kernel's notebook if VS Code or Jupyter names it, else the exercise's."""
+    path = str(shell.user_ns.get(VS_CODE_FILE, "")) if shell else ""
+    if path.endswith(".ipynb"):
+        return path
+    name = Path(os.environ.get("JPY_SESSION_NAME", "")).name
+    return name if name.endswith(".ipynb") and Path(name).is_file() else f"{exercise}.ipynb"
+
+
+def _stamps(directory: Path) -> dict[str, str]:
+    """Return a value for each supporting file that changes when the file does."""
+    stamps: dict[str, str] = {}
+    for parent, folders, names in os.walk(directory):
+        folders[:] = [name for name in folders if not name.startswith((".", "__"))]
+        for path in (os.path.join(parent, name) for name in names if not name.endswith(_HANDED_IN)):
+            if len(stamps) == _MAX_FILES:
+                return {}
+            stamps[os.path.relpath(path, directory)] = files.stamp(path)
+    return stamps
+
+
+class ExerciseHistory:
+    """The hooks of one shell, whose notebook belongs to `exercise`."""
+
+    def __init__(self, shell: Any, exercise: str, path: Path | None = None) -> None:
+        self.exercise = exercise
+        self._shell = shell
+        self._owner = history.owner_of(exercise)
+        self.path = path or Path(notebook_file(exercise, shell)).absolute()
+        self._inventory = Inventory({}, is_complete=False)
+        self._known: dict[str, Item] = {}
+        """Every object that this kernel has seen: a cell may name one that it has removed."""
+        self._answers: dict[str, Any] = {}
+        self._stamps = _stamps(self.path.parent)
+        self._run = ""
+
+    def install(self) -> None:
+        """Register the hooks, and begin with the cell that loads labkit."""
+        record.forget(self._owner, record.entries(self._owner)[:-_MAX_ENTRIES])
+        history.set_command(self._command)
+        self._shell.events.register("pre_run_cell", self._before_cell)
+        self._shell.events.register("post_run_cell", self._after_cell)
+        self._begin(
+            self._request("content").get("code", ""), self._request("metadata").get("cellId")
+        )
+
+    def uninstall(self) -> None:
+        """Unregister the hooks."""
+        self._shell.events.unregister("pre_run_cell", self._before_cell)
+        self._shell.events.unregister("post_run_cell", self._after_cell)
+        self._after_cell()
+
+    def _saved(self) -> SavedNotebook:
+        from labkit.grading.unsaved_work import SavedNotebook
+
+        saved = SavedNotebook(self.path.name)
+        with suppress(OSError, ValueError, LookupError, TypeError, AttributeError):
+            stored = json.loads(self.path.read_bytes())["cells"]
+            cells = {
+                str(cell.get("id", number)): "".join(cell["source"])
+                for number, cell in enumerate(stored)
+                if cell["cell_type"] == "code"
+                or cell["metadata"].get("nbgrader", {}).get("solution")  # it is graded as code
+            }
+            saved = SavedNotebook(self.path.name, self.path.stat().st_mtime, cells)
+        return saved
+
+    def has_run_since_saved(self) -> bool:
+        """Return whether code has run that the notebook's file does not have yet."""
+        from labkit.grading.unsaved_work import current_cells
+
+        saved = self._saved()
+        sources = current_cells(record.entries(self._owner), saved).values()
+        return not {*saved.cells.values(), "%check", "%handin"}.issuperset(sources)
+
+    def compare(self) -> tuple[list[Unsaved], list[dict[str, Any]]]:
+        """Return the work that the notebook lacks, and the records of the IDs in both."""
+        from labkit.grading.unsaved_work import current_cells, find_unsaved
+
+        saved = self._saved()
+        entries = record.entries(self._owner)
+        inventory = self._take_inventory()
+        live = inventory.items if inventory.is_complete else self._known
+        unsaved = find_unsaved(entries, saved, live)
+        sources = [*current_cells(entries, saved).values(), *(work.code for work in unsaved)]
+        return unsaved, self._pasted("\n".join(sources))
+
+    def _command(self) -> str | None:
+        """Return the running magic, or None between cells, where only cells' own threads act."""
+        if not self._run:
+            return None
+        return f"%{line}" if (line := running_magic()) else ""
+
+    def _request(self, part: str) -> dict[str, Any]:
+        return dict((getattr(self._shell, "parent_header", None) or {}).get(part) or {})
+
+    def _before_cell(self, info: Any) -> None:
+        if self._request("content").get("store_history") is False:
+            return  # no cell: VS Code runs code of its own for widgets and its variables view
+        if not self._run:  # else the cell runs this code itself, as `%%capture` does
+            self._begin(info.raw_cell or "", getattr(info, "cell_id", None))
+
+    def _begin(self, source: str, cell_id: str | None) -> None:
+        self._record_effect(os.urandom(6).hex())
+        self._run = os.urandom(6).hex()
+        deleted = self._request("metadata").get("deletedCells") or []
+        detail = {"source": source, "at": time.time(), "deleted": deleted}
+        self._add(self._run, "run", cell_id or "", self.path.name, detail)
+        os.environ[history.RUN_VARIABLE] = f"{self._owner}/{self._run}"
+        if pasted := self._pasted(source):
+            metadata = {"labkit": {"pasted": pasted}}
+            self._shell.display_pub.publish({"text/plain": ""}, metadata=metadata)
+
+    def _after_cell(self, _result: Any = None) -> None:
+        run, self._run = self._run, ""
+        os.environ.pop(history.RUN_VARIABLE, None)
+        if run:
+            self._record_effect(run)
+            history.open_exercise(self.exercise)
+
+    def _pasted(self, source: str) -> list[dict[str, Any]]:
+        if not describe_pasted(source, self._known.values()):
+            return []
+        chosen = {entry.detail.get("name", "") for entry in record.entries(self._owner)}
+        return describe_pasted(source, self._known.values(), chosen)
+
+    def _take_inventory(self) -> Inventory:
+        paths = LabPaths.from_environment()
+        docker, lab = (
+            BoundedHttpClient(partial(connect_unix, socket), timeout_s=_TIMEOUT_S)
+            for socket in (paths.docker_socket, paths.lab_socket)
+        )
+        if not paths.lab_socket.exists():  # a lab that has never run is empty
+            return Inventory({}, is_complete=not paths.host_data("default").exists())
+        inventory = take_inventory(docker, lab)
+        self._known.update(inventory.items)
+        return inventory
+
+    def _record_effect(self, step: str) -> None:
+        """Record how the lab and the answers have changed since the last call."""
+        earlier, self._inventory = self._inventory, self._take_inventory()
+        answers, self._answers = self._answers, answers_for(self.exercise)
+        before, after = earlier.items, self._inventory.items
+        stamps, self._stamps = self._stamps, _stamps(self.path.parent)
+        detail: dict[str, Any] = {
+            "files": [path for path, now in self._stamps.items() if stamps.get(path) != now],
+            "answers": [key for key, value in self._answers.items() if answers.get(key) != value],
+            "names": {
+                id_: [item.name, *item.volumes]
+                for id_, item in (before | after).items()
+                if item.kind not in ("token", "task")
+            },
+        }
+        if earlier.is_complete and self._inventory.is_complete:
+            titles = {
+                id_: "" if item.is_managed else f"{item.kind.partition(' ')[0]} {item.name}"
+                for id_, item in after.items()
+                if id_ in detail["names"]
+                and (id_ not in before or before[id_].version != item.version)
+            }
+            detail["created"] = {id_: title for id_, title in titles.items() if id_ not in before}
+            detail["changed"] = {id_: title for id_, title in titles.items() if id_ in before}
+        self._add(step, "effect", "", "", detail)
+
+    def _add(self, step: str, kind: str, id_: str, name: str, detail: dict[str, Any]) -> None:
+        with suppress(LabkitError):  # a full disk must not fail the student's cell
+            record.add(record.Entry(self._owner, step, kind, "", id_, name, detail))

@@ -1,0 +1,220 @@
+"""`%check` and `%hint`: an exercise's checks as instant feedback in the student's notebook.
+
+Hidden checks are skipped. The exercise is the one named, else LABKIT_EXERCISE, else the one in the
+working directory.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+import tomllib
+from dataclasses import dataclass, replace
+from functools import partial
+from pathlib import Path
+from typing import Any, cast
+
+from labkit.base.errors import InvalidParameter
+from labkit.base.paths import LabPaths
+from labkit.coursefiles.answers import answers_for
+from labkit.coursefiles.course_location import exercise_files
+from labkit.grading.reports.report import Report, run_all
+from labkit.judging.checks import CannotJudge, hidden_points, load_checks
+from labkit.judging.state.bounded_http import (
+    BoundedHttpClient,
+    connect_unix,
+)
+from labkit.judging.state.controller_proxy import Reconcile, missing
+from labkit.judging.state.images import image_ids
+from labkit.judging.state.selected_api import SelectedApi
+from labkit.judging.state.world import World
+from labkit.targets.selection import selected_engine
+from labkit.views.common.style import as_code, with_style
+
+__all__ = [
+    "Hint",
+    "check",
+    "exercise_folders",
+    "find_exercise",
+    "hints_for",
+    "local_world",
+    "next_hint",
+    "run_checks",
+]
+
+_CONNECT_TIMEOUT_S = 10.0
+_given: dict[tuple[str, str], int] = {}
+
+
+@dataclass(frozen=True, slots=True)
+class Hint:
+    """One hint: the `number`-th of `of` for the check with this title."""
+
+    check: str
+    text: str
+    number: int
+    of: int
+
+    def __repr__(self) -> str:
+        return f"hint {self.number} of {self.of} for “{self.check}”: {self.text}"
+
+    def _repr_html_(self) -> str:
+        return with_style(as_code(repr(self)))
+
+
+def check(exercise: str | None = None, *, seed: int | None = None) -> Report:
+    """Evaluate the visible checks of `exercise` against the lab that is running here.
+
+    `seed` is the notebook's own parameter of that name unless given.
+    While a submission is graded the checks are elsewhere, and the report is empty and says so.
+    """
+    if os.environ.get("LABKIT_GRADING"):
+        if request_check := getattr(_shell(), "request_check", None):
+            request_check()
+        return Report(exercise or os.environ.get("LABKIT_EXERCISE", ""), ())
+    folder = find_exercise(exercise)
+    world = local_world(folder.name, seed=seed)
+    report = run_checks(folder, world).visible()
+    return replace(
+        report,
+        images=image_ids(world, _image_names(folder)),
+        target=world.target,
+        hidden_points=hidden_points(folder),
+    )
+
+
+def _image_names(folder: Path) -> list[str]:
+    """Return the images that exercise.toml lists. The grader reports a file that is invalid."""
+    try:
+        settings = tomllib.loads((folder / "exercise.toml").read_text("utf-8-sig"))
+        return [str(name) for name in settings.get("images", ())]
+    except (OSError, ValueError, TypeError):
+        return []
+
+
+def _shell() -> Any:
+    return getattr(sys.modules.get("IPython"), "get_ipython", lambda: None)()
+
+
+def _notebook_seed() -> int:
+    """Return the calling notebook's `seed` variable, or 0."""
+    seed = _notebook_names().get("seed", 0)
+    return seed if isinstance(seed, int) else 0
+
+
+def _notebook_function(name: str) -> Reconcile:
+    """Return a function of the calling notebook. Raises Missing."""
+    function = _notebook_names().get(name)
+    if not callable(function):
+        raise missing(name)
+    return cast("Reconcile", function)
+
+
+def _notebook_names() -> dict[str, Any]:
+    shell = _shell()
+    return shell.user_ns if shell is not None else {}
+
+
+def run_checks(folder: Path, world: World, *, hidden: bool = False) -> Report:
+    """Evaluate the checks in `folder` against `world`, including hidden ones only with `hidden`."""
+    chosen = [definition for definition in load_checks(folder) if hidden or not definition.hidden]
+    return run_all(folder.name, chosen, world)
+
+
+def local_world(exercise: str, *, seed: int | None = None) -> World:
+    """Return the World of the selected engine and cluster, by default the lab's.
+
+    A DOCKER_HOST that points to one of the lab's nodes still counts as this lab.
+    """
+    engine = selected_engine()
+    lab_socket = partial(connect_unix, LabPaths.from_environment().docker_socket)
+    docker = BoundedHttpClient(
+        lab_socket if engine.node else partial(engine.client.dial, _CONNECT_TIMEOUT_S)
+    )
+    lab = SelectedApi(engine)
+    answers = answers_for(exercise)
+    return World(
+        docker,
+        lab,
+        answers=answers,
+        seed=_notebook_seed() if seed is None else seed,
+        controller=_notebook_function,
+    )
+
+
+def find_exercise(exercise: str | None = None, directory: Path | None = None) -> Path:
+    """Return an exercise's directory, given its name or number or the notebook's directory."""
+    requested = exercise or os.environ.get("LABKIT_EXERCISE") or ""
+    here = directory or Path.cwd()
+    if not requested:
+        if (here / "checks.py").is_file():
+            return here
+        if given := [folder for folder in exercise_files() if folder.name == here.name]:
+            return given[0]  # a learner's copy has the notebook, the checks stay with labkit
+        raise InvalidParameter(
+            "cannot determine the exercise: this notebook is not in an exercise directory",
+            hint="name it, for example: %check 01 or %handin 01",
+        )
+    if "/" in requested and Path(requested, "checks.py").is_file():
+        return Path(requested).resolve()
+    names: list[str] = []
+    for folder in exercise_folders(here):
+        names.append(folder.name)
+        if folder.name == requested or folder.name.partition("-")[0] == requested.zfill(2):
+            return folder
+    raise InvalidParameter(
+        f"no exercise {requested!r}", hint=f"known here: {', '.join(names)}" if names else None
+    )
+
+
+def exercise_folders(here: Path) -> list[Path]:
+    """Return the exercises in and above a directory, and then those of the course."""
+    roots = [here, *here.parents]
+    by_name: dict[str, Path] = {}
+    for root in roots:
+        for parent in (root, root / "exercises"):
+            if parent.is_dir() and parent.name == "exercises":
+                for folder in sorted(parent.iterdir()):
+                    if (folder / "checks.py").is_file():
+                        by_name.setdefault(folder.name, folder)
+    for folder in exercise_files():
+        by_name.setdefault(folder.name, folder)
+    return list(by_name.values())
+
+
+def hints_for(exercise: str | None = None) -> dict[str, tuple[str, ...]]:
+    """Return the hints of each visible check that has any, by title."""
+    checks = load_checks(find_exercise(exercise))
+    return {
+        definition.title: definition.hints
+        for definition in checks
+        if definition.hints and not definition.hidden
+    }
+
+
+def next_hint(exercise: str | None = None, check: str | None = None) -> Hint | None:
+    """Return the next hint, from vague to explicit, or None if there is none.
+
+    Without `check` (a title or part of one), it is for the first failing check. The last hint
+    repeats.
+    """
+    if os.environ.get("LABKIT_GRADING"):
+        return None
+    folder = find_exercise(exercise)
+    hints = hints_for(str(folder))
+    title = next((name for name in hints if check and check.lower() in name.lower()), None)
+    if check is None:
+        report = run_checks(folder, local_world(folder.name)).visible()
+        failing = [r.check.title for r in report.results if r.outcome == "unmet"]
+        if report.undecided and not failing:
+            result = report.undecided[0]
+            raise CannotJudge(
+                f"no hint, because “{result.check.title}” could not be judged: {result.problem}"
+            )
+        title = next((name for name in failing if name in hints), None)
+    if title is None:
+        return None
+    key = (str(folder), title)
+    number = min(_given.get(key, 0) + 1, len(hints[title]))
+    _given[key] = number
+    return Hint(title, hints[title][number - 1], number, len(hints[title]))

@@ -1,0 +1,112 @@
+"""`labkit rehearse`: grade a student's saved notebook as `labkit grade` will."""
+
+from __future__ import annotations
+
+import json
+import os
+import sys
+import tempfile
+from collections.abc import Callable, Sequence
+from pathlib import Path
+from typing import Any
+
+from labkit.base.errors import InvalidParameter, Unavailable
+from labkit.commands.grammar.dispatch import parse_command_line, whole_number
+from labkit.commands.grammar.tree import Command
+from labkit.commands.terminal import TerminalSurface
+from labkit.grading import instant
+from labkit.grading.reports.comparison import describe_rehearsal
+from labkit.grading.reports.gradebook import student_view
+from labkit.grading.reports.result import Result
+from labkit.grading.runner import Grader, open_grader
+from labkit.grading.self_check import prepare_images, unmet_needs
+from labkit.grading.submissions.discovery import find_submissions
+from labkit.grading.submissions.original import original_exercise
+from labkit.grading.submissions.packing import collect_work
+from labkit.judging.exercise import Exercise
+
+__all__ = ["TABLE", "grade_archive", "main", "prepare_grader", "rehearse"]
+
+TABLE = Command(
+    "",
+    "[OPTIONS] [NOTEBOOK]",
+    """Grade your saved notebook in a new lab, as your instructor will
+
+The result is compared with your own lab, which is not changed. Without NOTEBOOK, the notebook of
+the exercise in the current directory is graded.""",
+    "",
+    operands=(0, 1),
+    flags="""
+--exercise string | The exercise's number, name or directory; by default, the notebook's directory
+--json            | Print the report as JSON, without comparing it with your lab
+--seed string     | A seed to replace the exercise's default
+""",
+)
+
+
+def main(argv: Sequence[str]) -> int:
+    """Rehearse and print the result. Raises LabkitError if the notebook cannot be graded."""
+    validators = {"seed": whole_number}
+    line = parse_command_line("labkit rehearse", TABLE, argv, TerminalSurface(), validators)
+    if line is None or os.environ.get("LABKIT_GRADING"):
+        return 0
+    flags, operands = line
+    directory = Path(operands[0]).resolve().parent if operands else Path.cwd()
+    exercise = Exercise.load(instant.find_exercise(flags["exercise"] or None, directory))
+    path = Path(operands[0] if operands else f"{exercise.name}.ipynb")
+    view = rehearse(path, exercise, int(flags["seed"]) if flags["seed"] else None)
+    if flags["json"]:
+        print(json.dumps(view))
+    else:
+        print(describe_rehearsal(view, _live_report(exercise, view["seed"])))
+    return 0
+
+
+def rehearse(path: Path, exercise: Exercise, seed: int | None) -> dict[str, Any]:
+    """Grade the notebook at `path` and return the student's view of the result, with the seed."""
+    if not path.is_file():
+        raise InvalidParameter(
+            f"cannot rehearse {path}: there is no such file",
+            hint="save the notebook, and name it: labkit rehearse NOTEBOOK.ipynb",
+        )
+    with original_exercise(exercise.folder) as original:
+        work = collect_work(path, original.name)
+        result, seed = grade_archive(work.archive(), original, seed)
+    if result.status != "ok":
+        result.notes += [f"without {name}: {reason}" for name, reason in work.left_out.items()]
+    return {**student_view(result, exercise.title), "reason": result.reason, "seed": seed}
+
+
+def grade_archive(
+    archive: bytes, exercise: Exercise, seed: int | None = None
+) -> tuple[Result, int]:
+    """Grade a student's zip file. Return the result and its seed. Raises LabkitError."""
+    with (
+        tempfile.TemporaryDirectory(prefix="labkit-rehearsal-") as submissions,
+        open_grader(exercise) as grader,
+    ):
+        Path(submissions, "you.zip").write_bytes(archive)
+        submission = find_submissions(Path(submissions), exercise)[0]
+        grader.seed = seed
+        if submission.notebook is not None and not exercise.is_blank(submission.notebook):
+            prepare_grader(grader, _print_progress)
+        return grader.grade(submission), grader.seed_for(submission.notebook)
+
+
+def prepare_grader(grader: Grader, say: Callable[[str], None]) -> None:
+    """Prepare a grader for a single submission, without the self-check. Raises Unavailable."""
+    exercise = grader.exercise
+    grader.private = (exercise.folder, Path.home())
+    grader.unmet_needs = unmet_needs(exercise, grader.factory)
+    if problems := prepare_images(exercise, grader.factory, say):
+        raise Unavailable(f"cannot grade {exercise.name}: {problems[0]}", hint="labkit doctor")
+
+
+def _print_progress(text: str) -> None:
+    print(text, file=sys.stderr)
+
+
+def _live_report(exercise: Exercise, seed: int) -> dict[str, Any] | None:
+    """Return the checks' results in the student's own lab, or None if it does not respond."""
+    report = instant.check(str(exercise.folder), seed=seed)
+    return None if report.undecided else report.to_json()

@@ -1,0 +1,89 @@
+"""The first cell whose result in a replay differs from the one that the student saved."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from itertools import chain
+from typing import Any
+
+from labkit.coursefiles.notebook_file import Notebook
+from labkit.grading.replay.saved_outputs import output_text, saved_outputs
+from labkit.grading.reports.report import MIME_TYPE
+from labkit.sandbox.plan import HOSTNAME
+
+__all__ = ["first_difference"]
+
+_MAX_TEXT = 4000
+# What differs between any two runs: a pull's progress, and words with IDs, names, times and sizes.
+_NOISY_LINE = re.compile(
+    r"Unable to find image|Digest:|Stand-in:|Status:|labkit \S+ is loaded"
+    r"|Fetching the image|docker\.io/\S+$|try next:|overall progress:|verify: Waiting"
+    r"|\S+: (Pull|Download|Wait|Verif|Extract|Already)"
+)
+_NOISY_WORD = re.compile(r"[\d_]|^(Less|than|About|an?|(second|minute|hour)s?)$")
+_TRUNCATED = "more bytes of output were not kept"
+_FAILURE = re.compile(r"^exit code \d+$", re.MULTILINE)
+
+
+def first_difference(
+    notebook: Notebook, replayed: Iterable[tuple[int, list[dict[str, Any]]]]
+) -> dict[str, Any]:
+    """Compare the replay's outputs, by cell number from 1, with the saved ones.
+
+    A cell that fails only in the replay is the likeliest cause, so it follows an earlier one that
+    merely prints something else. The given cells above all answers count only if they fail.
+    """
+    saved_by_source, cells = saved_outputs(notebook), []
+    is_answer = [c.does_something and (c.solution or not c.grade_id) for c in notebook.cells]
+    first_answer = is_answer.index(True) + 1 if any(is_answer) else 0
+    for number, outputs in replayed:
+        source = notebook.cells[number - 1].source
+        if not saved_by_source.get(source) or source.startswith(("%handin", "%rehearse")):
+            continue
+        saved = saved_by_source[source].pop(0)
+        if any(isinstance(o.get("data"), dict) and MIME_TYPE in o["data"] for o in outputs):
+            continue
+        texts = _text(saved), _text(outputs)
+        is_failure = _has_failed(outputs) and not _has_failed(saved)
+        is_comparable = number >= first_answer and _TRUNCATED not in texts[1]
+        if is_failure or (is_comparable and not _is_alike(*texts)):
+            cells.append(
+                {
+                    "cell": number,
+                    "source": source[:_MAX_TEXT],
+                    "saved": texts[0],
+                    "replay": texts[1],
+                    "is_failure": is_failure,
+                }
+            )
+    failed = [cell for cell in cells if cell["is_failure"]]
+    return {"cells": [*cells[:1], *(cell for cell in failed[:1] if cell is not cells[0])]}
+
+
+def _text(outputs: Sequence[Mapping[str, Any]]) -> str:
+    errors = [f"{o.get('ename')}: {o.get('evalue')}" for o in outputs if "ename" in o]
+    return "\n".join([output_text(outputs).strip(), *errors]).strip()[-_MAX_TEXT:]
+
+
+def _is_alike(saved: str, replay: str) -> bool:
+    """Compare two outputs, in which the lab host has the student's hostname and the sandbox's."""
+    hostnames: set[str] = set()
+    missing = set(chain(*_essence(saved))).difference(replay.split())
+    if HOSTNAME in replay.split() and len(missing) <= 1:
+        hostnames = {HOSTNAME, *missing}
+    return _essence(saved, hostnames) == _essence(replay, hostnames)
+
+
+def _essence(text: str, ignored: Collection[str] = ()) -> list[list[str]]:
+    """Return the stable words of each line. The order of lines depends on names and timing."""
+    rows = []
+    for line in text.splitlines():
+        words = [w for w in line.split() if w not in ignored and not _NOISY_WORD.search(w)]
+        if words and not _NOISY_LINE.match(line):
+            rows.append(words)
+    return sorted(rows)
+
+
+def _has_failed(outputs: Sequence[Mapping[str, Any]]) -> bool:
+    return any("ename" in output for output in outputs) or bool(_FAILURE.search(_text(outputs)))

@@ -1,0 +1,108 @@
+"""Judging a replay at each `%check` and at its end."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+
+from labkit.grading.replay.settler import Settler
+from labkit.grading.reports.report import Report
+from labkit.judging.checks import Check
+from labkit.judging.state.lab_view import LOAD_TEST
+
+__all__ = ["Judge"]
+
+_MAX_CHECKPOINTS = 30
+_MAX_LINGER_S = 90.0
+_BELOW_SAVED_S = 15.0
+_OVERLOADED = 4.0
+
+
+@dataclass
+class Judge:
+    """The keeper of a replay's best report, so that cleaning up after `%check` costs nothing.
+
+    Reports are compared whole: points earned at different moments do not add up. `saved_scores`
+    are the results of `%check` in the student's own lab, in the notebook's order.
+    """
+
+    checks: Sequence[Check]
+    evaluate: Callable[[Sequence[Check]], Report]
+    settler: Settler | None
+    saved_scores: Sequence[float] = ()
+    best: Report | None = None
+    _latest: Report | None = None
+    _checkpoints: int = 0
+
+    @property
+    def has_full_marks(self) -> bool:
+        """Return whether every check has passed at once, so that nothing later matters."""
+        return self.best is not None and self.best.passed
+
+    @property
+    def is_confirmed(self) -> bool:
+        """Return whether the best report is as good as any that the student can have seen."""
+        score = self.best.visible().score if self.best else -1.0
+        return self.has_full_marks or score >= max(self.saved_scores, default=math.inf)
+
+    def overload(self, *, has_timeout: bool) -> str:
+        """Return how a busy machine may have cost points, or "" if there is no sign of that."""
+        if self.settler is None or self.best is None or not self.settler.was_active:
+            return ""
+        slowdown = self.settler.slowdown()
+        if slowdown < _OVERLOADED or self.has_full_marks:
+            return ""
+        cause = f"the machine was {slowdown:.0f} times slower than when idle"
+        if self.settler.abandoned:
+            return f"{cause}, and the wait until {self.settler.abandoned} ran out"
+        if has_timeout:
+            return f"{cause}, and a cell reached its time limit"
+        for result in self.best.results:
+            if result.losses and any(c.command.startswith(LOAD_TEST) for c in result.commands):
+                return f"{cause}, and requests of a load test failed"
+        return ""
+
+    def finish(self) -> Report:
+        """Judge the lab after the last cell, and return the report that counts."""
+        self.judge(0.0 if self._checkpoints else max(self.saved_scores, default=0.0))
+        assert self.best is not None
+        assert self._latest is not None
+        # An early report is no mark for later work that could not be judged.
+        return self._latest if self._latest.undecided and not self.is_confirmed else self.best
+
+    def checkpoint(self) -> None:
+        """Judge the lab because a cell ran `%check`."""
+        number, self._checkpoints = self._checkpoints, self._checkpoints + 1
+        if number < _MAX_CHECKPOINTS:
+            self.judge(self.saved_scores[number] if number < len(self.saved_scores) else 0.0)
+
+    def judge(self, saved_score: float = 0.0) -> None:
+        """Judge the lab now, and again while it loses points and is still changing."""
+        if self.has_full_marks:
+            return
+        if self.settler is not None:
+            self.settler.settle()
+        report = self._evaluate_all()
+        if self.settler is None:
+            return
+        start, interval_s = self.settler.clock(), 1.0
+        while not report.passed and self.settler.clock() - start < _MAX_LINGER_S:
+            # The student saw more, so the lab may be changing in a way that no transition shows.
+            extra_s = _BELOW_SAVED_S if report.visible().score < saved_score else 0.0
+            if not self.settler.linger(interval_s, at_least_until=start + extra_s):
+                return
+            interval_s = min(2 * interval_s, 8.0)
+            lost = [result for result in report.results if result.state != "passed"]
+            if self.evaluate([r.check for r in lost]).score > sum(r.score for r in lost) + 1e-6:
+                report = self._evaluate_all()
+
+    def _evaluate_all(self) -> Report:
+        report = self._latest = self.evaluate(self.checks)
+        if self.best is None or _rank(report) >= _rank(self.best):
+            self.best = report
+        return report
+
+
+def _rank(report: Report) -> tuple[float, bool]:
+    return report.score, not report.undecided

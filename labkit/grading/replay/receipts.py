@@ -1,0 +1,40 @@
+"""The comparison of a replay with the mark that handing in showed to the student."""
+
+from __future__ import annotations
+
+from labkit.grading.reports.report import format_points
+from labkit.grading.reports.result import Result
+from labkit.grading.submissions.receipt import Receipt
+
+__all__ = ["compare_with_receipt", "points_below", "visible_score"]
+
+
+def visible_score(result: Result) -> float | None:
+    """Return the points of the visible checks, or None if there is no mark."""
+    if result.score is None:
+        return None
+    checks = (result.report or {}).get("checks", [])
+    return round(float(sum(entry["score"] for entry in checks if not entry["hidden"])), 6)
+
+
+def points_below(result: Result, receipt: Receipt | None) -> float:
+    """Return the receipt's points less the result's, or 0 if either has no mark."""
+    score = visible_score(result)
+    if score is None or receipt is None or receipt.score is None:
+        return 0.0
+    return round(receipt.score - score, 4)
+
+
+def compare_with_receipt(result: Result, receipt: Receipt) -> None:
+    """List a result for review if it differs from the receipt."""
+    difference = points_below(result, receipt)
+    if not difference or result.score is None or receipt.score is None:
+        return
+    remark = (
+        f"the receipt shows {format_points(receipt.score)} of {format_points(receipt.max)} points, "
+        f"but the visible checks give {format_points(receipt.score - difference)} here"
+    )
+    result.review.append(remark)
+    result.notes.append(remark)
+    if difference > 0:
+        result.saved_score = min(result.score + difference, result.max)

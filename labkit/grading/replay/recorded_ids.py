@@ -1,0 +1,133 @@
+"""Pasted IDs: the student's kernel records which object each names, and the replay finds its own.
+
+A record is untrusted. All that it can do is to replace a word in the student's own cell by the ID
+of an object in the student's own sandbox, which that cell could also have looked up.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from typing import Any
+
+from labkit.judging.state.inventory import LAB_HOST, Item
+
+__all__ = ["RecordedIds", "describe_pasted"]
+
+_WORD = re.compile(r"\w(?:[\w-]*\w)?")
+_TAKES_IDS = re.compile(r"\bdocker\b(?!.* (?:run|create|build) )")
+# The text before an operand that can only be a container, however short or numeric it is.
+_BEFORE_CONTAINER = re.compile(
+    r"\bdocker (container )?((rm|stop|kill|start|restart|pause|unpause|wait)( -[fv]+| -t \d+| \w+)*"
+    r"|(rename|exec|logs|inspect|top|cp|commit|export|diff|port)( -[dit]+)*) $"
+)
+_MAX_COMMAND = 200
+_TAKES_NODES = re.compile(r"\bdocker +node\b|\bnode\.hostname\b")
+_FIELDS = ("text", "id", "kind", "name", "group")
+_MAX_RECORDS = 200
+_UNMISTAKABLE = 8
+
+
+def _words(source: str, host_names: Collection[str]) -> Iterator[re.Match[str]]:
+    """Yield the words that may be IDs. A short one is an ID only as an argument of Docker's.
+
+    The machine's name, such as `ubuntu`, counts only in a line about nodes.
+    """
+    offset = 0
+    for line in source.splitlines(keepends=True):
+        takes_ids = _TAKES_IDS.search(line) is not None
+        for match in _WORD.finditer(source, offset, offset + len(line)):
+            word = match[0]
+            around = (
+                source[match.start() - 1 : match.start()] + source[match.end() : match.end() + 1]
+            )
+            is_argument = takes_ids and not around.strip() and len(word) >= 3 + word.isdecimal()
+            start = max(offset, match.start() - _MAX_COMMAND)
+            if takes_ids and _BEFORE_CONTAINER.search(source[start : match.start()]):
+                is_argument = True
+            if word in host_names:
+                if _TAKES_NODES.search(line):
+                    yield match
+            elif is_argument or len(word) >= _UNMISTAKABLE or "-" in word or "_" in word:
+                yield match
+        offset += len(line)
+
+
+def describe_pasted(
+    source: str, items: Collection[Item], chosen_names: Collection[str] = ()
+) -> list[dict[str, Any]]:
+    """Return a record for each ID, prefix of one, and generated name in `source`."""
+    by_name = {item.name: item for item in items}
+    records = []
+    host_names = {item.name for item in items if item.group == LAB_HOST}
+    for word in dict.fromkeys(match[0] for match in _words(source, host_names)):
+        if word in by_name:
+            is_chosen = word in chosen_names or re.search(rf"--name[= ]{word}\b", source)
+            matches = [by_name[word]] if by_name[word].group and not is_chosen else []
+        else:
+            matches = [item for item in items if " " not in item.id and item.id.startswith(word)]
+            if len(word) < 3 + word.isdecimal():
+                matches = [item for item in matches if item.kind.startswith("container")]
+        if len(matches) == 1:
+            item = matches[0]
+            # The notebook holds as much of the ID as was pasted. A join token is a secret.
+            described = (word, item.id[:12] + item.id[-4:], item.kind, item.name, item.group)
+            records.append({**dict(zip(_FIELDS, described, strict=True)), "rank": item.rank})
+    return records[:_MAX_RECORDS]
+
+
+class RecordedIds:
+    """The replacement of recorded IDs in one replay. `inventory` lists the replay's objects."""
+
+    def __init__(
+        self,
+        records: Sequence[Any],
+        inventory: Callable[[], Mapping[str, Item]],
+        given: Collection[str] = (),
+    ) -> None:
+        self._records: dict[str, dict[str, Any]] = {}
+        for record in records:
+            is_valid = isinstance(record, dict) and isinstance(record.get("rank"), int)
+            is_valid = is_valid and all(isinstance(record.get(field), str) for field in _FIELDS)
+            if is_valid and len(self._records) < _MAX_RECORDS:
+                self._records.setdefault(record["text"], record)
+        self._inventory = inventory
+        self._given = given
+        self._earlier: dict[str, Item] = {}
+        self._mapped: dict[str, Item] = {}
+
+    def rewrite(self, source: str) -> str:
+        """Return `source` with the replay's IDs. Call it before every cell."""
+        live: Mapping[str, Item] = {}
+        if any(record["id"] not in self._mapped for record in self._records.values()):
+            live = self._inventory()
+            self._earlier.update(live)
+        if source in self._given or not self._records:
+            return source
+        pieces, position = [], 0
+        host_names = {r["name"] for r in self._records.values() if r["group"] == LAB_HOST}
+        for match in _words(source, host_names):
+            if (record := self._records.get(match[0])) and (item := self._find(record, live)):
+                word = match[0]
+                replacement = item.name if word == record["name"] else item.id[: len(word)]
+                if len(word) < _UNMISTAKABLE and word != record["name"]:
+                    replacement = item.id[:12]  # so short a prefix may be ambiguous here
+                pieces += [source[position : match.start()], replacement]
+                position = match.end()
+        return "".join([*pieces, source[position:]])
+
+    def learn(self, source: str, replay_text: str) -> None:
+        """Do nothing: unlike `PastedIds`, this reads no output."""
+
+    def _find(self, record: Mapping[str, Any], live: Mapping[str, Item]) -> Item | None:
+        if record["id"] in self._mapped:
+            return self._mapped[record["id"]]
+        taken = {item.id for item in self._mapped.values()}
+        for items in (live.values(), self._earlier.values()):
+            of_kind = [item for item in items if item.kind == record["kind"]]
+            named = [item for item in of_kind if item.name and item.name == record["name"]]
+            grouped = [i for i in of_kind if i.group == record["group"] != "" and i.id not in taken]
+            if candidates := named or grouped:
+                item = min(candidates, key=lambda item: abs(item.rank - record["rank"]))
+                return self._mapped.setdefault(record["id"], item)
+        return None

@@ -1,0 +1,108 @@
+"""The rules that compare a replay with the student's saved `%check` and with a second run."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+
+from labkit.grading.replay.saved_outputs import SavedCheck
+from labkit.grading.reports.report import format_points
+from labkit.grading.reports.result import Result
+
+__all__ = ["better_run", "compare_with_saved", "could_be_timing"]
+
+_EPSILON = 1e-4
+
+
+def could_be_timing(result: Result, saved: Sequence[SavedCheck], *, was_active: bool) -> bool:
+    """Return whether a run may have lost points to timing. `was_active`: anything ran in its lab.
+
+    A loss that the student's own `%check` showed too is not one of timing.
+    """
+    if result.status == "forbidden" or (result.score or 0) >= result.max - _EPSILON:
+        return False
+    if result.status in ("timeout", "not-gradable-here") or _shortfall(result, saved):
+        return True
+    checks = (result.report or {}).get("checks", [])
+    is_hidden_lost = any(entry["hidden"] and entry["score"] < entry["max"] for entry in checks)
+    was_seen = any(abs(check.score - _visible_score(result)) < _EPSILON for check in saved)
+    return was_active and (is_hidden_lost or not was_seen)
+
+
+def better_run(first: Result, second: Result) -> Result:
+    """Return the run with the higher mark, listed for review if the two differ."""
+    if second.status == "forbidden":
+        return second
+    better = max(second, first, key=lambda run: -1 if run.score is None else run.score)
+    if _scores(first) != _scores(second):
+        remark = (
+            f"the result depends on timing: {_describe(first)} in the first run, "
+            f"{_describe(second)} in a second run alone; the higher mark is entered"
+        )
+        better.review.append(remark)
+        better.notes.append(remark)
+    return better
+
+
+def compare_with_saved(result: Result, saved: Sequence[SavedCheck]) -> None:
+    """List a mark below the saved `%check` for review, and note images that differ."""
+    evidence, result.evidence = result.evidence, {}
+    if not saved or result.score is None:
+        return
+    best = max(saved, key=lambda check: check.score)
+    remarks = [
+        f"{name} was {best.images[name][:19]} in the student's lab and {image_id[:19]} here"
+        for name, image_id in (result.report or {}).get("images", {}).items()
+        if best.images.get(name, image_id) != image_id
+    ]
+    result.notes += remarks
+    if _shortfall(result, saved):
+        figures = (
+            f"the saved %check shows {format_points(best.score)} points, but the same checks give "
+            f"{format_points(_visible_score(result))} when the notebook is run from the top"
+        )
+        result.saved_score = min(result.score + best.score - _visible_score(result), result.max)
+        result.evidence = {**evidence, "warnings": list(best.warnings), "scores": best.scores}
+        result.review.append("; ".join([figures, *_causes(result, best), *remarks]))
+        result.notes.append(figures)
+
+
+def _causes(result: Result, saved: SavedCheck) -> list[str]:
+    """Return the checks that give less in the replay, and what is known of the cause."""
+    causes, symptoms = [], []
+    for entry in (result.report or {}).get("checks", []):
+        seen = saved.scores.get(entry.get("name"), 0)
+        if seen > entry["score"] + _EPSILON:
+            points = f"{format_points(entry['score'])}, not {format_points(seen)}"
+            causes.append(f"“{entry['title']}” gives {points}")
+            symptoms.append(entry["title"])
+            for loss in entry.get("losses", ()):
+                symptoms += loss.values()
+    for cell in result.evidence.get("cells", ()):
+        change = "fails only in the replay" if cell["is_failure"] else "has another output"
+        causes.append(f"cell {cell['cell']} {change}")
+    # A warning applies if a check that lost points names an object that the work touched.
+    names = set(re.findall(r"\w+(?:[.-]+\w+)*", " ".join(symptoms)))
+    for warning, objects in saved.objects.items():
+        if names.intersection(objects):
+            causes.append(f"%check had warned: {warning.splitlines()[0][:120]}")
+    return causes
+
+
+def _shortfall(result: Result, saved: Sequence[SavedCheck]) -> bool:
+    return any(check.score > _visible_score(result) + _EPSILON for check in saved)
+
+
+def _visible_score(result: Result) -> float:
+    checks = (result.report or {}).get("checks", [])
+    return float(sum(entry["score"] for entry in checks if not entry["hidden"]))
+
+
+def _scores(result: Result) -> list[float] | None:
+    if result.score is None:
+        return None
+    return [entry["score"] for entry in (result.report or {}).get("checks", [])]
+
+
+def _describe(result: Result) -> str:
+    return f"no mark ({result.reason})" if result.score is None else format_points(result.score)

@@ -1,0 +1,39 @@
+"""The execution of a submission's cells at the pace of its lab."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from labkit.grading.replay.exported_manifests import portable_text
+from labkit.grading.replay.judge import Judge
+from labkit.grading.replay.pasted_ids import PastedIds
+from labkit.grading.replay.recorded_ids import RecordedIds
+from labkit.grading.replay.saved_outputs import output_text
+from labkit.sandbox.session import CellOutcome, ShellSession
+
+__all__ = ["ReplaySession"]
+
+
+@dataclass
+class ReplaySession:
+    """A shell session for papermill's engine that lets the lab settle before each cell.
+
+    `remaining_s` is the notebook's time limit. Settling and judging do not count against it.
+    """
+
+    shell: ShellSession
+    judge: Judge
+    pasted_ids: PastedIds | RecordedIds
+    remaining_s: float
+
+    def run(self, source: str, timeout_s: float) -> CellOutcome:
+        """Execute one cell, and judge the lab wherever it runs `%check`."""
+        if self.remaining_s <= 0:
+            return CellOutcome([], ok=False, count=None, ending="timeout")
+        if self.judge.settler is not None and not self.judge.has_full_marks:
+            self.judge.settler.settle()
+        code = self.pasted_ids.rewrite(portable_text(source))
+        outcome = self.shell.run(code, min(timeout_s, self.remaining_s), self.judge.checkpoint)
+        self.remaining_s -= outcome.seconds
+        self.pasted_ids.learn(source, output_text(outcome.outputs))
+        return outcome

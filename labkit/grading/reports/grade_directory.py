@@ -1,0 +1,212 @@
+"""The directory that `--out` names: one exercise's results, roster and marks, and their pages."""
+
+from __future__ import annotations
+
+import fcntl
+import json
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import asdict, dataclass, field, replace
+from pathlib import Path
+from typing import Any
+
+from labkit.base.errors import Conflict, InvalidParameter
+from labkit.base.text_files import read_settings
+from labkit.grading.lms.origin import Origin
+from labkit.grading.lms.roster import Roster, read_roster
+from labkit.grading.reports.gradebook import Gradebook
+from labkit.grading.reports.marks import read_marks
+from labkit.grading.reports.merging import merge
+from labkit.grading.reports.output_files import OutputFiles
+from labkit.grading.reports.policy import Policy, parse_policy
+from labkit.grading.reports.resemblance import similar_pairs
+from labkit.grading.reports.result import (
+    Result,
+    ResultStore,
+    private_folder,
+    private_opener,
+    slug,
+    write_atomically,
+)
+from labkit.grading.reports.review_page import render_review
+from labkit.grading.reports.written_marks import WrittenMarks
+
+__all__ = ["GradeDirectory", "Publication", "RunSettings"]
+
+_OUTDATED = (
+    "graded in an earlier run, with another version of the exercise or other options: "
+    "grade this submission again"
+)
+
+
+@dataclass(frozen=True)
+class RunSettings:
+    """What later commands need to know of the last run. `pending`: who is not graded yet."""
+
+    title: str = ""
+    conditions: str = ""
+    due: str = ""
+    pending: dict[str, dict[str, Any]] = field(default_factory=dict)
+    solutions: dict[str, str] = field(default_factory=dict)
+    """The solution's written answers, by the ID of the question."""
+
+
+@dataclass(frozen=True)
+class Publication:
+    """The final grades, and the files that show them."""
+
+    grades: list[Result]
+    table: Path
+    spreadsheet: Path
+    review_page: Path
+    similar: int
+
+
+class GradeDirectory:
+    """A directory of grades. Hold `locked()` to change it."""
+
+    def __init__(self, path: Path) -> None:
+        self.path = path
+        self.store = ResultStore(path)
+        names = {entry.name for entry in (path / "grader").glob("[!.]*")}
+        if names and names.isdisjoint(("lock", "written.log")) and not self.store.load_all():
+            raise Conflict(
+                f"cannot keep grades in {path}: labkit did not write {path / 'grader'}",
+                hint="give another --out",
+            )
+        self._settings_path = path / "grader" / "run.settings"
+        self._roster_path = path / "grader" / "roster.csv"
+        self._statuses_path = path / "grader" / "roster.statuses"
+        self._policy_path = path / "grader" / "policy.toml"
+
+    @classmethod
+    def existing(cls, path: Path) -> GradeDirectory:
+        """Open a directory that has results. Raises InvalidParameter."""
+        if not any((path / "grader").glob("*.json")):
+            raise InvalidParameter(
+                f"{path} has no grades", hint="give the directory that was --out of labkit grade"
+            )
+        return cls(path)
+
+    @contextmanager
+    def locked(self) -> Iterator[OutputFiles]:
+        """Provide the writer of the directory's files. Raises Conflict if it is in use."""
+        with open(self.path / "grader" / "lock", "a", opener=private_opener) as lock:
+            try:
+                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            except BlockingIOError:
+                raise Conflict(
+                    f"another labkit command is writing to {self.path}",
+                    hint="wait until it has finished",
+                ) from None
+            private_folder(self.path / "notebooks")
+            yield OutputFiles(self.path)
+
+    @property
+    def settings(self) -> RunSettings:
+        if not self._settings_path.exists():
+            return RunSettings()
+        path = self._settings_path
+        return RunSettings(**read_settings(path.read_bytes(), str(path)))
+
+    def save_settings(self, settings: RunSettings) -> None:
+        write_atomically(self._settings_path, json.dumps(asdict(settings)))
+
+    @property
+    def roster(self) -> Roster | None:
+        return read_roster(self._roster_path) if self._roster_path.exists() else None
+
+    def save_roster(self, roster: Roster) -> None:
+        write_atomically(self._roster_path, roster.sheet.with_values({}))
+        self._statuses_path.unlink(missing_ok=True)
+
+    def save_statuses(self, worksheet: Roster) -> None:
+        """Keep who is late or has a draft. A worksheet may list only a part of the class."""
+        write_atomically(self._statuses_path, json.dumps(self._statuses(worksheet)))
+
+    def _statuses(self, worksheet: Roster | None) -> dict[str, dict[str, Any]]:
+        path = self._statuses_path
+        statuses = read_settings(path.read_bytes(), str(path)) if path.exists() else {}
+        for person in worksheet.people if worksheet and worksheet.platform == "moodle" else ():
+            origin = person.origin
+            statuses[person.label] = {"late": origin.late, "is_draft": origin.is_draft}
+        return statuses
+
+    @property
+    def policy(self) -> Policy | None:
+        path = self._policy_path
+        return parse_policy(path.read_bytes(), str(path)) if path.exists() else None
+
+    def save_policy(self, data: bytes) -> None:
+        write_atomically(self._policy_path, data)
+
+    def progress(self) -> dict[str, bytes]:
+        """Return the progress files as they were handed in, by student or group."""
+        paths = {row.student: self._progress_path(row.student) for row in self.store.load_all()}
+        return {student: path.read_bytes() for student, path in paths.items() if path.exists()}
+
+    def save_progress(self, student: str, data: bytes) -> None:
+        write_atomically(self._progress_path(student), data)
+
+    def _progress_path(self, student: str) -> Path:
+        return self.path / "grader" / f"{slug(student)}.progress"
+
+    def grades(
+        self, results: Sequence[Result] | None = None, *, worksheet: Roster | None = None
+    ) -> list[Result]:
+        """Return the final grades, from `results` or else from the stored ones.
+
+        The statuses in Moodle's `worksheet` replace those that are stored.
+        """
+        settings = self.settings
+        results = [
+            replace(result, review=[*result.review, _OUTDATED])
+            if result.score is not None and settings.conditions not in ("", result.conditions)
+            else result
+            for result in (self.store.load_all() if results is None else results)
+        ]
+        graded = {result.student for result in results}
+        pending = [
+            replace(results[0], student=student, status="partial", origin=Origin(**origin))
+            for student, origin in settings.pending.items()
+            if results and student not in graded
+        ]
+        marks = read_marks(self.path)
+        statuses, roster = self._statuses(worksheet), self.roster
+        if statuses:
+            results = [
+                replace(row, origin=replace(row.origin, **statuses.get(row.student, {})))
+                for row in results
+            ]
+        if statuses and roster is not None:
+            people = (
+                replace(person, origin=replace(person.origin, **statuses.get(person.label, {})))
+                for person in roster.people
+            )
+            roster = replace(roster, people=tuple(people))
+        return merge(
+            results,
+            roster,
+            marks,
+            due=settings.due,
+            pending=pending,
+            policy=self.policy,
+            written=WrittenMarks(self.path),
+        )
+
+    def publish(self, files: OutputFiles) -> Publication:
+        """Write the tables, the students' reports and the review page."""
+        results = sorted(self.store.load_all(), key=lambda result: result.student)
+        grades, pairs = self.grades(results), similar_pairs(results)
+        title = self.settings.title or (results[0].exercise if results else "")
+        book = Gradebook(self.path, title, files)
+        for row in grades:
+            book.write_report(row)
+        review = render_review(title, self.path.resolve(), grades, pairs)
+        return Publication(
+            grades,
+            book.write_tables(grades)[0],
+            book.write_spreadsheet(grades),
+            files.write(self.path / "review.html", review),
+            len(pairs),
+        )

@@ -1,0 +1,210 @@
+"""The stored result of a graded submission.
+
+All of them are the instructor's alone: classmates may have accounts on the same machine.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+import re
+from collections.abc import Mapping
+from dataclasses import asdict, dataclass, field
+from pathlib import Path
+from typing import Any
+
+from labkit.base.stored_file import replace_file
+from labkit.grading.lms.origin import Origin
+from labkit.grading.reports.status import NEVER_ZERO
+from labkit.grading.submissions.discovery import Submission
+from labkit.grading.submissions.written import WrittenAnswer
+from labkit.judging.exercise import Exercise, Limits
+
+__all__ = [
+    "Result",
+    "ResultStore",
+    "conditions_digest",
+    "fingerprint",
+    "private_file",
+    "private_folder",
+    "private_opener",
+    "slug",
+    "submission_digest",
+    "write_atomically",
+]
+
+
+@dataclass
+class Result:
+    """A submission's result. `score` is None if it needs manual review.
+
+    `report` holds all checks, with hidden ones marked. `review` lists the reasons for review.
+    `quotes` holds the student's cells by grade_id, and `troubles` the cells that failed.
+    """
+
+    student: str
+    exercise: str
+    status: str
+    reason: str
+    score: float | None
+    max: float
+    attempt: str
+    seconds: float
+    fingerprint: str
+    notes: list[str] = field(default_factory=list)
+    review: list[str] = field(default_factory=list)
+    report: dict[str, Any] | None = None
+    quotes: dict[str, str] = field(default_factory=dict)
+    troubles: list[dict[str, Any]] = field(default_factory=list)
+    conditions: str = ""
+    """The `conditions_digest` of the run that graded it; earlier releases stored none."""
+    origin: Origin = field(default_factory=Origin)
+    code: str = ""
+    """The code that the student wrote, up to a limit."""
+    work: str = ""
+    """A digest of the submitted files alone."""
+    comment: str = ""
+    """The instructor's comment, in a final grade."""
+    submitted_as: str = ""
+    """The group whose result this is, in a member's final grade."""
+    listed_as: str = ""
+    """The student's label on the roster, in a final grade."""
+    earned: float | None = None
+    """The mark before the policy's `adjustments`, in a final grade that has any."""
+    adjustments: dict[str, float] = field(default_factory=dict)
+    saved_score: float | None = None
+    """The mark if the saved `%check` is believed, where that is higher."""
+    evidence: dict[str, Any] = field(default_factory=dict)
+    """Then also the `cells` of `first_difference`, and the saved `warnings` and `scores`."""
+    written: list[WrittenAnswer] = field(default_factory=list)
+    """The written answers. Only in a final grade do `score` and `max` include them."""
+
+    def __post_init__(self) -> None:
+        if self.status in NEVER_ZERO:
+            self.score = None
+
+    @property
+    def written_score(self) -> float:
+        return sum(answer.score or 0 for answer in self.written)
+
+    @property
+    def unmarked(self) -> int:
+        """The number of written answers that `score` still lacks."""
+        return 0 if self.score is None else sum(answer.score is None for answer in self.written)
+
+    @property
+    def checks_max(self) -> float:
+        """A final grade's maximum without the written answers."""
+        return round(self.max - sum(answer.points for answer in self.written), 6)
+
+    @property
+    def checks_score(self) -> float | None:
+        """A final grade's score without the written answers and the policy."""
+        earned = self.score if self.earned is None else self.earned
+        return None if earned is None else round(earned - self.written_score, 6)
+
+
+def conditions_digest(
+    exercise: Exercise,
+    limits: Limits,
+    seed: int | str | None,
+    images: Mapping[str, str] | None = None,
+) -> str:
+    """Return a digest of what a class shares: exercise, limits, `--seed` and the images' IDs."""
+    shared = (limits, seed, *sorted((images or {}).items()))
+    return hashlib.sha256(exercise.digest + repr(shared).encode()).hexdigest()
+
+
+def fingerprint(submission: Submission, exercise: Exercise, seed: int | None) -> str:
+    """Return the digest of a submission that is graded with the exercise's own limits."""
+    return submission_digest(submission, conditions_digest(exercise, exercise.limits, seed))
+
+
+def submission_digest(submission: Submission, conditions: str) -> str:
+    """Return a digest of everything that a submission's result depends on."""
+    files = submission.attachments
+    findings = (submission.student, submission.unreadable, submission.doubts, submission.twins)
+    conditions += "".join(submission.discarded)
+    digest = hashlib.sha256(repr((conditions, findings, files)).encode())
+    for data in (submission.data, *(file.data for file in files)):
+        digest.update(hashlib.sha256(data).digest())
+    return digest.hexdigest()
+
+
+def slug(student: str) -> str:
+    """Return a readable, unique file name for a student."""
+    plain = re.sub(r"[^A-Za-z0-9._-]+", "_", student).strip("._")[:60]
+    if plain == student and plain:
+        return plain
+    mark = hashlib.sha256(student.encode("utf-8", "surrogatepass")).hexdigest()[:8]
+    return f"{plain or 'student'}-{mark}"
+
+
+class ResultStore:
+    """The finished results under OUT/grader, one file each, from which a run can resume."""
+
+    def __init__(self, out: Path) -> None:
+        self._folder = private_folder(out / "grader")
+
+    def other_exercise(self, exercise: str) -> str:
+        """Return the name of another exercise whose results are stored here, or ""."""
+        for path in sorted(self._folder.glob("*.json")):
+            try:
+                stored_exercise = json.loads(path.read_text("utf-8")).get("exercise")
+            except (OSError, ValueError, AttributeError):
+                continue
+            if isinstance(stored_exercise, str) and stored_exercise != exercise:
+                return stored_exercise
+        return ""
+
+    def load(self, student: str, mark: str) -> Result | None:
+        """Return the result of an earlier run if its fingerprint is `mark`, otherwise None."""
+        result = _read_result(self._folder / f"{slug(student)}.json")
+        return (
+            result if result and (result.student, result.fingerprint) == (student, mark) else None
+        )
+
+    def load_all(self) -> list[Result]:
+        """Return every stored result that can be read."""
+        return [result for path in self._folder.glob("*.json") if (result := _read_result(path))]
+
+    def save(self, result: Result) -> None:
+        write_atomically(
+            self._folder / f"{slug(result.student)}.json", json.dumps(asdict(result), indent=1)
+        )
+
+
+def _read_result(path: Path) -> Result | None:
+    try:
+        fields = dict(json.loads(path.read_text("utf-8")))
+        fields["written"] = [WrittenAnswer(**entry) for entry in fields.get("written", ())]
+        result = Result(**{**fields, "origin": Origin(**fields.get("origin", {}))})
+        for number in (result.score or 0, result.max, result.seconds):
+            float(number)
+    except (OSError, ValueError, TypeError):
+        return None
+    return result if isinstance(result.status, str) and isinstance(result.student, str) else None
+
+
+def private_folder(path: Path) -> Path:
+    """Create a directory if necessary and restrict it to its owner."""
+    path.mkdir(parents=True, exist_ok=True, mode=0o700)
+    path.chmod(0o700)
+    return path
+
+
+def private_file(path: Path) -> None:
+    """Create an empty owner-only file, for a library that would create a world-readable one."""
+    path.unlink(missing_ok=True)
+    os.close(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600))
+
+
+def private_opener(path: str, flags: int) -> int:
+    """Open a file for `open(opener=…)`, owner-only if it is new."""
+    return os.open(path, flags, 0o600)
+
+
+def write_atomically(path: Path, content: str | bytes) -> None:
+    """Write a whole file or nothing: an interrupted run must not leave half a report."""
+    replace_file(path, content)

@@ -1,0 +1,533 @@
+"""Grading one submission from its bytes to a Result."""
+
+from __future__ import annotations
+
+# mypy: allow-untyped-calls
+import ast
+import contextlib
+import importlib.util
+import logging
+import re
+import sys
+import time
+import warnings
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import Any
+
+from labkit.base.errors import InvalidParameter, LabkitError
+from labkit.base.paths import LabPaths
+from labkit.coursefiles.notebook_file import Attachment, Notebook
+from labkit.grading.cell_runner import Journal, session_engine
+from labkit.grading.replay.difference import first_difference
+from labkit.grading.replay.exclusive import RunLock
+from labkit.grading.replay.exported_manifests import portable_file
+from labkit.grading.replay.judge import Judge
+from labkit.grading.replay.observer import LabObserver
+from labkit.grading.replay.pasted_ids import PastedIds
+from labkit.grading.replay.receipts import (
+    compare_with_receipt,
+    points_below,
+    visible_score,
+)
+from labkit.grading.replay.recorded_ids import RecordedIds
+from labkit.grading.replay.saved_outputs import saved_checks, saved_ids, saved_texts
+from labkit.grading.replay.second_run import (
+    better_run,
+    compare_with_saved,
+    could_be_timing,
+)
+from labkit.grading.replay.session import ReplaySession
+from labkit.grading.replay.settler import Settler
+from labkit.grading.replay.slowdown import SlowdownMeter
+from labkit.grading.reports.output_files import OutputFiles
+from labkit.grading.reports.report import Report, run_all
+from labkit.grading.reports.result import (
+    Result,
+    conditions_digest,
+    private_file,
+    private_folder,
+    slug,
+    submission_digest,
+)
+from labkit.grading.reports.status import Evidence, Suspicions, decide
+from labkit.grading.submissions.discovery import Submission
+from labkit.grading.submissions.given_cells import notebook_seed
+from labkit.judging.checks import Check
+from labkit.judging.exercise import Exercise, Limits
+from labkit.judging.state.images import image_ids
+from labkit.judging.state.inventory import take_inventory
+from labkit.sandbox.lab import Lab, LabFactory, refuse_without_namespaces
+from labkit.sandbox.launcher import Zygote
+from labkit.sandbox.plan import STUDENT_HOME
+
+__all__ = ["Cancelled", "Grader", "default_seed", "open_grader"]
+
+_OWN_NAMES = frozenset({"check", "expect", "World", "Verdict", "run_checks", "run_all"})
+_MAX_QUOTE = 4000
+_MAX_TROUBLE = 2000
+_MAX_OUTPUT_TAIL = 1000
+_OBSERVE_TIMEOUT_S = 3.0
+_OURSELVES = "(self-check)"
+_LOG = logging.getLogger("labkit.grading")
+
+
+class Cancelled(Exception):
+    """The run was interrupted; this submission has no result yet."""
+
+
+@dataclass
+class Grader:
+    """A thread-safe grader for the submissions of one exercise.
+
+    `seed` replaces the seed of every notebook; with `seeds_differ`, each must have its own.
+    `private` lists the grader's directories, to detect access attempts. `executed` is where
+    executed notebooks are saved, or None. `images` has the ID of each of the exercise's images.
+    """
+
+    exercise: Exercise
+    factory: LabFactory
+    limits: Limits
+    seed: int | None = None
+    seeds_differ: bool = False
+    private: tuple[Path, ...] = ()
+    cancelled: Callable[[], bool] = lambda: False
+    unmet_needs: tuple[str, ...] = ()
+    executed: Path | None = None
+    products: OutputFiles | None = None
+    images: Mapping[str, str] = field(default_factory=dict)
+    execute: Callable[[ReplaySession, Notebook, int], Journal] | None = None
+    """Another way to send a notebook's cells, and one that sets the seed, to the replay."""
+    _maximum: float = field(init=False, default=0.0)
+    _lock: RunLock = field(init=False, default_factory=RunLock)
+
+    def __post_init__(self) -> None:
+        self._maximum = self.exercise.max_score
+
+    def grade(self, submission: Submission) -> Result:
+        """Grade one submission. Raises only Cancelled; other errors are recorded in the result."""
+        start = time.monotonic()
+        try:
+            result = self._graded(submission)
+        except Cancelled:
+            raise
+        except Exception as error:  # noqa: BLE001 - logged, and recorded in this student's result
+            _LOG.exception("grading %r failed", submission.student)
+            result = self.undecided(submission, error)
+        result.seconds = round(time.monotonic() - start, 2)
+        return result
+
+    def undecided(self, submission: Submission, error: Exception) -> Result:
+        """Return the result for a submission on which the grader failed; it needs manual review."""
+        result = self._result(submission)
+        result.status, result.score = "not-gradable-here", None
+        result.reason = f"the grader failed: {type(error).__name__}: {_scrub(str(error))[:500]}"
+        result.review.insert(0, f"{result.status}: {result.reason}")
+        return result
+
+    def _graded(self, submission: Submission) -> Result:
+        result = self._result(submission)
+        notebook = submission.notebook
+        if notebook is None:
+            result.status = "missing" if submission.is_missing else "unreadable"
+            result.reason = submission.unreadable
+            result.score = None
+        elif self.unmet_needs:
+            result.status, result.score = "not-gradable-here", None
+            result.reason = "this machine cannot enforce: " + ", ".join(self.unmet_needs)
+        elif self.exercise.is_blank(notebook):
+            result.status, result.score = "blank", 0.0
+            result.reason = "no code was written"
+        else:
+            trusted = self.exercise.notebook if self.exercise.files_only else notebook
+            result = self._run_until_sure(submission, trusted)
+        difference = result.evidence
+        compare_with_saved(result, saved_checks(notebook, self.exercise.name) if notebook else ())
+        if receipt := submission.receipt:
+            compare_with_receipt(result, receipt)
+            # The receipt has no mark yet while the student hands in, and needs the evidence too.
+            if receipt.score is None or points_below(result, receipt):
+                result.evidence = result.evidence or difference
+        for path in submission.discarded:
+            remark = f"the given file {path} was edited, and is graded as it was handed out"
+            result.notes.append(remark)
+            if result.status != "ok":
+                result.review.append(remark)
+        if result.score is None or result.status == "timeout":
+            result.review.insert(0, f"{result.status}: {result.reason}")
+        return result
+
+    def _run_until_sure(self, submission: Submission, notebook: Notebook) -> Result:
+        """Run a notebook, and a second time alone if it may have lost points to timing."""
+        first, second = self._result(submission), self._result(submission)
+        with self._lock.shared():
+            evidence = self._run(notebook, first, submission.attachments)
+        saved = saved_checks(notebook, self.exercise.name)
+        is_below_receipt = points_below(first, submission.receipt) > 0
+        if not is_below_receipt and not could_be_timing(
+            first, saved, was_active=evidence.was_active
+        ):
+            return first
+        executed = private_folder(self.executed / "second-runs") if self.executed else None
+        with self._lock.exclusive():
+            if self.cancelled():
+                raise Cancelled
+            alone = replace(self, executed=executed)._run(notebook, second, submission.attachments)
+        result = better_run(first, second)
+        seen = [max((check.score for check in saved), default=None)]
+        seen += [submission.receipt.score] if submission.receipt else []
+        is_unconfirmed = result.score is not None and visible_score(result) not in seen
+        if evidence.overload and alone.overload and is_unconfirmed:
+            result.reason = (
+                f"could not judge: {alone.overload}. It gets at least {result.score:g}; grade it "
+                "again when the machine is less busy"
+            )
+            result.status, result.score = "not-gradable-here", None
+        return result
+
+    @property
+    def conditions(self) -> str:
+        """Return the digest that changes when the whole class must be regraded."""
+        seed = "each" if self.seeds_differ else self.seed
+        return conditions_digest(self.exercise, self.limits, seed, self.images)
+
+    def mark(self, submission: Submission) -> str:
+        """Return the fingerprint that changes when the submission must be regraded."""
+        conditions = repr((self.conditions, self._seed_doubts(submission)))
+        return submission_digest(submission, conditions + str(submission.receipt or ""))
+
+    def seed_for(self, notebook: Notebook | None) -> int:
+        """Return the seed that grades a notebook: unless replaced, the one it was written with."""
+        if self.seed is not None:
+            return self.seed
+        seed = notebook_seed(notebook) if notebook else None
+        return default_seed(self.exercise.notebook) if seed is None else seed
+
+    def seed_of(self, student: str) -> int:  # noqa: ARG002  # a released signature
+        """Return the seed for a student whose notebook names none. See `seed_for`."""
+        return self.seed_for(None)
+
+    def _seed_doubts(self, submission: Submission) -> list[str]:
+        if not self.seeds_differ or submission.notebook is None:
+            return []
+        seed = self.seed_for(submission.notebook)
+        if seed == default_seed(self.exercise.notebook):
+            return [f"the notebook has no seed of its own, and is graded with the default, {seed}"]
+        twins = ", ".join(submission.seed_twins)
+        return [f"the same seed, {seed}, as: {twins}"] if twins else []
+
+    def warm_up(self) -> None:
+        """Import papermill in advance, so that the first notebook does not wait for it."""
+        with warnings.catch_warnings():
+            warnings.simplefilter("ignore")
+            session_engine()
+
+    def run_notebook(self, notebook: Notebook) -> Result:
+        """Grade the solution or the untouched exercise, even if it is blank."""
+        own = Submission(_OURSELVES, "", "", b"", notebook)
+        result = self._result(own)
+        start = time.monotonic()
+        if overload := self._run(notebook, result).overload:
+            result.reason += f"; {overload}, so try again when it is less busy"
+        result.seconds = round(time.monotonic() - start, 2)
+        return result
+
+    def _result(self, submission: Submission) -> Result:
+        review = [*submission.doubts, *self._seed_doubts(submission)]
+        if submission.twins:
+            review.append(
+                "the same code, character for character, as: " + ", ".join(submission.twins)
+            )
+        return Result(
+            student=submission.student,
+            exercise=self.exercise.name,
+            status="partial",
+            reason="",
+            score=0.0,
+            max=self._maximum,
+            attempt=submission.attempt,
+            seconds=0.0,
+            fingerprint=self.mark(submission),
+            notes=list(submission.notes),
+            review=review,
+            conditions=self.conditions,
+        )
+
+    def _run(
+        self, notebook: Notebook, result: Result, files: tuple[Attachment, ...] = ()
+    ) -> Evidence:
+        """Fill in `result` from one run, and return the facts about that run."""
+        evidence = Evidence()
+        files = tuple(map(portable_file, files))
+        try:
+            lab = self.factory.open(
+                self.exercise, limits=self.limits, attachments=files, cancelled=self.cancelled
+            )
+        except (LabkitError, OSError) as error:
+            evidence.problem = f"the grader could not make a lab: {error}"
+        else:
+            try:
+                self._in_lab(lab, notebook, evidence, result)
+            except LabkitError as error:
+                evidence.problem = evidence.problem or error.message
+            finally:
+                left = lab.close()
+            if left:
+                result.review.append("control groups could not be removed")
+        if self.cancelled():
+            raise Cancelled
+        result.status, result.reason = decide(evidence, self.limits)
+        result.reason = _scrub(result.reason)
+        if evidence.report is not None:
+            result.report = _report_json(evidence.report)
+            result.score = evidence.report.score
+        result.__post_init__()
+        if result.status != "ok":
+            result.review += _missing_images(result.troubles)
+        result.review += evidence.suspicions.remarks
+        result.notes += evidence.suspicions.remarks
+        return evidence
+
+    def _in_lab(self, lab: Lab, notebook: Notebook, evidence: Evidence, result: Result) -> None:
+        lab.wait_ready()
+        seed = self.seed_for(notebook)
+        judge = self._judge(lab, notebook, seed)
+        given = [cell.source for cell in self.exercise.notebook.code]
+        pasted_ids: PastedIds | RecordedIds
+        if (records := saved_ids(notebook)) is None:
+            pasted_ids = PastedIds(saved_texts(notebook), "\n".join(given))
+        else:
+            pasted_ids = RecordedIds(records, lambda: take_inventory(*lab.clients()).items, given)
+        session = ReplaySession(lab.session, judge, pasted_ids, self.limits.total_s)
+        if self.execute is None:
+            journal = self._execute(session, notebook, seed, result)
+        else:
+            journal = self.execute(session, notebook, seed)
+        _record_cells(journal, notebook, result)
+        evidence.ending = journal.ending
+        evidence.ended_cell = _number(notebook, journal.ended_at)
+        evidence.unrun = journal.unrun
+        evidence.interrupted = tuple(_number(notebook, index) for index in journal.interrupted)
+        if journal.ending == "cancelled":
+            return
+        evidence.suspicions = Suspicions.judge(
+            lab.session.trips, self.private, f"{STUDENT_HOME}/{self.exercise.name}"
+        )
+        evidence.state = lab.state()
+        evidence.report = judge.finish()
+        evidence.is_confirmed = judge.is_confirmed
+        evidence.was_active = judge.settler is not None and judge.settler.was_active
+        has_timeout = journal.ending == "timeout" or bool(journal.interrupted)
+        evidence.overload = judge.overload(has_timeout=has_timeout)
+        result.quotes = _quotes(notebook, self.exercise)
+        result.notes += _redefinitions(notebook)
+
+    def _judge(self, lab: Lab, notebook: Notebook, seed: int) -> Judge:
+        exercise = self.exercise
+        images = image_ids(lab.world(), exercise.images)
+
+        def evaluate(checks: Sequence[Check]) -> Report:
+            return replace(run_all(exercise.name, checks, lab.world(seed=seed)), images=images)
+
+        observer = LabObserver(*lab.clients(_OBSERVE_TIMEOUT_S))
+        settler = None
+        if exercise.lab:
+            slowdown = SlowdownMeter(lab.daemon_pid()).factor
+            settler = Settler(observer, self.limits.total_s, self.cancelled, slowdown=slowdown)
+            observer.stretch = settler.stretch
+        scores = [check.score for check in saved_checks(notebook, exercise.name)]
+        return Judge(exercise.checks, evaluate, settler, scores)
+
+    def _execute(
+        self, session: ReplaySession, notebook: Notebook, seed: int, result: Result
+    ) -> Journal:
+        """Run the cells with papermill, in the lab's shell."""
+        with warnings.catch_warnings():
+            warnings.simplefilter("ignore")
+            engine_name = session_engine()
+            from papermill import execute_notebook
+            from papermill.exceptions import PapermillExecutionError
+        # Suppress papermill's warning about a missing parameters cell.
+        logging.getLogger("papermill").setLevel(logging.ERROR)
+        journal = Journal()
+        target = self.executed / f"{slug(result.student)}.ipynb" if self.executed else None
+        if target is not None:
+            target = self.products.place(target) if self.products else target
+            private_file(target)
+        # A cell's exception is recorded in the journal; only the checks determine the score.
+        with contextlib.suppress(PapermillExecutionError), contextlib.ExitStack() as stack:
+            if target is not None and self.products is not None:
+                # Also after an error, or the partial file would look like one edited by hand.
+                stack.callback(self.products.wrote, target)
+            execute_notebook(
+                _clean_document(notebook),
+                str(target) if target else None,
+                parameters={"seed": seed},
+                engine_name=engine_name,
+                kernel_name="python3",
+                language="python",
+                progress_bar=False,
+                request_save_on_cell_execute=False,
+                session=session,
+                journal=journal,
+                cell_s=self.limits.cell_s,
+            )
+        return journal
+
+
+def _record_cells(journal: Journal, notebook: Notebook, result: Result) -> None:
+    """Record the cells that failed, differed from their saved outputs, or printed too much."""
+    result.troubles = _troubles(journal, notebook)
+    # papermill's own cell has the number of the one above it, and comes second.
+    outputs = {_number(notebook, i): o.outputs for i, o in reversed(journal.outcomes)}
+    replayed = sorted((number, items) for number, items in outputs.items() if number)
+    result.evidence = first_difference(notebook, replayed)
+    for index, count in journal.dropped_bytes.items():
+        number = _number(notebook, index)
+        result.notes.append(f"cell {number} printed {count:,} bytes more than are kept")
+
+
+@contextlib.contextmanager
+def open_grader(exercise: Exercise) -> Iterator[Grader]:
+    """Provide a grader with the exercise's own limits. Raises LabkitError if none can run here."""
+    refuse_without_namespaces()
+    if importlib.util.find_spec("papermill") is None:
+        raise InvalidParameter(
+            "grading runs notebooks with papermill, which is not installed",
+            hint="in labkit's source directory: pip install '.[grading]'",
+        )
+    images = LabPaths.from_environment().home / "grading" / "images"
+    with (
+        Zygote(labs=True) as zygote,
+        contextlib.closing(LabFactory(zygote, images=images)) as factory,
+    ):
+        yield Grader(exercise, factory, exercise.limits)
+
+
+def default_seed(notebook: Notebook) -> int:
+    """Return the `seed` that the exercise's parameters cell sets, or 0."""
+    return notebook_seed(notebook) or 0
+
+
+def _number(notebook: Notebook, index: int) -> int:
+    """Return the student's cell number (from 1) for papermill's cell `index`.
+
+    papermill inserts one cell: after the one tagged `parameters`, or at the top.
+    """
+    tagged = [n for n, cell in enumerate(notebook.cells) if "parameters" in cell.tags]
+    inserted = tagged[0] + 1 if tagged else 0
+    return index + (0 if index >= inserted else 1)
+
+
+def _clean_document(notebook: Notebook) -> Any:
+    """Return a new notebook with only the student's sources.
+
+    This keeps unusual metadata, old formats and stored outputs from affecting the run.
+    """
+    import nbformat.v4 as v4
+
+    cells = []
+    for number, cell in enumerate(notebook.cells):
+        metadata: dict[str, Any] = {"tags": [tag for tag in cell.tags if tag == "parameters"]}
+        make = v4.new_code_cell if cell.is_code else v4.new_markdown_cell
+        cells.append(make(cell.source, id=f"cell-{number}", metadata=metadata))
+    kernel = {"name": "python3", "language": "python", "display_name": "Python 3"}
+    return v4.new_notebook(cells=cells, metadata={"kernelspec": kernel})
+
+
+def _quotes(notebook: Notebook, exercise: Exercise) -> dict[str, str]:
+    """Return the student's cells that visible checks grade, by grade_id."""
+    grade_ids = {check.cell for check in exercise.checks if not check.hidden}
+    cells = ((name, notebook.by_grade_id(name)) for name in sorted(grade_ids))
+    return {name: cell.source[:_MAX_QUOTE] for name, cell in cells if cell is not None}
+
+
+def _missing_images(troubles: list[dict[str, Any]]) -> list[str]:
+    """Return a reason for review for each cell whose pull may have worked for the student."""
+    return [
+        f"cell {trouble['cell']} needs an image that the grader lacks: if the name is right, add "
+        "it to `images` in exercise.toml"
+        for trouble in troubles
+        if re.search(
+            r"cannot pull |cannot build the \S+ stand-in|no stand-in for ", trouble["error"]
+        )
+    ]
+
+
+def _troubles(journal: Any, notebook: Notebook) -> list[dict[str, Any]]:
+    errors = []
+    for index, outcome in journal.outcomes:
+        error = next((o for o in outcome.outputs if o["output_type"] == "error"), None)
+        codes = [code for output in outcome.outputs if (code := _exit_code(output))]
+        if error is not None:
+            text = f"{error['ename']}: {error['evalue']}"
+        elif outcome.is_interrupted:
+            text = "the cell ran longer than is allowed and was interrupted"
+        elif codes or outcome.exit_code:
+            text = f"a command failed with exit code {(codes or [outcome.exit_code])[-1]}"
+        else:
+            continue
+        tail = _output_tail(outcome.outputs)
+        text = _scrub(f"{text}\n{tail}" if tail else text)[:_MAX_TROUBLE]
+        errors.append({"cell": _number(notebook, index), "error": text})
+    return errors[:20]
+
+
+def _exit_code(output: dict[str, Any]) -> int:
+    """Return the exit code that a magic displayed below a failed command, or 0."""
+    text = str((output.get("data") or {}).get("text/plain", ""))
+    match = re.fullmatch(r"exit code (\d+)", text.strip())
+    return int(match[1]) if match else 0
+
+
+def _output_tail(outputs: list[dict[str, Any]]) -> str:
+    """Return the end of a cell's stderr, or of its stdout if stderr is empty."""
+    texts: dict[str, str] = {"stderr": "", "stdout": ""}
+    for output in outputs:
+        if output["output_type"] == "stream":
+            texts[output["name"]] = texts.get(output["name"], "") + output["text"]
+    return (texts["stderr"].strip() or texts["stdout"].strip())[-_MAX_OUTPUT_TAIL:]
+
+
+def _scrub(text: str) -> str:
+    """Remove the grader's Python and labkit installation paths from `text`."""
+    import labkit
+
+    package = str(Path(labkit.__file__).resolve().parent.parent)
+    for place in sorted({sys.prefix, sys.base_prefix, package}, key=len, reverse=True):
+        if place not in ("/", "/usr"):
+            text = text.replace(place, "…")
+    return text
+
+
+def _redefinitions(notebook: Notebook) -> list[str]:
+    """Return notes on cells that redefine grading names, which has no effect."""
+    names: set[str] = set()
+    for cell in notebook.code:
+        try:
+            tree = ast.parse(cell.source)
+        except (SyntaxError, ValueError, RecursionError, MemoryError):
+            continue
+        for node in ast.walk(tree):
+            if isinstance(node, ast.FunctionDef | ast.ClassDef) and node.name in _OWN_NAMES:
+                names.add(node.name)
+            elif isinstance(node, ast.Attribute | ast.Name) and isinstance(node.ctx, ast.Store):
+                name = node.attr if isinstance(node, ast.Attribute) else node.id
+                if name in _OWN_NAMES:
+                    names.add(name)
+    return [
+        f"the notebook redefines {name}; checks run elsewhere, so this changes nothing"
+        for name in sorted(names)
+    ]
+
+
+def _report_json(report: Report) -> dict[str, Any]:
+    table = report.to_json()
+    for entry, result in zip(table["checks"], report.results, strict=True):
+        for loss in entry["losses"]:
+            loss.update({key: _scrub(text) for key, text in loss.items()})
+        entry["commands"] = _scrub(entry["commands"])
+        entry["hidden"] = result.check.hidden
+        entry["cell"] = result.check.cell
+    return table

@@ -1,0 +1,275 @@
+"""The self-check that runs the exercise's own notebooks before grading starts."""
+
+from __future__ import annotations
+
+import fcntl
+import json
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable
+from dataclasses import dataclass, field
+
+from labkit.base.errors import LabkitError, SystemFailure, Unavailable
+from labkit.base.image_reference import parse
+from labkit.base.paths import LabPaths
+from labkit.base.stored_file import replace_file
+from labkit.client import Client
+from labkit.coursefiles.notebook_file import read_notebook
+from labkit.grading.downloads import download_images, download_packages, has_registry
+from labkit.grading.reports.report import format_points
+from labkit.grading.reports.result import Result
+from labkit.grading.runner import Grader
+from labkit.judging.exercise import Exercise
+from labkit.judging.state.images import image_ids
+from labkit.kubeapi.programs import (
+    DIRECTORY_VARIABLE,
+    PROGRAMS,
+    UPSTREAM_NEED,
+    installed_programs,
+)
+from labkit.sandbox.lab import Lab, LabFactory
+from labkit.sandbox.outer_index import PACKAGES_NEED
+
+__all__ = ["SelfCheck", "describe_losses", "format_duration", "prepare_images", "run_self_check"]
+
+_LIMIT_NEEDS = frozenset({"memory", "pids", "cpu", "blkio", "cpuset", "freezer"})
+_USER_IDS_NEED = "user-ids"
+# Every sandbox can run a box; released exercises name it all the same.
+_KNOWN_NEEDS = _LIMIT_NEEDS | {_USER_IDS_NEED, PACKAGES_NEED, UPSTREAM_NEED, "box"}
+_PULL_S = 300.0
+_STORED_IMAGE = (sys.executable, "-P", "-m", "labkit.daemon.docker_host.stored_image")
+
+
+@dataclass
+class SelfCheck:
+    """The self-check's findings. `unmet` lists unmet needs; `seconds` is one run's duration."""
+
+    lines: list[str] = field(default_factory=list)
+    problems: list[str] = field(default_factory=list)
+    unmet: tuple[str, ...] = ()
+    seconds: float = 0.0
+    images: dict[str, str] = field(default_factory=dict)
+    """The IDs of the images that the reference solution ran with."""
+
+
+def unmet_needs(exercise: Exercise, factory: LabFactory) -> tuple[str, ...]:
+    """Return the exercise's needs that this host cannot meet."""
+    limits = [need for need in exercise.needs if need in _LIMIT_NEEDS]
+    unmet = [need for need in limits if need not in factory.controllers]
+    if UPSTREAM_NEED in exercise.needs and not installed_programs():
+        unmet.append(UPSTREAM_NEED)
+    if _USER_IDS_NEED in exercise.needs and not factory.has_user_ids:
+        unmet.append(_USER_IDS_NEED)
+    return tuple(unmet)
+
+
+def prepare_images(
+    exercise: Exercise, factory: LabFactory, say: Callable[[str], None]
+) -> list[str]:
+    """Put the exercise's images and packages into the shared store; return any error messages.
+
+    An image that the user's own lab has is used with the same ID, because `%check` runs there.
+    Only the grader's own lab writes the store, and it shuts down before any submission reads it.
+    """
+    if not exercise.images:
+        return []
+    # The store admits one daemon as its writer, so another grader must wait for this one.
+    with factory.taken.with_name("preparing.lock").open("a") as lock:
+        try:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            say("waiting for another grader to prepare its images")
+            fcntl.flock(lock, fcntl.LOCK_EX)
+        return _fill_store(exercise, factory, say)
+
+
+def _fill_store(exercise: Exercise, factory: LabFactory, say: Callable[[str], None]) -> list[str]:
+    own = Client(f"unix://{LabPaths.from_environment().docker_socket}")
+    lab = factory.open(exercise, prepare_images=True)
+    try:
+        lab.wait_ready()
+        taken = _read_taken(factory)
+        names = [parse(name).familiar for name in exercise.images]
+        missing = [name for name in names if not _stored_id(lab, name) and not _id_of(own, name)]
+        if not has_registry():
+            # The sandbox builds a stand-in itself, unless that needs a download of packages.
+            missing = [name for name in missing if not _build_stand_in(lab, name, say)]
+        if problems := download_images(missing, own, say):
+            return problems
+        for name in names:
+            own_id, stored_id = _id_of(own, name), _stored_id(lab, name)
+            if stored_id and own_id in (None, stored_id):
+                continue
+            say(f"preparing the image {name}")
+            # A pull in the sandbox builds a stand-in, with the same ID as in an offline lab.
+            needs_copy = stored_id or name in taken or (own_id and has_registry())
+            if not needs_copy:
+                lab.pull(name, deadline_s=_PULL_S)
+            if (pulled_id := _stored_id(lab, name)) and own_id in (None, pulled_id):
+                continue
+            if not own_id or not _take(lab, name, own):
+                return [f"the image {name} is not available: it could not be copied from your lab"]
+            taken[name] = own_id
+            replace_file(factory.taken, json.dumps(taken))
+        download_packages(exercise.packages, lab, factory.taken.parent, say)
+        lab.shut_down()
+    except LabkitError as error:
+        return [f"the images could not be prepared: {error.message}"]
+    finally:
+        lab.close()
+        own.close()
+    return []
+
+
+def _build_stand_in(lab: Lab, name: str, say: Callable[[str], None]) -> bool:
+    say(f"preparing the image {name}")
+    return not lab.pull(name, deadline_s=_PULL_S)
+
+
+def _read_taken(factory: LabFactory) -> dict[str, str]:
+    try:
+        taken = json.loads(factory.taken.read_text())
+    except (OSError, ValueError):
+        return {}
+    return taken if isinstance(taken, dict) else {}
+
+
+def _stored_id(lab: Lab, name: str) -> str | None:
+    return image_ids(lab.world(), [name]).get(name)
+
+
+def _id_of(own: Client, name: str) -> str | None:
+    """Return an image's ID in the user's own lab, running or not, or None if it has none."""
+    try:
+        return str(own.json("GET", f"/images/{name}/json")["Id"])
+    except Unavailable:
+        if not LabPaths.from_environment().host_data("default").is_dir():
+            return None
+        process = subprocess.run([*_STORED_IMAGE, "id", name], capture_output=True, check=False)
+        return process.stdout.decode().strip() or None
+    except LabkitError:
+        return None
+
+
+def _take(lab: Lab, name: str, own: Client) -> bool:
+    """Copy an image from the user's own lab, running or not. Raises LabkitError."""
+    try:
+        return lab.take(name, own)
+    except Unavailable:
+        with tempfile.TemporaryFile() as archive:
+            process = subprocess.run([*_STORED_IMAGE, "archive", name], stdout=archive, check=False)
+            archive.seek(0)
+            return not process.returncode and lab.load(iter(lambda: archive.read(1 << 20), b""))
+
+
+def run_self_check(
+    grader: Grader, *, jobs: int, count: int, say: Callable[[str], None]
+) -> SelfCheck:
+    """Run the reference solution (must reach 100 %) and the untouched exercise (must get 0 %)."""
+    exercise, self_check = grader.exercise, SelfCheck()
+    factory = grader.factory
+    ids = "this user's subordinate ids" if factory.has_user_ids else "one id, this user's"
+    if factory.id_base is not None:
+        ids = f"ids from {factory.id_base}"
+    limits = ", ".join(sorted(factory.controllers & _LIMIT_NEEDS)) or "none enforced by the kernel"
+    self_check.lines.append(f"sandbox: a user namespace with {ids}; limits: {limits}")
+    if unknown := sorted(set(exercise.needs) - _KNOWN_NEEDS):
+        self_check.lines.append(
+            f"warning: exercise.toml needs {', '.join(map(repr, unknown))}, which labkit cannot "
+            f"check; it knows {', '.join(sorted(_KNOWN_NEEDS))}"
+        )
+    self_check.unmet = unmet_needs(exercise, factory)
+    if UPSTREAM_NEED in self_check.unmet:
+        self_check.problems.append(
+            f"{exercise.name} is not gradable here: it needs {', '.join(PROGRAMS)} on PATH or in "
+            f"{DIRECTORY_VARIABLE} (`labkit tools install kubernetes` gets them)"
+        )
+        return self_check
+    if _USER_IDS_NEED in self_check.unmet:
+        self_check.problems.append(
+            f"{exercise.name} is not gradable here: its containers do not all run as root, and "
+            "you have no range of user IDs; `labkit setup` adds one"
+        )
+        return self_check
+    if self_check.unmet:
+        missing = ", ".join(self_check.unmet)
+        self_check.problems.append(
+            f"this machine cannot enforce {missing}, which {exercise.name} is about: "
+            "its submissions are not gradable here"
+        )
+        return self_check
+    self_check.problems += prepare_images(exercise, factory, say)
+    if self_check.problems:
+        return self_check
+    self_check.lines.append(f"images: {', '.join(exercise.images) or 'none needed'}")
+    grader.warm_up()  # excluded from the time per submission
+    say("running the reference solution")
+    _reference(grader, self_check)
+    say("running the untouched exercise")
+    _untouched(grader, self_check)
+    total = self_check.seconds * count / max(jobs, 1)
+    self_check.lines.append(
+        f"estimated time: {self_check.seconds:.1f} s each, {count} submissions, {jobs} at a time: "
+        f"about {format_duration(total)}"
+    )
+    return self_check
+
+
+def _reference(grader: Grader, self_check: SelfCheck) -> None:
+    if not grader.exercise.solution_path.is_file():
+        self_check.problems.append(
+            f"{grader.exercise.name} has no solution.ipynb to check the checks with"
+        )
+        return
+    start = time.monotonic()
+    result = grader.run_notebook(read_notebook(grader.exercise.solution_path))
+    self_check.seconds = time.monotonic() - start
+    _need_report(result.report, result.reason)
+    self_check.images = (result.report or {}).get("images", {})
+    score, best = format_points(result.score or 0), format_points(result.max)
+    if result.status == "ok":
+        self_check.lines.append(f"reference solution: {score} of {best}")
+        return
+    self_check.problems.append(
+        f"the reference solution reaches only {score} of {best} ({result.status}: {result.reason})"
+    )
+    self_check.problems += [f"  {line}" for line in describe_losses(result)]
+
+
+def describe_losses(result: Result) -> list[str]:
+    """Return the output of each cell that failed, and each verdict that cost points."""
+    return [f"cell {trouble['cell']}: {trouble['error']}" for trouble in result.troubles] + [
+        f"{entry['title']}: expected {loss['expected']}, found {loss['found']}"
+        for entry in (result.report or {}).get("checks", [])
+        for loss in entry["losses"]
+    ]
+
+
+def _untouched(grader: Grader, self_check: SelfCheck) -> None:
+    result = grader.run_notebook(grader.exercise.notebook)
+    _need_report(result.report, result.reason)
+    score, best = format_points(result.score or 0), format_points(result.max)
+    if result.score == 0:
+        self_check.lines.append(f"untouched exercise: 0 of {best}")
+        return
+    gifts = [
+        entry["title"] for entry in (result.report or {}).get("checks", []) if entry["score"] > 0
+    ]
+    why = "; ".join(gifts) or result.reason
+    self_check.problems.append(f"the untouched exercise already gets {score} of {best}: {why}")
+
+
+def _need_report(report: object, reason: str) -> None:
+    if report is None:
+        raise SystemFailure(f"the grader could not run the exercise's own notebook: {reason}")
+
+
+def format_duration(seconds: float) -> str:
+    """Return a rounded duration: 40 s, 12 min, 1.5 h."""
+    if seconds < 90:
+        return f"{seconds:.0f} s"
+    if seconds < 5400:
+        return f"{seconds / 60:.0f} min"
+    return f"{seconds / 3600:.1f} h"

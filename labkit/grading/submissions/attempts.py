@@ -1,0 +1,276 @@
+"""Selection of the file to grade among a student's files.
+
+Content decides first and age only breaks ties: work on this exercise ranks above an untouched copy,
+and the solution, the chapter and other exercises never count. A doubtful choice is graded if
+possible and flagged for review with the reason.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+
+from labkit.base.errors import InvalidParameter
+from labkit.coursefiles.notebook_file import Attachment, Notebook, parse_notebook
+from labkit.grading.lms.origin import Origin
+from labkit.grading.submissions.given_cells import restore_given_cells
+from labkit.grading.submissions.receipt import Receipt
+from labkit.judging.exercise import Exercise
+
+__all__ = ["DUPLICATES", "CandidateFile", "Submission", "choose_submission"]
+
+DUPLICATES = r"[ _-]?\(\d+\)|[ _-]+(copy|kopie|copie)[ _-]?\d*|-checkpoint"
+"""The suffixes that browsers and users add to the name of a duplicate file."""
+_SOLUTION = re.compile(rf"solution({DUPLICATES})*\.ipynb", re.IGNORECASE)
+
+
+@dataclass(frozen=True)
+class CandidateFile:
+    """A file that a student submitted. `when` is its sort key: (modification time, name)."""
+
+    student: str
+    label: str
+    when: tuple[float, str]
+    in_exercise_folder: bool
+    read: Callable[[], bytes]
+    origin: Origin = field(default_factory=Origin)
+
+
+@dataclass(frozen=True)
+class Submission:
+    """The attempt of one student that is graded.
+
+    `data` is the file as submitted. If it cannot be parsed, `notebook` is None and `unreadable`
+    gives the reason; otherwise its given cells are restored.
+    `attempt` identifies it among the student's attempts: `2 of 2 (name.ipynb)`.
+    """
+
+    student: str
+    label: str
+    attempt: str
+    data: bytes = field(repr=False)
+    notebook: Notebook | None = field(repr=False)
+    unreadable: str = ""
+    notes: tuple[str, ...] = ()
+    twins: tuple[str, ...] = ()
+    """Other students whose code is identical."""
+    is_missing: bool = False
+    """True if the student has a directory but no notebook in it."""
+    doubts: tuple[str, ...] = ()
+    """Reasons for review that are known before the notebook runs."""
+    attachments: tuple[Attachment, ...] = ()
+    seed_twins: tuple[str, ...] = ()
+    """Other students whose notebooks set the same seed."""
+    origin: Origin = field(default_factory=Origin)
+    discarded: tuple[str, ...] = ()
+    """The given files that the student edited, and that run as they were handed out."""
+    receipt: Receipt | None = None
+    progress: bytes = field(default=b"", repr=False)
+    """The untrusted progress file that came with the notebook. No mark depends on it."""
+
+
+@dataclass(frozen=True)
+class _ParsedCandidate:
+    """A candidate file after parsing. If `notebook` is None, `problem` gives the reason.
+
+    `is_ours` is None if the cells do not identify an exercise.
+    """
+
+    source: CandidateFile
+    data: bytes
+    notebook: Notebook | None
+    problem: str
+    is_named: bool
+    is_ours: bool | None = None
+    is_blank: bool = False
+    is_solution: bool = False
+    shares_text: bool = False
+
+    @property
+    def file(self) -> str:
+        return self.source.label.rpartition("/")[2]
+
+    @property
+    def folder(self) -> str:
+        return self.source.label.rpartition("/")[0]
+
+    @property
+    def belongs(self) -> bool:
+        return self.is_ours or (self.is_ours is None and self.is_named)
+
+    @property
+    def has_solutions_name(self) -> bool:
+        return _SOLUTION.fullmatch(self.file) is not None and not self.is_named
+
+    @property
+    def rank(self) -> tuple[int, bool, bool, bool, bool]:
+        """Return the sort key that takes precedence over the file's age.
+
+        A perfect notebook may equal the solution, so that only counts among equally likely files.
+        """
+        if self.notebook is None:
+            worth = 0
+        elif self.is_solution and not self.is_named:
+            worth = 1
+        else:
+            worth = 2 if self.is_blank else 3
+        return worth, self.shares_text, bool(self.is_ours), self.is_named, not self.is_solution
+
+
+def _parse_candidate(candidate: CandidateFile, exercise: Exercise) -> _ParsedCandidate:
+    data, named = b"", _has_exercise_name(candidate, exercise)
+    try:
+        data = candidate.read()
+        notebook = parse_notebook(data)
+    except InvalidParameter as error:
+        return _ParsedCandidate(candidate, data, None, error.message, named)
+    except Exception as error:  # noqa: BLE001 - one student's file must not end the search
+        problem = f"it cannot be read ({type(error).__name__}: {error})"
+        return _ParsedCandidate(candidate, data, None, problem, named)
+    return _ParsedCandidate(
+        candidate,
+        data,
+        notebook,
+        "",
+        named,
+        exercise.recognises(notebook),
+        exercise.is_blank(notebook),
+        exercise.is_solution(notebook),
+        exercise.shares_text(notebook),
+    )
+
+
+def _has_exercise_name(candidate: CandidateFile, exercise: Exercise) -> bool:
+    name = candidate.label.rpartition("/")[2]
+    subject = exercise.name.partition("-")[2] or exercise.name
+    is_named = re.search(rf"{re.escape(exercise.name)}(?!\d)", name) is not None
+    return is_named or (candidate.in_exercise_folder and subject in name)
+
+
+def choose_submission(
+    student: str, found: Sequence[CandidateFile], exercise: Exercise
+) -> Submission:
+    """Return the attempt to grade. If no file belongs to the exercise, it carries the reason."""
+    parsed = [
+        _parse_candidate(attempt, exercise)
+        for attempt in sorted(found, key=lambda attempt: attempt.when)
+    ]
+    solutions = [attempt for attempt in parsed if attempt.is_ours and attempt.has_solutions_name]
+    attempts = [attempt for attempt in parsed if attempt.belongs and attempt not in solutions]
+    if not attempts:
+        return _rejected_submission(student, parsed, solutions, exercise)
+    selected = max(attempts, key=lambda attempt: (attempt.rank, attempt.source.when))
+    notebook, edits = selected.notebook, list[str]()
+    if notebook is not None and selected.is_ours:
+        notebook, edits = restore_given_cells(notebook, exercise.editions(notebook))
+    return Submission(
+        student,
+        selected.source.label,
+        f"{attempts.index(selected) + 1} of {len(attempts)} ({selected.file})",
+        selected.data,
+        notebook,
+        selected.problem,
+        (*_notes(selected, attempts), *edits),
+        doubts=(*_doubts(selected, attempts, solutions, exercise), *edits),
+        origin=selected.source.origin,
+    )
+
+
+def _rejected_submission(
+    student: str,
+    parsed: Sequence[_ParsedCandidate],
+    solutions: Sequence[_ParsedCandidate],
+    exercise: Exercise,
+) -> Submission:
+    likely = [
+        attempt
+        for attempt in parsed
+        if attempt.source.in_exercise_folder or attempt.is_named or attempt.notebook is None
+    ]
+    selected = (solutions or likely or parsed)[-1]
+    reason = selected.problem or (
+        f"this notebook does not belong to {exercise.name}: it shares too few of its cells"
+    )
+    if solutions:
+        reason = (
+            f"{selected.file} has the name of the exercise's own solution, and nothing else "
+            "was submitted"
+        )
+    elif not likely and len(parsed) > 1:
+        names = ", ".join(attempt.file for attempt in parsed)
+        reason = f"none of these notebooks belongs to {exercise.name}: {names}"
+    return Submission(
+        student,
+        selected.source.label,
+        f"1 of 1 ({selected.file})",
+        selected.data,
+        None,
+        reason,
+        origin=selected.source.origin,
+    )
+
+
+def _notes(selected: _ParsedCandidate, attempts: Sequence[_ParsedCandidate]) -> tuple[str, ...]:
+    notes = []
+    if not selected.is_named:
+        notes.append(f"recognised by its content: the file is called {selected.file}")
+    notes += [
+        f"{other.file} cannot be read ({other.problem}) and was skipped"
+        for other in attempts
+        if other is not selected and other.notebook is None
+    ]
+    return tuple(notes)
+
+
+def _doubts(
+    selected: _ParsedCandidate,
+    attempts: Sequence[_ParsedCandidate],
+    solutions: Sequence[_ParsedCandidate],
+    exercise: Exercise,
+) -> list[str]:
+    """Return reasons to review the selection: the student may have meant another file."""
+    if selected.notebook is None:
+        return []
+    doubts = []
+    if selected.is_ours is None:
+        doubts.append(f"{selected.file} has the exercise's name, but none of its cells")
+    elif not selected.shares_text and not selected.is_named:
+        doubts.append(f"{selected.file} has the exercise's cell IDs, but not its name or texts")
+    if selected.is_solution:
+        doubts.append(f"{selected.file} has the code of the exercise's own solution")
+    if selected.is_blank:
+        doubts += [
+            f"{selected.file} is untouched, and {attempt.file} cannot be read"
+            for attempt in attempts
+            if attempt.notebook is None
+        ]
+        doubts += [
+            f"{selected.file} is untouched, and {attempt.file} holds code that is not "
+            "the solution's"
+            for attempt in solutions
+            if not attempt.is_blank and not attempt.is_solution
+        ]
+        doubts += [
+            f"{selected.file} is untouched, and {attempt.file} has the solution's code"
+            for attempt in attempts
+            if attempt.is_solution
+        ]
+    code = exercise.own_code(selected.notebook)
+    doubts += [
+        f"{attempt.source.label} holds other work on this exercise than {selected.source.label}, "
+        "which was graded: they may be different students'"
+        for attempt in attempts
+        if attempt.notebook is not None
+        and attempt.rank[:-1] == selected.rank[:-1]
+        and attempt.folder != selected.folder
+        and exercise.own_code(attempt.notebook) != code
+    ]
+    doubts += [
+        f"{attempt.file} is newer than {selected.file}, which has more of the exercise's marks"
+        for attempt in attempts[attempts.index(selected) + 1 :]
+        if attempt.notebook is not None
+        and not (attempt.is_blank or (attempt.is_solution and not attempt.is_named))
+        and exercise.own_code(attempt.notebook) != code
+    ]
+    return doubts

@@ -1,0 +1,437 @@
+"""The engine behind `labkit.checks`. A check is a requirement on the lab, written as a function.
+
+    @check(title="the web server runs", points=2, hint="docker ps -a shows stopped ones too")
+    def web_runs(world):
+        web = world.container("web")
+        return expect(web.running, expected="running", found=web.state, look="docker ps -a")
+
+A check returns one Verdict, or yields several, which share its points by their weights; `out_of`
+declares their total weight, so that those which it does not reach fail. Asking
+the world for something the student has not made fails the check with the message of `Missing`;
+any other exception is a bug in the check, reported to the grader and never charged to the
+student. A blank answer fails only its own verdict.
+"""
+
+from __future__ import annotations
+
+import ast
+import importlib.util
+import inspect
+import math
+import sys
+import textwrap
+import time
+import traceback
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from types import ModuleType
+from typing import Any, Literal, TypeVar
+
+from labkit.base.errors import InvalidParameter, Unavailable
+from labkit.judging.state.commands import RecordedCommand, record_command, recording
+from labkit.judging.state.errors import UNANSWERED, CannotJudge, Missing, NotGradableHere
+
+__all__ = [
+    "CannotJudge",
+    "Check",
+    "CheckResult",
+    "Missing",
+    "NotGradableHere",
+    "Outcome",
+    "Verdict",
+    "check",
+    "check_of",
+    "evaluate",
+    "eventually",
+    "expect",
+    "expect_all",
+    "load_checks",
+]
+
+State = Literal["passed", "partial", "failed", "broken", "ungradable", "skipped"]
+Outcome = Literal["met", "unmet", "not judged", "not checked"]
+_OUTCOMES: dict[State, Outcome] = {
+    "passed": "met",
+    "partial": "unmet",
+    "failed": "unmet",
+    "broken": "not judged",
+    "ungradable": "not judged",
+    "skipped": "not checked",
+}
+_T = TypeVar("_T")
+_POLL_S = 0.3
+_MAX_OFFENDERS = 5
+_MARK = "__labkit_check__"
+_MAX_TEXT = 2000
+_EPSILON = 1e-9
+HIDDEN_POINTS = "HIDDEN_POINTS"
+"""The variable in a released checks.py with the points of the checks that were removed."""
+
+
+@dataclass(frozen=True, slots=True)
+class Verdict:
+    """The result of one comparison: the expected and actual values, and where to see them."""
+
+    passed: bool
+    expected: str
+    found: str
+    look: str = ""
+    weight: float = 1.0
+    hint: str = ""
+    final: bool = False
+
+
+def expect(
+    condition: object,
+    *,
+    expected: object,
+    found: object,
+    look: str = "",
+    weight: float = 1.0,
+    hint: str = "",
+    final: bool = False,
+) -> Verdict:
+    """Return a verdict that passes if `condition` is true.
+
+    `expected` and `found` are shown to the student as text. `look` is a command or location that
+    shows the actual value. `weight` is this verdict's share of the check's points. `hint` is shown
+    only if this verdict fails. A `final` failure cannot pass later, so it ends any waiting.
+    """
+    if weight <= 0:
+        raise InvalidParameter("a verdict's weight must be positive")
+    verdict = Verdict(bool(condition), _clip(expected), _clip(found), look, weight, hint, final)
+    return _unless_blank(verdict)
+
+
+def expect_all(
+    items: Iterable[_T],
+    predicate: Callable[[_T], object],
+    *,
+    expected: object,
+    describe: Callable[[_T], object] = str,
+    empty: str = "nothing to examine",
+    look: str = "",
+    weight: float = 1.0,
+    hint: str = "",
+) -> Verdict:
+    """Return a verdict that passes if there are items and `predicate` holds for each.
+
+    What it found is `describe` of each offender, or `empty`, which gets no hint.
+    """
+    examined = list(items)
+    if not examined:
+        return expect(False, expected=expected, found=empty, look=look, weight=weight)
+    offenders = [item for item in examined if not predicate(item)]
+    descriptions = list(dict.fromkeys(_clip(describe(item)) for item in offenders or examined))
+    found = "; ".join(descriptions[:_MAX_OFFENDERS])
+    if len(descriptions) > _MAX_OFFENDERS:
+        found += f"; and {len(descriptions) - _MAX_OFFENDERS} more"
+    return expect(
+        not offenders, expected=expected, found=found, look=look, weight=weight, hint=hint
+    )
+
+
+def eventually(function: Callable[[], Verdict], wait_s: float) -> Verdict:
+    """Call `function` until its verdict passes or `wait_s` is over, and return the last verdict.
+
+    Missing is raised only if the last call raises it. Only that call's commands are evidence.
+    """
+    deadline = time.monotonic() + wait_s
+    commands: list[RecordedCommand] = []
+    try:
+        while True:
+            try:
+                with recording() as commands:
+                    verdict = function()
+                if verdict.passed or verdict.final or not _pause_before(deadline):
+                    return verdict
+            except Missing:
+                if not _pause_before(deadline):
+                    raise
+    finally:
+        for command in commands:
+            record_command(command.command, command.status, command.output)
+
+
+def _pause_before(deadline: float) -> bool:
+    """Pause for the next attempt, or return False if the deadline has passed."""
+    if time.monotonic() >= deadline:
+        return False
+    time.sleep(_POLL_S)
+    return True
+
+
+def _unless_blank(verdict: Verdict) -> Verdict:
+    """Return `verdict`, or a failure of the same weight if it judges a blank answer."""
+    if not (unanswered := UNANSWERED.get()):
+        return verdict
+    blank = unanswered[0]
+    unanswered.clear()
+    return Verdict(False, blank.expected, blank.found, blank.look, verdict.weight)
+
+
+def _clip(value: object) -> str:
+    text = value if isinstance(value, str) else repr(value)
+    return text if len(text) <= _MAX_TEXT else text[: _MAX_TEXT - 1] + "…"
+
+
+CheckFunction = Callable[[Any], Verdict | Iterable[Verdict] | bool]
+_F = TypeVar("_F", bound=Callable[..., Any])
+
+
+@dataclass(frozen=True, slots=True)
+class Check:
+    """A requirement: a function of a world, with its points and hints.
+
+    `points` is its share of the exercise. `hints` help a student who fails it, from vague to
+    explicit. `hidden` checks count but are never shown. `cell` is the grade_id of the solution cell
+    that reports quote (default: the function's name). `out_of` is the total weight of its verdicts.
+    `wait_s` is how long it may take to become true; it is evaluated again until then.
+    """
+
+    name: str
+    function: CheckFunction
+    title: str
+    points: float = 1.0
+    hints: tuple[str, ...] = ()
+    hidden: bool = False
+    cell: str = ""
+    out_of: float | None = None
+    wait_s: float = 0.0
+
+
+@dataclass(slots=True)
+class CheckResult:
+    """The result of one check. `problem` describes a grader error, never a student's mistake."""
+
+    check: Check
+    state: State
+    score: float
+    verdicts: tuple[Verdict, ...] = ()
+    problem: str = ""
+    commands: tuple[RecordedCommand, ...] = ()
+    losses: tuple[Verdict, ...] = field(init=False)
+
+    def __post_init__(self) -> None:
+        self.losses = tuple(verdict for verdict in self.verdicts if not verdict.passed)
+
+    @property
+    def outcome(self) -> Outcome:
+        return _OUTCOMES[self.state]
+
+    @property
+    def may_become_met(self) -> bool:
+        """Whether the check is unmet in a way that waiting can change."""
+        return self.outcome == "unmet" and not any(loss.final for loss in self.losses)
+
+    @property
+    def hints(self) -> tuple[str, ...]:
+        """The hints of the verdicts that make the check unmet."""
+        if self.outcome != "unmet":
+            return ()
+        return tuple(dict.fromkeys(loss.hint for loss in self.losses if loss.hint))
+
+
+def check(
+    *,
+    title: str,
+    points: float = 1.0,
+    hint: str | Sequence[str] = (),
+    hidden: bool = False,
+    cell: str = "",
+    out_of: float | None = None,
+    wait_s: float = 0.0,
+) -> Callable[[_F], _F]:
+    """Mark a function in a checks.py as a check. `Check` describes the parameters."""
+    if points <= 0:
+        raise InvalidParameter(f"the check {title!r} must be worth more than zero points")
+    if out_of is not None and not 0 < out_of < math.inf:
+        raise InvalidParameter(f"out_of of the check {title!r} must be a positive number")
+    if not 0 <= wait_s < math.inf:
+        raise InvalidParameter(f"wait_s of the check {title!r} must be zero or more seconds")
+    hints = (hint,) if isinstance(hint, str) else tuple(hint)
+
+    def mark(function: _F) -> _F:
+        name = function.__name__
+        definition = Check(
+            name, function, title, float(points), hints, hidden, cell or name, out_of, wait_s
+        )
+        setattr(function, _MARK, definition)
+        return function
+
+    return mark
+
+
+def check_of(function: Callable[..., object]) -> Check:
+    """Return the Check of a function that `@check` has marked."""
+    definition = getattr(function, _MARK, None)
+    if not isinstance(definition, Check):
+        raise InvalidParameter(f"{function!r} is not a check", hint="mark it with @check")
+    return definition
+
+
+def load_checks(folder: Path) -> tuple[Check, ...]:
+    """Return the checks of `folder`/checks.py in definition order.
+
+    Raises InvalidParameter when the file is missing, cannot be run or holds no check.
+    """
+    path = folder / "checks.py"
+    if not path.is_file():
+        raise InvalidParameter(
+            f"{folder.name} has no checks.py",
+            hint="an exercise keeps its checks beside its notebook",
+        )
+    module = _load_module(path)
+    checks = [
+        definition
+        for value in vars(module).values()
+        if isinstance(definition := getattr(value, _MARK, None), Check)
+        and getattr(value, "__module__", None) == module.__name__
+    ]
+    if not checks:
+        raise InvalidParameter(
+            f"{folder.name}/checks.py defines no check", hint="mark one with @check"
+        )
+    return tuple(checks)
+
+
+def hidden_points(folder: Path) -> float:
+    """Return the points of an exercise's hidden checks, also if its release has removed them."""
+    removed = getattr(_load_module(folder / "checks.py"), HIDDEN_POINTS, 0)
+    return float(removed + sum(check.points for check in load_checks(folder) if check.hidden))
+
+
+def _load_module(path: Path) -> ModuleType:
+    name = f"labkit_checks_{path.parent.name.replace('-', '_')}"
+    spec = importlib.util.spec_from_file_location(name, path)
+    assert spec is not None
+    assert spec.loader is not None
+    module = importlib.util.module_from_spec(spec)
+    # Dataclasses and postponed annotations look their module up by name while it runs.
+    sys.modules[name] = module
+    try:
+        spec.loader.exec_module(module)
+    except Exception as error:
+        raise InvalidParameter(
+            f"cannot read the checks of {path.parent.name}: {type(error).__name__}: {error}"
+        ) from error
+    finally:
+        sys.modules.pop(name, None)
+    return module
+
+
+def evaluate(one: Check, world: object, *, wait: bool = True) -> CheckResult:
+    """Run a check against `world`, for up to its `wait_s`, and return its result. Never raises."""
+    deadline = time.monotonic() + (one.wait_s if wait else 0)
+    while True:
+        with recording() as commands:
+            result = _evaluate_once(one, world)
+        result.commands = tuple(commands)
+        if not result.may_become_met or not _pause_before(deadline):
+            return result
+
+
+def _evaluate_once(one: Check, world: object) -> CheckResult:
+    verdicts: list[Verdict] = []
+    unanswered: list[Missing] = []
+    token = UNANSWERED.set(unanswered)
+    try:
+        outcome = one.function(world)
+        if isinstance(outcome, bool):
+            outcome = Verdict(outcome, one.title, "it does not hold" if not outcome else "it holds")
+        if isinstance(outcome, Verdict):
+            verdicts.append(_unless_blank(outcome))
+        elif outcome is None:
+            raise TypeError("the check returned nothing; return or yield expect(…)")
+        else:
+            for verdict in outcome:
+                if not isinstance(verdict, Verdict):
+                    raise TypeError(f"the check yielded {type(verdict).__name__}, not a Verdict")
+                verdicts.append(_unless_blank(verdict))
+        if unanswered:
+            raise unanswered[0]
+        if not verdicts:
+            raise TypeError("the check yielded no verdict")
+        remaining = (one.out_of or 0) - _weight(verdicts)
+        if one.out_of and remaining < -_EPSILON:
+            raise TypeError(f"its verdicts weigh {_weight(verdicts):g}, but out_of is {one.out_of}")
+        if remaining > _EPSILON:
+            verdicts.append(Verdict(False, "the rest of this check", "not reached", "", remaining))
+    except Missing as error:
+        return _ended_early(one, verdicts, unanswered[0] if unanswered else error)
+    except NotGradableHere as error:
+        return CheckResult(one, "ungradable", 0.0, tuple(verdicts), error.message)
+    except Unavailable as error:
+        # An unreachable lab is no evidence about the student's work.
+        problem = f"{error.message} ({error.hint})" if error.hint else error.message
+        return CheckResult(one, "broken", 0.0, tuple(verdicts), problem)
+    except Exception as error:  # noqa: BLE001 - a check is foreign code; its fault is reported, not hidden
+        if not unanswered:
+            return CheckResult(one, "broken", 0.0, tuple(verdicts), _describe_error(error))
+        return _ended_early(one, verdicts, unanswered[0])
+    finally:
+        UNANSWERED.reset(token)
+    return _scored(one, tuple(verdicts))
+
+
+def _ended_early(definition: Check, verdicts: list[Verdict], missing: Missing) -> CheckResult:
+    """Return the result of a check whose remaining verdicts fail because something is missing.
+
+    If their weight is unknown, no partial credit is certain to be less than a wrong object earns.
+    """
+    total = total_weight(definition)
+    remaining = (total or 0) - _weight(verdicts)
+    weight = remaining if remaining > _EPSILON else 1.0
+    failure = Verdict(False, missing.expected, missing.found, missing.look, weight)
+    if total is None:
+        return CheckResult(definition, "failed", 0.0, (*verdicts, failure))
+    return _scored(definition, (*verdicts, failure))
+
+
+def total_weight(definition: Check) -> float | None:
+    """Return the most that a check's verdicts can weigh, or None if it does not say.
+
+    Without `out_of`, a check says so only by spelling out each `yield expect(…)`, outside loops.
+    """
+    if definition.out_of is not None:
+        return definition.out_of
+    try:
+        tree = ast.parse(textwrap.dedent(inspect.getsource(definition.function)))
+    except (OSError, TypeError, SyntaxError):
+        return None
+    total = 0.0
+    for node in ast.walk(tree):
+        match node:
+            case ast.For() | ast.While() if any(isinstance(n, ast.Yield) for n in ast.walk(node)):
+                return None
+            case ast.Yield(ast.Call(ast.Name("expect" | "expect_all"), keywords=keywords)):
+                weights = (k.value for k in keywords if k.arg in ("weight", None))
+                match next(weights, ast.Constant(1)):
+                    case ast.Constant(int(weight) | float(weight)):
+                        total += weight
+                    case _:
+                        return None
+            case ast.Yield() | ast.YieldFrom():
+                return None
+    return total or None
+
+
+def _weight(verdicts: Iterable[Verdict]) -> float:
+    return sum(verdict.weight for verdict in verdicts)
+
+
+def _scored(one: Check, verdicts: tuple[Verdict, ...]) -> CheckResult:
+    total = sum(verdict.weight for verdict in verdicts)
+    share = sum(verdict.weight for verdict in verdicts if verdict.passed) / total
+    state: State = "passed" if share == 1 else "failed" if share == 0 else "partial"
+    return CheckResult(one, state, round(one.points * share, 6), verdicts)
+
+
+def _describe_error(error: Exception) -> str:
+    frames = traceback.extract_tb(error.__traceback__)
+    check_frame = next((f for f in reversed(frames) if f.filename.endswith("checks.py")), None)
+    location = (
+        f" ({Path(check_frame.filename).name}, line {check_frame.lineno})" if check_frame else ""
+    )
+    return f"{type(error).__name__}: {error}{location}"

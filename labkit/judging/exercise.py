@@ -1,0 +1,454 @@
+"""An exercise directory: NN-subject.ipynb, checks.py, solution.ipynb and optional exercise.toml.
+
+exercise.toml:
+
+    title = "What is a container?"
+    minutes = 30                 # for a student
+    images = ["busybox"]         # must be present before a submission runs
+    needs = ["memory", "pids"]   # what the machine must offer, or the exercise is not gradable
+    lab = true                   # whether submissions get a lab (false: only answers are checked)
+    files = ["Dockerfile", "app"]  # the files and directories that students get
+    editable = ["Dockerfile"]    # given files of which the student's version is graded
+    files_only = false           # whether only those files count, and not the student's cells
+    [packages]                   # what submissions may install: a command for each image
+    "python:slim" = "pip install gunicorn"
+    [limits]                     # of one submission while it is graded
+    cell_s = 60
+    total_s = 300
+    memory = "1g"
+    pids = 512
+    disk = "256m"
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import math
+import os
+import tomllib
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field
+from fnmatch import fnmatchcase
+from functools import cached_property
+from pathlib import Path, PurePosixPath
+from typing import Any
+
+from labkit.base.course_directory import SOURCE
+from labkit.base.errors import InvalidParameter, LabkitError
+from labkit.base.quantities import parse_bytes
+from labkit.base.text_files import check_keys, decode, describe_unusual_whitespace
+from labkit.coursefiles.course_config import load_course
+from labkit.coursefiles.course_location import course_files
+from labkit.coursefiles.given_files import OWN_FILES, given_entries, given_files
+from labkit.coursefiles.notebook_file import (
+    Cell,
+    Notebook,
+    parse_notebook,
+    read_notebook,
+)
+from labkit.judging.checks import Check, load_checks
+from labkit.judging.similarity import is_same_code
+
+__all__ = ["EDITIONS_FILE", "HANDOUT", "PLANTED", "Exercise", "Limits", "lines_digest"]
+
+EDITIONS_FILE = "earlier-editions.json"
+"""The file beside the exercises with their earlier editions: {name: [{notebook, solution}]}."""
+
+PLANTED = "planted"
+"""The directory of an exercise with the wrong solutions that `labkit exercise validate` grades."""
+
+HANDOUT = ".handout"
+"""The directory in a release that keeps the exercise as it was handed out, for rehearsals."""
+
+_CACHES = frozenset({"__pycache__", ".ipynb_checkpoints", ".git", ".DS_Store", HANDOUT})
+# The minimum length of a distinctive cell, and the share of such cells that must match.
+_DISTINCTIVE_LENGTH = 20
+_MIN_MATCH_RATIO = 0.3
+
+_NAMES = (list, 'a list of texts, such as ["a", "b"]')
+_KEYS: dict[str, tuple[Any, str]] = {
+    "title": (str, "a text in quotes"),
+    "minutes": (int | float, "a number"),
+    "images": _NAMES,
+    "needs": _NAMES,
+    "lab": (bool, "true or false, without quotes"),
+    "limits": (dict, "a table, [limits]"),
+    "packages": (dict, 'a table, such as { "python:slim" = "pip install gunicorn" }'),
+    "setup": _NAMES,
+    "names": (dict, "a table, such as { cluster = true }"),
+    "files": _NAMES,
+    "editable": _NAMES,
+    "files_only": (bool, "true or false, without quotes"),
+}
+
+
+def _check_types(table: Mapping[str, Any], name: str) -> None:
+    for key in table.keys() & _KEYS:
+        value, (kind, expected) = table[key], _KEYS[key]
+        items = value if isinstance(value, list) else ()
+        if key == "packages" and isinstance(value, dict):
+            items = list(value.values())
+        if (
+            not isinstance(value, kind)
+            or (isinstance(value, bool) and kind is not bool)
+            or (isinstance(value, float) and not math.isfinite(value))
+            or not all(isinstance(item, str) for item in items)
+        ):
+            raise InvalidParameter(f"{name}: {key} cannot be {value!r}", hint=f"give {expected}")
+
+
+@dataclass(frozen=True, slots=True)
+class Limits:
+    """The resource limits of one submission during grading.
+
+    `cell_s` seconds for one cell, `total_s` for the notebook; `memory_bytes` for the notebook
+    and its lab together; `pids` processes in each of the two; `disk_bytes` for the notebook's
+    own files; `output_bytes` of one cell's output are kept, the rest is counted and dropped.
+    """
+
+    cell_s: float = 60.0
+    total_s: float = 300.0
+    memory_bytes: int = 1 << 30
+    pids: int = 512
+    disk_bytes: int = 256 << 20
+    output_bytes: int = 256 << 10
+
+    @classmethod
+    def from_table(cls, table: Mapping[str, Any], name: str) -> Limits:
+        """Parse the [limits] table. Raises InvalidParameter for an unknown key or a bad value."""
+        readers: dict[str, tuple[str, Any]] = {
+            "cell_s": ("cell_s", float),
+            "total_s": ("total_s", float),
+            "memory": ("memory_bytes", lambda v: parse_bytes(str(v))),
+            "pids": ("pids", int),
+            "disk": ("disk_bytes", lambda v: parse_bytes(str(v))),
+            "output": ("output_bytes", lambda v: parse_bytes(str(v))),
+        }
+        values: dict[str, Any] = {}
+        for key, value in table.items():
+            if key not in readers:
+                raise InvalidParameter(
+                    f"{name}: unknown limit {key!r}", hint=f"known: {', '.join(readers)}"
+                )
+            field_name, read = readers[key]
+            try:
+                values[field_name] = read(value)
+                if isinstance(value, bool) or not 0 < values[field_name] < math.inf:
+                    raise ValueError(value)
+            except (TypeError, ValueError, OverflowError, InvalidParameter) as error:
+                raise InvalidParameter(f"{name}: the limit {key} cannot be {value!r}") from error
+        return cls(**values)
+
+
+@dataclass(frozen=True)
+class Exercise:
+    """An exercise definition. `name` is the name of its directory."""
+
+    folder: Path
+    name: str
+    title: str
+    minutes: int
+    images: tuple[str, ...]
+    needs: tuple[str, ...]
+    lab: bool
+    limits: Limits
+    checks: tuple[Check, ...] = field(repr=False)
+    editable: tuple[str, ...] = ()
+    """Patterns for the given files and directories that students may edit."""
+    files_only: bool = False
+    """Whether the grader runs its own notebook, with nothing of the student's but `editable`."""
+    packages: Mapping[str, str] = field(default_factory=dict, hash=False)
+    """For each image, a command that installs the packages which submissions may use."""
+    listed_files: tuple[str, ...] | None = None
+    """The patterns under `files` in exercise.toml, if it has that key."""
+
+    @classmethod
+    def load(cls, folder: Path) -> Exercise:
+        """Load an exercise directory. Raises InvalidParameter if it is incomplete or invalid."""
+        # An exercise that a course takes from labkit has no directory in it. A student's copy is
+        # passed over, because it lacks the hidden checks.
+        if not folder.exists() and len(folder.parts) == 1 and course_files().name != SOURCE:
+            folder = load_course(course_files()).exercises.get(folder.name, folder)
+        folder = folder.resolve()
+        if not folder.is_dir():
+            raise InvalidParameter(
+                f"there is no exercise directory {folder.name}",
+                hint="give the directory that contains NAME.ipynb and checks.py",
+            )
+        table: dict[str, Any] = {}
+        settings = folder / "exercise.toml"
+        if settings.is_file():
+            text = decode(settings.read_bytes(), f"{folder.name}/exercise.toml")
+            try:
+                table = tomllib.loads(text)
+            except tomllib.TOMLDecodeError as error:
+                name = f"{folder.name}/exercise.toml"
+                raise InvalidParameter(
+                    f"{name}: {error}", hint=describe_unusual_whitespace(text) or None
+                ) from error
+            check_keys(table, _KEYS, f"{folder.name}/exercise.toml")
+            _check_types(table, f"{folder.name}/exercise.toml")
+        if not (folder / f"{folder.name}.ipynb").is_file():
+            raise InvalidParameter(
+                f"{folder.name} has no notebook of its own name",
+                hint=f"the exercise is expected in {folder.name}/{folder.name}.ipynb",
+            )
+        return cls(
+            folder=folder,
+            name=folder.name,
+            title=str(table.get("title", folder.name)),
+            minutes=int(table.get("minutes", 30)),
+            images=tuple(dict.fromkeys([*table.get("images", ()), *table.get("packages", ())])),
+            packages=table.get("packages", {}),
+            needs=tuple(map(str, table.get("needs", ()))),
+            lab=bool(table.get("lab", True)),
+            limits=Limits.from_table(table.get("limits", {}), f"{folder.name}/exercise.toml"),
+            checks=load_checks(folder),
+            editable=tuple(PurePosixPath(name).as_posix() for name in table.get("editable", ())),
+            files_only=table.get("files_only", False),
+            listed_files=tuple(table["files"]) if "files" in table else None,
+        )
+
+    @property
+    def notebook_path(self) -> Path:
+        return self.folder / f"{self.name}.ipynb"
+
+    @property
+    def solution_path(self) -> Path:
+        return self.folder / "solution.ipynb"
+
+    @property
+    def max_score(self) -> float:
+        return round(sum(check.points for check in self.checks), 6)
+
+    @cached_property
+    def notebook(self) -> Notebook:
+        return read_notebook(self.notebook_path)
+
+    @property
+    def files(self) -> tuple[Path, ...]:
+        """Return the supporting files that students use: data, Dockerfiles and directories."""
+        return tuple(given_entries(self.folder, self.listed_files))
+
+    @property
+    def given_files(self) -> list[Path]:
+        """Return each file among `files`, or in a directory among them."""
+        return given_files(self.folder, self.listed_files)
+
+    @property
+    def graded_files(self) -> list[Path]:
+        """Return all the exercise's files, except planted solutions and tools' caches."""
+        return [
+            path
+            for path in sorted(self.folder.rglob("*"))
+            if path.is_file()
+            and (parts := path.relative_to(self.folder).parts)[0] != PLANTED
+            and _CACHES.isdisjoint(parts)
+        ]
+
+    @cached_property
+    def digest(self) -> bytes:
+        """Return a digest of `graded_files`."""
+        digest = hashlib.sha256()
+        for path in self.graded_files:
+            name = path.relative_to(self.folder)
+            digest.update(bytes(name) + hashlib.sha256(path.read_bytes()).digest())
+        return digest.digest()
+
+    def provides(self, path: str) -> bool:
+        """Return whether a relative path is the exercise's, which no student may replace."""
+        if self.files_only and not self.is_editable(path):
+            return True  # a module beside the notebook could replace one that the notebook imports
+        target = self.folder / path
+        # A given link is copied as a link, and a file copied over it would be written elsewhere.
+        top = self.folder / path.partition("/")[0]
+        linkable = [p for p in (target, *target.parents) if top in p.parents or p == target]
+        if any(map(os.path.islink, linkable)):
+            return True
+        if os.path.isfile(target) and self.is_editable(path):
+            return False
+        return (
+            path in OWN_FILES or os.path.exists(target) or any(map(os.path.isfile, target.parents))
+        )
+
+    def is_editable(self, path: str) -> bool:
+        """Return whether the student's version of a given file is graded."""
+        names = [path, *map(str, PurePosixPath(path).parents)]
+        return path.partition("/")[0] not in OWN_FILES and any(
+            fnmatchcase(name, pattern) for name in names for pattern in self.editable
+        )
+
+    def is_edited(self, path: str, data: bytes) -> bool:
+        """Return whether `data` differs from the supporting file `path`, apart from line ends."""
+        if self.folder / path.partition("/")[0] not in self.files:
+            return False
+        try:
+            given = (self.folder / path).read_bytes()
+        except OSError:
+            return False
+        return lines_digest(data) not in (lines_digest(given), *self._earlier_files.get(path, ()))
+
+    def editions(self, submitted: Notebook) -> list[Notebook]:
+        """Return the editions of the exercise's notebook, the most similar to `submitted` first."""
+        texts = {cell.normal for cell in submitted.cells}
+        return sorted(
+            self._editions,
+            key=lambda edition: -sum(cell.normal in texts for cell in edition.cells),
+        )
+
+    def own_code(self, submitted: Notebook) -> tuple[str, ...]:
+        """Return the code cells that the student wrote, without those that the exercise
+        provides.
+        """
+        given = {cell.normal for cell in self.editions(submitted)[0].code}
+        handed_out = {(c.grade_id, c.normal) for edition in self._editions for c in edition.code}
+        return tuple(
+            cell.normal
+            for cell in submitted.code
+            if cell.does_something
+            and cell.normal not in given
+            and (cell.grade_id, cell.normal) not in handed_out
+            and "parameters" not in cell.tags
+        )
+
+    def is_blank(self, submitted: Notebook) -> bool:
+        """Return whether the student wrote no code, although the exercise asks for some."""
+        return not self.files_only and not self.own_code(submitted)
+
+    def is_solution(self, submitted: Notebook) -> bool:
+        """Return whether the code is a published solution, apart from comments and names."""
+        code = self.own_code(submitted)
+        return any(is_same_code(code, solution) for solution in self._solutions)
+
+    def shares_text(self, submitted: Notebook) -> bool:
+        """Return whether `submitted` has enough of the texts that only this exercise has."""
+        texts = {cell.normal for cell in submitted.cells}
+        given = self._identifying_cells(submitted)
+        matching = sum(cell.normal in texts for cell in given)
+        return bool(matching) and matching >= _MIN_MATCH_RATIO * len(given)
+
+    def recognises(self, submitted: Notebook) -> bool | None:
+        """Return whether `submitted` derives from this exercise, or None if that is unclear.
+
+        Exercises number their tasks alike, so a grade_id on a different text proves nothing.
+        Neither do sentences shared with other exercises. If the texts were deleted, the remaining
+        IDs decide.
+        """
+        if self.shares_text(submitted):
+            return True
+        edition = self.editions(submitted)[0]
+        texts = {cell.normal for cell in submitted.cells}
+        given = self._identifying_cells(submitted)
+        matching = sum(cell.normal in texts for cell in given)
+        if len(texts & self._neighbours - {c.normal for c in edition.cells}) > matching:
+            return False
+        ids = {cell.grade_id for cell in submitted.cells if cell.grade_id}
+        if not ids:
+            return False if self._is_chapter(submitted) else None
+        exercise_ids = {cell.grade_id for cell in edition.cells if cell.grade_id}
+        prose = [cell for cell in given if not cell.is_code]
+        unchanged = sum(cell.normal in texts for cell in prose)
+        changed = sum(cell.grade_id in ids and cell.normal not in texts for cell in prose)
+        return changed <= unchanged and len(exercise_ids & ids) >= _MIN_MATCH_RATIO * max(
+            len(exercise_ids), 1
+        )
+
+    def _identifying_cells(self, submitted: Notebook) -> list[Cell]:
+        """Return the cells of the closest edition that no other exercise or chapter has."""
+        return [
+            cell
+            for cell in _distinctive_cells(self.editions(submitted)[0])
+            if cell.normal not in self._neighbours and cell.normal not in self._chapter
+        ]
+
+    @cached_property
+    def _roots(self) -> list[Path]:
+        """Return the directories of related exercises: this one's parent, and the course's."""
+        with suppress(LabkitError):
+            return list(dict.fromkeys([self.folder.parent, course_files() / "exercises"]))
+        return [self.folder.parent]
+
+    @cached_property
+    def _earlier(self) -> list[tuple[str, Notebook, Notebook, dict[str, str]]]:
+        """Return (name, notebook, solution, files) for earlier editions of related exercises."""
+        paths = [root / EDITIONS_FILE for root in self._roots]
+        return [edition for path in paths if path.is_file() for edition in _read_editions(path)]
+
+    @cached_property
+    def _earlier_files(self) -> dict[str, list[str]]:
+        """Return the digests of each supporting file in earlier editions."""
+        digests: dict[str, list[str]] = {}
+        for name, _, _, files in self._earlier:
+            for path in files if name == self.name else ():
+                digests.setdefault(path, []).append(files[path])
+        return digests
+
+    @cached_property
+    def _editions(self) -> list[Notebook]:
+        return [self.notebook, *(book for name, book, *_ in self._earlier if name == self.name)]
+
+    @cached_property
+    def _neighbours(self) -> frozenset[str]:
+        """Return the cell texts of other exercises, in sibling directories and in the course."""
+        notebooks = [notebook for name, notebook, *_ in self._earlier if name != self.name]
+        for checks in (path for root in self._roots for path in root.glob("*/checks.py")):
+            name = checks.parent.name
+            if name != self.name:
+                with suppress(InvalidParameter):  # it may lack its notebook while it is written
+                    notebooks.append(read_notebook(checks.parent / f"{name}.ipynb"))
+        return frozenset(cell.normal for book in notebooks for cell in _distinctive_cells(book))
+
+    def _is_chapter(self, submitted: Notebook) -> bool:
+        """Return whether `submitted` is the chapter of the same name, in source or learner form."""
+        texts = [cell.normal for cell in submitted.cells if len(cell.normal) > _DISTINCTIVE_LENGTH]
+        matching = sum(text in self._chapter for text in texts)
+        return bool(matching) and matching >= _MIN_MATCH_RATIO * len(texts)
+
+    @cached_property
+    def _chapter(self) -> frozenset[str]:
+        texts: set[str] = set()
+        for root in self._roots:
+            with suppress(InvalidParameter):  # most exercises have no chapter
+                chapter = read_notebook(root.parent / "notebooks" / f"{self.name}.ipynb")
+                texts |= {cell.normal for cell in chapter.cells}
+        return frozenset(texts)
+
+    @cached_property
+    def _solutions(self) -> list[tuple[str, ...]]:
+        solutions = [solution for name, _, solution, _ in self._earlier if name == self.name]
+        with suppress(InvalidParameter):  # the self-check reports a missing solution
+            solutions.append(read_notebook(self.solution_path))
+        return [self.own_code(solution) for solution in solutions]
+
+
+def lines_digest(data: bytes) -> str:
+    """Return a digest of a file that does not depend on its line ends."""
+    return hashlib.sha256(b"\n".join(data.splitlines())).hexdigest()
+
+
+def _read_editions(path: Path) -> list[tuple[str, Notebook, Notebook, dict[str, str]]]:
+    def parse(document: object) -> Notebook:
+        return parse_notebook(json.dumps(document).encode())
+
+    try:
+        return [
+            (name, parse(edition["notebook"]), parse(edition["solution"]), edition.get("files", {}))
+            for name, editions in json.loads(path.read_bytes()).items()
+            for edition in editions
+        ]
+    except (OSError, ValueError, LookupError, TypeError, AttributeError, LabkitError) as error:
+        raise InvalidParameter(
+            f"cannot read {path}: {error}",
+            hint='expected {"NAME": [{"notebook": NOTEBOOK, "solution": NOTEBOOK}]}',
+        ) from error
+
+
+def _distinctive_cells(notebook: Notebook) -> list[Cell]:
+    """Return the non-solution cells that are long enough to identify a notebook."""
+    return [
+        cell
+        for cell in notebook.cells
+        if not cell.solution and len(cell.normal) > _DISTINCTIVE_LENGTH
+    ]

@@ -1,0 +1,66 @@
+"""The few changes that a check may make to a lab, to see whether the student's work survives."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+
+from labkit.base.errors import NotFound, SystemFailure
+from labkit.base.polling import wait_until
+from labkit.judging.state.bounded_http import BoundedHttpClient
+
+__all__ = ["Disturber"]
+
+_STOP_TIMEOUT_S = 2
+_RETRY_S = 10.0
+
+
+class Disturber:
+    """A source of everyday events. Each method ignores an object that is already gone."""
+
+    def __init__(self, docker: BoundedHttpClient, lab: Callable[[], BoundedHttpClient]) -> None:
+        self._docker = docker
+        self._lab = lab
+
+    def restart(self, *containers: str) -> None:
+        """Stop all containers, then start them in this order, as after a reboot.
+
+        A container's state shows if it could not start again.
+        """
+        for action, query in (("stop", {"t": str(_STOP_TIMEOUT_S)}), ("start", {})):
+            for container in containers:
+                with suppress(NotFound, SystemFailure):
+                    self._docker.read("POST", f"/containers/{container}/{action}", query=query)
+
+    def replace_tasks(self, service: str) -> None:
+        """Start an update of a swarm service, like `docker service update --force`."""
+
+        def try_update() -> bool:
+            current = self._docker.get(f"/services/{service}")
+            spec, version = current["Spec"], {"version": str(current["Version"]["Index"])}
+            spec["TaskTemplate"]["ForceUpdate"] = spec["TaskTemplate"].get("ForceUpdate", 0) + 1
+            try:
+                self._docker.read("POST", f"/services/{service}/update", query=version, body=spec)
+            except SystemFailure as error:
+                if "update out of sequence" not in error.message:
+                    raise
+                return False
+            return True
+
+        with suppress(NotFound):
+            wait_until(try_update, _RETRY_S, every_s=0.2)
+
+    def delete_pod(self, name: str, namespace: str) -> None:
+        """Delete a pod with its own grace period, and do not wait."""
+        self._lab().post("/v1/kube/delete-object", {"key": f"pods/{namespace}/{name}"})
+
+    def add_cluster_node(self, name: str) -> None:
+        """Start a node that joins the cluster cordoned, so that only DaemonSets use it."""
+        self._lab().post("/v1/nodes", {"names": [name]})
+        self._lab().post("/v1/kube/join", {"node": name})
+
+    def remove_cluster_node(self, name: str) -> None:
+        """Remove a node that `add_cluster_node` has started."""
+        with suppress(NotFound):
+            self._lab().read("DELETE", "/v1/nodes", body={"names": [name]})
+        self._lab().post("/v1/kube/delete-object", {"key": f"nodes/{name}"})

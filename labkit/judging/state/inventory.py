@@ -1,0 +1,168 @@
+"""A lab's objects with what identifies them in another lab, where their IDs differ."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import re
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import suppress
+from typing import Any, NamedTuple
+
+from labkit.base.errors import LabkitError
+from labkit.judging.state.bounded_http import BoundedHttpClient
+
+__all__ = ["LAB_HOST", "Inventory", "Item", "take_inventory"]
+
+LAB_HOST = "lab host"
+"""The group of the lab host's node in a swarm, which has the name of the student's machine."""
+
+_GENERATED_NAME = re.compile(r"[a-z]+_[a-z]+\d?")
+_CONTROLLED = {"com.docker.swarm.task.id", "io.kubernetes.pod.uid"}
+_BUILT_IN = (
+    "bridge",
+    "host",
+    "none",
+    "ingress",
+    "docker_gwbridge",
+    "kubernetes",
+    "kube-root-ca.crt",
+)
+_SANDBOX_IMAGE = "registry.k8s.io/pause:"
+"""A kubelet builds it for its first pod, which may start between two cells."""
+_RESOURCES = ("pods", "deployments.apps", "statefulsets.apps", "services", "configmaps")
+
+
+class Item(NamedTuple):
+    """One object. `group` describes one whose name is random, and `rank` counts from its newest.
+
+    `version` changes when a command changes the object. A controller creates one that `is_managed`.
+    """
+
+    kind: str
+    id: str
+    name: str
+    group: str = ""
+    created: str = ""
+    version: str = ""
+    is_managed: bool = False
+    volumes: tuple[str, ...] = ()
+    rank: int = 0
+
+
+class Inventory(NamedTuple):
+    """The objects by ID. It is not complete if the lab or a cluster did not respond."""
+
+    items: dict[str, Item]
+    is_complete: bool
+
+
+def take_inventory(docker: BoundedHttpClient, lab: BoundedHttpClient) -> Inventory:
+    """List a lab's objects. Its responses are untrusted, and no error is raised."""
+    items: dict[str, Item] = {}
+    is_complete = False
+    with suppress(LabkitError, LookupError, TypeError, ValueError, AttributeError):
+        for item in _items(docker, lab):
+            items.setdefault(item.id, item)
+        is_complete = True
+    counts = Counter[tuple[str, str]]()
+    for item in sorted(items.values(), key=lambda item: str(item.created), reverse=True):
+        items[item.id] = item._replace(rank=counts[item.kind, item.group])
+        counts[item.kind, item.group] += 1
+    return Inventory(items, is_complete)
+
+
+def _digest(*values: Any) -> str:
+    return hashlib.sha256(json.dumps(values, sort_keys=True).encode()).hexdigest()[:12]
+
+
+def _items(docker: BoundedHttpClient, lab: BoundedHttpClient) -> Iterator[Item]:
+    activity = lab.get("/v1/activity")
+    running = [name for name, status in activity["nodes"].items() if status == "running"]
+    engines = {name: lab.behind(f"/v1/engines/{name}") for name in running} | {"default": docker}
+    for name, engine in reversed(engines.items()):
+        yield from _engine_items(engine, "" if name == "default" else f" on {name}")
+    if activity["has_kubernetes"]:
+        for resource in _RESOURCES:
+            yield from (_kube_item(resource, v) for v in lab.get(f"/v1/kube/objects/{resource}"))
+    for engine in engines.values() if activity["has_swarm"] else ():
+        if engine.get("/info")["Swarm"].get("ControlAvailable"):
+            yield from _swarm_items(engine, docker.get("/info")["Swarm"].get("NodeID"))
+            break
+
+
+def _engine_items(engine: BoundedHttpClient, place: str) -> Iterator[Item]:
+    """Yield an engine's objects. A node's `place` is part of the kind: an ID works only there."""
+    mounted: dict[str, str] = {}
+    for container in engine.get("/containers/json", {"all": "1"}):
+        name, labels = container["Names"][0].lstrip("/"), container.get("Labels") or {}
+        is_managed = not _CONTROLLED.isdisjoint(labels)
+        group = ""
+        if is_managed:  # the name holds a random ID, and a task's slot may be on another node
+            part = labels.get("io.kubernetes.container.name", "")
+            service = labels.get("com.docker.swarm.service.name", "")
+            group = f"{part} {container['Image']}" if part else service
+        elif _GENERATED_NAME.fullmatch(name):
+            group = f"{container['Image']} {container['Command']}"
+        mounts = [mount for mount in container.get("Mounts") or () if mount.get("Name")]
+        mounted |= {mount["Name"]: f"{group or name}:{mount['Destination']}" for mount in mounts}
+        networks = sorted((container.get("NetworkSettings") or {}).get("Networks") or ())
+        volumes = tuple(mount["Name"] for mount in mounts)
+        created, version = str(container["Created"]), _digest(name, networks)
+        kind = f"container{place}"
+        yield Item(kind, container["Id"], name, group, created, version, is_managed, volumes)
+    for volume in engine.get("/volumes")["Volumes"] or ():
+        name, created = volume["Name"], volume.get("CreatedAt", "")
+        if re.fullmatch(r"[0-9a-f]{64}", name):
+            group = mounted.get(name, "unused")
+            yield Item(f"volume{place}", name, "", group, created, is_managed=True)
+        else:
+            yield Item("volume", f"volume {name} {created}", name, is_managed=bool(place))
+    for network in engine.get("/networks"):
+        name, kind = network["Name"], "network" + place * (network.get("Scope") != "swarm")
+        yield Item(kind, network["Id"], name, is_managed=bool(place) or name in _BUILT_IN)
+    for image in engine.get("/images/json"):
+        tags = sorted(tag for tag in image.get("RepoTags") or () if tag != "<none>:<none>")
+        if tags:
+            identifier = image["Id"].removeprefix("sha256:")
+            is_pulled = bool(image.get("RepoDigests")) or tags[0].startswith(_SANDBOX_IMAGE)
+            is_managed = is_pulled or bool(place)
+            yield Item("image", identifier, tags[0], version=_digest(tags), is_managed=is_managed)
+
+
+def _swarm_items(manager: BoundedHttpClient, host_id: str | None) -> Iterator[Item]:
+    for role, token in manager.get("/swarm")["JoinTokens"].items():
+        yield Item("token", token, role, is_managed=True)
+    names = {}
+    for kind in ("node", "service", "secret", "config"):
+        for value in manager.get(f"/{kind}s"):
+            name = value.get("Description", {}).get("Hostname") or value["Spec"].get("Name", "")
+            group = LAB_HOST if value["ID"] == host_id else ""
+            names[value["ID"]] = group or name
+            yield Item(kind, value["ID"], name, group, version=_digest(value["Spec"]))
+    for task in manager.get("/tasks"):
+        slot = task.get("Slot") or names.get(task.get("NodeID"))
+        group = f"{names.get(task['ServiceID'])}.{slot}"
+        yield Item("task", task["ID"], "", group, task["CreatedAt"], is_managed=True)
+
+
+def _kube_item(resource: str, value: dict[str, Any]) -> Item:
+    metadata = value["metadata"]
+    name, namespace = metadata["name"], metadata.get("namespace", "")
+    group = metadata.get("generateName", "")
+    if group and name.startswith(group[:58]) and not name.removeprefix(group).isdecimal():
+        group = group.replace((metadata.get("labels") or {}).get("pod-template-hash", ""), "", 1)
+    else:
+        group = ""
+    is_managed = bool(metadata.get("ownerReferences")) or name in _BUILT_IN
+    spec = None if resource == "pods" else value.get("spec", value.get("data"))
+    return Item(
+        f"{resource.partition('.')[0].removesuffix('s')} in {namespace}",
+        metadata["uid"],
+        name,
+        group,
+        metadata.get("creationTimestamp", ""),
+        _digest(spec, metadata.get("labels")),
+        is_managed or namespace.startswith("kube-"),
+    )

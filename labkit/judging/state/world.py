@@ -1,0 +1,123 @@
+"""The `world` that checks receive: a read-only view of a lab from outside the student's kernel.
+
+All state comes from the daemon's APIs, never from a notebook's output. The student's recorded
+predictions and answers are read with `answer`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any
+
+from labkit.judging.state.bounded_http import BoundedHttpClient
+from labkit.judging.state.controller_proxy import Reconcile, missing
+from labkit.judging.state.disturber import Disturber
+from labkit.judging.state.engine_view import Container, ExecResult
+from labkit.judging.state.errors import UNANSWERED, Missing, NotGradableHere
+from labkit.judging.state.lab_view import LabView
+
+__all__ = ["Container", "ExecResult", "World"]
+
+_UNSET: Any = object()
+
+
+class World(LabView):
+    """A read-only view of a lab. `seed` is the notebook's parameter of that name.
+
+    `docker` and `lab` are the two APIs; a lab on a real Docker Engine has no `lab`, and checks
+    that need it end as not gradable here.
+    """
+
+    def __init__(
+        self,
+        docker: BoundedHttpClient,
+        lab: BoundedHttpClient | None = None,
+        *,
+        answers: Mapping[str, Any] | None = None,
+        seed: int = 0,
+        controller: Callable[[str], Reconcile] | None = None,
+    ) -> None:
+        super().__init__(docker, lab)
+        self._answers = dict(answers or {})
+        self._controller = controller
+        self.seed = seed
+
+    @property
+    def disturber(self) -> Disturber:
+        """The one way to change the lab, for checks that restart what they judge."""
+        return Disturber(self._docker, self._lab)
+
+    def on(self, machine: str) -> World:
+        """Return this world with the containers, images and volumes of another node."""
+        engine = self._docker
+        if machine != "default":
+            if machine not in {
+                node["name"] for node in self.machines() if node["status"] == "running"
+            }:
+                raise Missing(f"a machine named {machine}, running", look="%lab nodes")
+            engine = self._lab().behind(f"/v1/engines/{machine}")
+        return World(
+            engine,
+            self._lab_api,
+            answers=self._answers,
+            seed=self.seed,
+            controller=self._controller,
+        )
+
+    def pod_exec(self, name: str, argv: Sequence[str], namespace: str = "default") -> ExecResult:
+        """Run a command in a pod's first container. The check fails if that is not running."""
+        pod = self.pod(name, namespace)
+        self._require_lab_cluster()
+        node, container = pod["spec"].get("nodeName"), pod["spec"]["containers"][0]["name"]
+        if node:
+            is_simulated = node in {machine["name"] for machine in self.machines()}
+            engine = self.on(node) if is_simulated else self
+            labels = [
+                f"io.kubernetes.pod.uid={pod['metadata']['uid']}",
+                f"io.kubernetes.container.name={container}",
+            ]
+            if running := engine.containers(all=False, label=labels):
+                return engine.exec(running[0].id, argv)
+        raise Missing(
+            f"the pod {name} is running", found="it is not", look=f"%kubectl describe pod {name}"
+        )
+
+    # -- what the student wrote down --------------------------------------------------------
+    @property
+    def answers(self) -> dict[str, Any]:
+        """Every answer and prediction recorded in the notebook."""
+        return dict(self._answers)
+
+    def answer(self, key: str, default: Any = _UNSET) -> Any:
+        """Return the student's recorded answer.
+
+        Without an answer or a default, the check's next verdict fails and the later ones still
+        count. Outside a check, this raises Missing.
+        """
+        if key in self._answers:
+            value = self._answers[key]  # 648.0 is the same answer as 648, also as text
+            return int(value) if isinstance(value, float) and value.is_integer() else value
+        if default is not _UNSET:
+            return default
+        look = f'answer("{key}", …)'
+        blank = Missing(f"an answer for {key!r}", found="no answer recorded", look=look)
+        if (unanswered := UNANSWERED.get()) is None:
+            raise blank
+        unanswered.append(blank)
+        return blank.found
+
+    def controller(self, name: str) -> Reconcile:
+        """Return a proxy for a notebook function (view, key, now), for `labkit.controller.judge`.
+
+        The check fails if it is not defined. It runs in the notebook's process, within the cell
+        time limit, and cannot reach the judge or the checks.
+        """
+        if self._controller is None:
+            raise missing(name)
+        return self._controller(name)
+
+    def not_gradable(self, reason: str) -> NotGradableHere:
+        """Return the error that marks a check as not gradable here: `raise
+        world.not_gradable(…)`.
+        """
+        return NotGradableHere(reason)

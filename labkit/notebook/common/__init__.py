@@ -1,1 +1,0 @@
-"""Code shared by the notebook packages: styles, output, jobs and stored answers."""

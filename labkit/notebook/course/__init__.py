@@ -1,1 +1,0 @@
-"""The course: hand-built containers, predictions, the index of chapters."""

@@ -1,1 +1,0 @@
-"""The sandbox that runs one submission in a private lab."""

@@ -1,0 +1,5 @@
+"""Work without a chapter to follow.
+
+`drills` has the drills, the review and the practice exam. `project` checks the milestones of the
+learner's own application.
+"""

@@ -1,0 +1,143 @@
+"""A drill as an exercise for `labkit grade`: its files, and the checks that its checks.py uses."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+from typing import Any
+
+from labkit.base.errors import Conflict, InvalidParameter, SystemFailure
+from labkit.commands.grammar.tree import Call
+from labkit.judging.checks import Verdict, expect
+from labkit.judging.state.world import World
+from labkit.practice.drills.drill import MAX_FAULTS, choose_drill, verdict_of
+from labkit.practice.drills.session import say
+
+__all__ = ["assign", "exercise_files", "judge_assignment"]
+
+_CHECKS = '''\
+"""The check of an assigned drill. The student's seed determines the faults."""
+
+from labkit.checks import check
+from labkit.practice.drills.assignment import judge_assignment
+
+
+@check(title="The shop meets its requirements", points=10, cell="repair", hint="%lab drill hint")
+def repaired(world):
+    return judge_assignment(world, {topic!r}, {count})
+'''
+_SOLUTION = """\
+# For the grader's self-check: the reference repair of whichever drill the seed selects.
+from pathlib import Path
+
+from labkit.practice.drills.drill import choose_drill
+from labkit.practice.drills.runner import Runner
+
+Runner(choose_drill(seed, {topic!r}, {count}, assigned=True), Path.cwd()).repair()"""
+_SETTINGS = """\
+title = "Drill: {topic}"
+minutes = {minutes}
+images = ["busybox"]
+needs = ["user-ids"]
+
+[limits]
+cell_s = 120
+total_s = 360
+"""
+_INTRODUCTION = """\
+# Drill: {topic}
+
+If `seed` is 0, set it to your student number. Then run the next three cells. They build a \
+small shop that is broken in a way that depends on your seed. Find the causes and repair them.
+
+The grader runs this notebook from top to bottom in a new lab, so **every change must be in a \
+cell**. Change a file with `%%writefile` or `!sed -i`, not in the editor. Running the drill's cell \
+again starts over."""
+
+
+def judge_assignment(world: World, topic: str, count: int) -> list[Verdict]:
+    """Return a verdict for each requirement that the student's drill breaks.
+
+    The other requirements earn nothing, because they hold from the start, but all must still hold.
+    What would earn points is disturbed as by `drill check`, and must hold afterwards too.
+    """
+    drill = choose_drill(world.seed, topic, count, assigned=True)
+    verdicts = dict(zip(drill.requirements, drill.verdicts(world), strict=True))
+    broken = [fault.breaks for fault in drill.faults]
+    met = [requirement for requirement, verdict in verdicts.items() if verdict.passed]
+    if set(broken) & set(met) and set(verdicts) - set(broken) <= set(met):
+        for disturbance in drill.disturbances:
+            results = drill.evaluate_after(world, disturbance, met).results
+            for requirement, later in zip(met, results, strict=True):
+                verdict = verdict_of(later)
+                if later.outcome == "unmet":
+                    problem = f"no longer true: {verdict.expected}\n{verdict.found}"
+                    verdicts[requirement] = expect(False, expected=disturbance.title, found=problem)
+    violated = [v for other, v in verdicts.items() if other not in broken and not v.passed]
+    result = []
+    for requirement in dict.fromkeys(broken):
+        own = verdicts[requirement]
+        verdict = violated[0] if own.passed and violated else own
+        weight = broken.count(requirement)
+        result.append(
+            expect(verdict.passed, expected=verdict.expected, found=verdict.found, weight=weight)
+        )
+    return result
+
+
+def _cell(name: str, source: str, kind: str = "code", **nbgrader: Any) -> dict[str, Any]:
+    marks = {"grade": False, "locked": True, "solution": False, "task": False, **nbgrader}
+    metadata: dict[str, Any] = {"nbgrader": {"grade_id": name, "schema_version": 3, **marks}}
+    if name == "parameters":
+        metadata["tags"] = [name]
+    outputs: dict[str, Any] = {"execution_count": None, "outputs": []} if kind == "code" else {}
+    return {"cell_type": kind, "id": name, "metadata": metadata, "source": source, **outputs}
+
+
+def _notebook(topic: str, count: int, answer: str) -> str:
+    cells = [
+        _cell("intro", _INTRODUCTION.format(topic=topic), "markdown"),
+        _cell("parameters", "seed = 0"),
+        _cell("setup", "%load_ext labkit"),
+        _cell("drill", f"%lab drill {topic} --assigned --faults {count} --seed {{seed}}"),
+        _cell("repair", answer, locked=False, solution=True),
+        _cell("check", "%check", grade=True, points=10),
+        _cell("end", "Hand in below. Afterwards, `%lab drill stop` cleans up.", "markdown"),
+        _cell("handin", "%handin"),
+    ]
+    kernel = {"display_name": "Python 3 (ipykernel)", "language": "python", "name": "python3"}
+    document = {"cells": cells, "metadata": {"kernelspec": kernel}}
+    return json.dumps({**document, "nbformat": 4, "nbformat_minor": 5}, indent=1) + "\n"
+
+
+def exercise_files(name: str, topic: str, count: int) -> dict[str, str]:
+    """Return the files of an exercise."""
+    solution = _SOLUTION.format(topic=topic, count=count)
+    return {
+        f"{name}.ipynb": _notebook(topic, count, "# YOUR CODE HERE"),
+        "solution.ipynb": _notebook(topic, count, solution),
+        "checks.py": _CHECKS.format(topic=topic, count=count),
+        "exercise.toml": _SETTINGS.format(topic=topic, minutes=15 * count),
+    }
+
+
+def assign(call: Call) -> None:
+    """Run `drill assign`."""
+    topic, directory = call.args[0], Path(call.args[1])
+    if not 1 <= call.flags["faults"] <= MAX_FAULTS:
+        raise InvalidParameter(f"--faults must be from 1 to {MAX_FAULTS}")
+    files = exercise_files(directory.name, topic, call.flags["faults"])
+    try:
+        directory.mkdir(parents=True)
+        for name, text in files.items():
+            (directory / name).write_text(text, encoding="utf-8")
+    except FileExistsError:
+        raise Conflict(f"{directory} already exists", hint="name a new directory") from None
+    except OSError as error:
+        raise SystemFailure(f"cannot write to {directory}: {error.strerror}") from error
+    say(
+        call,
+        f"Wrote {directory}. To give each student a copy with a seed, and to grade:",
+        f"    labkit exercise release {directory} --roster class.csv",
+        f"    labkit grade {directory} --submissions handed-in --out grades --seed each",
+    )

@@ -1,0 +1,29 @@
+"""The scenarios and their faults. To add a fault, add one declaration to a scenario's module."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from labkit.practice.drills.catalog.compose import COMPOSE
+from labkit.practice.drills.catalog.docker import DOCKER
+from labkit.practice.drills.catalog.exam_tasks import EXAM_TASKS
+from labkit.practice.drills.catalog.kubernetes import KUBERNETES
+from labkit.practice.drills.catalog.running_state import COMPOSE_FAULTS, DOCKER_FAULTS
+from labkit.practice.drills.catalog.swarm import SWARM
+
+__all__ = ["FAULTS", "NEWER_FAULTS", "SCENARIOS"]
+
+SCENARIOS = (
+    replace(DOCKER, faults=DOCKER.faults + DOCKER_FAULTS),
+    replace(COMPOSE, faults=COMPOSE.faults + COMPOSE_FAULTS),
+    SWARM,
+    KUBERNETES,
+)
+NEWER_FAULTS = frozenset(fault.name for fault in DOCKER_FAULTS + COMPOSE_FAULTS)
+"""The faults that came after drills could be assigned, and so are never assigned."""
+FAULTS = {
+    fault.name: (scenario, fault)
+    for scenario in (*SCENARIOS, *EXAM_TASKS)
+    for fault in scenario.faults
+}
+"""Each fault with its scenario, by name. Learners' progress is stored under these names."""

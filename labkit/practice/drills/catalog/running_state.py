@@ -1,0 +1,174 @@
+# ruff: noqa: E501  (a sentence or a command line reads best unbroken)
+"""Docker and Compose faults that no file shows: in containers, volumes, images and networks."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from labkit.judging.checks import Verdict, expect
+from labkit.practice.drills.catalog import compose, docker
+from labkit.practice.drills.catalog.shop import (
+    AWAIT_API,
+    KEEPS_ORDERS,
+    PAGE,
+    SERVER_PIDS,
+    expect_order,
+)
+from labkit.practice.drills.model import App, Fault, Goal
+
+__all__ = ["COMPOSE_FAULTS", "DOCKER_FAULTS"]
+
+
+def _judge_catalog(app: App) -> Iterator[Verdict]:
+    for result in app.run("api", 'echo "${CATALOG:-/app/catalog.txt}"'):
+        path = result.stdout.strip()
+        yield expect(path == "/app/catalog.txt", expected="/app/catalog.txt", found=path)
+    name = app["api"] + "-1" * (app.scenario.name == "compose")
+    paths = {change["Path"] for change in app.world.changes(name)}
+    paths |= {mount["Destination"] for mount in app.world.inspect(name)["Mounts"]}
+    yield expect(
+        not paths & {"/app", "/app/catalog.txt"},
+        expected="/app as it is in the image",
+        found="it is changed or mounted, so a new container would not have this catalog",
+    )
+
+
+def _judge_recent_orders(app: App) -> Verdict:
+    return expect_order(app, "<old_token>", "today's orders are missing")
+
+
+_FROM_IMAGE = Goal("The catalog of <api> comes from its image", "", _judge_catalog)
+_RECENT_ORDERS = Goal("Today's orders are kept too", "", _judge_recent_orders)
+_IN_VOLUME = "docker run --rm --network none -v <volume>:/data busybox"
+_SETUP_IN_VOLUME = _IN_VOLUME.replace("--rm", "--rm --name <app>-setup")
+_OTHER_STORAGE = ("volume-name", "data-in-tmpfs")
+_OLD_CATALOG = ("<item> <price>\n", "<item> 1.00\n")
+_NEW_PRICE = "We deployed the new price of <price>, and the shop does not charge it."
+_NETWORKS = "docker ps --filter name=<app> --format '{{.Names}} {{.Networks}}'"
+_TUNNEL = "nc -ll -p <wrong_port> -e nc {} <api_port>"
+_REPLACE_API = "docker rm -f <api>\ndocker run -d --name <api> --restart unless-stopped --network <back> --env-file api.env -v <volume>:<data> <image> api"
+_UP = "docker compose up -d"
+_RECREATE_API = f"{_UP} --force-recreate <api_service>"
+
+
+# fmt: off
+def _common(prefix: str, api: str, back: str, isolated: Goal, replace_api: str) -> tuple[Fault, ...]:
+    """Declare the faults that both platforms have. `api` is a container, and `back` its network."""
+    return (
+        Fault(f"{prefix}edited-container", "04", PAGE,
+              "The catalog was edited inside the container, in its writable layer, which a restart keeps.",
+              "The files and the image are right. What does the container have that its image does not?",
+              f"docker diff {api}", "/app/catalog.txt",
+              after=f"docker exec -u 0 {api} sh -c 'echo <item> 0.50 > /app/catalog.txt'",
+              repair=replace_api, keeps=(_FROM_IMAGE,), spares_api=True, alone=not prefix, cancels=("compose-stale-image",),
+              report="Saturday's sale is over, and the price should be <price> again. Restarting did not help.",
+              topic="images"),
+        Fault(f"{prefix}file-mode", "07", PAGE,
+              "An archiving job made the file of the orders read-only.",
+              "Follow the error from tier to tier, then look at the file.",
+              f"docker exec {api} ls -l <data>", "-r--r--r--",
+              after=f"{_SETUP_IN_VOLUME} chmod 444 /data/orders", repair=f"{_IN_VOLUME} chmod 644 /data/orders",
+              cancels=_OTHER_STORAGE, report="No order has succeeded since accounting closed the month.",
+              topic="volumes"),
+        Fault(f"{prefix}nested-restore", "07", KEEPS_ORDERS,
+              "The backup was unpacked one directory too deep, so the API began a new file of orders.",
+              "The data may still exist. Look at everything in the volume.",
+              f"docker exec {api} find <data> -type f", "<data>/backup/orders",
+              after=f"{_SETUP_IN_VOLUME} sh -c 'cd /data; mkdir backup; cp orders backup/; chown -R <uid> backup; echo order <old_token> > orders'",
+              repair=f"{_IN_VOLUME} sh -c 'cat /data/backup/orders >> /data/orders'",
+              keeps=(_RECENT_ORDERS,), cancels=_OTHER_STORAGE,
+              report="The restore reported success, but accounting sees only today's orders.",
+              topic="volumes"),
+        Fault(f"{prefix}visitor-on-private-network", "08", isolated,
+              "The visitors' container was connected to the API's network.",
+              "The API is where it belongs. Who else is on its network?",
+              _NETWORKS, f"<client> .*{back}",
+              after=f"docker network connect {back} <client>", repair=f"docker network disconnect {back} <client>",
+              report="Since a debugging session, <client> can open a connection to the API.",
+              topic="networks"),
+    )
+
+
+_DOCKER = (
+    *_common("", "<api>", "<back>", docker.ISOLATED, _REPLACE_API),
+    Fault("stopped-process", "02", PAGE,
+          "The API's server got SIGSTOP. Its container runs and its port is open, but nothing answers.",
+          "A running container is not a running server. Look at the state of its processes.",
+          "docker exec <api> ps -o stat,args", r"(?m)^T.*httpd",
+          after=f"{AWAIT_API}\ndocker exec <api> sh -c 'kill -STOP {SERVER_PIDS}'",
+          repair="docker restart <api>", alone=True,
+          report="A colleague attached a profiler for a moment. Every container is up, and no order gets through."),
+    Fault("old-image", "06", PAGE,
+          "The tag was built again, but a container keeps the image from which it was created.",
+          "A tag can move. Compare the image of the container with the one that the tag names now.",
+          "docker inspect -f '{{.Image}}' <api>\ndocker image inspect -f '{{.Id}}' <image>", r"\A(\S+)\n(?!\1)sha256",
+          edit=_OLD_CATALOG, after="docker build -q -t <image> .", repair=_REPLACE_API,
+          keeps=(_FROM_IMAGE,), spares_api=True, alone=True, report=_NEW_PRICE, topic="images"),
+    Fault("forgotten-tunnel", "08", docker.ISOLATED,
+          "A container from a debugging session is on both networks, and passes connections on to the API.",
+          "Both tiers are where they belong. Account for every other container.",
+          _NETWORKS, "<app>-debug",
+          after=f"docker run -d --name <app>-debug --network <front> --network <back> -u <uid> busybox {_TUNNEL.format('<api>')}",
+          repair="docker rm -f <app>-debug",
+          report="A penetration tester found our API on port <wrong_port> of the visitors' network.",
+          topic="networks"),
+)
+_COMPOSE = (
+    *_common("compose-", "<api>-1", "<app>_back", compose.ISOLATED, _RECREATE_API),
+    Fault("compose-stale-image", "09", PAGE,
+          "`up` builds an image only if there is none, so a changed file never reached the containers.",
+          "The file is right. Is it what the container has, and when was its image built?",
+          "docker exec <api>-1 cat /app/catalog.txt", r"<item> 1\.00",
+          edit=_OLD_CATALOG, repair=f"{_UP} --build", keeps=(_FROM_IMAGE,), spares_api=True, report=_NEW_PRICE),
+    Fault("compose-stale-token", "09", PAGE,
+          "The secret's file was changed, but the API read it only at its start, and `up` saw no change.",
+          "All files agree. When did each tier last read its token?",
+          "docker compose logs --tail 2 <api_service>", "wrong token",
+          # The quotation marks change nothing; they leave token.txt as the only match.
+          edit=("=<token>\n", '="<token>"\n', "<token>\n", "<old_token>\n"), repair=_RECREATE_API,
+          report="We changed the token everywhere and deployed. Since then every order fails."),
+    Fault("compose-stale-environment", "09", PAGE,
+          "The file was corrected and the service restarted, but only a new container gets new variables.",
+          "The configuration looks right. Is it what the running container has?",
+          "docker exec <web>-1 env", "API_URL=.*:<wrong_port>",
+          edit=("<api_service>:<api_port>", "<api_service>:<wrong_port>"), repair=_UP,
+          report="We found the mistake, corrected it and restarted everything. Orders still fail."),
+    Fault("compose-volume-owner", "07", PAGE,
+          "A restore as root left the volume's files with an owner that the API is not.",
+          "Compare the owner of the data with the user of the process.",
+          "docker exec <api>-1 sh -c 'id; ls -ln <data>'", r"1 0 +0",
+          after=f"{_SETUP_IN_VOLUME} chown -R 0:0 /data", repair=f"{_IN_VOLUME} chown -R <uid> /data",
+          report="We moved the project to this host with all its data, and every order fails."),
+    Fault("compose-orphan", "09", compose.ISOLATED,
+          "A service was deleted from the file, but `up` leaves its container running unless told otherwise.",
+          "Compare the project's containers with the services in its file.",
+          _NETWORKS, "<app>-debug-1",
+          edit=("services:\n  <api_service>:\n",
+                f"services:\n  debug: {{image: busybox, command: {_TUNNEL.format('<api_service>')}, networks: [front, back], stop_grace_period: 0s}}\n  <api_service>:\n"),
+          repair=f"{_UP} --remove-orphans",
+          report="We closed the hole that the penetration tester found, but she still reaches the API."),
+    Fault("compose-extra-network", "08", compose.ISOLATED,
+          "The API's container was connected to the visitors' network by hand, which no file shows.",
+          "Compare the networks in the file with those of the containers.",
+          _NETWORKS, "<api>-1 .*<front>", after="docker network connect <front> <api>-1", repair=_RECREATE_API,
+          report="The file passed the security review, and still a visitor could talk to the API."),
+    Fault("compose-disconnected", "08", PAGE,
+          "The web tier's container was disconnected from the API's network by hand.",
+          "Compare the networks in the file with those of the containers.",
+          _NETWORKS, r"<web>-1 <front>\n", after="docker network disconnect <app>_back <web>-1",
+          repair=f"{_UP} --force-recreate <web_service>", cancels=("compose-extra-network",),
+          report="Yesterday we rehearsed an outage. The rehearsal is over, and the outage is not."),
+    Fault("compose-paused", "02", PAGE,
+          "The API's container is paused: its processes are frozen, and connections hang.",
+          "Read the whole STATUS column.",
+          "docker compose ps", "Paused", after="docker compose pause <api_service>",
+          repair="docker compose unpause <api_service>", alone=True,
+          report="The snapshot job broke off last night, and no order has come in since."),
+)
+# fmt: on
+
+DOCKER_FAULTS, COMPOSE_FAULTS = (
+    tuple(replace(fault, in_state=True, spares_web=True) for fault in faults)
+    for faults in (_DOCKER, _COMPOSE)
+)

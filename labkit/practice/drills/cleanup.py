@@ -1,0 +1,162 @@
+"""Removal of a drill: what it recorded, and what the learner put in its place as their repair.
+
+A repair replaces objects, or adds to the drill's namespace, from a terminal that records nothing.
+So before it starts, a drill reserves its names, which have a random part and must be unused. An
+object under exactly such a name is an answer to the drill; any other object is left alone.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import re
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import closing, suppress
+from pathlib import Path
+from typing import Any
+
+from labkit.base.errors import SystemFailure
+from labkit.client import ownership
+from labkit.client.ownership.engine_guard import full_tag
+from labkit.client.ownership.engine_objects import VOLUME_LABEL, Engine, identity, labels_of
+from labkit.client.ownership.kube_objects import LAB, lab_cluster, title
+from labkit.client.ownership.lab_objects import node_engine
+from labkit.client.ownership.record import Entry
+from labkit.client.trash import notice
+from labkit.client.trash.files import FileTrash, move
+from labkit.practice.drills.drill import Drill
+
+__all__ = ["file_entry", "owner_of", "remove_drill", "trash_edited"]
+
+_GROUP_LABELS = ("com.docker.compose.project", "com.docker.stack.namespace")
+
+
+def owner_of(drill: Drill) -> str:
+    """Return the owner under which a drill's objects are recorded."""
+    return f"drill:{drill.values['app']}"
+
+
+def file_entry(owner: str, path: Path, content: bytes) -> Entry:
+    """Return the record of a file that a drill writes."""
+    return Entry(owner, "", "file", "", hashlib.sha256(content).hexdigest(), str(path))
+
+
+def trash_edited(owner: str, directory: Path, names: Iterable[str]) -> None:
+    """Move the named files to the trash, unless they are as the drill wrote them.
+
+    Raises SystemFailure.
+    """
+    digests = {entry.id for entry in ownership.entries(owner) if entry.kind == "file"}
+    try:
+        edited = []
+        for name in sorted(names):
+            path = directory / name
+            if path.is_file() and file_entry(owner, path, path.read_bytes()).id not in digests:
+                edited.append(name)
+        if not edited:
+            return
+        trash = FileTrash.of(directory)
+        paths = notice.abbreviate([f"{directory.name}/{name}" for name in edited])
+        item = trash.create_for(directory, f"your version of {paths}", owner)
+        for name in edited:
+            (trash.data(item) / name).parent.mkdir(parents=True, exist_ok=True)
+            move(directory / name, trash.data(item) / name)
+        notice.add(*trash.close(item))
+    except OSError as error:
+        raise SystemFailure(
+            f"cannot move the files that you edited in {directory} to the trash: {error.strerror}",
+            hint="make room on that disk, or move them elsewhere, and try again",
+        ) from error
+    notice.flush()
+
+
+def remove_drill(drill: Drill, directory: Path) -> list[str]:
+    """Remove a drill's objects and files, and return sentences on what remains."""
+    owner = owner_of(drill)
+    if not directory.exists() and not ownership.entries(owner):
+        return []
+    is_kubernetes = drill.scenario.name == "kubernetes"
+    answers = list(_kube_answers(drill)) if is_kubernetes else []
+    if not is_kubernetes or "Dockerfile" in drill.scenario.files:
+        engine = node_engine("default")
+        with closing(engine.client):
+            answers += _docker_answers(drill, engine)
+    names = set(drill.given_files(broken=False))
+    names |= {Path(e.name).name for e in ownership.entries(owner) if e.kind == "file"}
+    trash_edited(owner, directory, names)
+    result = ownership.remove(owner, also=answers)
+    with suppress(FileNotFoundError):
+        if Path.cwd().is_relative_to(directory):
+            os.chdir(directory.parent)  # a notebook's kernel needs a working directory
+    for name in names:
+        with suppress(OSError):
+            (directory / name).unlink()
+    subdirectories = {(directory / name).parent for name in drill.scenario.files} - {directory}
+    for path in (*subdirectories, directory):
+        with suppress(OSError):
+            path.rmdir()
+    kept = [f"kept the files that you added to {directory}"] if directory.exists() else []
+    return [*result.kept, *result.failed, *kept]
+
+
+def _reserved_names(drill: Drill) -> set[str]:
+    """Return the names in the drill's values, scripts and files that contain its random part."""
+    texts = [*drill.values.values(), drill.prepare, *drill.files(broken=False).values()]
+    texts += [text for fault in drill.faults for text in (fault.after, fault.repair)]
+    pattern = rf"{re.escape(drill.values['app'])}(?:[-_/][\w-]+)?(?::[\w.]+)?"
+    names = set(re.findall(pattern, drill.fill("\n".join(texts))))
+    return names | {name.partition(":")[0] for name in names}
+
+
+def _docker_answers(drill: Drill, engine: Engine) -> Iterator[Entry]:
+    owner, app = owner_of(drill), drill.values["app"]
+    names = _reserved_names(drill) | {entry.name for entry in ownership.entries(owner)}
+
+    def is_answer(name: str, value: Mapping[str, Any]) -> bool:
+        return name in names or app in map(labels_of(value).get, _GROUP_LABELS)
+
+    swarm = engine.send("GET", "/info")["Swarm"]
+    is_in_swarm = drill.scenario.name == "swarm" and swarm["ControlAvailable"]
+    for kind in ("service", "secret", "config") * is_in_swarm + ("container", "network", "volume"):
+        for value in engine.list_all(kind):
+            name = value.get("Spec", value).get("Name") or value["Names"][0].lstrip("/")
+            if not is_answer(name, value):
+                continue
+            if kind == "service":  # such as the new secret of a rotation
+                spec = value["Spec"]["TaskTemplate"]["ContainerSpec"]
+                names |= {used["SecretName"] for used in spec.get("Secrets") or ()}
+                names |= {used["ConfigName"] for used in spec.get("Configs") or ()}
+            if name == f"{app}-server" and not ownership.entries(owner):  # of an earlier release
+                yield Entry(owner, "", "swarm", "default", swarm["Cluster"]["ID"], "")
+            is_unlabeled = kind == "volume" and VOLUME_LABEL not in labels_of(value)
+            yield Entry(
+                owner, "", kind, "default", "" if is_unlabeled else identity(kind, value), name
+            )
+    tags, detail = set(map(full_tag, names)), {"engine": engine.id}
+    for image in engine.list_all("image"):
+        for tag in tags.intersection(image.get("RepoTags") or ()):
+            yield Entry(owner, "", "tag", "default", image["Id"], tag, detail)
+
+
+def _kube_answers(drill: Drill) -> Iterator[Entry]:
+    cluster, app = lab_cluster(), drill.values["app"]
+    if cluster is None:
+        return
+    definitions = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
+    with closing(cluster.client):
+        for path in (
+            f"/api/v1/namespaces/{app}",
+            f"{definitions}/coupons.{app}.test",
+            f"/apis/storage.k8s.io/v1/storageclasses/{app}-archive",
+        ):
+            if value := cluster.read(path):
+                detail = {"path": path, "with_contents": True}
+                yield Entry(
+                    owner_of(drill),
+                    "",
+                    "object",
+                    LAB,
+                    value["metadata"]["uid"],
+                    title(value),
+                    detail,
+                )

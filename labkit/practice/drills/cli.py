@@ -1,0 +1,338 @@
+"""The `drill` command, for terminal and notebook."""
+
+from __future__ import annotations
+
+import textwrap
+import time
+from collections import Counter
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+from labkit.base.errors import Conflict, Forbidden, InvalidParameter, LabkitError, NotFound
+from labkit.commands.grammar.dispatch import dispatch, whole_number
+from labkit.commands.grammar.tree import Call, Command, Tree
+from labkit.commands.surface import Table
+from labkit.commands.terminal import run_for_lab
+from labkit.coursefiles.files import course_files
+from labkit.practice.drills import session
+from labkit.practice.drills.catalog import FAULTS
+from labkit.practice.drills.drill import Drill, choose_drill, topic_of_fault
+from labkit.practice.drills.runner import Runner
+from labkit.practice.drills.session import open_runner, program, say
+from labkit.practice.drills.solution import command, lesson, replay
+from labkit.tutor.progress import TOPICS
+from labkit.tutor.review import cards, due_cards
+
+if TYPE_CHECKING:
+    from labkit.client import LabClient
+    from labkit.commands.surface import Surface
+
+__all__ = [
+    "TABLE",
+    "check",
+    "hint",
+    "list_kinds",
+    "run",
+    "run_in_terminal",
+    "show",
+    "solution",
+    "start",
+    "stop",
+]
+
+_NONE = (0, 0)
+TABLE = Tree(
+    program="drill",
+    description="Repair a broken application, given only the symptom\n\n"
+    "`drill [TOPIC]` is short for `drill start [TOPIC]`.",
+    commands=(
+        Command(
+            "start",
+            "[OPTIONS] [TOPIC]",
+            f"Build and break an application, replacing the previous drill\n\nTOPIC is one of: "
+            f"{', '.join(TOPICS)}.",
+            "cli:start",
+            operands=(0, 1),
+            flags="""
+--assigned    | Graded work: no solution is shown
+--build       | Get a build-it task instead of a fault
+--faults int  | Number of faults, 1 to 3; by default the seed decides
+--kind string | Practice one kind from `drill list TOPIC`
+--review      | Practice a kind that is due for review, or that you missed
+--seed int    | The same seed and options give the same drill
+""",
+        ),
+        Command("show", "", "Show the symptom again", "cli:show", _NONE),
+        Command("check", "", "Judge the application's behavior", "cli:check", _NONE),
+        Command("hint", "", "Show the next hint", "cli:hint", _NONE),
+        Command(
+            "solution",
+            "",
+            "End the drill, and replay each fault with its diagnosis and repair",
+            "cli:solution",
+            _NONE,
+        ),
+        Command("stop", "", "Remove the drill and its files", "cli:stop", _NONE),
+        Command("list", "[TOPIC]", "List the topics, or a topic's kinds", "cli:list_kinds", (0, 1)),
+        Command(
+            "assign",
+            "[OPTIONS] TOPIC DIRECTORY",
+            "Write an exercise in which each student's seed gives another drill",
+            "assignment:assign",
+            operands=(2, 2),
+            flags="--faults int | Number of faults, 1 to 3 (default 2)",
+        ),
+    ),
+    groups=(),
+)
+_STATE = "drill"
+_FIRST_HINT_BY_HAND = (
+    "Start with what runs (docker ps -a), then read the logs of each tier in turn. docker inspect "
+    "shows how a container was started: read it before you remove one."
+)
+
+
+def run(words: Sequence[str], lab: LabClient, surface: Surface, prog: str = "labkit") -> int:
+    """Run `drill …`."""
+    first = words[0] if words else "-"
+    if first in TOPICS or (first.startswith("-") and first not in ("-h", "--help")):
+        words = ["start", *words]
+    elif first not in TABLE.index and not first.startswith("-"):
+        raise InvalidParameter(
+            f"'{first}' is neither a topic nor a command of drill",
+            hint=f"topics: {', '.join(TOPICS)}; commands: {prog} drill --help",
+        )
+    tree = replace(TABLE, program=f"{prog} drill")
+    validators = dict.fromkeys(("faults", "seed"), whole_number)
+    return dispatch(tree, words, lab, surface, validators, package=__package__, misuse=2)
+
+
+def run_in_terminal(argv: Sequence[str]) -> int:
+    """Run `labkit drill …`."""
+    return run_for_lab("drill", lambda lab, surface: run(argv, lab, surface))
+
+
+def _stored() -> dict[str, Any]:
+    state = session.load_state(_STATE, seed=int, names=list, parent=str, hints=int)
+    return state if session.is_known(state.get("names", ())) else {}
+
+
+def _current(call: Call) -> tuple[Drill, dict[str, Any]]:
+    if not (state := _stored()):
+        raise NotFound("no drill is in progress", hint=f"{program(call)} drill")
+    names = tuple(state["names"])
+    return Drill(state["seed"], names, shows_all_files=not state.get("in_state")), state
+
+
+def _requested(call: Call) -> Drill:
+    flags, seed = call.flags, session.seed_of(call)
+    if not flags["kind"] and not flags["review"]:
+        if flags.given("faults") and not flags["faults"]:
+            raise InvalidParameter("a drill has at least one fault", hint="--faults 1")
+        return choose_drill(
+            seed,
+            "".join(call.args),
+            flags["faults"] or 0,
+            build=flags["build"],
+            assigned=flags["assigned"],
+        )
+    if len(call.args) + sum(map(flags.given, ("kind", "review", "faults", "build"))) > 1:
+        raise InvalidParameter("--kind and --review can be combined only with --seed")
+    if flags["review"]:
+        missed = [card for card in cards(course_files()) if not card.was_right]
+        due = (c.key.removeprefix(session.DRILL_KEY) for c in (*due_cards(time.time()), *missed))
+        if not (name := next((name for name in due if name in FAULTS), "")):
+            raise NotFound("no drill is due for review", hint=f"{program(call)} review")
+        return Drill(seed, (name,))
+    if flags["kind"] not in FAULTS:
+        raise InvalidParameter(
+            f"there is no kind {flags['kind']!r}", hint=f"{program(call)} drill list TOPIC"
+        )
+    return Drill(seed, (flags["kind"],))
+
+
+def start(call: Call) -> None:
+    """Run `drill start`."""
+    drill = _requested(call)
+    with session.build_lock():
+        if _stored():
+            stop(call)
+        parent = str(session.working_directory())
+        state = {"seed": drill.seed, "names": drill.names, "parent": parent, "hints": 0}
+        with open_runner(call, drill, parent) as runner:
+            state.update(assigned=call.flags["assigned"], in_state=drill.is_in_state)
+            _build(runner, state)
+    _describe(call, drill, {**state, "observation": runner.observation})
+
+
+def _build(runner: Runner, state: dict[str, Any]) -> None:
+    runner.ensure_unused()
+    # Stored first, so that the next command can clean up or resume if this process is killed.
+    session.save_state(_STATE, {**state, "building": True})
+    try:
+        runner.build()
+    except BaseException:
+        # If this fails too, as on a full disk, the state stays and the next command cleans up.
+        with suppress(LabkitError):
+            runner.remove()
+            session.save_state(_STATE, None)
+        raise
+    session.save_state(_STATE, {**state, "building": False, "observation": runner.observation})
+
+
+def _resume(call: Call) -> tuple[Drill, dict[str, Any]]:
+    """Return the current drill, built again if its build was interrupted or it was deleted."""
+    with session.build_lock():
+        drill, state = _current(call)
+        with open_runner(call, drill, state["parent"]) as runner:
+            if state.get("building"):
+                say(call, "The drill's build did not finish, so it starts again.", "")
+            elif session.is_gone(call, runner):
+                if drill.scenario.redeploy and runner.has_edited_files():
+                    raise Conflict(
+                        "the lab no longer has the drill, and building it again would replace "
+                        f"your changes in {runner.directory}",
+                        hint="rename that directory, and run this command again",
+                    )
+                say(call, "The lab no longer has the drill, so it is built again.", "")
+            else:
+                return drill, state
+            runner.remove()
+            _build(runner, state)
+    return _current(call)
+
+
+def show(call: Call) -> None:
+    """Run `drill show`."""
+    _describe(call, *_resume(call))
+
+
+def _describe(call: Call, drill: Drill, state: dict[str, Any]) -> None:
+    count = len(drill.names)
+    size = "a build-it task" if drill.faults[0].is_task else f"{count} fault{'s' * (count > 1)}"
+    say(call, f"Drill {drill.seed} ({drill.scenario.name}, {size})", "")
+    say(call, session.describe(call, drill, state["parent"], str(state.get("observation", ""))), "")
+    say(call, f"Next: `{program(call)} drill check`. There are also `hint`, `solution` and `stop`.")
+
+
+def _record_once(drill: Drill, state: dict[str, Any], results: dict[str, bool]) -> None:
+    if not state.get("recorded"):
+        for name, is_right in results.items():
+            session.record_drill(Drill(drill.seed, (name,)), is_right=is_right)
+        session.change_state(_STATE, state, recorded=True)
+
+
+def _revealed(drill: Drill, state: dict[str, Any]) -> list[str]:
+    """Return the faults that a hint was about. The first hint is about none."""
+    shown = state["shown"] if isinstance(state.get("shown"), list) else []
+    return [name for name in drill.names if name in shown]
+
+
+def check(call: Call) -> int:
+    """Run `drill check`. Return 1 unless every requirement is met."""
+    drill, state = _resume(call)
+    with open_runner(call, drill, state["parent"]) as runner:
+        checklist = runner.check()
+    session.show_checklist(call, checklist)
+    if checklist.first_unmet:
+        say(call, "", f"Not yet. For a hint: {program(call)} drill hint")
+        return 1
+    # A fault that needed a hint comes back for review. A task's only hint names the manual.
+    revealed = [] if drill.faults[0].is_task else _revealed(drill, state)
+    _record_once(drill, state, {name: name not in revealed for name in drill.names})
+    say(call, "", "Solved.")
+    if not state.get("assigned"):
+        say(call, *(lesson(drill, fault) for fault in drill.faults), "")
+        say(call, f"`{program(call)} drill solution` shows the shortest way, and `stop` cleans up.")
+    return 0
+
+
+def hint(call: Call) -> None:
+    """Run `drill hint`: show the hints so far and one more, except for repaired faults."""
+    drill, state = _resume(call)
+    with open_runner(call, drill, state["parent"]) as runner:
+        faults = runner.remaining_faults()
+        goals = () if faults else (drill.judge(f.breaks, runner.world) for f in drill.faults)
+        unmet = next((verdict for verdict in goals if not verdict.passed), None)
+    if unmet is not None:
+        say(call, f"No fault of the drill shows now, but this does not hold: {unmet.expected}")
+        say(
+            call,
+            textwrap.indent(unmet.found, "    "),
+            "Wait a moment, or look at your last change.",
+        )
+        return
+    if not faults:
+        say(call, f"What was asked for now holds. To judge the rest: {program(call)} drill check")
+        return
+    first = _FIRST_HINT_BY_HAND if drill.is_by_hand else drill.scenario.first_hint
+    hints = {} if faults[0].is_task else {"first": first}
+    for fault in faults:
+        label = f"Fault {drill.faults.index(fault) + 1}: " if len(drill.faults) > 1 else ""
+        hints[fault.name] = label + fault.hint
+        if fault.diagnose and not state.get("assigned"):
+            line = command(call, drill, state["parent"], fault.diagnose)
+            hints[f"{fault.name} diagnosis"] = (
+                f"{label}Look at this:\n{textwrap.indent(line, '    ')}"
+            )
+    shown = state["shown"] if isinstance(state.get("shown"), list) else []
+    if unseen := [key for key in hints if key not in shown]:
+        shown = [*shown, unseen[0]]
+        session.change_state(_STATE, state, hints=state["hints"] + 1, shown=shown)
+    for number, (key, text) in enumerate(hints.items(), 1):
+        if key in shown:
+            say(call, f"Hint {number} of {len(hints)}. {drill.fill(text)}")
+
+
+def solution(call: Call) -> None:
+    """Run `drill solution`. Each fault is built again alone, because one can mask another."""
+    drill, state = _current(call)
+    if state.get("assigned"):
+        raise Forbidden("an assigned drill has no solution", hint=f"{program(call)} drill hint")
+    _record_once(drill, state, dict.fromkeys(drill.names, False))
+    _remove(call, drill, state)
+    for name in drill.names:
+        with open_runner(call, replace(drill, names=(name,)), state["parent"]) as runner:
+            say(call, name)
+            replay(call, runner, state["parent"])
+    say(call, f"The drill is removed. For another: {program(call)} drill")
+
+
+def _remove(call: Call, drill: Drill, state: dict[str, Any]) -> None:
+    with open_runner(call, drill, state["parent"]) as runner:
+        for sentence in runner.remove():
+            say(call, f"The drill {sentence}." if sentence.startswith("kept") else sentence)
+    session.save_state(_STATE, None)
+
+
+def stop(call: Call) -> None:
+    """Run `drill stop`."""
+    drill, state = _current(call)
+    # A drill that was merely skipped says nothing about the learner.
+    _record_once(drill, state, dict.fromkeys(_revealed(drill, state), False))
+    _remove(call, drill, state)
+    say(call, f"Removed drill {drill.seed} ({drill.values['app']}).")
+
+
+def list_kinds(call: Call) -> None:
+    """Run `drill list`."""
+    columns: tuple[str, ...] = ("TOPIC", "FAULTS", "TASKS")
+    counts = Counter((topic_of_fault(name), fault.is_task) for name, (_, fault) in FAULTS.items())
+    rows: list[tuple[str, ...]] = [
+        (topic, str(counts[topic, False]), str(counts[topic, True])) for topic in TOPICS
+    ]
+    if call.args:
+        if call.args[0] not in TOPICS:
+            raise InvalidParameter(
+                f"there is no topic {call.args[0]!r}", hint=f"one of: {', '.join(TOPICS)}"
+            )
+        columns = ("KIND", "TYPE", "CHAPTER")
+        rows = [
+            (name, "task" if fault.is_task else "fault", fault.chapter)
+            for name, (_, fault) in FAULTS.items()
+            if topic_of_fault(name) == call.args[0]
+        ]
+    records = [dict(zip(columns, row, strict=True)) for row in rows]
+    call.surface.table(Table.aligned(columns, rows, records))

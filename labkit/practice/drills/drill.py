@@ -1,0 +1,293 @@
+"""A drill: the scenario, faults and values that a seed selects, and its verdict on a lab."""
+
+from __future__ import annotations
+
+import shlex
+from dataclasses import dataclass, replace
+from functools import cached_property
+from itertools import combinations, permutations
+from random import Random
+
+from labkit.base.errors import Conflict, InvalidParameter
+from labkit.base.paths import LabPaths
+from labkit.base.sanitize import for_terminal
+from labkit.judging.checklist import Checklist, evaluate_all
+from labkit.judging.checks import (
+    CannotJudge,
+    Check,
+    CheckResult,
+    Verdict,
+    evaluate,
+    eventually,
+    expect,
+)
+from labkit.judging.released_requirements import Report, report_of
+from labkit.judging.state.world import World
+from labkit.practice.drills.catalog import FAULTS, NEWER_FAULTS
+from labkit.practice.drills.catalog.kube_requirements import INGRESS
+from labkit.practice.drills.catalog.shop import (
+    COMPANIONS_RUN,
+    PAGE,
+    companions_of,
+    draw_values,
+    entry_url,
+)
+from labkit.practice.drills.model import App, Disturbance, Fault, Goal, Scenario, fill
+from labkit.tutor.progress import TOPICS
+
+__all__ = ["DEPLOY_SCRIPT", "MAX_FAULTS", "Drill", "choose_drill", "topic_of_fault", "verdict_of"]
+
+MAX_FAULTS = 3
+_RECONNECT_S = 15.0
+DEPLOY_SCRIPT = "deploy.sh"
+
+
+@dataclass(frozen=True)
+class Drill:
+    """One generated problem. The seed and the faults' names determine all of it.
+
+    A `suffix` makes a copy with other object names, which can run beside the original.
+    With `shows_all_files`, the learner gets the files exactly as they were deployed, as in assigned
+    drills and those of earlier releases.
+    """
+
+    seed: int
+    names: tuple[str, ...]
+    suffix: str = ""
+    shows_all_files: bool = False
+
+    @property
+    def scenario(self) -> Scenario:
+        return FAULTS[self.names[0]][0]
+
+    @property
+    def faults(self) -> list[Fault]:
+        return [FAULTS[name][1] for name in self.names]
+
+    @property
+    def is_in_state(self) -> bool:
+        """Whether the faults are only in the running state."""
+        return not self.shows_all_files and any(fault.in_state for fault in self.faults)
+
+    @property
+    def is_by_hand(self) -> bool:
+        """Whether the learner lacks deploy.sh, which would give away or undo the faults."""
+        return self.is_in_state and DEPLOY_SCRIPT in self.scenario.files
+
+    @property
+    def disturbances(self) -> list[Disturbance]:
+        own = (fault.disturbance for fault in self.faults)
+        return list(filter(None, (self.scenario.disturbance, *own)))
+
+    @cached_property
+    def values(self) -> dict[str, str]:
+        values = draw_values(Random(f"values {self.seed}"))  # noqa: S311 - must be repeatable
+        app = values["app"]
+        values = {name: text.replace(app, app + self.suffix) for name, text in values.items()}
+        values["directory"] = f"drill-{values['app']}"
+        if not self.scenario.url:
+            for companion in companions_of(values):
+                del values[companion.role]
+            paths = LabPaths.from_environment()
+            values["files"] = shlex.quote(str(paths.home / "drills" / values["directory"]))
+            values["kubeconfig"] = shlex.quote(str(paths.kubeconfig))
+        return values
+
+    @property
+    def requirements(self) -> list[Goal]:
+        added = (extra for fault in self.faults for extra in (fault.breaks, *fault.keeps))
+        companions = [COMPANIONS_RUN] if companions_of(self.values) else []
+        return list(dict.fromkeys([*self.scenario.requirements, *companions, *added]))
+
+    @property
+    def description(self) -> str:
+        companions = (companion.description for companion in companions_of(self.values))
+        return " ".join([self.scenario.description, *companions])
+
+    @property
+    def prepare(self) -> str:
+        """The script that creates everything except the two tiers."""
+        scripts = [self.scenario.prepare]
+        for companion in companions_of(self.values):
+            fields = {
+                "name": f"<{companion.role}>",
+                "network": companion.network,
+                "command": fill(companion.command, {"url": self.scenario.url}),
+            }
+            scripts.append(fill(self.scenario.companion, fields))
+        return "\n".join(scripts)
+
+    @property
+    def visit(self) -> str:
+        """The command that requests the shop's page as a visitor."""
+        url = entry_url(self.scenario.url, self.values)
+        return f"{self.scenario.visit} timeout 3 wget -qO- {url}"
+
+    def fill(self, text: str) -> str:
+        """Return `text` with this drill's values."""
+        return fill(text, self.values)
+
+    def files(self, *, broken: bool) -> dict[str, str]:
+        """Return the application's files. Raises Conflict if two faults edit the same text."""
+        files = dict(self.scenario.files)
+        if extra := "".join(fault.extra for fault in self.faults):
+            files[next(iter(files))] += extra
+        for fault in self.faults:
+            edit = fault.edit if broken else fault.healthy
+            for old, new in zip(edit[::2], edit[1::2], strict=True):
+                if sum(text.count(old) for text in files.values()) != 1:
+                    raise Conflict(f"{fault.name}: {old!r} does not occur exactly once")
+                files = {name: text.replace(old, new) for name, text in files.items()}
+        return {name: self.fill(text) for name, text in files.items()}
+
+    def given_files(self, *, broken: bool) -> dict[str, str]:
+        """Return the files that the learner has."""
+        files = self.files(broken=broken and not self.is_in_state)
+        return {n: text for n, text in files.items() if n != DEPLOY_SCRIPT or not self.is_by_hand}
+
+    def evaluate(self, world: World, goals: list[Goal], wait_s: float = 0.0) -> Checklist:
+        """Return the results of `goals`, once all are met together or `wait_s` has passed."""
+        met: dict[Goal, CheckResult] = {}
+
+        def are_met() -> Verdict:
+            nonlocal met
+            met = self._met_so_far(world, goals)
+            return expect(len(met) == len(goals), expected=len(goals), found=len(met))
+
+        if wait_s and eventually(are_met, wait_s).passed:
+            return Checklist(tuple(met[goal] for goal in goals))
+        return evaluate_all(map(self._check_of, goals), App(world, self.scenario, self.values))
+
+    def evaluate_after(
+        self, world: World, disturbance: Disturbance, goals: list[Goal]
+    ) -> Checklist:
+        """Cause a disturbance, and return the results of `goals` after it."""
+        app = App(world, self.scenario, self.values)
+        try:
+            disturbance.cause(app)
+            return self.evaluate(world, goals, _RECONNECT_S)
+        finally:
+            disturbance.undo(app)
+
+    def judge(self, requirement: Goal, world: World) -> Verdict:
+        """Return the verdict on one requirement. Raises CannotJudge."""
+        return verdict_of(self.evaluate(world, [requirement]).results[0])
+
+    def verdicts(self, world: World) -> list[Verdict]:
+        """Return the verdicts on all requirements. Raises CannotJudge."""
+        return list(map(verdict_of, self.evaluate(world, self.requirements).results))
+
+    def is_solved(self, world: World) -> bool:
+        """Return whether all requirements are met. It stops at the first that is not."""
+        return len(self._met_so_far(world, self.requirements)) == len(self.requirements)
+
+    def _met_so_far(self, world: World, goals: list[Goal]) -> dict[Goal, CheckResult]:
+        """Return the results before the first goal that is not met, trying broken ones first."""
+        app = App(world, self.scenario, self.values)
+        suspects = [fault.breaks for fault in self.faults]
+        met = {}
+        for goal in sorted(goals, key=lambda goal: goal not in suspects):
+            result = evaluate(self._check_of(goal), app, wait=False)
+            if result.outcome != "met":
+                break
+            met[goal] = result
+        return met
+
+    def _check_of(self, goal: Goal) -> Check:
+        def function(app: App) -> Verdict:
+            if goal.wait_s:  # an App remembers the containers that it has seen
+                app = App(app.world, self.scenario, self.values)
+            verdict = goal.verdict(app)
+            expected, found = self.fill(verdict.expected), self.fill(verdict.found)
+            return replace(verdict, expected=expected, found=found)
+
+        title = self.fill(goal.title)
+        return Check(goal.title, function, title, hints=(goal.symptom,), wait_s=goal.wait_s)
+
+    def report(self, world: World) -> Report:
+        """Return `evaluate` of all requirements in the form of earlier releases."""
+        return self.outcome(world, self.requirements, 0)
+
+    def outcome(self, world: World, requirements: list[Goal], wait_s: float) -> Report:
+        """Return `evaluate` in the form of earlier releases."""
+        return report_of(self.evaluate(world, requirements, wait_s))
+
+    def disturb(self, world: World, disturbance: Disturbance, requirements: list[Goal]) -> Report:
+        """Return `evaluate_after` in the form of earlier releases."""
+        return report_of(self.evaluate_after(world, disturbance, requirements))
+
+
+def verdict_of(result: CheckResult) -> Verdict:
+    """Return a requirement's result as a verdict of a larger check. Raises CannotJudge."""
+    if result.outcome == "not judged":
+        raise CannotJudge(f"cannot judge “{result.check.title}”: {result.problem}")
+    title = result.check.title
+    if not result.losses:
+        is_met = result.outcome == "met"
+        return expect(is_met, expected=title, found="" if is_met else "not checked yet")
+    loss = result.losses[0]
+    expected = title if loss.expected == title else f"{title} ({loss.expected})"
+    found = "\n".join(map(for_terminal, loss.found.splitlines()))
+    return expect(False, expected=expected, found=found)
+
+
+def topic_of_fault(name: str) -> str:
+    """Return the topic under which a fault is offered and counted."""
+    scenario, fault = FAULTS[name]
+    return scenario.name if scenario.name in TOPICS else fault.topic
+
+
+def choose_drill(
+    seed: int, topic: str = "", count: int = 0, *, build: bool = False, assigned: bool = False
+) -> Drill:
+    """Return the drill of a seed: `count` faults (by default one to three), or one task.
+
+    Raises InvalidParameter for an unknown topic or an impossible count.
+    """
+    if topic and topic not in TOPICS:
+        raise InvalidParameter(f"there is no topic {topic!r}", hint=f"one of: {', '.join(TOPICS)}")
+    if not 0 <= count <= (1 if build else MAX_FAULTS):
+        raise InvalidParameter(f"a drill has 1 to {MAX_FAULTS} faults, or one build-it task")
+    random = Random(f"faults {seed}")  # noqa: S311 - must be repeatable
+    names = [name for name, (_, fault) in FAULTS.items() if fault.is_task == build]
+    if assigned:
+        # A seed must select the same drill in every release, so no kind is ever added here.
+        names = [name for name in names if name not in NEWER_FAULTS and FAULTS[name][0].url]
+        # The ingress and gateway controllers need nginx, and the grader has only busybox.
+        names = [name for name in names if FAULTS[name][1].breaks is not INGRESS]
+        names = [name for name in names if "kind: Gateway" not in FAULTS[name][1].extra]
+        # Not every student's lab enforces memory limits.
+        names = [name for name in names if not FAULTS[name][1].needs_memory_limit]
+    topics = sorted({topic_of_fault(name) for name in names})
+    topic = topic or random.choice(topics)
+    names = sorted(name for name in names if topic_of_fault(name) == topic)
+    if not names:
+        raise InvalidParameter(
+            f"the topic {topic} has no build-it task", hint=f"these have one: {', '.join(topics)}"
+        )
+    random.shuffle(names)
+    count = count or (1 if build else random.choice((1, 1, 1, 2, 2, 3)))
+    if count > 1:
+        names = [name for name in names if not FAULTS[name][1].alone]
+    drills = (Drill(seed, chosen, "", assigned) for chosen in combinations(names, count))
+    drill = next(filter(_is_consistent, drills))
+    # An outage comes first in reports and hints, because it hides the other faults.
+    ordered = sorted(drill.names, key=lambda name: FAULTS[name][1].breaks is not PAGE)
+    return replace(drill, names=tuple(ordered))
+
+
+def _is_consistent(drill: Drill) -> bool:
+    """Return whether no fault of a drill edits the same text as another, or cancels it."""
+    # Deploying the repair of a file would undo a fault in the running state.
+    if drill.is_in_state and not all(fault.in_state for fault in drill.faults):
+        return False
+    for fault, other in permutations(drill.faults, 2):
+        overlaps = any(old in text for old in fault.edit[::2] for text in other.edit[::2])
+        if overlaps or other.name in fault.cancels or (fault.extra and other.extra):
+            return False
+    try:
+        for broken in (True, False):
+            drill.files(broken=broken)
+    except Conflict:
+        return False
+    return True

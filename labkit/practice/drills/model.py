@@ -1,0 +1,203 @@
+"""The declarations that drills are made of: scenarios, their requirements, and faults.
+
+All text may hold placeholders such as `<web>`, which `fill` replaces with a drill's values.
+A script is a sequence of `docker` and `kubectl` command lines.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from labkit.judging.checks import Missing, Verdict
+from labkit.judging.state.world import ExecResult, World
+
+__all__ = [
+    "App",
+    "Companion",
+    "Disturbance",
+    "Fault",
+    "Goal",
+    "Scenario",
+    "Shell",
+    "fill",
+    "task",
+]
+
+Shell = Callable[[Sequence[str]], ExecResult]
+"""A function that runs a command in one running container."""
+
+
+def fill(text: str, values: Mapping[str, str]) -> str:
+    """Return `text` with each known `<name>` replaced by its value."""
+    return re.sub(r"<(\w+)>", lambda match: values.get(match[1], match[0]), text)
+
+
+@dataclass(frozen=True)
+class Goal:
+    """A requirement on a drill's application: a check function, with placeholders in its texts.
+
+    `symptom` is what a user would report if it is unmet, and `wait_s` is that of its check.
+    """
+
+    title: str
+    symptom: str
+    function: Callable[[App], Verdict | Iterable[Verdict]]
+    wait_s: float = 0.0
+
+    def verdict(self, app: App) -> Verdict:
+        """Return the first verdict that fails, or else the last. Each builds on those before it."""
+        verdicts = self.function(app)
+        if isinstance(verdicts, Verdict):
+            return verdicts
+        verdict = Verdict(False, self.title, "nothing to examine")
+        for verdict in verdicts:
+            if not verdict.passed:
+                break
+        return verdict
+
+    def judge(self, app: App) -> str:
+        """Return what is wrong, or "", for programs of earlier releases."""
+        verdict = self.verdict(app)
+        return "" if verdict.passed else verdict.found
+
+
+@dataclass(frozen=True)
+class Companion:
+    """An optional part of the topology, which the seed adds and no fault touches.
+
+    It runs the shell `command` in busybox on `network`. `<url>` is the web tier's address.
+    """
+
+    role: str
+    network: str
+    command: str
+    description: str
+
+
+@dataclass(frozen=True)
+class Disturbance:
+    """An everyday event that a repair must survive, and that touches only what is the drill's.
+
+    `cause` brings it about and returns once it is over. `undo` removes what it has added, if any
+    of that is there.
+    """
+
+    title: str
+    cause: Callable[[App], None]
+    undo: Callable[[App], None] = lambda _app: None
+
+
+@dataclass(frozen=True)
+class Fault:
+    """One way to break a scenario, or a build-it task if it has no `cause`.
+
+    `edit` holds pairs of texts: one that occurs once in the scenario's files, and its replacement.
+    `extra` is appended to the main file first, and the script `after` runs once it is deployed.
+    The output of `diagnose` matches the regular expression `shows`. Without a `repair` script, the
+    repair is to deploy again with the edit `healthy`, usually none, in place of `edit`. A fault
+    that is `alone` needs the rest of the application intact. `domain` is its part of the exam.
+    `keeps` are further requirements, which deleting the faulty object would violate. `cancels`
+    names the faults whose symptom this one would remove. `needs_memory_limit` marks a fault that
+    shows only where the lab enforces memory limits. A fault without `has_history` leaves no room
+    for the scenario's `history`.
+
+    `report` is what a user says about it, in place of the requirement's symptom. It must stay true
+    if another fault masks this one. With `spares_web`, the web tier keeps answering, if only with
+    an error, and with `spares_proxy` the proxy does. With `spares_api`, visitors get a page, but a
+    wrong one. A fault `in_state` is in no file that the learner gets: its `edit` is deployed and
+    then taken out of the files. A `disturbance` follows the scenario's.
+    """
+
+    name: str
+    chapter: str
+    breaks: Goal
+    cause: str
+    hint: str
+    diagnose: str = ""
+    shows: str = ""
+    edit: tuple[str, ...] = ()
+    healthy: tuple[str, ...] = ()
+    extra: str = ""
+    after: str = ""
+    repair: str = ""
+    keeps: tuple[Goal, ...] = ()
+    cancels: tuple[str, ...] = ()
+    alone: bool = False
+    domain: str = ""
+    needs_memory_limit: bool = False
+    has_history: bool = True
+    report: str = ""
+    spares_web: bool = False
+    spares_proxy: bool = True
+    in_state: bool = False
+    disturbance: Disturbance | None = None
+    spares_api: bool = False
+    topic: str = "containers"
+    """Its topic of practice, unless its scenario is a topic of its own."""
+
+    @property
+    def is_task(self) -> bool:
+        return not self.cause
+
+
+def task(name: str, chapter: str, goal: Goal, hint: str, **fields: Any) -> Fault:
+    """Declare a build-it task. The symptom of its `goal` is the assignment."""
+    return Fault(name, chapter, goal, "", hint, alone=True, **fields)
+
+
+@dataclass(frozen=True)
+class Scenario:
+    """The working application on one platform.
+
+    The script `prepare` runs once, and `deploy` again after each change to `files`, of which the
+    first is the main file. The learner gets the files if `redeploy` says how to apply them.
+    The script `companion` starts one Companion, given as `<name>`, `<network>` and `<command>`.
+    `shells` returns the running instances of a role: web, api, client or a companion's. `url` is
+    the web tier's address, and `visit` the prefix of a command that is to run in the client.
+    The script `history` stores the earlier orders after the first deployment.
+    A scenario without a `url` has no shop: it is one task in the exam's form.
+    """
+
+    name: str
+    description: str
+    files: Mapping[str, str]
+    prepare: str
+    companion: str
+    deploy: str
+    redeploy: str
+    url: str
+    visit: str
+    first_hint: str
+    shells: Callable[[App, str], list[Shell]]
+    requirements: tuple[Goal, ...]
+    faults: tuple[Fault, ...]
+    disturbance: Disturbance | None = None
+    history: str = ""
+
+
+@dataclass(frozen=True)
+class App:
+    """A drill's application as it runs in a lab, for one round of judging."""
+
+    world: World
+    scenario: Scenario
+    values: Mapping[str, str]
+    _shells: dict[str, list[Shell]] = field(default_factory=dict)
+
+    def __getitem__(self, name: str) -> str:
+        return self.values[name]
+
+    def shells(self, role: str) -> list[Shell]:
+        """Return the running instances of a role. The requirement fails if there is none."""
+        if role not in self._shells:
+            self._shells[role] = self.scenario.shells(self, role)
+        if shells := self._shells[role]:
+            return shells
+        raise Missing(f"{self[role]} runs", found=f"{self[role]} is not running")
+
+    def run(self, role: str, script: str) -> list[ExecResult]:
+        """Run a shell script in every running instance of a role."""
+        return [shell(["sh", "-c", fill(script, self.values)]) for shell in self.shells(role)]

@@ -1,0 +1,113 @@
+"""The `review` command: repeats wrong predictions and unsolved drills when they are due."""
+
+from __future__ import annotations
+
+import math
+import textwrap
+import time
+from collections.abc import Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from labkit.base.errors import InvalidParameter, NotFound
+from labkit.commands.grammar.dispatch import parse_command_line
+from labkit.commands.grammar.tree import Call, Command
+from labkit.commands.terminal import run_for_lab
+from labkit.coursefiles.files import course_files
+from labkit.practice.drills.catalog import FAULTS
+from labkit.practice.drills.session import (
+    DRILL_KEY,
+    chapter_title,
+    program,
+    say,
+    update_start_page,
+)
+from labkit.tutor.questions import read_question
+from labkit.tutor.review import DAY_S, Card, cards, due_cards, record_result, strengths
+
+if TYPE_CHECKING:
+    from labkit.client import LabClient
+    from labkit.commands.surface import Surface
+
+__all__ = ["TABLE", "run", "run_in_terminal"]
+
+TABLE = Command(
+    "",
+    "[CHOICE]",
+    """Repeat what you got wrong, at growing intervals
+
+Without CHOICE, show the next question that is due. CHOICE is the number of your answer to it.""",
+    "",
+    operands=(0, 1),
+)
+
+
+def run(words: Sequence[str], lab: LabClient, surface: Surface, prog: str = "labkit") -> int:
+    """Run `review …`. It needs no lab."""
+    name = f"{prog} review"
+    if line := parse_command_line(name, TABLE, words, surface, misuse=2):
+        call = Call(TABLE, name, *line, lab, surface, Path())
+        if call.args:
+            _answer(call, call.args[0])
+        _show_next(call)
+    return 0
+
+
+def run_in_terminal(argv: Sequence[str]) -> int:
+    """Run `labkit review …`."""
+    return run_for_lab("review", lambda lab, surface: run(argv, lab, surface))
+
+
+def _due_questions() -> list[Card]:
+    return [card for card in due_cards(time.time()) if card.step]
+
+
+def _in_days(due: float) -> str:
+    days = math.ceil((due - time.time()) / DAY_S)
+    return "within a day" if days <= 1 else f"in {days} days"
+
+
+def _answer(call: Call, choice: str) -> None:
+    card = next(iter(_due_questions()), None)
+    if card is None or card.step is None:
+        raise NotFound("no question is due, so there is nothing to answer", hint=call.name)
+    choices = dict(enumerate(read_question(card.step.question).choices, 1))
+    answer = next((text for number, text in choices.items() if str(number) == choice), None)
+    if answer is None:
+        raise InvalidParameter(
+            f"'{choice}' is not a number from 1 to {len(choices)}", hint=call.name
+        )
+    is_right = answer == card.step.expected
+    due = record_result(card, is_right=is_right, now=time.time()).due
+    update_start_page()
+    say(call, "Correct." if is_right else f"No. The answer is: {card.step.expected}")
+    say(call, card.step.explanation.strip())
+    say(call, "You have learned this one." if due is None else f"It returns {_in_days(due)}.", "")
+
+
+def _show_next(call: Call) -> None:
+    questions = _due_questions()
+    if questions and (step := questions[0].step):
+        question = read_question(step.question)
+        say(call, f"{len(questions)} due. From chapter {chapter_title(questions[0].chapter)}:", "")
+        say(call, textwrap.indent(step.source.strip(), "    "), "", question.question)
+        say(call, *(f"  {number}. {text}" for number, text in enumerate(question.choices, 1)))
+        say(call, "", f"Answer with: {call.name} NUMBER")
+        return
+    known = cards(course_files())
+    # A card whose question or fault is no longer in the course cannot be reviewed.
+    times = [
+        card.due
+        for card in known
+        if card.due is not None and (card.step or card.key.removeprefix(DRILL_KEY) in FAULTS)
+    ]
+    if count := sum(due <= time.time() for due in times):
+        say(call, f"Drills due: {count}. Start one with: {program(call)} drill --review")
+    elif missed := sum(not c.was_right and c.key.removeprefix(DRILL_KEY) in FAULTS for c in known):
+        say(call, f"Drills missed: {missed}. Try one again now: {program(call)} drill --review")
+    elif times:
+        say(call, f"Nothing is due. The next review is {_in_days(min(times))}.")
+    else:
+        say(call, "Nothing to review. Wrong predictions and unsolved drills come back here.")
+    for topic, (right, total) in strengths(known).items():
+        say(call, f"  {topic:<12}{right} of {total} right")

@@ -1,0 +1,370 @@
+"""Building, diagnosing, repairing and removing a drill in the lab, with labkit's own clients."""
+
+from __future__ import annotations
+
+import re
+import shlex
+import subprocess
+import sys
+from collections.abc import Iterator
+from functools import partial
+from io import BytesIO
+from pathlib import Path
+from typing import Any
+
+from labkit.base.disk_space import require_free_space
+from labkit.base.errors import (
+    CommandError,
+    Conflict,
+    SystemFailure,
+)
+from labkit.base.paths import LabPaths
+from labkit.base.polling import wait_until
+from labkit.client import Client, LabClient
+from labkit.client.ownership import record
+from labkit.client.ownership.actor import OWNER_VARIABLE, acting_for
+from labkit.commands import docker_cli, kubectl
+from labkit.commands.lab import gateway
+from labkit.commands.surface import BufferSurface
+from labkit.grading.instant import local_world
+from labkit.judging.checklist import Checklist
+from labkit.judging.checks import (
+    CannotJudge,
+    Check,
+    CheckResult,
+    Verdict,
+    evaluate,
+    expect,
+)
+from labkit.judging.released_requirements import Report, report_of
+from labkit.judging.state.commands import record_command
+from labkit.judging.state.world import World
+from labkit.kubeapi.gateway_api import GATEWAY_GROUP
+from labkit.kubeapi.programs import find_program
+from labkit.practice.drills.catalog.shop import PAGE, WRONG_PAGE
+from labkit.practice.drills.cleanup import file_entry, owner_of, remove_drill, trash_edited
+from labkit.practice.drills.drill import DEPLOY_SCRIPT, Drill
+from labkit.practice.drills.model import App, Disturbance, Fault
+
+__all__ = ["Runner", "command_lines", "replacement_script"]
+
+_READY_S = 60.0
+_POLL_S = 0.2
+_SETTLE_S = 5.0
+_RETRIES = 5
+_INTERRUPTED = 130
+_POD_EVENT = r"(?m)^.* Pod/(\S+) .*\n"
+_NO_SERVER = re.compile("can't connect|bad address")
+_COMMAND = re.compile(
+    r"^((?:docker|helm|kubectl|sh) .*?)(?: <<EOF\n((?s:.*?))^EOF)?$", re.MULTILINE
+)
+
+
+def command_lines(script: str) -> list[tuple[str, str]]:
+    """Return each command line of a script with the text of its here-document."""
+    return _COMMAND.findall(script.replace("\\\n", ""))
+
+
+def replacement_script(drill: Drill) -> str:
+    """Return the commands that replace the containers which were started with a fault."""
+    broken, healthy = (command_lines(drill.files(broken=b)[DEPLOY_SCRIPT]) for b in (True, False))
+    commands = (line.split() for line, _ in healthy if (line, "") not in broken)
+    return "\n".join(
+        f"docker rm -f {words[words.index('--name') + 1]}\n{' '.join(words)}" for words in commands
+    )
+
+
+def _split_off(words: list[str], *operator: str) -> tuple[list[str], str]:
+    """Split a final operator and its one operand, such as `> FILE`, from a command line."""
+    start = -len(operator) - 1
+    return (words[:start], words[-1]) if tuple(words[start:-1]) == operator else (words, "")
+
+
+def _file_text(name: str, text: str, owner: str) -> str:
+    """Return a file as the learner gets it. A script's `docker` is labkit's, from any shell."""
+    preamble = (
+        '#!/bin/sh\ncd "$(dirname "$0")" || exit\n'
+        f"export {OWNER_VARIABLE}={shlex.quote(owner)}\n"
+        f'docker() {{ {shlex.quote(sys.executable)} -P -m labkit.cli docker "$@"; }}\n\n'
+    )
+    return preamble + text if name.endswith(".sh") else text
+
+
+class Runner:
+    """One drill in this lab. Its files are in `directory`."""
+
+    def __init__(self, drill: Drill, parent: Path) -> None:
+        self.drill = drill
+        self._paths = LabPaths.from_environment()
+        self._docker = Client(f"unix://{self._paths.docker_socket}")
+        self._lab = LabClient(timeout_s=None)
+        self._kube_clients: dict[Any, Any] = {}
+        self.world = local_world("drill", seed=drill.seed)
+        if not drill.scenario.redeploy:
+            parent = self._paths.home / "drills"
+        self.directory = parent / drill.values["directory"]
+        self.observation = ""
+        """What a visitor got in place of the page, once the drill was built."""
+
+    def close(self) -> None:
+        """Close the connections to the lab."""
+        for client in (self._docker, self._lab, *self._kube_clients.values()):
+            client.close()
+
+    def fill(self, text: str) -> str:
+        """Return `text` with the drill's values, and with the lab host's name as `<node>`."""
+        if "<node>" in text:
+            text = text.replace("<node>", self._docker.json("GET", "/info")["Name"])
+        return self.drill.fill(text)
+
+    def run(self, script: str, *, check: bool = True) -> str:
+        """Run a script and return its output. With `check`, raises CommandError at a failure."""
+        output = ""
+        for line, stdin in command_lines(self.fill(script)):
+            program, *args = shlex.split(line)
+            args, target = _split_off(args, ">")
+            args, pattern = _split_off(args, "|", "grep")
+            if program == "sh":
+                output += self.run((self.directory / args[0]).read_text("utf-8"), check=check)
+                continue
+            with acting_for(owner_of(self.drill)):
+                code, surface = self._run_command(program, args, stdin)
+                for _ in range(_RETRIES):
+                    # Swarm refuses an update if the service changed after the client read it.
+                    if "update out of sequence" in surface.stderr:
+                        code, surface = self._run_command(program, args, stdin)
+            if code == _INTERRUPTED:  # the clients turn Ctrl-C into an exit status
+                raise KeyboardInterrupt
+            if code and check:
+                raise CommandError(f"`{line}` failed: {surface.stderr.strip()}")
+            printed = "".join(row for row in surface.stdout.splitlines(True) if pattern in row)
+            if target:
+                Path(target).write_text(printed, encoding="utf-8")
+            output += printed + surface.stderr
+        return output
+
+    def _run_command(self, program: str, args: list[str], stdin: str) -> tuple[int, BufferSurface]:
+        surface = BufferSurface(stdin=BytesIO(stdin.encode()))
+        if program == "docker":
+            code = docker_cli.main(args, client=self._docker, surface=surface, cwd=self.directory)
+            return code, surface
+        # The lab's kubeconfig is named, because KUBECONFIG may lead to a real cluster.
+        args = ["--kubeconfig", str(self._paths.kubeconfig), *args]
+        if program == "helm":
+            if (helm := find_program("helm")) is None:
+                raise CommandError("helm is not installed", hint="labkit tools install helm")
+            result = subprocess.run([helm, *args], capture_output=True, text=True, check=False)
+            surface.out(result.stdout)
+            surface.err(result.stderr)
+            return result.returncode, surface
+        code = kubectl.main(
+            args,
+            surface=surface,
+            cwd=self.directory,
+            paths=self._paths,
+            known=self._kube_clients,
+        )
+        return code, surface
+
+    def write(self, files: dict[str, str]) -> None:
+        """Write the application's files."""
+        owner = owner_of(self.drill)
+        contents = {
+            self.directory / name: _file_text(name, text, owner).encode()
+            for name, text in files.items()
+        }
+        record.add(*(file_entry(owner, path, content) for path, content in contents.items()))
+        trash_edited(owner, self.directory, files)
+        try:
+            self.directory.mkdir(parents=True, exist_ok=True)
+            for path, content in contents.items():
+                path.parent.mkdir(exist_ok=True)
+                path.write_bytes(content)
+        except OSError as error:
+            raise SystemFailure(
+                f"cannot write the drill's files to {self.directory}: {error.strerror}",
+                hint="start the drill in a directory that you can write to",
+            ) from error
+
+    def ensure_unused(self) -> None:
+        """Start the cluster if the drill needs one. Raises Conflict if `remove` would hit
+        something that is not the drill's, or if the lab cannot show one of its faults, and
+        NotGradableHere if the lab has no user ID for the shop.
+        """
+        self.world.require_user_ids()
+        needs_limit = any(fault.needs_memory_limit for fault in self.drill.faults)
+        if needs_limit and not self._docker.json("GET", "/info")["MemoryLimit"]:
+            raise Conflict(
+                "cannot build the drill: it needs memory limits, which this lab does not enforce",
+                hint="start another drill; `labkit doctor` says what limits need",
+            )
+        taken = [name for _, name in self._objects()]
+        if self.directory.exists():
+            taken.append(str(self.directory))
+        if self.drill.scenario.name == "swarm" and self._is_in_swarm():
+            raise Conflict(
+                "a Swarm drill creates its own swarm, and the lab host is already in one",
+                hint="when you no longer need that swarm: %docker swarm leave --force",
+            )
+        if self.drill.scenario.name == "kubernetes":
+            self._start_cluster()
+            taken += self.run("kubectl get namespace <app> --ignore-not-found -o name").split()
+        if taken:
+            raise Conflict(
+                f"cannot build the drill: {taken[0]} already exists",
+                hint="remove it, or choose another --seed",
+            )
+
+    def deploy(self, files: dict[str, str], *, check: bool = True) -> str:
+        """Write files and deploy them. In a drill by hand, the script is run but never written."""
+        files, script = dict(files), self.drill.scenario.deploy
+        if self.drill.is_by_hand:
+            script = files.pop(DEPLOY_SCRIPT)
+        self.write(files)
+        return self.run(script, check=check)
+
+    def build(self, *, broken: bool = True) -> None:
+        """Deploy the application, and wait until a fault shows and the rest of it runs."""
+        drill = self.drill
+        self.write(drill.given_files(broken=broken))
+        if any(GATEWAY_GROUP in fault.extra + drill.prepare for fault in drill.faults):
+            gateway.enable(str(self._paths.kubeconfig))
+        self.run(drill.prepare)
+        self.deploy(drill.files(broken=broken), check=not broken)  # a fault may fail a command
+        if drill.is_in_state:
+            self.write(drill.given_files(broken=broken))
+        if all(fault.has_history for fault in drill.faults):
+            self.run(drill.scenario.history)
+        if not broken or not drill.scenario.url:
+            return
+        for fault in drill.faults:
+            self.run(fault.after)
+        self.wait_ready()
+
+    def wait_ready(self) -> None:
+        """Wait until a fault shows and the rest runs, and record what a visitor gets."""
+        if not wait_until(self._is_ready, _READY_S, every_s=_POLL_S):
+            problem = self.drill.judge(PAGE, self.world).found or "its fault has no effect"
+            raise CommandError(f"the drill did not become ready: {problem}", hint="%lab doctor")
+
+    def _is_ready(self) -> bool:
+        # A deployment that failed for this reason would pass for the fault, or never be ready.
+        require_free_space("build the drill", self._paths.home)
+        faults = self.drill.faults
+        page = self.drill.judge(PAGE, self.world)  # also leaves a trace in the logs
+        if self.drill.values["client"] in page.found:
+            return False
+        outages = [fault for fault in faults if fault.breaks is PAGE]
+        if page.passed == bool(outages):
+            return False
+        is_proxied = "proxy" in self.drill.values
+        is_answered = all(f.spares_proxy if is_proxied else f.spares_web for f in outages)
+        if is_answered and _NO_SERVER.search(page.found):  # that server is still starting
+            return False
+        if outages and all(f.spares_api for f in outages) and WRONG_PAGE not in page.found:
+            return False  # an error comes from a tier that is still starting
+        if not any(fault.is_task or self.diagnose(fault) for fault in faults):
+            return False
+        # Where no server answers, the error changes while names and routes are being set up.
+        previous, self.observation = self.observation, page.found
+        return is_answered or previous == page.found
+
+    def diagnose(self, fault: Fault) -> str:
+        """Return the output of a fault's diagnosis, or "" if it does not show the fault."""
+        output = self.run(fault.diagnose, check=False)
+        if re.search(_POD_EVENT, output):  # events outlive the pods that a repair has replaced
+            pods = self.run("kubectl -n <app> get pods -o name").split()
+            output = re.sub(
+                _POD_EVENT, lambda event: event[0] * (f"pod/{event[1]}" in pods), output
+            )
+        return output if re.search(self.drill.fill(fault.shows), output) else ""
+
+    def remaining_faults(self) -> list[Fault]:
+        """Return the faults that show now: neither repaired, nor masked by another problem."""
+        drill = self.drill
+        faults = [f for f in drill.faults if not drill.judge(f.breaks, self.world).passed]
+        # A requirement can fail for another reason; only the diagnosis tells them apart.
+        return [fault for fault in faults if fault.is_task or self.diagnose(fault)]
+
+    def check(self) -> Checklist:
+        """Judge the drill. While every requirement is met, disturb it and judge it again."""
+        checklist = self.drill.evaluate(self.world, self.drill.requirements, _SETTLE_S)
+        for disturbance in self.drill.disturbances:
+            survives = Check("survives", partial(self._survives, disturbance), disturbance.title)
+            result = CheckResult(survives, "skipped", 0.0)
+            if checklist.outcome == "met":
+                result = evaluate(survives, self.world)
+            checklist = Checklist((*checklist.results, result))
+        return checklist
+
+    def _survives(self, disturbance: Disturbance, world: World) -> Verdict | bool:
+        checklist = self.drill.evaluate_after(world, disturbance, self.drill.requirements)
+        if unmet := checklist.first_unmet:
+            for command in unmet.commands:
+                record_command(command.command, command.status, command.output)
+            found = f"no longer true: {unmet.check.title}\n{unmet.losses[0].found}"
+            return expect(False, expected=disturbance.title, found=found)
+        if checklist.first_not_judged:
+            raise CannotJudge(checklist.first_not_judged.problem)
+        return True
+
+    def examine(self) -> Report:
+        """Return `check` in the form of earlier releases."""
+        return report_of(self.check())
+
+    def repair(self) -> str:
+        """Apply the reference repair, and return its output."""
+        drill = self.drill
+        self.write(drill.given_files(broken=False))
+        output = "".join(self.run(fault.repair) for fault in drill.faults)
+        if all(fault.repair for fault in drill.faults):
+            return output
+        if drill.is_by_hand:
+            return output + self.run(replacement_script(drill))
+        return output + self.run(drill.scenario.deploy)
+
+    def remove(self) -> list[str]:
+        """Remove the drill's objects and files, and return sentences on what was kept."""
+        is_kubernetes = self.drill.scenario.name == "kubernetes"
+        if is_kubernetes and self._lab.json("GET", "/v1/kube")["state"] != "absent":
+            self._start_cluster()
+            for disturbance in self.drill.disturbances:  # of a check that was killed
+                disturbance.undo(App(self.world, self.drill.scenario, self.drill.values))
+        return remove_drill(self.drill, self.directory)
+
+    def has_docker_objects(self) -> bool:
+        """Return whether the lab has any container, network, volume or image of the drill."""
+        return any(self._objects())
+
+    def has_edited_files(self) -> bool:
+        """Return whether the learner has changed or added a file in the drill's directory."""
+        given = self.drill.given_files(broken=True)
+        for path in filter(Path.is_file, self.directory.rglob("*")):
+            name = str(path.relative_to(self.directory))
+            if name not in given:
+                return True
+            if path.read_bytes() != _file_text(name, given[name], owner_of(self.drill)).encode():
+                return True
+        return False
+
+    def _start_cluster(self) -> None:
+        with acting_for(None):  # it outlives the drill, whoever's cell starts it
+            self._lab.json("POST", "/v1/kube", {"nodes": 0, "hollow": 0})
+
+    def _is_in_swarm(self) -> bool:
+        return bool(self._docker.json("GET", "/info")["Swarm"]["LocalNodeState"] != "inactive")
+
+    def _objects(self) -> Iterator[tuple[str, str]]:
+        """Yield the kind and name of each Docker object with a name like the drill's."""
+        app = self.drill.values["app"]
+        get = self._docker.json
+        containers = get("GET", "/containers/json", query={"all": True})
+        names = {
+            "containers": [container["Names"][0].lstrip("/") for container in containers],
+            "networks": [network["Name"] for network in get("GET", "/networks")],
+            "volumes": [volume["Name"] for volume in get("GET", "/volumes")["Volumes"] or ()],
+        }
+        images = get("GET", "/images/json")
+        names["images"] = [tag for image in images for tag in image.get("RepoTags") or ()]
+        for kind, existing in names.items():
+            yield from ((kind, name) for name in existing if re.match(f"{app}[-_:/]", name))

@@ -1,0 +1,273 @@
+"""What the practice commands share: stored state, the runner, and how text is shown."""
+
+from __future__ import annotations
+
+import fcntl
+import re
+import secrets
+import shlex
+import textwrap
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import closing, contextmanager, suppress
+from pathlib import Path
+from typing import Any
+
+from labkit.base.errors import Conflict, LabkitError
+from labkit.base.paths import LabPaths
+from labkit.base.polling import wait_until
+from labkit.base.sanitize import for_terminal
+from labkit.client import Client
+from labkit.commands.grammar.tree import Call
+from labkit.coursefiles.answers import answers_file, read_answers, record, update
+from labkit.coursefiles.files import course_files
+from labkit.judging.checklist import Checklist
+from labkit.judging.checks import CannotJudge
+from labkit.practice.drills.catalog import FAULTS
+from labkit.practice.drills.catalog.shop import PAGE
+from labkit.practice.drills.drill import Drill, topic_of_fault
+from labkit.practice.drills.runner import Runner
+from labkit.tutor.index import chapters
+from labkit.tutor.learner_copy import refresh_start_page
+from labkit.tutor.review import FILE, Card, record_result
+from labkit.views.common.style import as_code, with_style
+
+__all__ = [
+    "DRILL_KEY",
+    "as_typed",
+    "becomes_solved",
+    "build_lock",
+    "change_state",
+    "chapter_title",
+    "describe",
+    "fill_for_learner",
+    "is_gone",
+    "is_known",
+    "load_state",
+    "open_runner",
+    "program",
+    "record_drill",
+    "removed_on_failure",
+    "save_state",
+    "say",
+    "seed_of",
+    "show_checklist",
+    "update_start_page",
+    "working_directory",
+]
+
+DRILL_KEY = "drill:"
+"""The prefix of a fault's name in the key of its review card."""
+_RESTART_S = 20.0
+
+
+def load_state(name: str, **fields: type) -> dict[str, Any]:
+    """Return the stored state of a command, or {} unless it has these fields with these types."""
+    state = read_answers(answers_file(FILE)).get(name)
+    is_valid = isinstance(state, dict) and all(
+        isinstance(state.get(field), kind) for field, kind in fields.items()
+    )
+    return dict(state or {}) if is_valid else {}
+
+
+def save_state(name: str, state: dict[str, Any] | None) -> None:
+    """Store the state of a command."""
+    record(name, state, exercise=FILE)
+
+
+def change_state(name: str, loaded: dict[str, Any], **changes: Any) -> None:
+    """Change fields of a drill's state, unless another command has ended or replaced the drill."""
+
+    def change(stored: Any) -> Any:
+        is_same = isinstance(stored, dict) and all(
+            stored.get(field) == loaded[field] for field in ("seed", "names")
+        )
+        return {**stored, **changes} if is_same else stored
+
+    update(name, change, exercise=FILE)
+
+
+def is_known(names: Sequence[object]) -> bool:
+    """Return whether stored names are those of faults of this release."""
+    return bool(names) and all(isinstance(name, str) and name in FAULTS for name in names)
+
+
+def seed_of(call: Call) -> int:
+    """Return the value of --seed, or a new seed."""
+    return int(call.flags["seed"]) if call.flags.given("seed") else secrets.randbelow(10**6)
+
+
+def program(call: Call) -> str:
+    """Return `labkit` or `%lab`, whichever the learner is using."""
+    return call.name.split()[0]
+
+
+def as_typed(call: Call, script: str) -> str:
+    """Return command lines as they are typed where the learner is, in a terminal or a cell."""
+    if program(call) == "labkit":
+        return re.sub(r"(?m)^(?=docker |kubectl )", "labkit ", script)
+    script = re.sub(r"(?m)^(.*) <<EOF$", r"%%\1", script).replace("\nEOF", "\n")
+    return re.sub(r"(?m)^(?=sh |helm )", "!", re.sub(r"(?m)^(?=docker |kubectl )", "%", script))
+
+
+def say(call: Call, *paragraphs: str) -> None:
+    """Print paragraphs. Prose is wrapped; indented lines are commands or output, and are not."""
+    lines = (
+        line if line.startswith(" ") else textwrap.fill(line, 100, break_on_hyphens=False)
+        for paragraph in paragraphs
+        for line in paragraph.split("\n")
+    )
+    text = "".join(f"{for_terminal(part)}\n" for line in lines for part in line.split("\n"))
+    if "`" in text:
+        call.surface.rich(
+            text,
+            with_style(f'<div style="white-space:pre-wrap;padding-left:8px">{as_code(text)}</div>'),
+        )
+    else:
+        call.surface.out(text)
+
+
+def chapter_title(number: str) -> str:
+    """Return a chapter's number and title, or "" if the course lacks it."""
+    return next((c.title for c in chapters(course_files()) if c.number == number), "")
+
+
+@contextmanager
+def open_runner(call: Call, drill: Drill, parent: str) -> Iterator[Runner]:
+    """Start the lab if necessary, and yield a runner. Raises Conflict for another engine."""
+    if working_directory() is None:
+        raise Conflict("the working directory no longer exists", hint="cd ..")
+    if not Client.from_environment().is_local_lab:
+        raise Conflict(
+            "drills run on the lab host, but docker points at another engine",
+            hint="unset DOCKER_HOST, or: %docker context use default",
+        )
+    call.client.json("GET", "/v1/status")
+    with closing(Runner(drill, Path(parent))) as runner:
+        yield runner
+
+
+@contextmanager
+def removed_on_failure(runner: Runner) -> Iterator[None]:
+    """Remove the drill if the block fails or is interrupted."""
+    try:
+        yield
+    except BaseException:
+        with suppress(LabkitError):  # the first error is the one to report
+            runner.remove()
+        raise
+
+
+@contextmanager
+def build_lock() -> Iterator[None]:
+    """Hold the right to build, so that a build in progress is not taken for an interrupted one.
+
+    The kernel releases the lock of a killed process. Raises Conflict if another process holds it.
+    """
+    home = LabPaths.from_environment().home
+    home.mkdir(mode=0o700, parents=True, exist_ok=True)
+    with (home / "drills.lock").open("a") as file:
+        try:
+            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            raise Conflict(
+                "another command is building a drill, or working on the exam",
+                hint="wait until it ends, and run this command again",
+            ) from None
+        yield
+
+
+def is_gone(call: Call, runner: Runner) -> bool:
+    """Return whether the lab has nothing of a drill, or on Kubernetes not its namespace.
+
+    A stopped cluster is started, and the drill's pods get time to run again.
+    """
+    if runner.drill.scenario.name != "kubernetes":
+        return not runner.has_docker_objects()
+    state = call.client.json("GET", "/v1/kube")["state"]
+    if state == "absent":
+        return True
+    if state == "stopped":
+        call.client.json("POST", "/v1/kube", {"nodes": 0, "hollow": 0})
+    phase = runner.run("kubectl get namespace <app> --ignore-not-found -o jsonpath={.status.phase}")
+    if phase == "Active" and state == "stopped":
+        wait_until(lambda: runner.drill.is_solved(runner.world), _RESTART_S, every_s=1.0)
+    return phase != "Active"
+
+
+def becomes_solved(runner: Runner) -> bool:
+    """Judge a drill, allowing a few seconds for a repair that has just been applied."""
+    return runner.check().outcome == "met"
+
+
+def show_checklist(call: Call, checklist: Checklist) -> None:
+    """Show the results of a check. Raises CannotJudge if they are neither success nor failure."""
+    call.surface.rich(f"{checklist.text}\n", with_style(checklist.html))
+    if checklist.outcome == "not judged":
+        raise CannotJudge(
+            "your work could not be judged, and nothing was recorded",
+            hint=f"check again; if this stays: {program(call)} doctor",
+        )
+
+
+def working_directory() -> Path | None:
+    """Return the working directory, or None if it was removed, as a drill's directory is."""
+    try:
+        return Path.cwd()
+    except FileNotFoundError:
+        return None
+
+
+def fill_for_learner(drill: Drill, parent: str, text: str) -> str:
+    """Return `text` with the drill's values, and the way to its files from where the learner is."""
+    name = drill.values["directory"]
+    directory = name if Path(parent) == working_directory() else shlex.quote(f"{parent}/{name}")
+    return drill.fill(text.replace("<directory>", directory))
+
+
+def describe(call: Call, drill: Drill, parent: str, observation: str = "") -> str:
+    """Return what the learner is told about a drill: the application, and only the symptoms.
+
+    `observation` is what a visitor got when the drill was built.
+    """
+    scenario = drill.scenario
+    lines = [drill.description, ""]
+    has_outage = any(fault.breaks is PAGE for fault in drill.faults)
+    for fault in drill.faults:
+        is_masked = has_outage and fault.breaks is not PAGE
+        label = "Task" if fault.is_task else "Earlier report" if is_masked else "Report"
+        if (line := f"{label}: {fault.report or fault.breaks.symptom}") not in lines:
+            lines.append(line)
+    if observation:
+        lines += ["What a visitor got:", textwrap.indent(observation, "    ")]
+    if scenario.url:
+        lines += ["", "To visit the shop:", f"    {as_typed(call, drill.visit)}"]
+    if drill.is_by_hand:
+        lines.append(
+            "Its containers were started by hand, and there is no script for that. The image and "
+            "the variables came from the files in <directory>."
+        )
+    elif scenario.redeploy:
+        lines += [
+            "It was deployed from the files in <directory>. After you change them:",
+            f"    {as_typed(call, scenario.redeploy)}",
+        ]
+    lines += ["", "When you are done, all of this must hold:"]
+    lines += [f"  - {requirement.title}" for requirement in drill.requirements]
+    lines += [f"  - {disturbance.title}" for disturbance in drill.disturbances]
+    return fill_for_learner(drill, parent, "\n".join(lines))
+
+
+def record_drill(drill: Drill, *, is_right: bool) -> None:
+    """Record the result of a drill for review, and update the start page."""
+    for name in drill.names:
+        card = Card(DRILL_KEY + name, topic_of_fault(name))
+        record_result(card, is_right=is_right, now=time.time())
+    update_start_page()
+
+
+def update_start_page() -> None:
+    """Rewrite the start page of the course copy that the learner works in, if any."""
+    if here := working_directory():
+        for directory in (here, *here.parents[:2]):
+            refresh_start_page(directory)

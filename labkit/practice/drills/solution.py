@@ -1,0 +1,81 @@
+"""Worked solutions, for drills and for the exam's debrief."""
+
+from __future__ import annotations
+
+import difflib
+import textwrap
+
+from labkit.commands.grammar.tree import Call
+from labkit.practice.drills import session
+from labkit.practice.drills.drill import Drill
+from labkit.practice.drills.model import Fault
+from labkit.practice.drills.runner import Runner, replacement_script
+from labkit.practice.drills.session import say
+
+__all__ = ["command", "lesson", "replay", "show_solution", "solve"]
+
+_OUTPUT_LINES = 14
+
+
+def lesson(drill: Drill, fault: Fault) -> str:
+    """Return a fault's cause, and the chapter that teaches it."""
+    cause = "" if fault.is_task else f"Cause: {drill.fill(fault.cause)}\n"
+    chapter = session.chapter_title(fault.chapter)
+    return f"{cause}Taught in chapter {chapter}." if chapter else cause.strip()
+
+
+def command(call: Call, drill: Drill, parent: str, script: str) -> str:
+    """Return a script as the learner would type it outside the drill's directory."""
+    if "<directory>" not in script:
+        script = script.replace(" compose ", " compose --project-directory <directory> ")
+    script = script.replace("docker build .", "docker build <directory>")
+    script = script.replace("--env-file ", "--env-file <directory>/")
+    return session.as_typed(call, session.fill_for_learner(drill, parent, script))
+
+
+def show_solution(
+    call: Call, runner: Runner, parent: str, diagnosis: str, result: str = ""
+) -> None:
+    """Print the solution of a drill of one kind, with the output of its diagnosis and repair."""
+
+    def show(heading: str, script: str, output: str) -> None:
+        typed = runner.fill(command(call, drill, parent, script))
+        lines = [typed, *output.rstrip().splitlines()[-_OUTPUT_LINES:]]
+        say(call, heading, textwrap.indent("\n".join(lines), "    "))
+
+    drill = runner.drill
+    [fault] = drill.faults
+    say(call, lesson(drill, fault))
+    if diagnosis:
+        show("Diagnosis:", fault.diagnose, diagnosis)
+    script = fault.repair or (replacement_script(drill) if drill.is_by_hand else "")
+    if not script or (fault.healthy and fault.is_task):
+        say(call, "Change:", textwrap.indent(_difference(drill), "    "))
+    show("Solution:" if fault.is_task else "Repair:", script or drill.scenario.redeploy, result)
+    say(call, "")
+
+
+def replay(call: Call, runner: Runner, parent: str) -> None:
+    """Build a drill of one kind, solve it, remove it, and print what happened."""
+    show_solution(call, runner, parent, *solve(runner))
+
+
+def solve(runner: Runner) -> tuple[str, str]:
+    """Build, solve and remove a drill of one kind. Return the output of diagnosis and repair."""
+    [fault] = runner.drill.faults
+    runner.ensure_unused()
+    try:
+        runner.build()
+        return runner.run(fault.diagnose, check=False), runner.repair()
+    finally:
+        runner.remove()
+
+
+def _difference(drill: Drill) -> str:
+    broken, healthy = drill.files(broken=True), drill.files(broken=False)
+    return "\n".join(
+        f"{name}: {line}"
+        for name in broken
+        for line in difflib.ndiff(broken[name].splitlines(), healthy[name].splitlines())
+        if line[0] in "+-"
+    )

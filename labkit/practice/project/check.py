@@ -1,0 +1,76 @@
+"""A learner's check of a milestone: a copy of the project, judged in the grader's sandbox."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import sys
+from collections.abc import Callable
+from contextlib import closing
+from pathlib import Path
+
+from labkit.base.errors import InvalidParameter, NotFound, SystemFailure
+from labkit.practice.project.findings import Findings, judge
+from labkit.practice.project.milestones import MILESTONES, Milestone
+from labkit.sandbox.work_directory import WorkFolder
+
+__all__ = ["check_project"]
+
+_MAX_PROJECT_BYTES = 500 << 20
+_NOT_COPIED = {".git", ".venv", "venv", ".ipynb_checkpoints"}
+_Notify = Callable[[str], None]
+
+
+def check_project(milestone: Milestone, directory: Path, notify: _Notify) -> Findings:
+    """Judge the project in `directory`, and pass each entry of the report to `notify` at once.
+
+    Raises LabkitError if the project cannot be read.
+    """
+    if not directory.is_dir():
+        raise NotFound(f"there is no project in {directory}", hint="labkit project start")
+    if sys.platform != "linux":
+        return Findings(undecided="a disposable lab needs Linux; use labkit's container image")
+    if milestone not in MILESTONES:  # its functions exist only in this process
+        findings = Findings()
+        for entry in judge(milestone, directory.resolve(), findings, notify):
+            notify(entry)
+        return findings
+    from labkit.practice.project.sandbox import judge_copy  # it needs the C core
+
+    with closing(WorkFolder()) as work:
+        folder = work.path / "milestone"
+        _copy_project(directory, folder / "project", notify)
+        return judge_copy(milestone, folder, notify)
+
+
+def _copy_project(source: Path, target: Path, notify: _Notify) -> None:
+    size = 0
+
+    def left_out(parent: str, names: list[str]) -> set[str]:
+        nonlocal size
+        skipped = set(_NOT_COPIED)
+        for name in set(names) - _NOT_COPIED:
+            path = Path(parent, name)
+            if path.is_symlink():
+                continue
+            if os.access(path, os.R_OK) and (path.is_file() or path.is_dir()):
+                size += max(path.stat().st_size, 4096)
+            else:
+                notify(f"The check cannot read {path}, and runs without it.")
+                skipped.add(name)
+        if size > _MAX_PROJECT_BYTES:
+            raise InvalidParameter(
+                f"cannot check {source}: it holds more than {_MAX_PROJECT_BYTES >> 20} MiB",
+                hint="move what the build does not need out of it",
+            )
+        return skipped
+
+    if target.is_relative_to(source.resolve()):
+        raise InvalidParameter(f"{source} is no project", hint="name the project's own directory")
+    try:
+        shutil.copytree(source, target, symlinks=True, ignore=left_out)
+    except OSError as error:
+        raise SystemFailure(
+            f"cannot copy {source} for the check: {str(error)[-300:]}",
+            hint="check its permissions, and the free space in TMPDIR",
+        ) from error

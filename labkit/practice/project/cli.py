@@ -1,0 +1,229 @@
+"""The `project` command, for terminal and notebook."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Sequence
+from dataclasses import replace
+from pathlib import Path
+from shlex import quote
+from textwrap import TextWrapper
+from typing import TYPE_CHECKING
+
+from labkit.base.errors import InvalidParameter
+from labkit.base.paths import LabPaths
+from labkit.commands.grammar.dispatch import dispatch
+from labkit.commands.grammar.tree import Call, Command, Tree
+from labkit.commands.lab.shell import wrappers_without
+from labkit.commands.terminal import run_for_lab
+from labkit.kubeapi.programs import tools_directory
+from labkit.practice.drills.session import program, say
+from labkit.practice.project import files
+from labkit.practice.project.assignment import write_exercise
+from labkit.practice.project.check import check_project
+from labkit.practice.project.milestones import MILESTONES, Milestone
+from labkit.tutor.learner_copy import refresh_start_page
+from labkit.tutor.progress import milestones_done, record_milestone
+
+if TYPE_CHECKING:
+    from labkit.client import LabClient
+    from labkit.commands.surface import Surface
+
+__all__ = [
+    "TABLE",
+    "assign",
+    "catch_up",
+    "check",
+    "list_milestones",
+    "milestone_of",
+    "run",
+    "run_in_terminal",
+    "shell",
+    "solution",
+    "start",
+]
+
+_NOT_JUDGED = 3
+_DIRECTORY = (
+    "--dir string | The project's directory; by default `project` in your copy of the course"
+)
+TABLE = Tree(
+    program="project",
+    description="Carry an application of your own through the course\n\n"
+    "notebooks/project.md in your copy of the course describes the milestones.",
+    commands=(
+        Command(
+            "shell",
+            "[OPTIONS]",
+            "Print shell lines that enter the project and select the lab\n\n"
+            'Use them with: eval "$(labkit project shell)"',
+            "cli:shell",
+            (0, 0),
+            flags=_DIRECTORY,
+        ),
+        Command(
+            "start",
+            "[OPTIONS]",
+            "Create the project's directory",
+            "cli:start",
+            (0, 0),
+            flags=_DIRECTORY,
+        ),
+        Command(
+            "list",
+            "",
+            "List the milestones, and mark those that you passed",
+            "cli:list_milestones",
+            (0, 0),
+        ),
+        Command(
+            "check",
+            "[OPTIONS] MILESTONE",
+            "Run a temporary instance of the project, and judge it",
+            "cli:check",
+            (1, 1),
+            flags=_DIRECTORY,
+        ),
+        Command(
+            "catch-up",
+            "[OPTIONS] MILESTONE",
+            "Add the solutions of the milestones before this one, and keep your files",
+            "cli:catch_up",
+            (1, 1),
+            flags=_DIRECTORY,
+        ),
+        Command("solution", "MILESTONE", "Show a reference solution", "cli:solution", (1, 1)),
+        Command(
+            "assign",
+            "MILESTONE DIRECTORY",
+            "Write an exercise that grades a milestone",
+            "cli:assign",
+            (2, 2),
+        ),
+    ),
+    groups=(),
+)
+
+
+def run(words: Sequence[str], lab: LabClient, surface: Surface, prog: str = "labkit") -> int:
+    """Run `project …`."""
+    tree = replace(TABLE, program=f"{prog} project")
+    return dispatch(tree, words or ["list"], lab, surface, package=__package__, misuse=2)
+
+
+def run_in_terminal(argv: Sequence[str]) -> int:
+    """Run `labkit project …`."""
+    return run_for_lab("project", lambda lab, surface: run(argv, lab, surface))
+
+
+def milestone_of(call: Call) -> Milestone:
+    """Return the milestone that the first operand names. Raises InvalidParameter."""
+    for milestone in MILESTONES:
+        if call.args[0] == str(milestone.number):
+            return milestone
+    raise InvalidParameter(
+        f"there is no milestone {call.args[0]!r}: give a number from 1 to {len(MILESTONES)}",
+        hint=f"{program(call)} project list",
+    )
+
+
+def _directory(call: Call) -> Path:
+    given, cwd = call.flags["dir"], call.cwd.absolute()
+    return (cwd / Path(given).expanduser()).resolve() if given else files.default_directory(cwd)
+
+
+def start(call: Call) -> None:
+    """Run `project start`."""
+    directory = _directory(call)
+    written, _ = files.catch_up(directory, 0)
+    say(call, f"Your project is in {directory}", f"Added {', '.join(written) or 'nothing'}.")
+
+
+def shell(call: Call) -> None:
+    """Run `project shell`. It creates the project if there is none."""
+    directory, paths = _directory(call), LabPaths.from_environment()
+    if not directory.exists():
+        files.catch_up(directory, 0)
+    variables = {"DOCKER_HOST": f"unix://{paths.docker_socket}", "KUBECONFIG": paths.kubeconfig}
+    lines = [f"export {name}={quote(str(value))}" for name, value in variables.items()]
+    lines += [
+        f'export PATH={quote(str(wrappers_without(())))}:"$PATH":{quote(str(tools_directory()))}',
+        f"cd {quote(str(directory))} && echo {quote(f'Your project is in {directory}')}",
+        '# To apply these lines: eval "$(labkit project shell)"',
+    ]
+    call.surface.out("".join(f"{line}\n" for line in lines))
+
+
+def list_milestones(call: Call) -> None:
+    """Run `project list`."""
+    done = milestones_done()
+    for milestone in MILESTONES:
+        mark = "✓" if milestone.number in done else "○"
+        say(call, f" {mark} {milestone.number:2}  {milestone.title} (chapter {milestone.chapter})")
+
+
+def check(call: Call) -> int:
+    """Run `project check`."""
+    milestone, directory = milestone_of(call), _directory(call)
+    say(
+        call,
+        f"Checking milestone {milestone.number}, {milestone.title}. This can take a minute or two.",
+    )
+    findings = check_project(milestone, directory, lambda text: say(call, _wrapped(text)))
+    if findings.unmet:
+        say(call, "Not yet. Change your files, save them, and check again.")
+        return 1
+    if findings.undecided:
+        say(call, _wrapped(f"Could not judge: {findings.undecided}"))
+        return _NOT_JUDGED
+    record_milestone(milestone.number)
+    refresh_start_page(directory.parent)
+    say(call, f"Milestone {milestone.number} is done.")
+    if milestone is MILESTONES[-1]:
+        say(
+            call,
+            "That was the last one. Your project's README.md says how to run it on real Docker and "
+            f"Kubernetes. `{program(call)} kube delete` removes your cluster here.",
+        )
+    else:
+        following = MILESTONES[milestone.number]
+        say(
+            call, f"Next, after chapter {following.chapter}: {following.number}, {following.title}."
+        )
+    return 0
+
+
+def _wrapped(text: str) -> str:
+    """Return indented lines wrapped to the terminal, which may be a narrow pane."""
+    width = shutil.get_terminal_size((100, 24)).columns - 1
+    lines = text.split("\n")
+    wrapper = TextWrapper(width, subsequent_indent=" " * 6, break_on_hyphens=False)
+    return "\n".join(map(wrapper.fill, lines))
+
+
+def catch_up(call: Call) -> None:
+    """Run `project catch-up`."""
+    milestone, directory = milestone_of(call), _directory(call)
+    written, kept = files.catch_up(directory, milestone.number - 1, milestones_done())
+    say(call, f"Your project is in {directory}", f"Wrote {', '.join(written) or 'nothing'}.")
+    for name in kept:
+        say(call, f"Kept your version of {name}. Compare it with {name}.reference.")
+    say(call, f"Continue with milestone {milestone.number}, {milestone.title}.")
+
+
+def solution(call: Call) -> None:
+    """Run `project solution`."""
+    for name, data in files.files_of(milestone_of(call).number).items():
+        call.surface.out(f"# ---- {name}\n{data.decode()}\n")
+
+
+def assign(call: Call) -> None:
+    """Run `project assign`."""
+    name = quote(call.args[1])
+    write_exercise(milestone_of(call), call.cwd / call.args[1])
+    say(
+        call,
+        f"Wrote {name}. To hand it out, and to grade:",
+        f"    labkit exercise release {name}",
+        f"    labkit grade {name} --submissions handed-in --out grades",
+    )

@@ -1,0 +1,97 @@
+"""The project's directory, and the starter and reference files that are copied into it."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from pathlib import Path
+
+from labkit.base.course_directory import builtin_course
+from labkit.base.errors import LabkitError, SystemFailure
+from labkit.base.written_files import WrittenFiles, content_hash
+from labkit.commands.kubectl.serialization import read_yaml
+from labkit.tutor.learner_copy import MARK
+
+__all__ = ["catch_up", "default_directory", "files_after", "files_of"]
+
+
+def default_directory(cwd: Path) -> Path:
+    """Return the project around `cwd`, else that of the course copy, else `cwd`/project."""
+    for directory in (cwd, *cwd.parents, Path.home() / "labkit-course"):
+        has_application = (directory / "app.py").is_file() or (directory / "Dockerfile").is_file()
+        if directory.name == "project" and has_application:
+            return directory
+        if (directory / MARK).is_file():
+            return directory / "project"
+    return cwd / "project"
+
+
+def files_of(number: int) -> dict[str, bytes]:
+    """Return the files that a milestone's reference solution writes; for 0, the starter files."""
+    root = builtin_course() / "notebooks" / "project" / (f"{number:02}" if number else "start")
+    return {
+        path.relative_to(root).as_posix(): path.read_bytes()
+        for path in sorted(root.rglob("*"))
+        if path.is_file() and path.suffix != ".pyc"
+    }
+
+
+def files_after(number: int) -> dict[str, bytes]:
+    """Return the whole reference project after a milestone."""
+    return {name: data for step in range(number + 1) for name, data in files_of(step).items()}
+
+
+def catch_up(
+    directory: Path, number: int, passed: Collection[int] = ()
+) -> tuple[list[str], list[str]]:
+    """Write the reference project after a milestone. Return the written and the kept files.
+
+    Only a file that equals an earlier reference version is replaced. If the learner has another
+    version, under any name, the reference is written as NAME.reference, except for the starter
+    files and those of milestones that they have `passed`.
+    """
+    written, kept = [], []
+    steps = [files_of(step) for step in range(number + 1)]
+    files = WrittenFiles(directory)
+    for step in steps:
+        for name, data in step.items():
+            files.record(name, content_hash(data))
+            files.record(f"{name}.reference", content_hash(data))
+    try:
+        for name, data in files_after(number).items():
+            path = directory / name
+            latest = max(index for index, step in enumerate(steps) if name in step)
+            if files.is_replaceable(name) and not _has_counterpart(path, data):
+                if not files.holds(name, data) and files.write(name, data):
+                    written.append(name)
+            elif latest and latest not in passed:
+                kept.append(name)
+                files.write(f"{name}.reference", data)
+    except OSError as error:
+        raise SystemFailure(
+            f"cannot write the project to {directory}: {error.strerror}",
+            hint="name a directory that you can write to, with --dir",
+        ) from error
+    return written, kept
+
+
+def _has_counterpart(path: Path, data: bytes) -> bool:
+    """Return whether a file of another name has the role that `data` would take from it."""
+    if path.name == "compose.yaml":
+        names = ("compose.yml", "docker-compose.yaml", "docker-compose.yml")
+        return any(path.with_name(name).exists() for name in names)
+    if path.parent.name != "k8s":
+        return False
+    others = (p for p in path.parent.glob("*") if p.suffix in (".yaml", ".yml", ".json"))
+    return any(_roles(data) & _roles(p.read_bytes()) for p in others if p != path and p.is_file())
+
+
+def _roles(manifests: bytes) -> set[str]:
+    """Return what a file defines. Only workloads and Services have prescribed names."""
+    named = {"Deployment": "workload", "StatefulSet": "workload", "Service": "service"}
+    try:
+        return {
+            f"{named[kind]}/{obj['metadata']['name']}" if (kind := obj["kind"]) in named else kind
+            for obj in read_yaml(manifests, "")
+        }
+    except (LabkitError, KeyError, TypeError):
+        return set()  # the check reports an invalid file

@@ -1,0 +1,28 @@
+"""The project's names of release 0.3.0 that labkit itself no longer uses."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from pathlib import Path
+
+from labkit.base.errors import CommandError
+from labkit.judging.released_requirements import Finding, Report
+from labkit.practice.project.check import check_project
+from labkit.practice.project.milestones import Milestone
+
+__all__ = ["OWNER", "check_milestone"]
+
+OWNER = "project:check"
+
+
+def check_milestone(milestone: Milestone, directory: Path, notify: Callable[[str], None]) -> Report:
+    """Return the findings of `check_project` as a Report. Raises LabkitError if it cannot tell."""
+    findings = check_project(milestone, directory, notify)
+    if findings.undecided:
+        raise CommandError(f"cannot check the project: {findings.undecided}")
+    symptoms = {requirement.title: requirement.symptom for requirement in milestone.requirements}
+    return Report(
+        tuple(
+            Finding(title, symptoms[title], problem) for title, problem in findings.problems.items()
+        )
+    )

@@ -1,0 +1,194 @@
+"""The thread-safe client that starts the zygote and requests shells and sandboxes from it."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import socket
+import subprocess
+import sys
+from collections.abc import Callable, Mapping
+from dataclasses import asdict, dataclass
+from pathlib import Path
+from typing import Self
+
+from labkit.base.errors import SystemFailure
+from labkit.sandbox.plan import Plan
+from labkit.sandbox.session import ShellSession
+
+__all__ = ["Child", "Zygote"]
+
+_START_S = 60.0
+_LAB_PACKAGES = (
+    "labkit.daemon",
+    "labkit.client",
+    "labkit.commands",
+    "labkit.grading.exercise_history",
+    "labkit.notebook.magics",
+)
+_NEEDED_VARIABLES = re.compile(r"PATH|HOME|LANG|TZ|TMPDIR|LD_LIBRARY_PATH|(PYTHON|LC_|LABKIT_).*")
+
+
+@dataclass
+class Child:
+    """A process forked by the zygote. `_status` delivers its exit code once."""
+
+    pid: int
+    _status: socket.socket
+    _zygote: Zygote
+    _code: int | None = None
+
+    def wait(self, timeout_s: float) -> int | None:
+        """Return the exit code (negative for a signal), or None after `timeout_s` seconds."""
+        if self._code is None:
+            self._status.settimeout(timeout_s)
+            try:
+                data = self._status.recv(4096)
+                self._code = int(json.loads(data)["exit"]) if data else -9
+            except (TimeoutError, BlockingIOError):
+                return None
+            except OSError:
+                self._code = -9
+        return self._code
+
+    def kill(self) -> None:
+        """Kill the process and its descendants, and wait for it to exit."""
+        if self._code is None and self.wait(0.001) is None:
+            self._zygote.request({"op": "kill", "pid": self.pid}, [])
+            self.wait(10)
+        self._status.close()
+
+
+class Zygote:
+    """A handle on the zygote process. Use it as a context manager, or call `close`.
+
+    With `labs`, the zygote preloads the daemon and the magics, so that forks need no imports, and
+    inherits only the environment variables that it needs.
+    """
+
+    def __init__(self, *, labs: bool = False) -> None:
+        parent_end, child_end = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+        self._socket = parent_end
+        # An empty entry would mean the working directory, which may be one of the grader's.
+        python_path = (_package_parent(), os.environ.get("PYTHONPATH"))
+        # A fork keeps the zygote's first environment in /proc/self/environ, where a submission
+        # could read the instructor's tokens.
+        environment = {
+            **{k: v for k, v in os.environ.items() if not labs or _NEEDED_VARIABLES.fullmatch(k)},
+            "OPENBLAS_NUM_THREADS": "1",  # a threaded process cannot unshare a user namespace
+            "PYTHONPATH": os.pathsep.join(filter(None, python_path)),
+        }
+        # IPython would put the packages of another activated environment before our own.
+        environment.pop("VIRTUAL_ENV", None)
+        self._process = subprocess.Popen(
+            [
+                sys.executable,
+                "-P",
+                "-m",
+                "labkit.sandbox.zygote",
+                str(child_end.fileno()),
+                *(_LAB_PACKAGES if labs else ()),
+            ],
+            pass_fds=[child_end.fileno()],
+            stdin=subprocess.DEVNULL,
+            stderr=subprocess.PIPE,
+            env=environment,
+            start_new_session=True,  # Ctrl-C at the terminal must not reach it
+        )
+        child_end.close()
+        parent_end.settimeout(_START_S)
+        try:
+            ready = parent_end.recv(4096)
+        except TimeoutError:
+            ready = b""
+        if not ready:
+            parent_end.close()
+            self._process.kill()
+            detail = (self._process.communicate()[1] or b"").decode("utf-8", "replace")[-2000:]
+            raise SystemFailure(f"the process that runs notebooks did not start: {detail}")
+        parent_end.settimeout(None)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    @property
+    def pid(self) -> int:
+        return self._process.pid
+
+    def request(self, message: Mapping[str, object], descriptors: list[int]) -> None:
+        """Send one request; a packet is sent whole, so no lock is needed."""
+        try:
+            socket.send_fds(self._socket, [json.dumps(message).encode()], descriptors)
+        except OSError as error:
+            raise SystemFailure(f"the process that runs notebooks is gone: {error}") from error
+
+    def shell(
+        self,
+        *,
+        cwd: Path,
+        environment: Mapping[str, str],
+        output_bytes: int,
+        cancelled: Callable[[], bool] = lambda: False,
+    ) -> tuple[Child, ShellSession]:
+        """Fork a shell without a sandbox, for the user's own notebooks."""
+        session, theirs = _session(output_bytes, cancelled)
+        request = {
+            "op": "shell",
+            "cwd": str(cwd),
+            "env": dict(environment),
+            "output_bytes": output_bytes,
+        }
+        return self._launch(request, theirs), session
+
+    def sandbox(
+        self, plan: Plan, *, log: int, cancelled: Callable[[], bool] = lambda: False
+    ) -> tuple[Child, socket.socket, ShellSession]:
+        """Fork a sandbox and return its keeper process, control socket and shell session."""
+        session, shell_ends = _session(plan.output_bytes, cancelled)
+        parent_end, child_end = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+        request = {"op": "sandbox", "plan": asdict(plan)}
+        child = self._launch(request, [child_end.detach(), *shell_ends, os.dup(log)])
+        return child, parent_end, session
+
+    def close(self) -> None:
+        """End the zygote and everything it forked."""
+        self._socket.close()
+        try:
+            self._process.wait(10)
+        except subprocess.TimeoutExpired:
+            self._process.kill()
+            self._process.wait()
+        if self._process.stderr is not None:
+            self._process.stderr.close()
+
+    def _launch(self, request: Mapping[str, object], descriptors: list[int]) -> Child:
+        parent_end, child_end = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+        everything = [child_end.detach(), *descriptors]
+        try:
+            self.request(request, everything)
+        finally:
+            for descriptor in everything:
+                os.close(descriptor)
+        parent_end.settimeout(_START_S)
+        data = parent_end.recv(4096)
+        if not data:
+            raise SystemFailure("the process that runs notebooks ended")
+        return Child(int(json.loads(data)["pid"]), parent_end, self)
+
+
+def _session(output_bytes: int, cancelled: Callable[[], bool]) -> tuple[ShellSession, list[int]]:
+    parent_end, child_end = socket.socketpair(socket.AF_UNIX, socket.SOCK_STREAM)
+    out_read, out_write = os.pipe2(os.O_CLOEXEC)
+    err_read, err_write = os.pipe2(os.O_CLOEXEC)
+    session = ShellSession(parent_end, out_read, err_read, output_bytes, cancelled)
+    return session, [child_end.detach(), out_write, err_write]
+
+
+def _package_parent() -> str:
+    import labkit
+
+    return str(Path(labkit.__file__).resolve().parent.parent)

@@ -1,0 +1,88 @@
+"""Lesson banners: the current part, feedback on a gap, and the revealed answer."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from html import escape
+
+from labkit.judging.checklist import Checklist
+from labkit.tutor.lesson import Lesson, Part
+from labkit.tutor.progress import finished, part_progress
+from labkit.views.common.style import OKABE_ITO, as_code, with_style
+
+__all__ = ["Note", "answer_note", "gap_note", "notice", "part_banner"]
+
+
+class Note:
+    """A message with a plain-text and an HTML form."""
+
+    def __init__(self, text: str, html: str) -> None:
+        self.text = text
+        self._html = html
+
+    def __repr__(self) -> str:
+        return self.text
+
+    def _repr_html_(self) -> str:
+        return with_style(self._html)
+
+
+def _callout_html(colour: str, mark: str, inner: str) -> str:
+    return (
+        f'<div role="status" style="border-left:4px solid {colour};padding:.4em 1em;margin:.3em 0">'
+        f"<b>{mark}</b> {inner}</div>"
+    )
+
+
+def gap_note(text: str, *, good: bool = False, report: Checklist | None = None) -> Note:
+    """Return the feedback on a gap: a confirmation or a hint, and a report on requirements."""
+    colour, mark = (OKABE_ITO["green"], "✓") if good else (OKABE_ITO["orange"], "…")
+    if report is None:
+        return Note(f"{mark} {text}", _callout_html(colour, mark, as_code(text)))
+    html = _callout_html(colour, mark, as_code(text) + report.html)
+    return Note(f"{mark} {text}\n{report.text}", html)
+
+
+def notice(text: str) -> Note:
+    """Return a remark that is no verdict on an answer."""
+    return Note(f"→ {text}", _callout_html(OKABE_ITO["blue"], "→", as_code(text)))
+
+
+def answer_note(answer: str, *, title: str = "Show a solution") -> Note:
+    """Return a note that offers code to copy. In a browser it stays folded until it is opened."""
+    html = (
+        f'<details style="border-left:4px solid {OKABE_ITO["blue"]};padding:.4em 1em">'
+        f'<summary style="cursor:pointer;display:list-item">{escape(title)}</summary>'
+        f'<pre class="lk-paste" style="margin:.4em 0">{escape(answer)}</pre></details>'
+    )
+    return Note(f"→ {title}:\n{answer}", html)
+
+
+def part_banner(lesson: Lesson, part: Part, done: Iterable[str], *, restored: bool) -> Note:
+    """Return the banner of a part: its title, its duration and the chapter's progress."""
+    done = list(done)
+    phrases = [f"Part {part.number} of {len(lesson.parts)}: {part.title}"]
+    phrases.append(f"about {part.minutes} minutes")
+    if restored:
+        phrases.append("the state from earlier parts was restored")
+    bars = []
+    for lesson_part in lesson.parts:
+        share = (
+            1.0 if finished(lesson, lesson_part, done) else part_progress(lesson, lesson_part, done)
+        )
+        edge = (
+            f"2px solid {OKABE_ITO['blue']}" if lesson_part is part else "1px solid var(--lk-edge)"
+        )
+        label = f"part {lesson_part.number}, {lesson_part.title}: {round(share * 100)} % done"
+        bars.append(
+            f'<span role="img" aria-label="{escape(label)}" title="{escape(label)}" '
+            f'style="flex:{lesson_part.minutes};height:8px;border:{edge};border-radius:5px;background:'
+            f"linear-gradient(90deg,{OKABE_ITO['green']} {share:.0%},transparent {share:.0%})"
+            '"></span>'
+        )
+    head = f"<b>{escape(phrases[0])}</b> · {escape(' · '.join(phrases[1:]))}"
+    html = (
+        f'<div class="lk" style="max-width:46em;padding:.3em 0">{head}'
+        f'<div style="display:flex;gap:4px;margin-top:6px">{"".join(bars)}</div></div>'
+    )
+    return Note(" · ".join(phrases), html)

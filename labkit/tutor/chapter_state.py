@@ -1,0 +1,248 @@
+"""The state of a chapter's objects: undoing one step, and restoring the start of a part."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from collections.abc import Iterator
+from html import escape
+from typing import Any
+
+from labkit.base.errors import CommandError, LabkitError
+from labkit.base.paths import LabPaths
+from labkit.base.sanitize import for_terminal
+from labkit.client import is_daemon_running, ownership
+from labkit.client.endpoint import resolve
+from labkit.client.ownership.actor import CHAPTER_VARIABLE
+from labkit.client.ownership.removal import describe
+from labkit.targets.selection import selected_engine
+from labkit.tutor.attempt import Attempt
+from labkit.tutor.execution import execute, extension_of, hidden
+from labkit.tutor.gaps import judge_gap, undo_gap
+from labkit.tutor.lesson import Lesson, Step, without_task_label
+from labkit.tutor.needs import missing_need
+from labkit.tutor.waits import WaitTimeoutError, run_waits, with_waits
+from labkit.views.common.jobs import Job
+from labkit.views.common.output import show
+from labkit.views.common.style import note_html
+
+__all__ = ["ChapterState", "describe_failure"]
+
+_CLIENT_PREFIXES = ("DOCKER_", "COMPOSE_", "KUBECONFIG")
+_COMMAND_WIDTH = 60
+
+
+def describe_failure(failure: BaseException | tuple[str, int] | None) -> str:
+    """Return a clause on an exception or on a command and its exit status, or "" for None."""
+    if failure is None:
+        return ""
+    if isinstance(failure, tuple):
+        command = " ".join(failure[0].replace("`", "'").split())
+        if len(command) > _COMMAND_WIDTH:
+            command = f"{command[:_COMMAND_WIDTH]}…"
+        if failure[1] == 0:
+            return f"`{command}` succeeded, although it should have failed"
+        return f"`{command}` exited with status {failure[1]}"
+    if isinstance(failure, KeyboardInterrupt):
+        return "it was interrupted"
+    if isinstance(failure, LabkitError | WaitTimeoutError):
+        return str(failure)
+    return f"it raised {type(failure).__name__}"
+
+
+class ChapterState:
+    """What one kernel knows about the state of the lab, and its means of repairing it."""
+
+    def __init__(self, shell: Any, lesson: Lesson) -> None:
+        self.shell = shell
+        self.lesson = lesson
+        self.owner = f"chapter:{lesson.number}"
+        self.is_restoring = False
+        self._part = 0
+        self._next: int | None = None
+        """The index of the next step, while every step has run once, in order and as intended."""
+        self._fingerprint: str | None = None
+        self._attempted: set[str] = set()
+        self._jobs: list[Job] = []
+        self._seen_jobs = self._all_jobs()
+        self._seen_variables = _client_variables()
+        self._original_variables: dict[str, str | None] = {}
+
+    @property
+    def is_disturbed(self) -> bool:
+        """Whether a step of this part has failed, or has been skipped or repeated."""
+        return self._next is None
+
+    def mark_disturbed(self) -> None:
+        """Note that the lab may differ from what the next step assumes."""
+        self._next = None
+
+    def advance(self, step: Step) -> None:
+        """Note that a step has done its work."""
+        steps = self.lesson.steps
+        index = steps.index(step)
+        self._next = index + 1 if self._next == index and not step.ends_chapter else None
+        if self._next is not None and all(later.part > step.part for later in steps[self._next :]):
+            self._fingerprint = self._take_fingerprint()
+
+    @property
+    def has_started(self) -> bool:
+        """Whether a part was started. `%lab chapter` alone starts none."""
+        return self._part > 0
+
+    def acting(self, step_id: str) -> contextlib.AbstractContextManager[None]:
+        """Record the objects that the block creates as the chapter's."""
+        return ownership.acting_for(self.owner, step_id)
+
+    @contextlib.contextmanager
+    def watching_own_cell(self) -> Iterator[None]:
+        """Notice if the block, a cell of the learner's, changes the chapter's objects."""
+        before = None if self.is_disturbed else self._take_fingerprint()
+        yield
+        if before is None or before != self._take_fingerprint():
+            self.mark_disturbed()
+
+    def _take_fingerprint(self) -> str | None:
+        """Return the fingerprint of the chapter's objects, without starting a lab that is down."""
+        if selected_engine().node and not is_daemon_running(LabPaths.from_environment()):
+            return None
+        try:
+            return ownership.fingerprint(self.owner)
+        except LabkitError:
+            return None
+
+    def note_kernel_changes(self, *, by_chapter: bool) -> None:
+        """Attribute new background jobs and changed client settings to the cell that just ran."""
+        jobs, variables = self._all_jobs(), _client_variables()
+        for name in {*variables, *self._seen_variables}:
+            if variables.get(name) == self._seen_variables.get(name):
+                continue
+            if by_chapter:
+                self._original_variables.setdefault(name, self._seen_variables.get(name))
+            else:
+                self._original_variables.pop(name, None)
+        if by_chapter:
+            self._jobs += [job for job in jobs if job not in self._seen_jobs]
+        self._seen_jobs, self._seen_variables = jobs, variables
+
+    def _all_jobs(self) -> list[Job]:
+        session = extension_of(self.shell).session
+        return list(session.jobs) if session.has_jobs else []
+
+    def _reset_kernel(self) -> None:
+        """Stop the chapter's background jobs, and point the clients where they pointed before."""
+        while self._jobs:
+            self._jobs.pop().stop()
+        for name, value in self._original_variables.items():
+            os.environ.pop(name, None)
+            if value is not None:
+                os.environ[name] = value
+        self._original_variables.clear()
+        self._seen_variables = _client_variables()
+
+    def leave_missing_context(self) -> None:
+        """Reset the clients if the chapter pointed them at a node that does not exist now."""
+        try:
+            resolve()
+        except CommandError:
+            self.mark_disturbed()
+            self._reset_kernel()
+
+    def prepare_step(self, step: Step) -> None:
+        """Undo an earlier run of a step, so that it is judged on what it does now."""
+        if step.ends_chapter:
+            self._reset_kernel()
+        elif step.id in self._attempted:
+            self.undo(step)
+        self._attempted.add(step.id)
+
+    def undo(self, step: Step) -> None:
+        """Remove what a step created, and run its gap's `undo`."""
+        self.mark_disturbed()
+        self._attempted.discard(step.id)
+        if removed := describe(ownership.remove(self.owner, step.id).removed):
+            text = for_terminal(f"removed what this cell's last run created: {removed}")
+            show(text, note_html(escape(text)))
+        if step.gap is not None:
+            with self.acting(f"{step.id}/undo"):
+                undo_gap(self.shell, step.gap)
+
+    def start_part(self, number: int) -> list[Step]:
+        """Bring the lab to a part's starting state, and return the steps that were rerun for it.
+
+        Raises CommandError if one of them fails.
+        """
+        first = sum(step.part < number for step in self.lesson.steps)
+        is_ready = (self._part, self._next) == (number - 1, first)
+        is_ready = is_ready and (self._fingerprint or "") == self._take_fingerprint()
+        self._part, self._next = number, None
+        if not is_ready:
+            self._reset_kernel()
+        extension_of(self.shell).require_names(self.lesson.number, self.lesson.parts[0].names)
+        if not is_ready:
+            self._remove_objects()
+        if os.environ.get(CHAPTER_VARIABLE) != self.lesson.number:
+            self.shell.run_line_magic("lab", f"chapter {self.lesson.number}")
+        rerun = [] if is_ready else self._restore(number)
+        # The rest of the part's first cell is the chapter's too.
+        ownership.act_for(self.owner, self.lesson.parts[number - 1].id)
+        self._next = first
+        return rerun
+
+    def _remove_objects(self) -> None:
+        self._attempted.clear()
+        removal = ownership.remove(self.owner, restoring=True)
+        for sentence in (*removal.kept, *removal.failed):
+            print(for_terminal(sentence))
+
+    def _restore(self, number: int) -> list[Step]:
+        kept = self.lesson.kept_before(number)
+        self.is_restoring = True
+        try:
+            for part in self.lesson.parts[: number - 1]:
+                with self.acting(part.id), hidden(self.shell):
+                    execute(self.shell, part.preamble, self.shell.user_ns)
+                for step in kept:
+                    if step.part == part.number:
+                        self._rerun(step)
+        finally:
+            self.is_restoring = False
+            self.note_kernel_changes(by_chapter=True)
+        return kept
+
+    def _rerun(self, step: Step) -> None:
+        if missing_need(extension_of(self.shell).session, step.needs):
+            return
+        source = without_task_label(with_waits(step.source, step))
+        with self.acting(step.id), hidden(self.shell) as recording:
+            try:
+                run_waits(self.shell, step, "before")
+                execute(self.shell, source, self.shell.user_ns)
+                failed = [entry for entry in step.unexpected(recording.statuses) if entry[1]]
+                failure = describe_failure(failed[0] if failed else None)
+                if not failure:
+                    run_waits(self.shell, step, "after")
+            except Exception as error:  # noqa: BLE001 - reported below
+                is_allowed = step.may_fail and not isinstance(error, WaitTimeoutError)
+                failure = "" if is_allowed else describe_failure(error)
+            if not failure and step.gap and step.gap.takes_time:
+                world = Attempt(
+                    self.shell,
+                    typed=step.gap.text,
+                    output=recording.output,
+                    statuses=recording.statuses,
+                )
+                report = judge_gap(step.gap, world)
+                result = report.first_unmet or report.first_not_judged
+                failure = f"{result.outcome}: {result.check.title}" if result else ""
+        if failure:
+            last_lines = "".join(f"\n  {line}" for line in recording.output.splitlines()[-5:])
+            raise CommandError(
+                f"cannot restore the state of part {step.part}: {failure}{last_lines}",
+                hint=f"run this cell again, or the cells of part {step.part} to see which fails",
+            )
+        self._attempted.add(step.id)
+
+
+def _client_variables() -> dict[str, str]:
+    return {name: value for name, value in os.environ.items() if name.startswith(_CLIENT_PREFIXES)}

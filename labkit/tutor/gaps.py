@@ -1,0 +1,91 @@
+"""Judging a learner's answer to a gap, and undoing it before the next."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Mapping
+from functools import partial
+from typing import Any
+
+from labkit.base.errors import CommandError
+from labkit.judging.checklist import Checklist, evaluate_all
+from labkit.judging.checks import Check, Verdict, expect
+from labkit.judging.released_requirements import UNMET, Finding, Report
+from labkit.tutor.attempt import Attempt
+from labkit.tutor.execution import evaluate, execute, hidden
+from labkit.tutor.lesson import Gap
+
+__all__ = ["check_gap", "judge_gap", "undo_gap"]
+
+
+def judge_gap(gap: Gap, world: Attempt) -> Checklist:
+    """Judge the requirements in order, up to the first that is not met.
+
+    Raises CommandError if the gap has none.
+    """
+    checks = gap.checks or _checks_in_metadata(gap)
+    if not checks:
+        raise CommandError("the chapter's checks file has no requirement for it")
+    with hidden(world.shell):  # a function of the learner's may print
+        return evaluate_all(checks, world, stop=True)
+
+
+def undo_gap(shell: Any, gap: Gap) -> None:
+    """Restore what an attempt changed or removed. Raises CommandError if a function fails.
+
+    A command may fail: after a wrong answer, what it refers to need not exist.
+    """
+    world = Attempt(shell)
+    with hidden(shell):
+        with contextlib.suppress(Exception):
+            execute(shell, gap.undo, shell.user_ns)
+        for action in gap.undo_actions:
+            if isinstance(action, str):
+                world.run(action)
+                continue
+            try:
+                action(world)
+            except Exception as error:
+                reason = f"{type(error).__name__}: {error}"
+                raise CommandError(f"the last attempt could not be undone ({reason})") from error
+
+
+def check_gap(shell: Any, gap: Gap, evidence: Mapping[str, Any]) -> Report:
+    """Return the result of `judge_gap` in the form of earlier releases."""
+    known = {key: evidence[key] for key in ("typed", "output", "statuses") if key in evidence}
+    problems = {"met": "", "not checked": None}
+    return Report(
+        tuple(
+            Finding(result.check.title, " ".join(result.hints), problems.get(result.outcome, UNMET))
+            for result in judge_gap(gap, Attempt(shell, **known)).results
+        )
+    )
+
+
+def _checks_in_metadata(gap: Gap) -> list[Check]:
+    """Return the requirements of a gap in the format of earlier releases."""
+    names: dict[str, Any] = {}
+
+    def judge(entry: Mapping[str, Any], world: Attempt) -> Verdict:
+        evidence = {"output": world.output, "statuses": world.statuses, "typed": world.typed}
+        try:
+            if not names:
+                # A lone `holds` predates the evidence, whose names must not hide its variables.
+                names.update(world.variables | evidence)
+                names.update({} if gap.requires else world.variables)
+                execute(world.shell, gap.setup, names)
+            holds = evaluate(world.shell, entry["holds"], names)
+        except Exception:  # noqa: BLE001 - in that format, this means a missing object
+            holds = False
+        if not holds:
+            names.clear()  # a wait repeats the setup
+        hint = entry.get("hint", gap.nudge)
+        return expect(holds, expected=entry["title"], found="it does not hold", hint=hint)
+
+    entries = gap.requires
+    if gap.holds and not entries:
+        entries = [{"title": "the answer has the intended effect", "holds": gap.holds}]
+    return [
+        Check("holds", partial(judge, entry), entry["title"], wait_s=entry.get("wait", 0))
+        for entry in entries
+    ]

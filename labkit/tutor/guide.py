@@ -1,0 +1,557 @@
+"""IPython hooks that follow a learner through a chapter.
+
+Each part of a learner's copy starts with `labkit.learn("01.2")`. From then on, each of the
+chapter's cells is recorded as it runs: a gap is checked against the system's state, a question
+gets its answer from the output, and the explanation follows. The original chapter already shows all
+of that, so it uses `labkit.part("01.2")`, which only prepares the lab. A cell that the learner
+added is left alone.
+"""
+
+from __future__ import annotations
+
+import ast
+import contextlib
+import io
+from collections.abc import Callable
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+from IPython.core.error import InputRejected
+
+from labkit.base.disk_space import require_free_space
+from labkit.base.errors import CommandError, InvalidParameter, LabkitError
+from labkit.base.paths import LabPaths
+from labkit.client import ownership
+from labkit.coursefiles.markup import without_marks
+from labkit.judging.checklist import Checklist
+from labkit.tutor.attempt import Attempt
+from labkit.tutor.banner import answer_note, gap_note, notice, part_banner
+from labkit.tutor.cells import Cell, CellMatcher
+from labkit.tutor.chapter_checks import load_lesson
+from labkit.tutor.chapter_state import ChapterState, describe_failure
+from labkit.tutor.execution import (
+    Recording,
+    evaluate,
+    execute,
+    extension_of,
+    hidden,
+    omit_traceback,
+    record,
+)
+from labkit.tutor.gaps import judge_gap
+from labkit.tutor.learner_copy import refresh_start_page
+from labkit.tutor.lesson import BLANK, Gap, Lesson, Step, without_task_label
+from labkit.tutor.lesson_entry import entry_of
+from labkit.tutor.needs import missing_need
+from labkit.tutor.progress import complete_step, record_attempt, steps_done
+from labkit.tutor.questions import outcome_of, question_of
+from labkit.tutor.waits import WaitTimeoutError, run_wait, run_waits, with_waits
+from labkit.views.common.display import has_frontend
+
+__all__ = ["Guide", "UnfilledGap", "enter_chapter", "guide_of", "start_part", "track_progress"]
+
+_MISSES = 3
+_ATTRIBUTE = "_labkit_guide"
+_REPAIR = "To repair the lab, run the first cell of this part again and continue from there."
+_NOT_JUDGED = "Your answer could not be judged, so it does not count as a mistake."
+_STAYS = (
+    "Your attempt stays until you run this cell again. Examine it in a new cell, or ask `%hint`."
+)
+_UNSOLVED = (
+    "This cell was not run: your last answer above was wrong. Correct it, then run this cell again."
+)
+
+
+class UnfilledGap(Exception):
+    """The error that stops Run All at a gap which the learner has not filled in."""
+
+    def _render_traceback_(self) -> list[str]:
+        return [f"This cell was not run: it still contains {BLANK}."]
+
+
+class _WaitInterrupted(KeyboardInterrupt):
+    def _render_traceback_(self) -> list[str]:
+        return ["The cell was stopped while it waited."]
+
+
+class _NotRunError(InputRejected):
+    def _render_traceback_(self) -> list[str]:
+        return [f"This cell was not run: {self}."]
+
+
+@dataclass
+class _Run:
+    """One execution of a cell. It has a `recording` unless the cell is held back."""
+
+    source: str
+    cell: Cell | None
+    exit_stack: contextlib.ExitStack = field(default_factory=contextlib.ExitStack)
+    recording: Recording | None = None
+    starts_part: bool = False
+    failure: str = ""
+    instead: Callable[[], None] | None = None
+    """What happens in place of the cell's code."""
+
+
+class Guide:
+    """The tracker of one kernel's progress through one chapter."""
+
+    def __init__(self, shell: Any, lesson: Lesson, *, tells: bool) -> None:
+        self.shell = shell
+        self.lesson = lesson
+        self.tells = tells
+        self.ran: set[str] = set()
+        self.cells = CellMatcher(lesson)
+        self.state = ChapterState(shell, lesson)
+        self._run: _Run | None = None
+        self._misses: dict[str, int] = {}
+        self._unsolved: set[str] = set()
+        self._hints_shown: dict[str, int] = {}
+        self._evidence: dict[str, Attempt] = {}
+        self.entry = entry_of(shell)
+        self._part = 0
+
+    def install(self) -> None:
+        """Register the hooks that run before and after each cell."""
+        self.shell.events.register("pre_run_cell", self.before)
+        self.shell.events.register("post_run_cell", self.after)
+        self.shell.input_transformers_cleanup.append(self.skip_unfilled_cell)
+        self.shell.ast_transformers.append(self)
+
+    def uninstall(self) -> None:
+        """Unregister the hooks."""
+        self.shell.events.unregister("pre_run_cell", self.before)
+        self.shell.events.unregister("post_run_cell", self.after)
+        self.shell.input_transformers_cleanup.remove(self.skip_unfilled_cell)
+        self.shell.ast_transformers.remove(self)
+        if self._run is not None:
+            self._run.exit_stack.close()
+
+    def restore(self, part: int) -> list[Step]:
+        """Bring the lab to the state in which `part` starts; return the steps that were rerun.
+
+        Raises CommandError if one of them fails.
+        """
+        self.cells.note(self._cell_id(""), None)
+        self.cells.position = sum(step.part < part for step in self.lesson.steps) - 1
+        self.ran -= {step.id for step in self.lesson.steps if step.part >= part}
+        if self._run is not None:  # the call may stand in any cell, which is not judged
+            self._run.exit_stack.close()
+            self._run.cell, self._run.starts_part = None, True
+        for step in reversed(self.lesson.steps):
+            if step.id in self._unsolved:  # it may have changed what outlasts a part, like a node
+                with hidden(self.shell), contextlib.suppress(LabkitError):
+                    self.state.undo(step)
+        self._unsolved.clear()
+        self._part = part
+        return self.state.start_part(part)
+
+    # -- before a cell runs --------------------------------------------------------------------
+
+    def skip_unfilled_cell(self, lines: list[str]) -> list[str]:
+        """Rewrite a step's source: stop at an unfilled gap, and add the waits within the cell.
+
+        Without a front end, an unfilled gap gets the reference answer.
+        """
+        text = "".join(lines)
+        is_nested = self._run is not None or self.state.is_restoring
+        cell = None if is_nested else self.cells.match(self._cell_id(text), text)
+        if cell is not None or not self.tells:  # a learner's own cell has no marks
+            text = without_marks(text)
+        if cell is not None and cell.role == "step":
+            if self._is_unfilled(cell.step, text):
+                return [f"from {__name__} import UnfilledGap\n", "raise UnfilledGap\n"]
+            text = cell.step.source if cell.step.gap and BLANK in text else text
+            text = with_waits(text, cell.step)
+        return without_task_label(text).splitlines(keepends=True)
+
+    def _cell_id(self, source: str) -> str | None:
+        metadata = _request_metadata(self.shell)
+        sent = metadata.get("cellId")
+        return self.cells.id_in_file(sent, metadata, source) if isinstance(sent, str) else None
+
+    def _is_unfilled(self, step: Step, source: str) -> bool:
+        return step.gap is not None and BLANK in source and has_frontend()
+
+    def before(self, info: Any) -> None:
+        """Identify the cell, and prepare the lab for it if it is one of the chapter's."""
+        if self._run is not None:
+            return  # a cell that runs another, as %%capture does
+        sent = getattr(info, "cell_id", None)
+        cell_id = self.cells.id_in_file(sent, _request_metadata(self.shell), info.raw_cell)
+        cell = self.cells.match(cell_id, info.raw_cell)
+        self.cells.note(cell_id, cell)
+        run = self._run = _Run(info.raw_cell, cell)
+        self._act_for_learner()
+        try:
+            if cell is not None:
+                self._prepare(run, cell)
+            elif self._repeats_outcome(info.raw_cell):
+                run.instead = lambda: None
+            elif not self.state.has_started:
+                return  # after `%lab chapter` alone, every cell is the chapter's
+            elif cell_id or has_frontend():
+                run.exit_stack.enter_context(self.state.watching_own_cell())
+            else:
+                run.exit_stack.enter_context(self.state.acting(""))
+                run.exit_stack.callback(self.entry.note_directory)
+        except (KeyboardInterrupt, LabkitError, OSError, WaitTimeoutError) as error:
+            run.failure = describe_failure(error)
+
+    def _repeats_outcome(self, source: str) -> bool:
+        """Return whether this is an earlier release's cell for the outcome that was just shown."""
+        if self.tells or self.cells.position < 0 or not source.startswith("%%outcome"):
+            return False
+        return self.lesson.steps[self.cells.position].read_outcome is not None
+
+    def _act_for_learner(self) -> None:
+        if self.state.has_started:
+            ownership.act_for(None)
+
+    def _prepare(self, run: _Run, cell: Cell) -> None:
+        step = cell.step
+        if self.state.has_started:
+            self.entry.enter(self.state.owner, needs_workdir=self.lesson.needs_workdir(step))
+        if need := missing_need(extension_of(self.shell).session, step.needs):
+            run.instead = lambda: self._skip(cell, need)
+        elif cell.role == "question":
+            run.instead = lambda: _show(question_of(self.lesson, step))
+        elif cell.role == "outcome":
+            run.instead = lambda: self._run_outcome(step, run.source.partition("\n")[2])
+        elif step.gap is None and self._follows_wrong_answer(step):
+            run.instead = lambda: _show(notice(_UNSOLVED))
+        elif not self._is_unfilled(step, run.source):
+            self._evidence.pop(step.id, None)
+            self.state.prepare_step(step)
+            run.exit_stack.enter_context(self.state.acting(step.id))
+            run_waits(self.shell, step, "before")
+            run.recording = run.exit_stack.enter_context(record(self.shell))
+
+    def visit(self, tree: ast.Module) -> ast.Module:
+        """Hold back the cell's code if `before` decided so. IPython calls this after `before`."""
+        if self._run is not None and self._run.failure:
+            raise _NotRunError(self._run.failure)
+        return ast.Module([], []) if self._run is not None and self._run.instead else tree
+
+    def wait_in_cell(self, step_id: str, index: int) -> None:
+        """Run a wait that stands within a cell, unless a command before it has failed."""
+        step = next(step for step in self.lesson.steps if step.id == step_id)
+        recording = self._run and self._run.recording
+        if not (recording and step.unexpected(recording.statuses)):
+            try:
+                run_wait(self.shell, step.waits[index])
+            except KeyboardInterrupt:
+                raise _WaitInterrupted from None
+
+    # -- after it has run ----------------------------------------------------------------------
+
+    def after(self, result: Any) -> None:
+        """Check the executed cell's gap, then show its outcome and explanation."""
+        run = self._run
+        if (run is None or run.starts_part) and result and result.success:
+            is_past = self.lesson.calls_workdir(self._part, self.cells.position + 1)
+            self.entry.note_directory(is_past_workdir_call=is_past)
+        if run is None:  # the cell that installed this guide
+            self._act_for_learner()
+            self.state.note_kernel_changes(by_chapter=True)
+            return
+        if result and result.info and result.info.raw_cell != run.source:
+            return
+        try:
+            run.exit_stack.close()
+            self._act_for_learner()
+            is_step = run.cell is not None and not run.cell.step.ends_chapter
+            self.state.note_kernel_changes(by_chapter=is_step or run.starts_part)
+            if run.cell is None:
+                self._point_out_copy(run.source)
+            elif run.instead is not None:
+                run.instead()
+            elif run.failure:
+                self._report_broken(run.cell.step, run.failure)
+            elif self._is_unfilled(run.cell.step, run.source):
+                _show(gap_note(f"Replace {BLANK} with your answer, then run the cell again."))
+            elif run.recording is not None:
+                error = result and (result.error_before_exec or result.error_in_exec)
+                self._finish_step(run.cell.step, without_marks(run.source), run.recording, error)
+        except (KeyboardInterrupt, LabkitError, OSError) as error:
+            self.state.mark_disturbed()
+            advice = getattr(error, "retry_advice", "Run it again.")
+            _show(notice(f"The cell was not checked: {describe_failure(error)}. {advice}"))
+        finally:
+            self._run = None
+
+    def _point_out_copy(self, source: str) -> None:
+        if self.tells and any(step.is_task(source) for step in self.lesson.steps):
+            _show(notice("This cell is your own. Only the task's original cell is checked."))
+
+    def _skip(self, cell: Cell, need: str) -> None:
+        if cell.role == "step":
+            self.state.advance(cell.step)
+        if cell.role != "outcome":
+            subject = "question" if cell.role == "question" else "cell"
+            _show(notice(f"Skipped: this {subject} needs {need}."))
+
+    def _finish_step(
+        self, step: Step, source: str, recording: Recording, error: BaseException | None
+    ) -> None:
+        if isinstance(error, KeyboardInterrupt):
+            raise error
+        if step.gap is None and step.is_changed(source):
+            self._report_changed(step)
+            return
+        if step.gap is None or self.entry.is_inside():  # an answer cannot lead the chapter away
+            self.entry.note_directory(is_past_workdir_call=self.lesson.needs_workdir(step))
+        if error is not None:
+            recording.add_text(f"{type(error).__name__}: {error}\n")
+        world = Attempt(self.shell, output=recording.output, statuses=recording.statuses)
+        if step.gap is not None:
+            world.typed = step.gap.text if BLANK in source else step.typed_in(source)
+        # An answer whose command should have failed is for the requirements to explain.
+        failed = [
+            entry for entry in step.unexpected(recording.statuses) if entry[1] or not step.gap
+        ]
+        is_allowed = step.may_fail and not isinstance(error, SyntaxError | WaitTimeoutError)
+        failure = describe_failure(failed[0] if failed else None if is_allowed else error)
+        timeout = ""
+        with self.state.acting(f"{step.id}/check"):
+            try:
+                if not failure:
+                    run_waits(self.shell, step, "after")
+            except WaitTimeoutError as late:
+                timeout = str(late)
+            if step.gap is not None and self.tells:
+                if not self._check_gap(step, step.gap, world, failure):
+                    return
+            elif step.gap is not None and step.gap.takes_time and not failure:
+                judge_gap(step.gap, world)
+        if failure or timeout:
+            self._report_broken(step, failure or timeout)
+            return
+        self._evidence[step.id] = world
+        self.state.advance(step)
+        self.ran.add(step.id)
+        if complete_step(self.lesson, step):
+            refresh_start_page(self.entry.notebook_directory().parent)
+        # Last, so that no interrupt puts "not checked" below a verdict and its explanation.
+        if self.tells:
+            self._show_explanation(step)
+        elif step.read_outcome is not None:
+            self._show_outcome(step, "")
+
+    def _follows_wrong_answer(self, step: Step) -> bool:
+        """Return whether the part's nearest gap above `step` was last answered wrongly."""
+        above = self.lesson.steps[: self.lesson.steps.index(step)]
+        gaps = [earlier.id for earlier in above if earlier.gap and earlier.part == step.part]
+        return bool(gaps) and gaps[-1] in self._unsolved and not step.ends_chapter
+
+    def _report_changed(self, step: Step) -> None:
+        self.state.mark_disturbed()
+        if self.tells:
+            _show(
+                notice(
+                    "This cell differs from the chapter's, so no result or explanation follows. "
+                    "The chapter removes what it creates; use a new cell to keep something."
+                )
+            )
+            _show(answer_note(step.source, title="Show the chapter's cell"))
+
+    def _report_broken(self, step: Step, reason: str) -> None:
+        self.state.mark_disturbed()
+        verdict = " Your prediction was not judged." if step.question else ""
+        advice = _REPAIR
+        try:
+            require_free_space("continue", LabPaths.from_environment().home)
+        except LabkitError:
+            advice = f"The disk is full: free some space first (`%lab view disk`). {_REPAIR}"
+        _show(notice(f"This step did not go as planned: {reason}.{verdict} {advice}"))
+
+    def _check_gap(self, step: Step, gap: Gap, world: Attempt, failure: str) -> bool:
+        """Show whether the gap is filled correctly, and return it.
+
+        What a wrong answer did stays until the cell runs again, so that it can be examined.
+        """
+        self._unsolved.discard(step.id)
+        self.ran.discard(step.id)
+        report = None if failure else judge_gap(gap, world)
+        if report is not None and report.outcome == "met":
+            record_attempt(self.lesson.number, step.id, report)
+            _show(gap_note("Correct.", good=True, report=report))
+            return True
+        self.state.mark_disturbed()
+        if report is not None and report.outcome != "unmet":
+            _show(notice(f"{_NOT_JUDGED} {_REPAIR}"))
+            _show(report)
+        elif world.typed.strip() == gap.text.strip():
+            # The chapter's own answer fails, so the fault is in the lab.
+            self._report_broken(
+                step, failure or "your answer is right, but the lab is not as the cell assumes"
+            )
+            if report is not None:
+                _show(report)
+        else:
+            world.require_engine()
+            self._report_wrong(step, gap.explain(world.typed), failure, report)
+        return False
+
+    def _report_wrong(
+        self, step: Step, mistake: str, failure: str, report: Checklist | None
+    ) -> None:
+        record_attempt(self.lesson.number, step.id, report)
+        self._unsolved.add(step.id)
+        unmet = report.first_unmet if report else None
+        if unmet is None:
+            _show(gap_note(f"Not yet: {failure}. {mistake}".strip()))
+        else:
+            if mistake:  # it is the more specific explanation
+                unmet.losses = tuple(replace(loss, hint=mistake) for loss in unmet.losses)
+            _show(gap_note("Not yet.", report=report))
+        self._misses[step.id] = self._misses.get(step.id, 0) + 1
+        _show(answer_note(step.source) if self._misses[step.id] >= _MISSES else notice(_STAYS))
+
+    def _run_outcome(self, step: Step, code: str) -> None:
+        if step.id in self._evidence:
+            self._show_outcome(step, code)
+        else:
+            _show(notice("There is no result: the experiment above has not run successfully."))
+
+    def _show_outcome(self, step: Step, code: str) -> bool:
+        """Show the verdict on the prediction; return whether the explanation describes it."""
+        question = question_of(self.lesson, step)
+        world = self._evidence[step.id]
+        try:
+            if step.read_outcome is not None:
+                happened = step.read_outcome(world)
+            else:
+                names = {**world.variables, "output": world.output, "statuses": world.statuses}
+                with hidden(self.shell):
+                    happened = evaluate(self.shell, code, names)
+        except Exception:  # noqa: BLE001 - the output is not what the code was written for
+            happened = None
+        if happened is None or str(happened) not in question.choices:
+            self._report_broken(step, "its output shows none of the possible results")
+            return False
+        is_expected = step.expected in ("", str(happened))
+        if not is_expected and self.state.is_disturbed:
+            self._report_broken(step, "the lab was not in the state that the question assumes")
+            return False
+        _show(outcome_of(question, str(happened)))
+        if not is_expected:
+            _show(notice(f"The usual result is: {step.expected}. The explanation does not apply."))
+        return is_expected
+
+    def _show_explanation(self, step: Step) -> None:
+        from IPython.display import Markdown
+
+        has_outcome = step.read_outcome or step.outcome
+        if step.question and has_outcome and not self._show_outcome(step, step.outcome):
+            return
+        if step.explanation:
+            _show(Markdown(step.explanation))  # type: ignore[no-untyped-call]
+
+    def show_hint(self) -> None:
+        """Show the hint for the gap that the learner is at, and when asked again a solution."""
+        steps = self.lesson.steps[max(self.cells.position, 0) :]
+        gaps = ((s, s.gap) for s in steps if s.gap and s.id not in self.ran)
+        step, gap = next(gaps, (None, None))
+        if step is None or gap is None:
+            _show(notice("There is no unanswered gap or task below the cell that ran last."))
+            return
+        number = self._hints_shown[step.id] = self._hints_shown.get(step.id, 0) + 1
+        line = next(line.strip() for line in step.shown.splitlines() if BLANK in line)
+        subject = step.task.removeprefix("# ").lower() or f"`{line}`"
+        if gap.nudge:
+            _show(notice(f"Hint for {subject}: {gap.nudge}"))
+        if gap.nudge and number == 1:
+            _show(notice("For a solution: `%hint` again."))
+        else:
+            _show(answer_note(step.source))
+
+
+def _request_metadata(shell: Any) -> dict[str, Any]:
+    """Return what the front end sent with the request that the kernel is handling."""
+    kernel = getattr(shell, "kernel", None)
+    request = kernel.get_parent() if hasattr(kernel, "get_parent") else {}  # type: ignore[union-attr]
+    return request.get("metadata") or {}
+
+
+def _show(displayable: Any) -> None:
+    from IPython.display import display
+
+    display(displayable)  # type: ignore[no-untyped-call]
+
+
+def enter_chapter(place: str) -> None:
+    """Return to the chapter of `place`. The directory also decides which course that is in."""
+    from IPython import get_ipython
+
+    if (shell := get_ipython()) is None:
+        return
+    number, guide = place.partition(".")[0], guide_of(shell)
+    entry = guide.entry if guide and guide.lesson.number == number else entry_of(shell)
+    try:
+        entry.enter(f"chapter:{number}")
+    except LabkitError as error:
+        omit_traceback(error)
+        raise
+
+
+def start_part(place: str, *, tells: bool) -> None:
+    """Start the part `place`, such as "01.2", in this kernel."""
+    from IPython import get_ipython
+
+    number, _, part_number = place.partition(".")
+    lesson = load_lesson(number)
+    part = next(
+        (candidate for candidate in lesson.parts if str(candidate.number) == part_number), None
+    )
+    if part is None:
+        available = ", ".join(f"{number}.{candidate.number}" for candidate in lesson.parts)
+        raise InvalidParameter(f"there is no part {place!r}", hint=f"parts: {available or 'none'}")
+    shell = get_ipython()
+    if shell is None:
+        raise InvalidParameter("a part begins in a notebook", hint="labkit lab opens the course")
+    with contextlib.redirect_stdout(io.StringIO()):  # the banner replaces this output
+        shell.extension_manager.load_extension("labkit")
+    try:
+        if guide := guide_of(shell):
+            guide.state.leave_missing_context()
+        if not missing_need(extension_of(shell).session, part.needs):
+            for earlier in lesson.parts[: part.number]:  # their `keep` cells may run again
+                extension_of(shell).fetch_images(list(earlier.pulls))
+        restored = _ensure_guide(shell, lesson, tells=tells).restore(part.number)
+        if tells:  # the learner's cell has only the line that starts the part
+            execute(shell, part.preamble, shell.user_ns)
+        need = missing_need(extension_of(shell).session, part.needs)
+    except LabkitError as error:
+        omit_traceback(error)
+        raise
+    except KeyboardInterrupt:
+        raise _NotRunError("it was interrupted. Run it again before you continue") from None
+    _show(part_banner(lesson, part, steps_done(number), restored=bool(restored)))
+    if need:
+        _show(notice(f"Skipped: this part needs {need}."))
+
+
+def guide_of(shell: Any) -> Guide | None:
+    """Return the guide of the chapter that was started last in this kernel."""
+    guide: Guide | None = getattr(shell, _ATTRIBUTE, None)
+    return guide
+
+
+def track_progress(shell: Any, number: str) -> None:
+    """Record the learner's progress through a chapter that already includes its answers."""
+    guide = guide_of(shell)
+    if shell is not None and (guide is None or guide.lesson.number != number):
+        with contextlib.suppress(CommandError):
+            _ensure_guide(shell, load_lesson(number), tells=False)
+
+
+def _ensure_guide(shell: Any, lesson: Lesson, *, tells: bool) -> Guide:
+    guide = guide_of(shell)
+    if guide is None or (guide.lesson, guide.tells) != (lesson, tells):
+        if guide is not None:
+            guide.uninstall()
+        guide = Guide(shell, lesson, tells=tells)
+        guide.install()
+        setattr(shell, _ATTRIBUTE, guide)
+    return guide

@@ -1,0 +1,53 @@
+"""The table of contents: a course's chapters, with the titles in their notebooks."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass
+from pathlib import Path
+
+from labkit.coursefiles.course_config import Course, load_course
+
+__all__ = ["Chapter", "chapters", "chapters_of", "exercise_title"]
+
+
+@dataclass(frozen=True, slots=True)
+class Chapter:
+    """One chapter: its number as two digits, its title, its question, and its file."""
+
+    number: str
+    title: str
+    question: str
+    notebook: Path
+    exercise: Path | None
+
+
+def chapters(course: Path) -> list[Chapter]:
+    """Return the chapters under `course` in order, skipping unreadable notebooks."""
+    return chapters_of(load_course(course))
+
+
+def chapters_of(course: Course) -> list[Chapter]:
+    """Return a course's chapters in order, skipping unreadable notebooks."""
+    result, exercises = [], course.exercises
+    for number, path in course.chapters.items():
+        if opening := _opening(path):
+            result.append(Chapter(number, *opening, path, exercises.get(path.stem)))
+    return result
+
+
+def exercise_title(folder: Path) -> str:
+    """Return the heading of an exercise's notebook."""
+    opening = _opening(folder / f"{folder.name}.ipynb")
+    return opening[0] if opening else folder.name
+
+
+def _opening(path: Path) -> tuple[str, str] | None:
+    """Return a notebook's title and the line below it, or None if it cannot be read."""
+    try:
+        source = "".join(json.loads(path.read_bytes())["cells"][0]["source"])
+    except (OSError, ValueError, KeyError, IndexError, TypeError):
+        return None
+    lines = [line.strip() for line in source.splitlines() if line.strip()]
+    title = lines[0].lstrip("# ") if lines else path.stem
+    return title, next((line.strip("*_ ") for line in lines[1:]), "")

@@ -1,0 +1,470 @@
+"""A chapter's notebook, read as a lesson: parts, steps, questions, gaps.
+
+The notebook in the repository holds everything, in reading order, so that it runs from top to
+bottom and can be read anywhere. Marks on its cells say what a learner gets to see only later:
+
+    %%ask                         a question and its choices
+    (the experiment)              an ordinary cell
+    tag "explanation"             text that explains the outcome
+    # Task 01.2                   the learner types everything below this line
+    tag "keep"                    what later parts need of this cell when they begin on their own
+    labkit.part("01.2")           here a part begins; the cell's other code runs unseen
+    #| KEY: VALUE                 gaps, expected failures and needs (markup.py)
+
+A step, a question and a part are identified by the ID of their cell, which never changes.
+Requirements, waits and outcomes come from the checks file (chapter_checks.py). Earlier releases
+kept them in metadata and in %%outcome cells, which are still read.
+
+Pure: nothing in here touches a kernel or a disk.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING, Any
+
+from labkit.coursefiles.markup import read_marks, source_of
+
+if TYPE_CHECKING:
+    from labkit.judging.checks import Check
+
+__all__ = [
+    "BLANK",
+    "Gap",
+    "Lesson",
+    "Part",
+    "Step",
+    "Wait",
+    "WrongAnswer",
+    "learners_form",
+    "other_engines_note",
+    "part_places",
+    "read_lesson",
+    "source_of",
+    "without_task_label",
+]
+
+BLANK = "____"
+_PART = re.compile(r"""labkit\.(?:part|learn)\(["'](\d\d)\.(\d+)["']\)""")
+_WORKDIR = re.compile(r"^[^#\n]*\bworkdir\(\)", re.MULTILINE)
+_TASK = re.compile(r"^(# Task \d\d\.\w+).*\n?", re.MULTILINE)
+_OTHER_ENGINES = re.compile(r"^\*\*Other engines\.\*\* (.+?)(?:\n\n|\Z)", re.MULTILINE | re.DOTALL)
+_MARKUP = str.maketrans("", "", "`*")  # a title is shown as plain text in many places
+_HEADING = re.compile(r"#{1,3} (?:\d+\. )?(.+)")
+
+
+@dataclass(frozen=True, slots=True)
+class WrongAnswer:
+    """An answer for tests, and the title of the requirement that refuses it, or "" if it fails."""
+
+    typed: str
+    unmet: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Gap:
+    """A blank that the learner fills in.
+
+    `checks` are what a right answer achieves, and `nudge` is the general hint. `mistakes` maps
+    regular expressions for likely wrong answers to their explanations. `holds`, `undo`, `setup` and
+    `requires` are code in the metadata format of earlier releases.
+    """
+
+    text: str
+    holds: str = ""
+    nudge: str = ""
+    undo: str = ""
+    mistakes: Mapping[str, str] = field(default_factory=dict, hash=False)
+    setup: str = ""
+    requires: Sequence[Mapping[str, Any]] = field(default=(), hash=False)
+    checks: tuple[Check, ...] = ()
+    undo_actions: tuple[str | Callable[[Any], None], ...] = ()
+    right: tuple[str, ...] = ()
+    wrong: tuple[WrongAnswer, ...] = ()
+
+    @property
+    def takes_time(self) -> bool:
+        """Whether a right answer takes effect only after a while, which later cells rely on."""
+        in_metadata = any(entry.get("wait") for entry in self.requires)
+        return in_metadata or any(check.wait_s for check in self.checks)
+
+    def explain(self, typed: str) -> str:
+        """Return the explanation of the wrong answer `typed`, or "" if it is no known mistake."""
+        known = (text for pattern, text in self.mistakes.items() if re.search(pattern, typed))
+        return next(known, "")
+
+    def feedback(self, typed: str, hint: str = "") -> str:
+        """Return the explanation of the wrong answer `typed`, or else `hint` or the general one."""
+        return self.explain(typed) or hint or self.nudge
+
+
+@dataclass(frozen=True, slots=True)
+class Wait:
+    """A wait for `subject`: until a line of `command`'s output matches, or `count` lines do.
+
+    `when` is `before` or `after` the cell, or `line`: before its first line that contains `line`.
+    The wait ends at once if `container` has exited, and shows its log.
+    """
+
+    subject: str
+    command: str
+    until: str
+    count: int | None = None
+    timeout_s: float = 60
+    when: str = "before"
+    line: str = ""
+    container: str = ""
+
+    def before_line(self, text: str) -> Wait:
+        """Return this wait, moved to before the cell's first line that contains `text`."""
+        return replace(self, when="line", line=text)
+
+    def after_cell(self) -> Wait:
+        """Return this wait, moved to after the cell."""
+        return replace(self, when="after")
+
+
+@dataclass(frozen=True, slots=True)
+class Step:
+    """One code cell that a learner runs, with what is shown after it.
+
+    `needs` is separated by spaces, and includes the needs of the step's part.
+    """
+
+    id: str
+    part: int
+    source: str
+    gap: Gap | None = None
+    question: str = ""
+    outcome: str = ""
+    explanation: str = ""
+    keep: bool = False
+    may_fail: bool = False
+    expected: str = ""
+    exit_status: Mapping[str, int | list[int]] = field(default_factory=dict, hash=False)
+    needs: str = ""
+    question_id: str = ""
+    outcome_id: str = ""
+    waits: tuple[Wait, ...] = ()
+    read_outcome: Callable[[Any], str | None] | None = None
+    name: str = ""
+
+    @property
+    def shown(self) -> str:
+        """The cell's source as the learner sees it, with its gap blanked out."""
+        if self.gap is None:
+            return self.source
+        if self.task and self.source.endswith(self.gap.text):
+            return self.source.removesuffix(self.gap.text) + BLANK
+        return self.source.replace(self.gap.text, BLANK, 1)
+
+    @property
+    def task(self) -> str:
+        """The comment that identifies a task's cell, such as `# Task 15.2`, or ""."""
+        return _task_label(self.source)
+
+    @property
+    def ends_chapter(self) -> bool:
+        """Whether this is the cell that removes the chapter's objects."""
+        return re.search(r"(?m)^%lab leave\b", self.source) is not None
+
+    def is_task(self, text: str) -> bool:
+        """Return whether `text` has this task's label."""
+        return bool(self.task) and _task_label(text) == self.task
+
+    def is_changed(self, text: str) -> bool:
+        """Return whether `text` differs from this cell by more than comments and blank lines."""
+        return _code_lines(text) != _code_lines(self.source)
+
+    def unexpected(self, statuses: Iterable[tuple[str, int]]) -> list[tuple[str, int]]:
+        """Return the commands whose exit status is not 0, or not the one that is marked."""
+
+        def allowed(command: str) -> list[int]:
+            marked = next((v for text, v in self.exit_status.items() if text in command), 0)
+            return marked if isinstance(marked, list) else [marked]
+
+        return [(command, status) for command, status in statuses if status not in allowed(command)]
+
+    def typed_in(self, text: str) -> str:
+        """Return what the learner wrote in the gap, or all of `text` if the rest changed too."""
+        before, _, after = self.shown.strip().partition(BLANK)
+        return text.strip().removeprefix(before).removesuffix(after)
+
+    def is_around(self, text: str) -> bool:
+        """Return whether `text` is this cell with any text in its gap."""
+        before, blank, after = self.shown.strip().partition(BLANK)
+        long_enough = len(text) > len(before) + len(after)
+        return bool(blank) and long_enough and text.startswith(before) and text.endswith(after)
+
+
+def _task_label(source: str) -> str:
+    match = _TASK.search(source)
+    return match[1] if match else ""
+
+
+def _code_lines(source: str) -> list[str]:
+    lines = (line.rstrip() for line in source.strip().splitlines())
+    return [line for line in lines if line and not line.lstrip().startswith("# ")]
+
+
+def without_task_label(source: str) -> str:
+    """Remove a task's label from above a cell magic or a lone command, which must come first."""
+    if label := _TASK.match(source):
+        answer = re.sub(r"\A(\s*#.*\n)*\s*", "", source[label.end() :])
+        if answer.startswith("%%") or len(answer.strip().splitlines()) == 1:
+            return answer
+    return source
+
+
+@dataclass(frozen=True, slots=True)
+class Part:
+    """A section of a chapter that takes ten to fifteen minutes."""
+
+    number: int
+    title: str
+    minutes: int
+    id: str = ""
+    needs: str = ""
+    preamble: str = ""
+    """The other code in the part's first cell, such as imports."""
+    names: Mapping[str, Any] = field(default_factory=dict, hash=False)
+    pulls: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Lesson:
+    """A chapter: its number as two digits, its title, its parts and the steps in them."""
+
+    number: str
+    title: str
+    parts: tuple[Part, ...]
+    steps: tuple[Step, ...]
+    retired: frozenset[str] = frozenset()
+    """The IDs of cells that were released and then deleted."""
+
+    def calls_workdir(self, part: int, steps: int) -> bool:
+        """Return whether the first `steps` steps or the parts up to `part` call `workdir()`."""
+        sources = [earlier.preamble for earlier in self.parts[:part]]
+        sources += [step.source for step in self.steps[:steps]]
+        return any(_WORKDIR.search(source) for source in sources)
+
+    def needs_workdir(self, step: Step) -> bool:
+        """Return whether `step` starts in the chapter's work directory."""
+        return not step.ends_chapter and self.calls_workdir(step.part, self.steps.index(step))
+
+    def step_like(self, source: str) -> Step | None:
+        """Return the step that has this text, apart from what was typed in its gap."""
+        text = source.strip()
+        for step in self.steps:
+            if step.is_task(text) or text in (step.source.strip(), step.shown.strip()):
+                return step
+        around = (step for step in self.steps if step.is_around(text))
+        return max(around, key=lambda step: len(step.shown), default=None)
+
+    def question_key(self, step: Step) -> str:
+        """Return the key under which the prediction for `step` is stored."""
+        return f"{self.number}/{step.question_id}"
+
+    def kept_before(self, part: int) -> list[Step]:
+        """Return the steps of earlier parts that `part` depends on."""
+        return [step for step in self.steps if step.keep and step.part < part]
+
+
+def _tags(cell: Mapping[str, Any]) -> Sequence[str]:
+    tags = cell.get("metadata", {}).get("tags", [])
+    return tags if isinstance(tags, list) else []
+
+
+def _labkit_metadata(cell: Mapping[str, Any]) -> Mapping[str, Any]:
+    metadata = cell.get("metadata", {}).get("labkit", {})
+    return metadata if isinstance(metadata, Mapping) else {}
+
+
+def _is_outcome(cell: Mapping[str, Any]) -> bool:
+    return cell.get("cell_type") == "code" and source_of(cell).startswith("%%outcome")
+
+
+def _is_revealed_later(cell: Mapping[str, Any]) -> bool:
+    return _is_outcome(cell) or "explanation" in _tags(cell)
+
+
+def read_lesson(number: str, document: Mapping[str, Any]) -> Lesson:
+    """Parse a notebook's JSON into a lesson. A chapter without part markers has no parts."""
+    cells: list[Mapping[str, Any]] = read_marks(document)["cells"]
+    parts: list[Part] = []
+    steps: list[Step] = []
+    title = heading = question = question_id = question_needs = expected = ""
+    for index, cell in enumerate(cells):
+        source = source_of(cell)
+        if cell.get("cell_type") != "code":
+            lines = map(_HEADING.match, source.splitlines())
+            headings = [match[1].translate(_MARKUP) for match in lines if match]
+            title = title or next(iter(headings), "")
+            heading = headings[-1] if headings else heading
+            continue
+        if source.startswith("%%ask"):
+            question_id = str(cell.get("id", ""))
+            is_ordered = _labkit_metadata(cell).get("ordered")
+            question = source if is_ordered else _shuffled(source, question_id)
+            question_needs = _needs(cell)
+            expected = _labkit_metadata(cell).get("expected", "")
+            continue
+        if _is_outcome(cell) or "parameters" in _tags(cell):
+            continue
+        if part_match := _PART.search(source):
+            metadata = _labkit_metadata(cell)
+            parts.append(
+                Part(
+                    int(part_match[2]),
+                    heading,
+                    int(metadata.get("minutes", 15)),
+                    str(cell.get("id", "")),
+                    _needs(cell),
+                    _PART.sub("None", source),
+                    metadata.get("names", {}),
+                    tuple(metadata.get("pulls", ())),
+                )
+            )
+            continue
+        step = _step(cell, cells[index + 1 :], len(parts), question, question_id)
+        part_needs = parts[-1].needs if parts and not step.ends_chapter else ""
+        needs = f"{part_needs} {question_needs} {step.needs}".strip()
+        steps.append(replace(step, needs=needs, expected=step.expected or expected))
+        question = question_id = question_needs = expected = ""
+    retired = frozenset(_labkit_metadata(document).get("retired", ()))
+    return Lesson(number, title, tuple(parts), tuple(steps), retired)
+
+
+def part_places(cells: Iterable[Mapping[str, Any]]) -> list[str]:
+    """Return the argument, such as "07.2", of each cell that starts a part."""
+    matches = (_PART.search(source_of(cell)) for cell in cells if cell["cell_type"] == "code")
+    return [f"{match[1]}.{match[2]}" for match in matches if match]
+
+
+def _shuffled(question: str, question_id: str) -> str:
+    """Return a question with its choices in an order that depends on its ID, not on its author."""
+    lines = question.strip().splitlines()
+    choices = [line for line in lines if line.startswith("- ")]
+    choices.sort(key=lambda choice: hashlib.sha256(f"{question_id}{choice}".encode()).digest())
+    return "\n".join([*(line for line in lines if line not in choices), *choices])
+
+
+def _needs(cell: Mapping[str, Any]) -> str:
+    needs = _labkit_metadata(cell).get("needs", "")
+    return needs if isinstance(needs, str) else " ".join(needs)
+
+
+def _waits(cell: Mapping[str, Any]) -> tuple[Wait, ...]:
+    entries = _labkit_metadata(cell).get("wait", [])
+    return tuple(
+        Wait(
+            entry["for"],
+            entry["command"],
+            entry["until"],
+            entry.get("count"),
+            entry.get("timeout", 60),
+            "line" if "line" in entry else entry.get("when", "before"),
+            entry.get("line", ""),
+        )
+        for entry in (entries if isinstance(entries, list) else [entries])
+    )
+
+
+def _step(
+    cell: Mapping[str, Any],
+    following: Iterable[Mapping[str, Any]],
+    part: int,
+    question: str,
+    question_id: str,
+) -> Step:
+    outcome, outcome_id, expected, explanation = "", "", "", []
+    for later in following:
+        if not _is_revealed_later(later):
+            break
+        if _is_outcome(later):
+            outcome = source_of(later).partition("\n")[2]
+            outcome_id = str(later.get("id", ""))
+            expected = _labkit_metadata(later).get("expected", "")
+        else:
+            explanation.append(source_of(later))
+    gap = _labkit_metadata(cell).get("gap")
+    if label := _TASK.search(source_of(cell)):
+        gap = {"text": source_of(cell)[label.end() :], **(gap or {})}
+    return Step(
+        str(cell.get("id", "")),
+        part,
+        source_of(cell),
+        Gap(**gap) if isinstance(gap, Mapping) else None,
+        question,
+        outcome,
+        "\n\n".join(explanation),
+        "keep" in _tags(cell),
+        "raises-exception" in _tags(cell),
+        expected,
+        _labkit_metadata(cell).get("exit_status", {}),
+        _needs(cell),
+        question_id,
+        outcome_id,
+        _waits(cell),
+        name=_labkit_metadata(cell).get("name", ""),
+    )
+
+
+def _question_preview(question: str) -> dict[str, Any]:
+    """Return the output that shows a question until its cell, whose source is hidden, has run."""
+    lines = question.strip().splitlines()[1:]
+    choices = [line for line in lines if line.startswith("- ")]
+    wording = " ".join(line for line in lines if line not in choices)
+    # Below the choices, an instruction to run something would seem to mean the experiment.
+    how = "*Click this question and press Shift+Enter to choose your answer.*"
+    text = "\n".join([how, "", f"**Predict:** {wording}", "", *choices])
+    data = {"text/markdown": text, "text/plain": text}
+    return {"output_type": "display_data", "data": data, "metadata": {}}
+
+
+def other_engines_note(document: Mapping[str, Any]) -> str:
+    """Return what a chapter's paragraph "Other engines" says, or "" if it has none."""
+    matches = (_OTHER_ENGINES.search(source_of(cell)) for cell in document.get("cells", ()))
+    return next((" ".join(match[1].split()) for match in matches if match), "")
+
+
+def learners_form(document: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the learner's version of a notebook, without outcomes and explanations."""
+    lesson = read_lesson("", document)
+    uses_seed = any(re.search(r"\bseed\b", step.source) for step in lesson.steps)
+    if lesson.parts:
+        document = read_marks(document)
+    by_id = {step.id: step for step in lesson.steps}
+    questions = {step.question_id: step.question for step in lesson.steps if step.question}
+    cells = []
+    for cell in document["cells"]:
+        original_metadata = cell.get("metadata", {})
+        # The grader needs an exercise's cells unchanged.
+        is_seed = "parameters" in _tags(cell) and "nbgrader" not in original_metadata
+        if _is_revealed_later(cell) or (is_seed and not uses_seed):
+            continue
+        if not lesson.parts:
+            cells.append(cell)
+            continue
+        metadata = {
+            key: value for key, value in original_metadata.items() if key not in ("labkit", "tags")
+        }
+        changed = {**cell, "metadata": metadata}
+        if cell.get("cell_type") == "markdown" and _OTHER_ENGINES.search(source_of(cell)):
+            changed["source"] = _OTHER_ENGINES.sub("", source_of(cell))  # `%lab chapter` shows it
+        if cell.get("cell_type") == "code":
+            source = source_of(cell)
+            metadata["labkit"] = {"id": cell.get("id")}  # VS Code sends the metadata, not the ID
+            step = by_id.get(str(cell.get("id")))
+            changed["source"] = step.shown if step else source
+            if part := _PART.search(source):
+                changed["source"] = f'import labkit; labkit.learn("{part[1]}.{part[2]}")'
+            if source.startswith("%%ask"):
+                metadata["jupyter"] = {"source_hidden": True}
+                changed["source"] = questions.get(str(cell.get("id")), source)
+                changed["outputs"] = [_question_preview(changed["source"])]
+        cells.append(changed)
+    return {**document, "cells": cells}

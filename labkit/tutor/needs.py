@@ -1,0 +1,93 @@
+"""What a cell needs of the machine, and whether this one has it."""
+
+from __future__ import annotations
+
+from functools import cache
+from typing import TYPE_CHECKING
+
+from labkit.base.errors import InvalidParameter
+from labkit.kubeapi.programs import find_program, installed_programs
+
+if TYPE_CHECKING:
+    from labkit.client import LabClient
+    from labkit.tutor.execution import Session
+
+__all__ = ["describe_need", "missing_need"]
+
+_DOCTOR = "`%lab doctor` shows how to get"
+_OWN_KERNEL = "in the kernel, which this machine lacks; `labkit up --kernel own` provides it"
+_NEEDS = {
+    "memory-limit": f"memory limits, which this engine does not enforce; {_DOCTOR} them",
+    "cpu-limit": f"CPU limits, which this engine does not enforce; {_DOCTOR} them",
+    "pids-limit": f"process limits, which this engine does not enforce; {_DOCTOR} them",
+    "pause": f"the cgroup freezer, which this engine cannot use; {_DOCTOR} cgroups",
+    "lab": "the lab's own engine, and another one is selected",
+    "overlayfs": "OverlayFS, which this engine cannot mount",
+    "user-ids": f"a range of user IDs, and this lab has only one ID; {_DOCTOR} a range",
+    "wireguard": f"WireGuard {_OWN_KERNEL}",
+    "ipsec": f"IPsec (ESP) {_OWN_KERNEL}",
+    "netem": f"netem {_OWN_KERNEL}",
+    "ipvlan": f"ipvlan {_OWN_KERNEL}",
+    "macvlan": f"macvlan {_OWN_KERNEL}",
+    "builtin-control-plane": "labkit's built-in control plane, and this cluster has another",
+    "upstream": "the upstream Kubernetes programs; `%lab tools install kubernetes` gets them",
+}
+_INFO_FIELDS = {
+    "memory-limit": "MemoryLimit",
+    "cpu-limit": "CpuCfsQuota",
+    "pids-limit": "PidsLimit",
+}
+_PROGRAM = "program:"
+
+
+def _current_name(need: str) -> str:
+    """Translate a field of `docker info`, by which earlier releases named a need."""
+    return next((name for name, field in _INFO_FIELDS.items() if field == need), need)
+
+
+def describe_need(need: str) -> str:
+    """Return the words that follow "needs". Raises InvalidParameter for an unknown need."""
+    if need.startswith(_PROGRAM):
+        return f"the program `{need.removeprefix(_PROGRAM)}`, which is not on PATH"
+    if _current_name(need) not in _NEEDS:
+        raise InvalidParameter(
+            f"unknown need {need!r}", hint=f"one of: {', '.join(_NEEDS)}, {_PROGRAM}NAME"
+        )
+    return _NEEDS[_current_name(need)]
+
+
+def missing_need(session: Session, needs: str) -> str:
+    """Describe the first of the space-separated `needs` that this machine lacks, or return ""."""
+    for need in needs.split():
+        description = describe_need(need)
+        if not _is_available(session, _current_name(need)):
+            return description
+    return ""
+
+
+def _is_available(session: Session, need: str) -> bool:
+    if need.startswith(_PROGRAM):
+        return find_program(need.removeprefix(_PROGRAM)) is not None
+    if need in _INFO_FIELDS:
+        return bool(session.docker().json("GET", "/info").get(_INFO_FIELDS[need]))
+    if need == "pause":
+        return bool(session.docker().json("GET", "/info").get("CgroupDriver") != "none")
+    if need == "lab":
+        return bool(session.docker().lab_node)
+    if need == "overlayfs":
+        return "overlay" in session.docker().json("GET", "/info")["Driver"]
+    if need == "upstream":
+        return bool(installed_programs())
+    lab = session.lab()
+    if need == "builtin-control-plane":
+        return not lab.json("GET", "/v1/kube").get("upstream")
+    status = lab.json("GET", "/v1/status")
+    if need == "user-ids":
+        return not any(text.startswith("one user id only") for text in status["warnings"])
+    return need in _kernel_features(lab, status["started_at"])
+
+
+@cache
+def _kernel_features(lab: LabClient, _started_at: float) -> list[str]:
+    """Return the kernel's optional network features. A restarted lab may have another kernel."""
+    return list(lab.json("GET", "/v1/netlink/features"))

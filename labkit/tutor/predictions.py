@@ -1,0 +1,140 @@
+"""Predictions: a student's answer is stored, then shown beside the actual outcome."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, TypeVar
+
+from labkit.coursefiles.answers import answers_file, read_answers, record
+from labkit.tutor.released import current_choice, current_key
+from labkit.views.common.style import as_code
+
+__all__ = ["Outcome", "Question", "expected_for", "outcome", "predict", "stored_predictions"]
+
+_PREFIX = "predicted:"
+_Displayable = TypeVar("_Displayable")
+
+
+class Question:
+    """One question with its choices. Displays itself; without a browser, as text."""
+
+    def __init__(self, key: str, question: str, choices: Sequence[str]) -> None:
+        self.key = key
+        self.question = question
+        self.choices = tuple(choices)
+        self._widget: Any = None
+
+    def _repr_mimebundle_(self, **_: Any) -> dict[str, Any]:
+        bundle: dict[str, Any] = {"text/plain": self.text(), "text/html": self._html()}
+        widget = self._widget_bundle()
+        if widget is not None:
+            bundle.update(widget)
+        return bundle
+
+    def _html(self) -> str:
+        """Return the question for a saved notebook, in which the widget is gone."""
+        choices = "".join(f"<li>{as_code(choice)}</li>" for choice in self.choices)
+        return f"<p><strong>Predict:</strong> {as_code(self.question)}</p><ul>{choices}</ul>"
+
+    def _widget_bundle(self) -> dict[str, Any] | None:
+        from labkit.views.prediction.view import PredictionWidget
+
+        if self._widget is None:
+            self._widget = PredictionWidget(
+                question=self.question, choices=list(self.choices), chosen=self._stored()
+            )
+            self._widget.observe(self._store_answer, names="chosen")
+        bundle = self._widget._repr_mimebundle_()
+        data = bundle[0] if isinstance(bundle, tuple) else bundle
+        if not data:
+            return None
+        return {kind: value for kind, value in data.items() if kind != "text/plain"}
+
+    def _stored(self) -> str:
+        answer = expected_for(self.key) or ""
+        return answer if answer in self.choices else ""
+
+    def _store_answer(self, change: Any) -> None:
+        record(_PREFIX + self.key, change["new"])
+
+    def text(self) -> str:
+        """Return the question as plain text, for terminals, screen readers and batch runs."""
+        lines = [f"Before you run the next cell: {self.question}"]
+        lines += [f"  ( ) {choice}" for choice in self.choices]
+        return "\n".join(lines)
+
+    def __repr__(self) -> str:
+        return self.text()
+
+
+class Outcome:
+    """A prediction paired with the actual outcome."""
+
+    def __init__(self, expected: str | None, happened: str) -> None:
+        self.expected = expected
+        self.happened = happened
+
+    @property
+    def text(self) -> str:
+        if self.expected is None:
+            return f"Result: {self.happened}. (You made no prediction.)"
+        verdict = "as you predicted" if self.expected == self.happened else "not what you predicted"
+        return f"You predicted: {self.expected}. Result: {self.happened} — {verdict}."
+
+    def __repr__(self) -> str:
+        return self.text
+
+    def _repr_html_(self) -> str:
+        right = self.expected == self.happened
+        colour = "#0072b2" if self.expected is None else "#009e73" if right else "#d55e00"
+        mark = "" if self.expected is None else "✓ " if right else "≠ "
+        return (
+            f'<div style="border-left:4px solid {colour};padding:.4em 1em;margin:.3em 0">'
+            f"<strong>{mark}</strong>{as_code(self.text)}</div>"
+        )
+
+
+def predict(key: str, question: str, *choices: str) -> Question | None:
+    """Ask the learner to predict an experiment's result, and store the optional answer under `key`.
+
+    In a notebook the question is displayed; elsewhere it is returned.
+    """
+    return _display_or_return(Question(key, question, choices))
+
+
+def outcome(key: str, happened: str) -> Outcome | None:
+    """Show what happened beside what was predicted under `key`. Returns as `predict` does."""
+    return _display_or_return(Outcome(expected_for(key), happened))
+
+
+def expected_for(key: str) -> str | None:
+    """Return the prediction stored under `key`, or None."""
+    answer = _predictions(read_answers(answers_file())).get(key)
+    return answer if isinstance(answer, str) and answer else None
+
+
+def stored_predictions() -> dict[str, object]:
+    """Return the predictions that were made in the chapters, by key."""
+    return _predictions(read_answers(answers_file("notebook")))
+
+
+def _predictions(answers: dict[str, Any]) -> dict[str, object]:
+    """Return the predictions by key. Those of earlier releases also appear under today's key."""
+    stored = {key.removeprefix(_PREFIX): answers[key] for key in answers if key.startswith(_PREFIX)}
+    translated = {
+        current_key(key): current_choice(current_key(key), choice)
+        for key, choice in stored.items()
+        if isinstance(choice, str)
+    }
+    return translated | stored
+
+
+def _display_or_return(displayable: _Displayable) -> _Displayable | None:
+    from IPython import get_ipython
+
+    if get_ipython() is None:
+        return displayable
+    from IPython.display import display
+
+    display(displayable)  # type: ignore[no-untyped-call]
+    return None

@@ -1,0 +1,68 @@
+"""`%%ask` and `%%outcome`: a question before an experiment, and its measured outcome.
+
+    %%ask
+    After chroot, what does `ls /` show?
+    - the machine's files
+    - only the new tree
+
+After the experiment, the learner's prediction is shown beside the outcome.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from labkit.base.errors import InvalidParameter
+from labkit.coursefiles.markup import without_marks
+from labkit.tutor.execution import evaluate
+from labkit.tutor.lesson import Lesson, Step
+from labkit.tutor.predictions import Outcome, Question, expected_for
+
+__all__ = ["ask", "evaluate", "outcome_of", "question_of", "read_question", "run_outcome"]
+
+_last: list[Question] = []
+
+
+def read_question(text: str, key: str = "") -> Question:
+    """Read a question and its choices, one `- choice` a line. `key` defaults to its wording."""
+    lines = [line.strip() for line in without_marks(text).splitlines() if line.strip()]
+    if lines and lines[0].startswith("%%ask"):
+        lines = lines[1:]
+    question_lines = [line for line in lines if not line.startswith("- ")]
+    choices = [line[2:].strip() for line in lines if line.startswith("- ")]
+    if not question_lines or len(choices) < 2:
+        raise InvalidParameter(
+            "%%ask needs a question and two choices or more",
+            hint="write the question, then one line '- choice' for each",
+        )
+    question = " ".join(question_lines)
+    return Question(key or question, question, choices)
+
+
+def question_of(lesson: Lesson, step: Step) -> Question:
+    """Return the question that precedes a step, under the key that outlasts its wording."""
+    return read_question(step.question, lesson.question_key(step))
+
+
+def ask(text: str) -> Question:
+    """Parse a question and store it for the next `%%outcome` cell."""
+    question = read_question(f"%%ask\n{text.removeprefix('%%ask')}")
+    _last[:] = [question]
+    return question
+
+
+def outcome_of(question: Question, happened: str) -> Outcome:
+    """Return the learner's prediction for `question` paired with the actual outcome."""
+    if happened not in question.choices:
+        choices = ", ".join(repr(choice) for choice in question.choices)
+        raise InvalidParameter(f"{happened!r} is none of the choices: {choices}")
+    return Outcome(expected_for(question.key), happened)
+
+
+def run_outcome(shell: Any, code: str) -> Outcome:
+    """Evaluate the cell to determine which choice of the last question is correct."""
+    if not _last:
+        raise InvalidParameter(
+            "%%outcome: no question has been asked", hint="run the %%ask cell above first"
+        )
+    return outcome_of(_last[0], str(evaluate(shell, code)))

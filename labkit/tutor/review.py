@@ -1,0 +1,150 @@
+"""Spaced repetition of wrong predictions and unsolved drills, and strength by topic.
+
+Results are stored in practice.json of the answers directory. A prediction needs no entry there
+until it is reviewed: the stored answer is compared with the outcome that its chapter expects.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from labkit.coursefiles.answers import answers_file, read_answers, update
+from labkit.coursefiles.course_config import load_course
+from labkit.coursefiles.files import course_files
+from labkit.tutor.index import chapters
+from labkit.tutor.lesson import Step, read_lesson
+from labkit.tutor.predictions import stored_predictions
+from labkit.tutor.progress import TOPICS
+from labkit.tutor.questions import question_of
+from labkit.tutor.released import current_key, was_expected
+
+__all__ = [
+    "DAY_S",
+    "FILE",
+    "INTERVALS_DAYS",
+    "Card",
+    "cards",
+    "due_cards",
+    "record_result",
+    "strengths",
+]
+
+FILE = "practice"
+DAY_S = 86400
+INTERVALS_DAYS = (1, 3, 7, 16, 35)
+"""The days until the next review, by the number of right answers since the last wrong one."""
+_PREFIX = "card:"
+
+
+@dataclass(frozen=True, slots=True)
+class Card:
+    """What is known about one question (`step`) or one kind of drill.
+
+    `streak` counts the right answers in a row. `due` is a Unix time, or None if the learner was
+    never wrong or has passed every review. `has_recovered` marks a right answer that followed a
+    wrong one too soon to count for the streak.
+    """
+
+    key: str
+    topic: str
+    streak: int = 0
+    due: float | None = None
+    chapter: str = ""
+    step: Step | None = None
+    has_recovered: bool = False
+
+    @property
+    def was_right(self) -> bool:
+        """Whether the last answer was right."""
+        return self.streak > 0 or self.has_recovered
+
+
+def _read_card(key: str, value: object) -> Card | None:
+    match value:
+        case {
+            "topic": str(topic),
+            "streak": int(streak),
+            "due": int() | float() | None as due,
+            **rest,
+        }:
+            if streak >= 0 and (due is None or 0 <= due < 1e11):
+                return Card(key, topic, streak, due, has_recovered=rest.get("recovered") is True)
+    return None
+
+
+def _stored_cards() -> dict[str, Card]:
+    # Entries are in order of creation, so one under today's key replaces one under a wording.
+    stored = (
+        _read_card(current_key(key.removeprefix(_PREFIX)), value)
+        for key, value in read_answers(answers_file(FILE)).items()
+        if key.startswith(_PREFIX)
+    )
+    return {card.key: card for card in stored if card}
+
+
+def _prediction_cards(course: Path) -> Iterator[Card]:
+    predictions, topics = stored_predictions(), load_course(course).topics
+    for chapter in chapters(course) if predictions else ():
+        document = json.loads(chapter.notebook.read_text(encoding="utf-8"))
+        lesson = read_lesson(chapter.number, document)
+        for step in lesson.steps:
+            if step.question and step.expected:
+                question = question_of(lesson, step)
+                if isinstance(answer := predictions.get(question.key), str) and answer:
+                    is_right = answer == step.expected or (
+                        answer not in question.choices and was_expected(question.key, answer)
+                    )
+                    due = None if is_right else 0.0
+                    topic = topics.get(chapter.number, "")
+                    yield Card(question.key, topic, int(is_right), due, chapter.number, step)
+
+
+def cards(course: Path) -> list[Card]:
+    """Return a card for every prediction that was made and every kind of drill that was tried."""
+    by_key = _stored_cards()
+    for card in _prediction_cards(course):
+        reviewed = by_key.get(card.key, card)
+        by_key[card.key] = replace(reviewed, topic=card.topic, chapter=card.chapter, step=card.step)
+    return list(by_key.values())
+
+
+def due_cards(now: float) -> list[Card]:
+    """Return the cards that are due, the longest overdue first."""
+    due = [card for card in cards(course_files()) if card.due is not None and card.due <= now]
+    return sorted(due, key=lambda card: card.due or 0)
+
+
+def record_result(card: Card, *, is_right: bool, now: float) -> Card:
+    """Store one result, and return the card with the time of its next review."""
+
+    def change(_: object) -> dict[str, object]:
+        nonlocal card
+        card = _after_result(_stored_cards().get(card.key, card), is_right, now)
+        stored = {"topic": card.topic, "streak": card.streak, "due": card.due}
+        return {**stored, "recovered": card.has_recovered}
+
+    update(_PREFIX + card.key, change, exercise=FILE)
+    return card
+
+
+def _after_result(card: Card, is_right: bool, now: float) -> Card:
+    if is_right and card.due is not None and card.due > now:
+        # A repetition before its time says little about long-term memory, so the date stays.
+        return replace(card, has_recovered=not card.streak)
+    streak = card.streak + 1 if is_right else 0
+    is_learned = is_right and (card.due is None or streak >= len(INTERVALS_DAYS))
+    due = None if is_learned else now + INTERVALS_DAYS[streak] * DAY_S
+    return replace(card, streak=streak, due=due, has_recovered=False)
+
+
+def strengths(known: list[Card]) -> dict[str, tuple[int, int]]:
+    """Return for each practiced topic how many of its cards were right last time, of how many."""
+    by_topic = {topic: [card for card in known if card.topic == topic] for topic in TOPICS}
+    return {
+        topic: (sum(card.was_right for card in members), len(members))
+        for topic, members in by_topic.items()
+        if members
+    }

@@ -1,0 +1,213 @@
+"""The first page of the course: chapters, parts, what is done, what is next."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from itertools import groupby
+from pathlib import Path
+from urllib.parse import quote
+
+from labkit.base.course_directory import SOURCE
+from labkit.base.text_files import read_text
+from labkit.coursefiles.course_config import Section, load_course, number_of
+from labkit.coursefiles.files import read_document
+from labkit.coursefiles.links import GLOSSARY
+from labkit.tutor.index import Chapter, exercise_title
+from labkit.tutor.lesson import Lesson, read_lesson
+from labkit.tutor.navigation import Navigation
+from labkit.tutor.progress import chosen_route, finished, milestones_done, steps_done
+from labkit.tutor.review import cards, strengths
+
+__all__ = ["Entry", "entries", "start_page"]
+
+_PROJECT = "notebooks/project.md"
+
+
+@dataclass(frozen=True, slots=True)
+class Entry:
+    """One line of the contents: a chapter, or a part of one."""
+
+    chapter: Chapter
+    title: str
+    minutes: int
+    done: bool
+    next: bool
+    part: int = 0
+
+
+def entries(course: Path) -> list[Entry]:
+    """Return all chapters and their parts. The next one on the learner's route is marked."""
+    navigation = Navigation(load_course(course), chosen_route())
+    contents = _contents(navigation)
+    upcoming = _upcoming(contents, navigation.numbers)
+    return [replace(entry, next=entry is upcoming) for entry in contents]
+
+
+def _contents(navigation: Navigation) -> list[Entry]:
+    return [
+        entry for chapter in navigation.chapters.values() for entry in _chapter_entries(chapter)
+    ]
+
+
+def _on_route(contents: list[Entry], numbers: Sequence[str]) -> list[Entry]:
+    return [entry for number in numbers for entry in contents if entry.chapter.number == number]
+
+
+def _upcoming(contents: list[Entry], numbers: Sequence[str]) -> Entry | None:
+    """Return the entry after the furthest finished one, because a learner may skip chapters."""
+    route = _on_route(contents, numbers)
+    furthest = max((index for index, entry in enumerate(route) if entry.done), default=0)
+    return next((entry for entry in route[furthest:] + route if not entry.done), None)
+
+
+def _chapter_entries(chapter: Chapter) -> Iterator[Entry]:
+    lesson = read_lesson(chapter.number, read_document(chapter.notebook))
+    done = steps_done(chapter.number)
+    if not lesson.parts:
+        yield Entry(chapter, _plain_title(chapter), 45, _is_mostly_done(lesson, done), False)
+    for part in lesson.parts:
+        yield Entry(
+            chapter, part.title, part.minutes, finished(lesson, part, done), False, part.number
+        )
+
+
+def _is_mostly_done(lesson: Lesson, done: list[str]) -> bool:
+    steps = {step.id for step in lesson.steps}
+    return len(steps & set(done)) >= 0.8 * len(steps) > 0
+
+
+def _plain_title(chapter: Chapter) -> str:
+    return chapter.title.partition(" · ")[2] or chapter.title
+
+
+def start_page(course: Path, copy: Path | None = None, notice: str = "") -> str:
+    """Return the map of the course as Markdown, for the learner's copy in `copy`.
+
+    A `notice` about the machine comes first if it has a title of its own, and otherwise last.
+    """
+    config = load_course(course)
+    navigation = Navigation(config, chosen_route())
+    contents = _contents(navigation)
+    lines = [f"# {config.title}", "", *_continue_lines(navigation, contents)]
+    if config.page:
+        lines += [read_text(config.page).strip(), ""]
+    lines += [
+        "Run each cell with <kbd>Shift</kbd>+<kbd>Enter</kbd>. You can stop after any part.",
+        f"[Playground](playground.ipynb) · [Cheat sheet](cheat-sheet.md) · [Glossary]({GLOSSARY})",
+        *_routes_section(navigation, contents),
+    ]
+    if course.name == SOURCE:  # through nbgitpuller, nothing has said so yet
+        lines += ["", "This course is code: its cells and checks run with your permissions."]
+    if course / _PROJECT in config.files:
+        project = f"**[Your project]({_PROJECT})** is one application of your own, which grows"
+        lines += ["", f"{project} with the course. Milestones done: {len(milestones_done())}"]
+    for section in config.sections:
+        lines += _section(section, contents)
+    lines += _versions_section(copy) if copy else []
+    page = "\n".join([*lines, *_practice_section(course)]) + "\n"
+    if notice.startswith("# "):
+        return f"{notice}\n---\n\n{page}"
+    return f"{page}\n{notice}" if notice else page
+
+
+def _continue_lines(navigation: Navigation, contents: list[Entry]) -> list[str]:
+    """Return where to go on: one line, or one for each route while they differ."""
+    verb = "Continue" if any(entry.done for entry in contents) else "Start"
+    upcoming = {route.title: _upcoming(contents, route.chapters) for route in navigation.routes}
+    if len(set(upcoming.values())) == 1:
+        upcoming = {"": upcoming.popitem()[1]}
+    lines = []
+    for title, entry in upcoming.items():
+        if entry:
+            route = f" ({title})" if title else ""
+            lines += [f"**{verb} here:** {_link(entry.chapter)}, {entry.title}{route}.", ""]
+    return lines
+
+
+def _duration(contents: list[Entry]) -> str:
+    minutes = sum(entry.minutes for entry in contents)
+    return f"about {minutes / 60:.0f} hours" if minutes >= 90 else f"about {minutes} minutes"
+
+
+def _routes_section(navigation: Navigation, contents: list[Entry]) -> list[str]:
+    routes, lines = navigation.course.routes, [""]
+    for route in routes.values():
+        taken = _on_route(contents, route.chapters)
+        links = " · ".join(
+            f"[{chapter.number}](notebooks/{chapter.notebook.name})"
+            for chapter in dict.fromkeys(entry.chapter for entry in taken)
+        )
+        if taken == contents:
+            links = "all chapters, in order"
+        title = f"{route.title}: {route.about}" if route.about else route.title
+        chosen = " (yours)" if navigation.routes == [route] else ""
+        lines.append(f"- **{title}**{chosen}, {_duration(taken)}: {links}")
+    if len(routes) > 1:
+        commands = " or ".join(f"`%lab route {name}`" for name in routes)
+        lines += ["", f"To see the links of one route only, run {commands} in the playground."]
+    return lines if routes else []
+
+
+def _section(section: Section, contents: list[Entry]) -> list[str]:
+    date = f" ({section.date})" if section.date else ""
+    lines = ["", f"## {section.title}{date}", ""]
+    taken = _on_route(contents, [number_of(path) for path in section.chapters])
+    if taken:
+        lines += [f"{_duration(taken).capitalize()}. {section.about}".strip(), ""]
+        lines += ["| Chapter | Parts | Minutes | Practice |", "|:--|:--|--:|:--|"]
+        for _, parts in groupby(taken, lambda entry: entry.chapter):
+            lines.append(_row(list(parts), section))
+    elif section.about or not section.exercises:
+        lines.append(section.about or "Not released yet.")
+    for exercise in section.exercises:
+        if all(entry.chapter.exercise != exercise for entry in taken):
+            name = exercise.name
+            lines += ["", f"Exercise: [{exercise_title(exercise)}](exercises/{name}/{name}.ipynb)"]
+    return lines
+
+
+def _practice_section(course: Path) -> list[str]:
+    lines = [
+        *("", "## Practice", ""),
+        (
+            "In the [playground](playground.ipynb), `%lab drill` breaks an application for you to "
+            "repair, `%lab review` repeats what you got wrong, and `%lab exam start` begins a "
+            "timed practice exam."
+        ),
+    ]
+    if by_topic := strengths(cards(course)):
+        lines += ["", "| Topic | Strength | Predictions and drills right | Practice |"]
+        lines += ["|:--|:--|--:|:--|"]
+    for topic, (right, total) in by_topic.items():
+        bar = ("●" * round(5 * right / total)).ljust(5, "○")
+        lines.append(f"| {topic.title()} | {bar} | {right} of {total} | `%lab drill {topic}` |")
+    return lines
+
+
+def _versions_section(copy: Path) -> list[str]:
+    """Return links to the notebooks that an update kept beside another version."""
+    patterns = {
+        "notebooks/*.earlier*.ipynb": "your work in an earlier version of the chapter",
+        "exercises/*/*.new.ipynb": "the new version of an exercise that you had started",
+        "*.earlier*.md": "the page before the update; delete it unless you wrote notes in it",
+    }
+    links = [
+        f"- [{path.name}]({quote(path.relative_to(copy).as_posix())}): {description}"
+        for pattern, description in patterns.items()
+        for path in sorted(copy.glob(pattern))
+    ]
+    return ["", "## Kept by an update", "", *links] if links else []
+
+
+def _link(chapter: Chapter) -> str:
+    return f"[{chapter.title}](notebooks/{chapter.notebook.name})"
+
+
+def _row(parts: list[Entry], section: Section) -> str:
+    chapter = parts[0].chapter
+    name = chapter.notebook.stem
+    has_exercise = chapter.exercise in section.exercises
+    exercise = f"[Exercise](exercises/{name}/{name}.ipynb)" if has_exercise else ""
+    titles = "<br>".join(f"{'✓' if part.done else '○'} {part.title}" for part in parts)
+    return f"| {_link(chapter)} | {titles} | {sum(part.minutes for part in parts)} | {exercise} |"

@@ -1,0 +1,82 @@
+"""The animation frames of the cluster view, one for each snapshot of a swarm."""
+
+from __future__ import annotations
+
+import time
+from typing import TYPE_CHECKING, Any
+
+from labkit.views.cluster.drawing import Piece, describe, draw
+from labkit.views.cluster.state import ClusterHistory, Moment, of_kind, tasks_of
+from labkit.views.common.frames import Frame, Placed, ShapePool, still
+
+if TYPE_CHECKING:
+    from labkit.client import LabClient
+
+__all__ = ["ClusterFrames", "picture"]
+
+_PLACES_MAX = 6000
+"""The most pieces sent to a browser over all moments; the oldest moments are dropped."""
+_STEP_MS = 900
+
+
+class ClusterFrames:
+    """The animation frames of a swarm's snapshots. Each snapshot is drawn once."""
+
+    def __init__(self, client: LabClient, words: list[str]) -> None:
+        self.record = ClusterHistory()
+        self._client = client
+        self._query = {"node": words[0]} if words else {}
+        self._drawn: dict[int, tuple[Moment, list[Piece], float]] = {}
+        self._state: dict[str, Any] = {}
+
+    def fetch(self) -> dict[str, Any]:
+        """Fetch the changes since the last call and return the view state."""
+        query = {**self._query, "after": self.record.revision, "cluster": self.record.cluster}
+        self.record.apply_response(self._client.json("GET", "/v1/views/cluster", query=query))
+        previous, self._drawn = self._drawn, {}
+        for moment in self.record.moments:
+            rendered = previous.get(moment.number)
+            if rendered is None or rendered[0] is not moment:
+                rendered = moment, *draw(moment)
+            self._drawn[moment.number] = rendered
+        if not self._state or previous != self._drawn:
+            self._state = self._build_state()
+        return self._state
+
+    def text(self) -> str:
+        """Return the latest moment as text."""
+        return describe(self.record.moments[-1])
+
+    def _build_state(self) -> dict[str, Any]:
+        pool, frames, count = ShapePool(), list[Frame](), 0
+        for moment, pieces, height in reversed(self._drawn.values()):
+            count += len(pieces)
+            if frames and count > _PLACES_MAX:
+                break
+            placements = [
+                Placed(piece.key, pool.add(piece.shapes), round(piece.x, 1), round(piece.y, 1))
+                for piece in pieces
+            ]
+            at = time.strftime("%H:%M:%S", time.localtime(moment.began)) if moment.began else ""
+            caption = moment.sentence or "the initial state"
+            frames.append(Frame(str(moment.number), at, caption, round(height), placements))
+        rows = self.record.moments[-1].rows
+        nodes = len(of_kind(rows, "nodes"))
+        running = sum(task["state"] == "running" for task in tasks_of(rows).values())
+        return {
+            "name": "Cluster",
+            "title": "Cluster",
+            "facts": [f"nodes: {nodes}", f"running tasks: {running}"],
+            "parts": pool.parts,
+            "frames": frames[::-1],
+            "start": len(frames) - 1,
+            "follows": True,
+            "step_ms": _STEP_MS,
+            "error": "",
+        }
+
+
+def picture(client: LabClient, words: list[str]) -> tuple[str, str]:
+    """Return the SVG and text of the swarm's current state."""
+    film = ClusterFrames(client, words)
+    return still(film.fetch()), film.text()

@@ -1,0 +1,222 @@
+"""The base widgets of all views: synchronized state, static output and polling."""
+
+from __future__ import annotations
+
+import contextvars
+import math
+import threading
+import time
+import weakref
+from collections.abc import Callable, Mapping
+from pathlib import Path
+from typing import Any
+
+import anywidget
+import traitlets
+
+from labkit.base.errors import LabkitError, NotFound
+from labkit.views.common.still import picture_data
+
+__all__ = ["LiveView", "View", "end_views", "module_file", "view_module"]
+
+_POLL_S = 0.7
+_QUIET_POLL_S = 3.0
+_QUIET_AFTER_S = 10.0
+_HEARTBEAT_TIMEOUT_S = 25.0
+
+
+def module_file(name: str) -> Path:
+    """Return the path of a view's JavaScript file, which is in that view's package."""
+    return next(Path(__file__).parents[1].glob(f"*/{name}"))
+
+
+def view_module(*names: str) -> str:
+    """Return a view's ES module: base.js followed by the files `names`.
+
+    A widget is one module, and an import would need an address that every front end can reach.
+    """
+    return "\n".join(module_file(name).read_text("utf-8") for name in ("base.js", *names))
+
+
+class View(anywidget.AnyWidget):
+    """The base class of the notebook's visualizations. `state` is everything the browser needs to
+    draw it.
+    """
+
+    state = traitlets.Dict().tag(sync=True)
+
+    def static(self) -> tuple[str, str]:
+        """Return the SVG and text of the current state."""
+        raise AssertionError(f"{type(self).__name__} draws nothing")
+
+    def saved_traits(self) -> dict[str, Any]:
+        """Return what a page needs to show the view without a kernel."""
+        return {key: value for key, value in self.get_state().items() if not key.startswith("_")}
+
+    def _repr_mimebundle_(self, **kwargs: Any) -> Any:
+        """Return the widget's MIME bundle, with a static fallback."""
+        svg, text = self.static()
+        bundle = super()._repr_mimebundle_(**kwargs)
+        data, metadata = bundle if isinstance(bundle, tuple) else (bundle or {}, {})
+        return {**data, **picture_data(svg, text)}, metadata
+
+
+class _KernelActivity:
+    """The kernel's busy state. A busy kernel receives no heartbeats, so none are missed."""
+
+    def __init__(self) -> None:
+        self._busy = False
+        self._idle_since = time.monotonic()
+        self._shell: Any = None
+        self.cell_ran_at = 0.0
+        """When the last cell ended, or infinity while one runs."""
+
+    def watch(self) -> None:
+        """Subscribe to the shell's execution events. Called from a cell, so it starts busy."""
+        from IPython import get_ipython
+
+        shell = get_ipython()
+        if shell is None or shell is self._shell:
+            return
+        self._shell = shell
+        self._busy = True
+        shell.events.register("pre_execute", self._started)
+        shell.events.register("post_execute", self._ended)
+        # The two above also fire for each message of a widget.
+        shell.events.register("pre_run_cell", self._cell_started)
+        shell.events.register("post_run_cell", self._cell_ended)
+
+    def _cell_started(self, _: object) -> None:
+        self.cell_ran_at = math.inf
+
+    def _cell_ended(self, _: object) -> None:
+        self.cell_ran_at = time.monotonic()
+
+    def _started(self) -> None:
+        self._busy = True
+
+    def _ended(self) -> None:
+        self._busy, self._idle_since = False, time.monotonic()
+
+    def silent_for_s(self, since: float) -> float:
+        """Return the seconds since `since`, counting only the current idle period."""
+        return 0.0 if self._busy else time.monotonic() - max(since, self._idle_since)
+
+
+_kernel = _KernelActivity()
+
+
+_live_views: weakref.WeakSet[LiveView] = weakref.WeakSet()
+
+
+def end_views(reason: str) -> None:
+    """Refresh and freeze every live view, showing `reason`."""
+    for view in list(_live_views):
+        view.end(reason)
+
+
+class LiveView(View):
+    """A view of live state. A thread polls the daemon only while the view is visible.
+
+    Each rendering in the browser sends a `beat` at once and every ten seconds while visible, and
+    `gone` when it is out of sight. A browser that disappears is detected by a timeout. Polling
+    slows down while nothing changes and no cell runs.
+    """
+
+    def __init__(self, fetch: Callable[[], Mapping[str, Any]], **kwargs: Any) -> None:
+        self._fetch = fetch
+        self._lock = threading.Lock()
+        self._last_heartbeats: dict[str, float] = {}
+        self._thread: threading.Thread | None = None
+        self._stopped = threading.Event()
+        self._refresh_lock = threading.Lock()
+        """Held during a refresh, so that no older state is drawn after the view is frozen."""
+        super().__init__(state=dict(fetch()), **kwargs)
+        self._changed_at = time.monotonic()
+        self.observe(self._note_change)
+        _kernel.watch()
+        self.on_msg(self._heard)
+        _live_views.add(self)
+
+    def refresh(self) -> None:
+        """Fetch the state from the daemon once and update the view."""
+        with self._refresh_lock:
+            if not self._stopped.is_set():
+                self._update_state()
+
+    def _update_state(self) -> None:
+        try:
+            fresh = dict(self._fetch())
+        except NotFound as error:
+            fresh = {**self.state, "error": f"{error} (this is the last known state)"}
+        except (LabkitError, OSError) as error:
+            fresh = {**self.state, "error": str(error) or type(error).__name__}
+        if fresh != self.state:
+            self.state = fresh
+
+    @property
+    def is_polling(self) -> bool:
+        """Return whether the polling thread is running."""
+        return self._thread is not None and self._thread.is_alive()
+
+    def end(self, reason: str) -> None:
+        """Freeze the view, because what it shows is about to be removed."""
+        if self._stopped.is_set():
+            return
+        self.refresh()
+        with self._refresh_lock:
+            self._stopped.set()
+            self.state = {**self.state, "error": reason}
+
+    def close(self) -> None:
+        """Remove the view and end its thread."""
+        self._stopped.set()
+        super().close()
+
+    def _heard(self, _: object, content: object, __: object) -> None:
+        if not isinstance(content, dict):
+            return
+        view_id = str(content.get("view", ""))
+        if content.get("type") == "beat":
+            with self._lock:
+                self._last_heartbeats[view_id] = time.monotonic()
+                self._start_polling()
+        elif content.get("type") == "gone":
+            with self._lock:
+                self._last_heartbeats.pop(view_id, None)
+
+    def _start_polling(self) -> None:
+        if self.is_polling or self._stopped.is_set():
+            return
+        # The copied context keeps the thread's messages attributed to this view's cell.
+        context = contextvars.copy_context()
+        self._thread = threading.Thread(
+            target=context.run, args=(self._poll,), name="labkit-view", daemon=True
+        )
+        self._thread.start()
+
+    def _has_viewers(self) -> bool:
+        self._last_heartbeats = {
+            view_id: at
+            for view_id, at in self._last_heartbeats.items()
+            if _kernel.silent_for_s(at) < _HEARTBEAT_TIMEOUT_S
+        }
+        return bool(self._last_heartbeats)
+
+    def _note_change(self, _: object) -> None:
+        self._changed_at = time.monotonic()
+
+    def _is_quiet(self) -> bool:
+        return time.monotonic() - max(self._changed_at, _kernel.cell_ran_at) > _QUIET_AFTER_S
+
+    def _poll(self) -> None:
+        due_at = 0.0
+        while not self._stopped.is_set():
+            with self._lock:
+                if not self._has_viewers():
+                    self._thread = None
+                    return
+            if not self._is_quiet() or time.monotonic() >= due_at:
+                self.refresh()
+                due_at = time.monotonic() + _QUIET_POLL_S
+            self._stopped.wait(_POLL_S)

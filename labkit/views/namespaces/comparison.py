@@ -1,0 +1,178 @@
+"""The system as one process sees it, beside the system as the host sees it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, NamedTuple
+
+from labkit.views.common import diagram
+from labkit.views.common.frames import WIDTH
+from labkit.views.common.svg import Shapes, fit
+from labkit.views.namespaces.regions import KIND_COLOURS
+
+__all__ = ["Aspect", "Entry", "aspects_of", "comparison_lines", "draw_comparison"]
+
+_ASPECTS = {"pid": "Processes", "uts": "Host name", "net": "Interfaces", "mnt": "Mounts"}
+_LINES_MAX = {"pid": 5, "uts": 1, "net": 3, "mnt": 3}
+_LEFT, _GAP, _LINE = 154, 26, 17
+_COLUMN = (WIDTH - _LEFT - _GAP - 2) / 2
+
+Process = Mapping[str, Any]
+
+
+class Entry(NamedTuple):
+    """One line of a listing, such as a PID and its command, or an interface and its address."""
+
+    name: str
+    value: str
+    is_chosen: bool = False
+
+
+class Listing(NamedTuple):
+    """The first entries of a namespace, and how many it has; none if it could not be read."""
+
+    entries: list[Entry]
+    total: int
+
+
+class Aspect(NamedTuple):
+    """One kind of namespace from both sides. `inside` is None if it is the host's namespace."""
+
+    kind: str
+    inside: Listing | None
+    host: Listing
+
+
+def aspects_of(state: Mapping[str, Any], process: Process) -> list[Aspect]:
+    """Return the process tree, host name, interfaces and mounts, for `process` and the host."""
+    everyone = {
+        other["pid"]: other
+        for group in (state["host"], *state["groups"])
+        for other in group["processes"]
+    }
+    aspects = []
+    for kind in _ASPECTS:
+        host_inode = state["host"]["namespaces"].get(kind)
+        inode = process["namespaces"].get(kind, host_inode)
+        if kind == "pid":
+            inside, host = _process_trees(everyone, process, len(everyone) + state["others"])
+        else:
+            inside, host = _listing(state, kind, inode), _listing(state, kind, host_inode)
+        aspects.append(Aspect(kind, None if inode == host_inode else inside, host))
+    return aspects
+
+
+def _listing(state: Mapping[str, Any], kind: str, inode: int | None) -> Listing:
+    contents = state["contents"].get(f"{kind}:{inode}", {"entries": [], "count": 0})
+    entries = [Entry(*entry) for entry in contents["entries"][: _LINES_MAX[kind]]]
+    return Listing(entries, contents["count"])
+
+
+def _process_trees(
+    everyone: Mapping[int, Process], chosen: Process, host_count: int
+) -> tuple[Listing, Listing]:
+    """Return the processes of the PID namespace of `chosen`, and its ancestors on the host."""
+    limit = _LINES_MAX["pid"]
+    inode = chosen["namespaces"].get("pid")
+    members = [other for other in everyone.values() if other["namespaces"].get("pid") == inode]
+    near = members[:limit] if chosen in members[:limit] else [*members[: limit - 1], chosen]
+    lineage = [chosen]
+    while len(lineage) < limit and lineage[0]["ppid"] in everyone:
+        lineage.insert(0, everyone[lineage[0]["ppid"]])
+    lineage += [other for other in everyone.values() if other["ppid"] == chosen["pid"]]
+
+    def tree(processes: list[Process], level: int) -> list[Entry]:
+        depths: dict[int, int] = {}
+        entries = []
+        for process in processes[:limit]:
+            depth = depths[process["pid"]] = depths.get(process["ppid"], -1) + 1
+            branch = "\N{NO-BREAK SPACE}" * 2 * (depth - 1) + "└ " if depth else ""
+            is_chosen = process["pid"] == chosen["pid"]
+            entries.append(
+                Entry(str(process["chain"][level]), branch + process["command"], is_chosen)
+            )
+        return entries
+
+    return Listing(tree(near, -1), len(members)), Listing(tree(lineage, 0), host_count)
+
+
+def comparison_lines(state: Mapping[str, Any], process: Process) -> list[str]:
+    """Return the host name, interfaces and mounts that `process` sees, as lines of text."""
+
+    def text(listing: Listing) -> str:
+        entries = ", ".join(f"{entry.name} {entry.value}".strip() for entry in listing.entries)
+        more = listing.total - len(listing.entries)
+        return (entries or "not readable") + (f" and {more} more" if more else "")
+
+    return [
+        f"  {_ASPECTS[kind].lower()}: "
+        + (f"{text(inside)} (host: {text(host)})" if inside else f"{text(host)} (the host’s)")
+        for kind, inside, host in aspects_of(state, process)
+        if kind != "pid"
+    ]
+
+
+def draw_comparison(
+    state: Mapping[str, Any], group: Process, process: Process
+) -> tuple[Shapes, float]:
+    """Draw a row for each aspect: two boxes if the sides differ, one if they share a namespace."""
+    shapes = Shapes()
+    right = _LEFT + _COLUMN + _GAP
+    title = f"What {process['name']} in {group['name']} sees"
+    shapes.text(_LEFT + 2, 18, fit(title, _COLUMN, 14), size=14, classes="b")
+    shapes.text(right + 2, 18, f"What the {_host_word(state)} sees", size=14, classes="b")
+    y = 27.0
+    for kind, inside, host in aspects_of(state, process):
+        lines = max(1, len(host.entries), len(inside.entries) if inside else 0)
+        height, colour = lines * _LINE + 11, KIND_COLOURS[kind]
+        diagram.pill(shapes, 2, y + 5, kind, colour)
+        shapes.text(46, y + 19, _ASPECTS[kind], size=13.5, classes="b")
+        if inside is None:
+            diagram.box(shapes, _LEFT, y, WIDTH - _LEFT - 2, height, diagram.PLAIN, tint=0.08)
+            same = f"The same: it is in the {_host_word(state)}’s namespace  →"
+            shapes.text(_LEFT + 10, y + 18, same, size=12.5)
+        else:
+            diagram.box(shapes, _LEFT, y, _COLUMN, height, colour)
+            diagram.box(shapes, right, y, _COLUMN, height, diagram.PLAIN, tint=0.08)
+            _draw_listing(shapes, kind, inside, _LEFT, y)
+            _join_chosen(shapes, inside, host, y)
+        _draw_listing(shapes, kind, host, right, y)
+        y += height + 6
+    return shapes, y - 4
+
+
+def _host_word(state: Mapping[str, Any]) -> str:
+    return "node" if state["host"]["is_node"] else "host"
+
+
+def _draw_listing(shapes: Shapes, kind: str, listing: Listing, x: float, y: float) -> None:
+    if not listing.entries:
+        shapes.text(x + 10, y + 18, "not readable", classes="s")
+    elif kind != "uts":
+        total = f"{listing.total} in all"
+        shapes.text(x + _COLUMN - 8, y + 18, total, size=11.5, classes="s", anchor="end")
+    split = {"pid": 70, "uts": _COLUMN, "net": 140, "mnt": 210}[kind]
+    for number, entry in enumerate(listing.entries):
+        top = y + 5 + number * _LINE
+        if entry.is_chosen:
+            diagram.box(shapes, x + 4, top, _COLUMN - 76, _LINE, diagram.WORK, tint=0.3, radius=4)
+        classes = "m b" if entry.is_chosen else "m"
+        shapes.text(x + 10, top + 13, fit(entry.name, split - 14, mono=True), classes=classes)
+        value = fit(entry.value, _COLUMN - split - 76, mono=True)
+        shapes.text(x + split, top + 13, value, classes=classes)
+
+
+def _join_chosen(shapes: Shapes, inside: Listing, host: Listing, y: float) -> None:
+    """Connect the two lines that show the same process."""
+    ends = [
+        y + 5 + (number + 0.5) * _LINE
+        for listing in (inside, host)
+        for number, entry in enumerate(listing.entries)
+        if entry.is_chosen
+    ]
+    if len(ends) == 2:
+        x = _LEFT + _COLUMN
+        shapes.raw(
+            f'<path d="M{x:g},{ends[0]:g} c16,0 {_GAP - 16},{ends[1] - ends[0]:g} {_GAP + 4},'
+            f'{ends[1] - ends[0]:g}" fill="none" stroke="{diagram.WORK}" stroke-width="2"/>'
+        )

@@ -1,0 +1,213 @@
+"""The namespaces view's text and static drawing.
+
+The drawing is a map of nested regions (regions.py) above the comparison of one process's view with
+the host's (comparison.py). The live widget shows the same parts, and lets the reader choose the
+process.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import TYPE_CHECKING, Any
+
+from labkit.views.common.frames import WIDTH, Placed, ShapePool
+from labkit.views.common.svg import Drawing, fit
+from labkit.views.namespaces.comparison import comparison_lines, draw_comparison
+from labkit.views.namespaces.confinement import (
+    HEIGHT,
+    confinement_lines,
+    draw_confinement,
+)
+from labkit.views.namespaces.regions import draw_map, title_of
+from labkit.views.namespaces.selection import (
+    ALL,
+    cases_of,
+    is_named,
+    locate,
+    started_last,
+)
+from labkit.views.namespaces.state import namespaces_state
+
+if TYPE_CHECKING:
+    from labkit.client import LabClient
+
+__all__ = ["describe", "draw", "picture", "scene"]
+
+
+# -- text ---------------------------------------------------------------------------------------
+
+
+def describe(state: Mapping[str, Any]) -> str:
+    """Return the view as text, for screen readers and terminals."""
+    groups = state["groups"]
+    lines = [f"Namespaces on host {state['host']['name']}: {_counts(groups)}."]
+    inodes = ", ".join(f"{kind} {inode}" for kind, inode in state["host"]["namespaces"].items())
+    lines += ["", f"host {state['host']['name']}: {inodes}"]
+    lines += _text_table(state["host"]["processes"], inside=False)
+    for group in groups:
+        image = f" ({group['image']})" if group["image"] else ""
+        image += f" of pod {group['pod']}" if group["pod"] else ""
+        lines += ["", f"{group['kind']} {group['name']}{image}: {_sharing_sentence(group)}"]
+        lines += _text_table(group["processes"], inside=True)
+        main = next(process for process in group["processes"] if process["pid"] == group["main"])
+        lines += comparison_lines(state, main)
+        lines += confinement_lines(group["confinement"])
+    if state["others"]:
+        lines += ["", f"{state['others']} other processes of this machine are not listed."]
+    if state.get("error"):
+        lines += ["", f"Not up to date: {state['error']}"]
+    return "\n".join(lines)
+
+
+def _counts(groups: Iterable[Mapping[str, Any]]) -> str:
+    kinds = [group["kind"] for group in groups]
+    parts = []
+    for kind, plural in (("box", "boxes"), ("container", "containers"), ("task", "tasks")):
+        if count := kinds.count(kind):
+            parts.append(f"{count} {kind if count == 1 else plural}")
+    return " and ".join(parts) or "no container and no box"
+
+
+def _sharing_sentence(group: Mapping[str, Any]) -> str:
+    own = [f"{t['kind']} {t['inode']}" for t in group["tiles"] if t["state"] == "own"]
+    host = [t["kind"] for t in group["tiles"] if t["state"] == "host"]
+    parts = [f"its own {', '.join(own)}"] if own else []
+    parts += [
+        f"{t['kind']} {t['inode']} shared with {', '.join(t['with'])}"
+        for t in group["tiles"]
+        if t["state"] == "shared"
+    ]
+    if host:
+        parts.append(f"shared with the host: {', '.join(host)}")
+    return "; ".join(parts)
+
+
+def _text_table(processes: list[dict[str, Any]], *, inside: bool) -> list[str]:
+    if not processes:
+        return ["  no process"]
+    lines = [
+        "  PID outside  PID inside  USER        COMMAND"
+        if inside
+        else "  PID      USER        COMMAND"
+    ]
+    for process in processes:
+        command = "  " * process["depth"] + process["command"]
+        if process["differs"]:
+            command += f"  [differs: {', '.join(process['differs'])}]"
+        if inside:
+            inner_pid = "-" if process["inside"] is None else str(process["inside"])
+            lines.append(
+                f"  {process['pid']:<11}  {inner_pid:<10}  {process['user']:<10}  {command}"
+            )
+        else:
+            lines.append(f"  {process['pid']:<7}  {process['user']:<10}  {command}")
+    return lines
+
+
+# -- the drawing --------------------------------------------------------------------------------
+
+_PAD = 14
+_CARD = (WIDTH - _PAD) / 2
+
+
+def scene(state: Mapping[str, Any], wanted: str = "") -> dict[str, Any]:
+    """Return the whole map, a comparison for each process on it, and the one to show first.
+
+    `cases` has a smaller map for each container, pod or task. The view opens on `opening`: the case
+    that is named `wanted`, or else what was started last, or else the simplest.
+    """
+    pool = ShapePool()
+    placements, height = draw_map(state, pool)
+    keys = {placed.key for placed in placements}
+    comparisons = {}
+    for group in state["groups"]:
+        for process in group["processes"]:
+            if (key := f"pid:{process['pid']}") in keys:
+                shapes, panel_height = draw_comparison(state, group, process)
+                label = f"What {process['name']} in {group['name']} sees, beside the host’s view."
+                comparisons[key] = {
+                    "part": pool.add(shapes),
+                    "height": panel_height,
+                    "label": " ".join([label, *comparison_lines(state, process)]),
+                }
+    cases = [_case(state, groups, pool) for groups in cases_of(state)]
+    named = [case for case in cases if wanted in case["names"]]
+    named += [case for case in cases if any(is_named(name, wanted) for name in case["names"])]
+    recent = started_last(cases_of(state))
+    if not cases or wanted == ALL:
+        opening = ALL
+    elif named or not recent:
+        opening = (named or cases)[0]["key"]
+    elif len(recent) == 1:
+        opening = _key(recent[0])
+    else:
+        opening = "recent"
+        together = _case(state, [group for groups in recent[::-1] for group in groups], pool)
+        cases.append({**together, "key": opening, "title": "Started last"})
+    return {
+        "parts": pool.parts,
+        "map": placements,
+        "height": height,
+        "comparisons": comparisons,
+        "first": _first(state["groups"], placements),
+        "cases": cases,
+        "opening": opening,
+    }
+
+
+def _case(
+    state: Mapping[str, Any], groups: list[Mapping[str, Any]], pool: ShapePool
+) -> dict[str, Any]:
+    placements, height = draw_map({**state, "groups": groups}, pool)
+    return {
+        "key": _key(groups),
+        "title": title_of(groups),
+        "names": [group["pod"] or group["name"] for group in groups],
+        "map": placements,
+        "height": height,
+        "first": _first(groups, placements),
+    }
+
+
+def _key(groups: list[Mapping[str, Any]]) -> str:
+    return str(groups[0]["pod"] or groups[0]["id"])
+
+
+def _first(groups: Iterable[Mapping[str, Any]], placements: list[Placed]) -> str:
+    """Return the key of the most isolated process; of equals, the topmost is in sight."""
+    isolation = {
+        f"pid:{group['main']}": group["own"]
+        for group in groups
+        if not (group["pod"] and group["name"] == "pause")
+    }
+    chips = [placed for placed in placements if placed.key.startswith("pid:")]
+    chips.sort(key=lambda placed: (-isolation.get(placed.key, -1), placed.y))
+    return chips[0].key if chips else ""
+
+
+def draw(state: Mapping[str, Any]) -> str:
+    """Return the view as an SVG document."""
+    drawing = Drawing(WIDTH + 2 * _PAD, "Namespaces view", describe(state))
+    drawing.text(_PAD, 28, "Namespaces", size=17, classes="b")
+    drawn = scene(state)
+    placements, y = list(drawn["map"]), drawn["height"] + 6
+    if comparison := drawn["comparisons"].get(drawn["first"]):
+        placements.append(("comparison", comparison["part"], 0, y))
+        y += comparison["height"]
+    for _, part, left, top in placements:
+        at = f"{left + _PAD:g} {top + 40:g}"
+        drawing.raw(f'<g transform="translate({at})">{drawn["parts"][part]}</g>')
+    confined = [group for group in state["groups"] if group["confinement"]]
+    y += 48
+    for number, group in enumerate(confined):
+        x, top = _PAD + number % 2 * (_CARD + _PAD), y + number // 2 * (HEIGHT + 30)
+        title = f"Limits and privileges of {group['kind']} {group['name']}"
+        drawing.text(x, top + 18, fit(title, _CARD, 13), size=13, classes="b")
+        draw_confinement(drawing, group["confinement"], x, top + 25, _CARD - 10, group["colour"])
+    return drawing.document(y + (len(confined) + 1) // 2 * (HEIGHT + 30) + 4)
+
+
+def picture(client: LabClient, _words: list[str]) -> tuple[str, str]:
+    """Return the SVG and text of everything on the host that `_words` (a released name) selects."""
+    state = namespaces_state(locate(client, "".join(_words)))
+    return draw(state), describe(state)

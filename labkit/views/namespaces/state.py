@@ -1,0 +1,212 @@
+"""The namespaces view's state: processes grouped by owner, with their confinement."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping
+from typing import Any
+
+from labkit.views.common.style import OKABE_ITO
+from labkit.views.common.svg import text_on
+from labkit.views.namespaces.confinement import confinement_state
+
+__all__ = ["KINDS", "namespaces_state"]
+
+KINDS: dict[str, str] = {
+    "mnt": "mount points",
+    "pid": "process IDs",
+    "ipc": "shared memory and queues",
+    "uts": "host name",
+    "net": "interfaces, addresses, routes",
+    "cgroup": "root of the cgroup tree",
+    "user": "user and group IDs",
+}
+_HOST_OWNERS = ("host", "anchor", "labkit", "shim")
+_COLOURS = [
+    OKABE_ITO[name] for name in ("blue", "orange", "green", "purple", "sky", "vermillion", "yellow")
+]
+
+
+def namespaces_state(
+    data: Mapping[str, Any], colours: dict[str, str] | None = None
+) -> dict[str, Any]:
+    """Build groups, tiles and processes from the response of GET /v1/views/namespaces.
+
+    `colours` stores each group's colour between calls.
+    """
+    assigned_colours = {} if colours is None else colours
+    host = dict(data["host"]["namespaces"])
+    by_owner: dict[tuple[str, str], list[Mapping[str, Any]]] = {}
+    for process in data["processes"]:
+        by_owner.setdefault(_owner_key(process["owner"]), []).append(process)
+    workloads = data.get("workloads", {})
+    by_id = {entry["id"]: entry for entries in workloads.values() for entry in entries}
+    groups = [
+        _group(key, owned, host, by_id.get(key[1], {}))
+        for key, owned in sorted(by_owner.items(), key=lambda item: _order(item[0], item[1]))
+        if key[0] != "host"
+    ]
+    present = {group["id"] for group in groups}
+    for gone in set(assigned_colours) - present:
+        del assigned_colours[gone]
+    for group in groups:
+        group["colour"] = assigned_colours.setdefault(group["id"], _free_colour(assigned_colours))
+        group["ink"] = text_on(group["colour"])
+    _mark_sharing(groups, host)
+    for group in groups:
+        confinement = data.get("confinement", {}).get(group["id"])
+        group["confinement"] = confinement_state(confinement, data.get("capabilities", {}))
+    processes = [_process(host_process, host) for host_process in by_owner.get(("host", ""), [])]
+    return {
+        "host": {
+            "name": data["host"].get("name", "host"),
+            "is_node": data["host"].get("is_node", False),
+            "namespaces": host,
+            "processes": _as_tree(processes),
+        },
+        "hosts": [[name, _summary(entries)] for name, entries in workloads.items()],
+        "groups": groups,
+        "kinds": KINDS,
+        "contents": data.get("contents", {}),
+        "others": int(data.get("others", 0)),
+        "error": "",
+    }
+
+
+def _summary(workloads: list[Mapping[str, Any]]) -> str:
+    """Count a host's pods, tasks and other containers."""
+    distinct = {(entry["kind"], entry.get("namespace"), entry["name"]) for entry in workloads}
+    counts = sorted(Counter(kind for kind, *_ in distinct).items())
+    return ", ".join(f"{count} {kind}{'s' * (count > 1)}" for kind, count in counts)
+
+
+def _free_colour(memory: Mapping[str, str]) -> str:
+    """Return the least used colour."""
+    used = list(memory.values())
+    return min(_COLOURS, key=lambda colour: (used.count(colour), _COLOURS.index(colour)))
+
+
+def _owner_key(owner: Mapping[str, Any]) -> tuple[str, str]:
+    kind = owner["kind"]
+    if kind in _HOST_OWNERS:
+        return ("host", "")
+    return ("box" if kind == "box" else "container", str(owner.get("container") or owner["id"]))
+
+
+def _order(key: tuple[str, str], processes: list[Mapping[str, Any]]) -> tuple[int, str, str]:
+    return (0 if key[0] == "box" else 1, str(processes[0]["owner"].get("name", "")), key[1])
+
+
+def _group(
+    key: tuple[str, str],
+    processes: list[Mapping[str, Any]],
+    host: Mapping[str, int],
+    workload: Mapping[str, Any],
+) -> dict[str, Any]:
+    main = _main(processes, host)
+    owner = next((p["owner"] for p in processes if p["owner"]["kind"] != "exec"), main["owner"])
+    kind, name, pod = key[0], str(owner.get("name") or key[1][:12]), ""
+    if workload.get("kind") == "task":
+        kind, name = "task", workload["name"]
+    elif workload.get("kind") == "pod":
+        pod, name = workload["name"], workload["container"]
+        name = "pause" if name == "POD" else name
+    return {
+        "id": f"{key[0]}:{key[1]}",
+        "kind": kind,
+        "name": name,
+        "pod": pod,
+        "is_system": workload.get("namespace") == "kube-system",
+        "started_at_s": workload.get("started_at_ns", 0) / 1e9,
+        "image": str(owner.get("image") or ""),
+        "namespaces": dict(main["namespaces"]),
+        "main": int(main["pid"]),
+        "processes": _as_tree([_process(p, main["namespaces"]) for p in processes]),
+    }
+
+
+def _main(processes: list[Mapping[str, Any]], host: Mapping[str, int]) -> Mapping[str, Any]:
+    """Return the group's representative process: the most isolated, then the oldest."""
+
+    def distance(process: Mapping[str, Any]) -> tuple[int, int, int]:
+        own = sum(1 for kind, inode in process["namespaces"].items() if inode != host.get(kind))
+        return (-own, process["pids"][-1], process["pid"])
+
+    return min(processes, key=distance)
+
+
+def _process(process: Mapping[str, Any], reference: Mapping[str, int]) -> dict[str, Any]:
+    pids = [int(pid) for pid in process.get("pids") or [process["pid"]]]
+    arguments = [str(part) for part in process.get("args") or []]
+    kind = process["owner"]["kind"]
+    return {
+        "pid": int(process["pid"]),
+        "ppid": int(process.get("ppid", 0)),
+        "inside": pids[-1] if len(pids) > 1 else None,
+        "chain": pids,
+        "user": str(process.get("user", "")),
+        "command": _command(process, arguments),
+        "name": str(process["command"]),
+        "role": "" if kind in ("container", "box", "host") else kind,
+        "namespaces": dict(process["namespaces"]),
+        "differs": [k for k, i in process["namespaces"].items() if i != reference.get(k, i)],
+    }
+
+
+def _command(process: Mapping[str, Any], arguments: list[str]) -> str:
+    owner = process["owner"]
+    if owner["kind"] == "labkit":  # clearer than the interpreter's command line
+        return str(owner.get("name") or "labkitd")
+    return " ".join(arguments) or str(process["command"])
+
+
+def _as_tree(processes: list[dict[str, Any]]) -> list[dict[str, Any]]:
+    """Order processes depth-first and add each one's `depth`."""
+    by_parent: dict[int, list[dict[str, Any]]] = {}
+    pids = {process["pid"] for process in processes}
+    for process in sorted(processes, key=lambda entry: entry["pid"]):
+        parent = process["ppid"] if process["ppid"] in pids else -1
+        by_parent.setdefault(parent, []).append(process)
+    ordered: list[dict[str, Any]] = []
+
+    def walk(parent: int, depth: int) -> None:
+        for process in by_parent.get(parent, ()):
+            ordered.append({**process, "depth": depth})
+            walk(process["pid"], depth + 1)
+
+    walk(-1, 0)
+    return ordered
+
+
+def _mark_sharing(groups: list[dict[str, Any]], host: Mapping[str, int]) -> None:
+    """Mark each group's namespaces as the host's, private, or shared with other groups."""
+    for group in groups:
+        tiles = []
+        for kind in KINDS:
+            inode = group["namespaces"].get(kind)
+            if inode is None:
+                continue
+            members = [member for member in groups if member["namespaces"].get(kind) == inode]
+            state = "host" if inode == host.get(kind) else "own" if len(members) == 1 else "shared"
+            first = members[0]
+            tiles.append(
+                {
+                    "kind": kind,
+                    "inode": inode,
+                    "state": state,
+                    "with": [member["name"] for member in members if member is not group],
+                    "colour": "" if state == "host" else first["colour"],
+                    "ink": "" if state == "host" else first["ink"],
+                    "word": _tile_label(state, first, group),
+                }
+            )
+        group["tiles"] = tiles
+        group["own"] = sum(1 for tile in tiles if tile["state"] != "host")
+
+
+def _tile_label(state: str, first: Mapping[str, Any], group: Mapping[str, Any]) -> str:
+    if state == "host":
+        return "the host’s"
+    if state == "own":
+        return "its own"
+    return "shared" if first is group else f"{first['name']}’s"

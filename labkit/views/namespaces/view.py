@@ -1,0 +1,80 @@
+"""The namespaces view's live widget: which processes share which namespaces."""
+
+from __future__ import annotations
+
+import threading
+from typing import TYPE_CHECKING, Any
+
+import traitlets
+
+from labkit.base.errors import LabkitError
+from labkit.client.seccomp import query_seccomp_verdict
+from labkit.views.common.base import LiveView, view_module
+from labkit.views.namespaces.picture import describe, draw, scene
+from labkit.views.namespaces.selection import fetch_host, locate
+from labkit.views.namespaces.state import namespaces_state
+
+if TYPE_CHECKING:
+    from labkit.client import LabClient
+
+__all__ = ["NamespacesView", "make"]
+
+# Shared by all views of a notebook, so that a container has the same colour in each.
+_colours: dict[str, str] = {}
+_colours_lock = threading.Lock()
+
+
+class NamespacesView(LiveView):
+    """A map of namespaces and their processes, with limits and privileges as details."""
+
+    _esm = view_module("namespaces.js")
+
+    verdict = traitlets.Dict().tag(sync=True)
+    """The result of the last seccomp query: group, call, allowed, text."""
+
+    def __init__(self, client: LabClient, wanted: str = "", **kwargs: Any) -> None:
+        """Show the node, pod, task, container or box `wanted`, or what was started last."""
+        self._client = client
+        self._node: str | None = None
+        """The node that is shown, or "" for the lab host. None until something runs."""
+
+        def fetch() -> dict[str, Any]:
+            node = self._node
+            response = locate(client, wanted) if node is None else fetch_host(client, node)
+            with _colours_lock:
+                state = namespaces_state(response, _colours)
+            if self._node is None and (state["groups"] or wanted):
+                self._node = state["host"]["name"] if state["host"]["is_node"] else ""
+            return {**state, "scene": scene(state, wanted)}
+
+        super().__init__(fetch, **kwargs)
+        self.on_msg(self._handle_verdict_request)
+        self.on_msg(self._handle_host_request)
+
+    def _handle_host_request(self, _: object, content: object, __: object) -> None:
+        if isinstance(content, dict) and content.get("type") == "host":
+            self._node = str(content.get("name", ""))
+            self.refresh()
+
+    def _handle_verdict_request(self, _: object, content: object, __: object) -> None:
+        """Handle a browser's query of how a container's seccomp filter treats a system call."""
+        if not isinstance(content, dict) or content.get("type") != "verdict":
+            return
+        group, call = str(content.get("group", "")), str(content.get("call", "")).strip()
+        kind, _, identifier = group.partition(":")
+        if kind != "container" or not call:
+            return
+        try:
+            response = query_seccomp_verdict(self._client, identifier, call)
+            self.verdict = {"group": group, "call": call, **response}
+        except (LabkitError, OSError) as error:
+            self.verdict = {"group": group, "call": call, "allowed": None, "text": str(error)}
+
+    def static(self) -> tuple[str, str]:
+        """Return the SVG and text of the current state."""
+        return draw(self.state), describe(self.state)
+
+
+def make(client: LabClient, _words: list[str]) -> NamespacesView:
+    """Return the live widget. `_words`, under its released name, selects what it shows."""
+    return NamespacesView(client, "".join(_words))

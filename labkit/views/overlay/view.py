@@ -1,0 +1,46 @@
+"""The overlay view's widget: one packet's path between two nodes, step by step."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any, ClassVar
+
+from labkit.views.overlay.picture import describe, draw, ladder_svg, newest
+from labkit.views.overlay.scene import overlay_scene
+from labkit.views.overlay.state import no_overlay_capture_error, overlay_state
+from labkit.views.packets.view import PacketsView
+
+if TYPE_CHECKING:
+    from labkit.client import LabClient
+
+__all__ = ["OverlayView", "make"]
+
+
+class OverlayView(PacketsView):
+    """A widget for a multi-node capture, which can start another of the same container."""
+
+    wishes: ClassVar[dict[str, Any]] = {"nodes": True}
+
+    def _prepared(self, data: Mapping[str, Any], chosen: int | None) -> dict[str, Any]:
+        state = overlay_state(data, chosen)
+        journey = state["journey"]
+        if journey is not None:
+            journey |= {"scene": overlay_scene(journey), "ladder": ladder_svg(state)}
+        return {**state, "is_overlay": True}
+
+    def static(self) -> tuple[str, str]:
+        """Return the SVG and text of the current state."""
+        return draw(self.state), describe(self.state)
+
+
+def make(client: LabClient, words: list[str]) -> OverlayView:
+    """Return the widget of the newest matching capture, or start a new capture."""
+    selector = words[0] if words else ""
+    identifier = newest(client, selector)
+    if identifier is None:
+        if not selector:
+            raise no_overlay_capture_error(selector)
+        identifier = OverlayView.begin(client, selector)
+    captures = client.json("GET", "/v1/captures")
+    target = next(capture["target"] for capture in captures if capture["id"] == identifier)
+    return OverlayView(client, identifier, target)

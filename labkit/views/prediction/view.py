@@ -1,0 +1,20 @@
+"""The widget of a multiple-choice question asked before an experiment."""
+
+from __future__ import annotations
+
+import anywidget
+import traitlets
+
+from labkit.views.common.base import view_module
+
+__all__ = ["PredictionWidget"]
+
+
+class PredictionWidget(anywidget.AnyWidget):
+    """A prediction question with radio buttons; `chosen` is the answer, or empty."""
+
+    _esm = view_module("prediction.js")
+
+    question = traitlets.Unicode().tag(sync=True)
+    choices = traitlets.List(traitlets.Unicode()).tag(sync=True)
+    chosen = traitlets.Unicode("").tag(sync=True)

@@ -1,0 +1,237 @@
+"""From a submission to its result, by the rules in docs/grading.md."""
+
+import json
+import sys
+from dataclasses import replace
+
+import pytest
+
+from labkit.base.errors import InvalidParameter, Unavailable
+from labkit.grading import runner
+from labkit.grading.reports.output_files import OutputFiles
+from labkit.grading.reports.report import MIME_TYPE
+from labkit.grading.runner import Cancelled, open_grader
+from labkit.grading.submissions.discovery import Submission
+from tests.system.grading import tiny
+from tests.unit.grading.fake_labs import SOLVED, submission, tiny_grader
+
+
+@pytest.fixture
+def grader(tmp_path):
+    return tiny_grader(tmp_path)
+
+
+def stream(name, text):
+    return {"output_type": "stream", "name": name, "text": text}
+
+
+def display(data):
+    return {"output_type": "display_data", "data": data, "metadata": {}}
+
+
+def showing(*outputs):
+    """Return a cell that has these outputs when it is replayed."""
+    return f"outcome.outputs = {list(outputs)!r}"
+
+
+def saved(source, *outputs):
+    """Return a cell that was saved with these outputs."""
+    return {**tiny.cell(source), "outputs": outputs}
+
+
+def test_a_solution_gets_all_points_in_one_lab_that_is_removed(grader):
+    result = grader.grade(submission(SOLVED))
+    assert (result.status, result.score, result.review, result.troubles) == ("ok", 5, [], [])
+    assert [lab.is_closed for lab in grader.factory.opened] == [True]
+
+
+def test_the_best_check_counts_so_cleaning_up_costs_nothing(grader):
+    assert grader.grade(submission(SOLVED, "check()", "lab.answers.clear()")).score == 5
+
+
+def test_the_report_quotes_answer_cells_and_hides_the_graders_paths(grader):
+    source = f"record('sum', 1); record('words', [{sys.prefix!r}])"
+    result = grader.grade(submission(tiny.cell(source, "words", solution=True)))
+    assert (result.status, result.score, result.quotes) == ("partial", 1, {"words": source})
+    assert [entry["hidden"] for entry in result.report["checks"]] == [False, False, True]
+    assert sys.prefix == "/usr" or sys.prefix not in json.dumps(result.report)
+
+
+@pytest.mark.parametrize(("is_missing", "status"), [(True, "missing"), (False, "unreadable")])
+def test_a_student_without_a_notebook_is_listed_without_a_score(grader, is_missing, status):
+    result = grader.grade(Submission("ada", "", "", b"", None, "why", is_missing=is_missing))
+    assert (result.score, result.review) == (None, [f"{status}: why"])
+
+
+def test_a_blank_notebook_gets_zero_and_an_unmet_need_no_score(grader):
+    blank = grader.grade(submission("# nothing"))
+    unmet = replace(grader, unmet_needs=("memory",)).grade(submission(SOLVED))
+    assert [(r.status, r.score) for r in (blank, unmet)] == [
+        ("blank", 0),
+        ("not-gradable-here", None),
+    ]
+    assert grader.factory.opened == []
+
+
+@pytest.mark.parametrize("error", [Unavailable("no lab"), RuntimeError("no lab")])
+def test_a_failure_of_the_grader_costs_the_student_nothing(grader, error):
+    def fail(*_, **__):
+        raise error
+
+    grader.factory.open = fail
+    result = grader.grade(submission(SOLVED))
+    assert (result.status, result.score) == ("not-gradable-here", None)
+    assert "no lab" in result.review[0]
+
+
+def test_an_interrupted_run_has_no_result(grader):
+    grader.cancelled = lambda: True
+    with pytest.raises(Cancelled):
+        grader.grade(submission("outcome.ending = 'cancelled'"))
+
+
+@pytest.mark.parametrize(("source", "is_reviewed"), [(SOLVED, False), (tiny.SUM, True)])
+def test_an_edited_given_file_is_noted_and_reviewed_if_points_were_lost(
+    grader, source, is_reviewed
+):
+    result = grader.grade(submission(source, discarded=("app.py",)))
+    assert "app.py was edited" in result.notes[0]
+    assert result.review == result.notes * is_reviewed
+
+
+def test_identical_code_and_cgroups_that_remain_are_reviewed(grader):
+    grader.factory.stuck_cgroups = ["/sys/fs/cgroup/pids/1"]
+    twins, cgroups = grader.grade(submission(SOLVED, twins=("bob",))).review
+    assert "as: bob" in twins
+    assert "could not be removed" in cgroups
+
+
+def seeded(seed, *cells, **fields):
+    return submission(tiny.cell(f"seed = {seed}", tags=["parameters"]), *cells, **fields)
+
+
+@pytest.mark.parametrize(("option", "expected"), [(None, 11), (4, 4)])
+def test_a_notebook_runs_with_its_own_seed_unless_one_is_given(grader, option, expected):
+    grader.seed = option
+    assert grader.grade(seeded(11, SOLVED)).score == 5
+    assert grader.factory.opened[0].names["seed"] == expected
+
+
+@pytest.mark.parametrize(
+    ("seed", "twins", "reason"),
+    [(11, (), None), (3, (), "no seed of its own"), (11, ("bob",), "the same seed, 11, as: bob")],
+)
+def test_with_a_seed_each_a_default_or_shared_seed_is_reviewed(grader, seed, twins, reason):
+    grader.seeds_differ = True
+    review = grader.grade(seeded(seed, SOLVED, seed_twins=twins)).review
+    assert [reason in line for line in review] == [True] * bool(reason)
+
+
+ERROR = {"output_type": "error", "ename": "KeyError", "evalue": "'port'", "traceback": []}
+
+
+@pytest.mark.parametrize(
+    ("source", "text"),
+    [
+        (showing(stream("stdout", "before\n"), ERROR), "KeyError: 'port'\nbefore"),
+        ("outcome.exit_code = 3", "a command failed with exit code 3"),
+        (
+            showing(
+                stream("stderr", "No such "),
+                stream("stdout", "pulling"),
+                stream("stderr", "image"),
+                display({"text/plain": "exit code 125"}),
+            ),
+            "a command failed with exit code 125\nNo such image",
+        ),
+    ],
+    ids=["exception", "shell-command", "magic"],
+)
+def test_the_report_has_what_a_failed_cell_printed(grader, source, text):
+    assert grader.grade(seeded(3, source, SOLVED)).troubles == [{"cell": 2, "error": text}]
+
+
+def test_a_slow_cell_is_a_timeout_that_runs_again_and_is_reviewed(grader):
+    result = grader.grade(submission("outcome.is_interrupted = True", tiny.SUM))
+    assert (result.status, result.score, len(grader.factory.opened)) == ("timeout", 3, 2)
+    assert result.review[0].startswith("timeout: ")
+    assert result.reason.endswith("cell 1")
+
+
+def test_exit_names_its_cell_and_the_cells_that_did_not_run(grader):
+    result = grader.grade(submission("outcome.ending = 'left'", SOLVED))
+    assert result.status == "killed"
+    assert result.reason.startswith("cell 1 ends the notebook with exit; 1 later")
+
+
+def test_reading_a_private_directory_is_forbidden_whatever_the_checks_give(grader, tmp_path):
+    grader.private = (tmp_path,)
+    result = grader.grade(submission(SOLVED, f"lab.trips.append(('path', '{tmp_path}/bob'))"))
+    assert (result.status, result.score) == ("forbidden", None)
+
+
+def test_dropped_output_and_redefined_names_are_noted(grader):
+    cells = ("outcome.dropped_bytes = 2000", "def expect(): pass\nWorld = lab.run_all = port = 1")
+    dropped, *redefined = grader.grade(submission(*cells)).notes
+    assert dropped.startswith("cell 1 printed 2,000 bytes more")
+    assert [note.split()[3] for note in redefined] == ["World;", "expect;", "run_all;"]
+
+
+def test_a_mark_below_the_saved_check_is_reviewed_with_the_cell_that_differs(grader):
+    report = display({MIME_TYPE: {"exercise": tiny.NAME, "score": 4}})
+    cells = (saved(tiny.SUM, stream("stdout", "recorded")), saved(showing(report), report))
+    result = grader.grade(submission(*cells))
+    assert (result.score, result.saved_score) == (3, 5)
+    assert "cell 1 has another output" in result.review[0]
+
+
+@pytest.mark.parametrize("has_records", [False, True])
+def test_a_pasted_id_is_replaced_by_the_replays(grader, has_records):
+    theirs, ours = "a" * 12, "b" * 12
+    record = {"text": theirs, "id": theirs, "kind": "network", "name": "n", "group": "", "rank": 0}
+    output = stream("stdout", theirs)
+    if has_records:
+        output = {"metadata": {"labkit": {"pasted": [record]}}}
+    activity = {"nodes": {}, "has_swarm": False, "has_kubernetes": False}
+    grader.factory.api.routes["/v1/activity"] = activity
+    grader.factory.docker.routes |= {
+        "/containers/json": [],
+        "/volumes": {"Volumes": []},
+        "/networks": [{"Id": ours, "Name": "n"}],
+    }
+    grader.grade(submission(saved(showing(stream("stdout", ours)), output), f"used = '{theirs}'"))
+    assert grader.factory.opened[0].names["used"] == ours
+
+
+def test_a_loss_with_containers_running_gets_a_second_run_and_both_are_saved(grader, tmp_path):
+    container = {"id": "c1", "name": "web", "is_starting": False, "health": ""}
+    clusters = dict.fromkeys(("has_swarm", "has_raft", "has_kubernetes"), False)
+    observations = iter([[container]])
+    grader.factory.api.routes["/v1/activity"] = lambda _: {
+        **clusters,
+        "containers": next(observations, []),
+        "last_fault": None,
+    }
+    out = tmp_path / "out"
+    grader.exercise = replace(grader.exercise, lab=True)
+    grader.executed, grader.products = out, OutputFiles(out)
+    result = grader.grade(submission(f"if len(lab.labs.opened) > 1: {tiny.SUM}"))
+    assert result.score == 3
+    assert "depends on timing" in result.review[0]
+    for path in (out / "ada.ipynb", out / "second-runs/ada.ipynb"):
+        assert path.stat().st_mode & 0o777 == 0o600
+        assert len(json.loads(path.read_text())["cells"]) == 2
+        assert grader.products.place(path) == path  # not taken for a file edited by hand
+
+
+def test_no_grader_opens_without_namespaces_or_papermill(grader, monkeypatch):
+    def refuse():
+        raise Unavailable("no user namespaces")
+
+    monkeypatch.setattr("importlib.util.find_spec", lambda _: None)
+    monkeypatch.setattr(runner, "refuse_without_namespaces", refuse)
+    with pytest.raises(Unavailable), open_grader(grader.exercise):
+        pass
+    monkeypatch.setattr(runner, "refuse_without_namespaces", lambda: None)
+    with pytest.raises(InvalidParameter, match="papermill"), open_grader(grader.exercise):
+        pass

@@ -1,0 +1,163 @@
+"""What no registry has is taken from the instructor's own lab, and kept fresh."""
+
+from __future__ import annotations
+
+import fcntl
+import json
+from types import SimpleNamespace
+from unittest.mock import Mock
+
+import pytest
+
+from labkit.base.errors import NotFound, Unavailable
+from labkit.base.image_reference import parse
+from labkit.grading import downloads, self_check
+from labkit.grading.runner import _missing_images
+from labkit.host.offline.catalog import Catalog
+from labkit.host.offline.pull import _not_available_error
+from tests.unit.commands.fake_daemon import FakeEngine
+
+
+class Sandbox:
+    """The lab that fills the shared store; it can pull busybox and nothing else."""
+
+    def __init__(self, store, image_names):
+        self.own = image_names
+        self.store = store
+        self.taken = []
+        self.phases = []
+
+    def open(self, *_, **__):
+        return self
+
+    def world(self):
+        return self
+
+    def image(self, name):
+        if name not in self.store:
+            raise NotFound(name)
+        return {"Id": self.store[name]}
+
+    def pull(self, name, **_):
+        if name == "busybox:latest":
+            self.store[name] = "sha256:1"
+            return ""
+        return "pull access denied"
+
+    def take(self, name, _own):
+        self.taken.append(name)
+        self.store[name] = self.own[name]
+        return True
+
+    def wait_ready(self):
+        self.phases.append("ready")
+
+    def shut_down(self):
+        self.phases.append("shut down")
+
+    def close(self):
+        self.phases.append("closed")
+
+
+@pytest.fixture
+def prepare(tmp_path, monkeypatch):
+    """Prepares images with what the own lab has; gives what was taken and what was said."""
+    store: dict[str, str] = {}
+
+    def run(image_names, *images):
+        monkeypatch.setattr(self_check, "_id_of", lambda _, name: image_names.get(name))
+        sandbox = Sandbox(store, image_names)
+        sandbox_factory = SimpleNamespace(open=sandbox.open, taken=tmp_path / "taken.json")
+        exercise = SimpleNamespace(packages={}, images=images)
+        result = self_check.prepare_images(exercise, sandbox_factory, lambda _: None)
+        return sandbox.taken, result
+
+    return run
+
+
+def test_a_pullable_image_is_not_copied(prepare):
+    assert prepare({"busybox:latest": "sha256:1"}, "busybox") == ([], [])
+
+
+def test_the_own_labs_image_replaces_a_stand_in(prepare):
+    assert prepare({}, "busybox") == ([], [])
+    assert prepare({"busybox:latest": "sha256:official"}, "busybox") == (["busybox:latest"], [])
+    assert prepare({"busybox:latest": "sha256:official"}, "busybox") == ([], [])
+
+
+def test_an_instructors_image_is_copied_once_and_again_after_a_rebuild(prepare, tmp_path):
+    assert prepare({"mine:latest": "1"}, "mine") == (["mine:latest"], [])
+    assert json.loads((tmp_path / "taken.json").read_text()) == {"mine:latest": "1"}
+    assert prepare({"mine:latest": "1"}, "mine") == ([], [])
+    assert prepare({"mine:latest": "2"}, "mine") == (["mine:latest"], [])
+    assert prepare({}, "mine") == ([], [])  # the own lab is down: the copy is there
+
+
+def test_a_missing_image_is_named(prepare, monkeypatch):
+    monkeypatch.setattr(downloads, "is_daemon_running", lambda _: True)
+    monkeypatch.setattr(downloads, "ensure_daemon", Mock())
+    monkeypatch.setattr(downloads, "fetch_image", Mock(side_effect=NotFound("pull access denied")))
+    assert prepare({}, "nosuch:1") == (
+        [],
+        ["the image nosuch:1 is not available: pull access denied"],
+    )
+
+
+def test_a_second_grader_waits_until_the_store_is_free(tmp_path):
+    sandbox, messages = Sandbox({}, {}), []
+    factory = SimpleNamespace(open=sandbox.open, taken=tmp_path / "taken.json")
+    with (tmp_path / "preparing.lock").open("a") as first_grader:
+        fcntl.flock(first_grader, fcntl.LOCK_EX)
+
+        def say(message):
+            messages.append((message.split()[0], dict(sandbox.store)))
+            first_grader.close()
+
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(self_check, "_id_of", lambda *_: None)
+            assert not self_check.prepare_images(
+                SimpleNamespace(packages={}, images=["busybox"]), factory, say
+            )
+    assert messages == [("waiting", {}), ("preparing", {})]
+
+
+@pytest.fixture
+def own_lab(lab_paths, monkeypatch):
+    monkeypatch.setenv("LABKIT_HOME", str(lab_paths.home))
+    monkeypatch.setenv("LABKIT_RUN", str(lab_paths.docker_socket.parent))
+    return lab_paths
+
+
+def fill(sandbox, tmp_path):
+    factory = SimpleNamespace(open=sandbox.open, taken=tmp_path / "taken.json")
+    return self_check.prepare_images(
+        SimpleNamespace(packages={}, images=["mine:1"]), factory, lambda _: None
+    )
+
+
+def test_a_running_labs_image_is_taken_and_the_store_is_shut_down_cleanly(own_lab, tmp_path):
+    engine, sandbox = FakeEngine(), Sandbox({}, {"mine:1": "sha256:2"})
+    engine.on("GET", "/images/mine(:|%3A)1/json", {"Id": "sha256:2"})
+    with engine.serving(own_lab.docker_socket):
+        assert fill(sandbox, tmp_path) == []
+    assert (sandbox.taken, sandbox.phases) == (["mine:1"], ["ready", "shut down", "closed"])
+
+
+def test_a_stopped_labs_image_is_read_from_its_disk(own_lab, tmp_path, monkeypatch):
+    def unreachable(*_):
+        raise Unavailable("the lab is down")
+
+    own_lab.host_data("default").mkdir(parents=True, exist_ok=True)
+    monkeypatch.setattr(self_check, "_STORED_IMAGE", ("echo",))
+    sandbox, loaded = Sandbox({}, {}), []
+    sandbox.take, sandbox.load = unreachable, lambda archive: not loaded.extend(archive)
+    assert fill(sandbox, tmp_path) == []
+    assert loaded == [b"archive mine:1\n"]
+
+
+@pytest.mark.parametrize("name", ["mongo", "ann/web"])
+def test_a_cell_whose_pull_failed_in_the_sandbox_goes_to_review(name):
+    error = _not_available_error(parse(name), Catalog(), "no route")
+    troubles = [{"cell": 2, "error": "exit code 1"}, {"cell": 3, "error": error.message}]
+    [reason] = _missing_images(troubles)
+    assert reason.startswith("cell 3 needs an image")

@@ -1,0 +1,106 @@
+"""nbgrader reads points from a cell's result, and takes anything else for full marks."""
+
+from __future__ import annotations
+
+import os
+import runpy
+import subprocess
+import sys
+import time
+from fnmatch import fnmatch
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from labkit.base.errors import CommandError
+from labkit.coursefiles.files import course_files
+from labkit.grading import instant, nbgrader
+from labkit.grading.reports.report import Report
+from labkit.judging.checks import Check, CheckResult
+from labkit.notebook.magics.exercise import run_check
+
+
+class Notebook:
+    """As much of a notebook as `%check` uses; `guard` swallows what went wrong, as the real one."""
+
+    session = SimpleNamespace(ensure=lambda: None)
+
+    def parse(self, text: str) -> Any:
+        return SimpleNamespace(words=text.split())
+
+    def guard(self, work: Any, *, keep: bool) -> None:
+        try:
+            work(None)
+        except CommandError:
+            assert not keep
+
+
+def report(score: float) -> Report:
+    definition = Check("a", lambda world: True, "a", 4.0)
+    return Report("01-x", (CheckResult(definition, "partial", score),))
+
+
+@pytest.mark.parametrize("score", [0.0, 2.5, 4.0])
+def test_a_check_is_worth_its_points(monkeypatch: pytest.MonkeyPatch, score: float) -> None:
+    monkeypatch.setattr(instant, "check", lambda name: report(score))
+    assert run_check(Notebook(), "", keep=False) is None
+    monkeypatch.setenv("NBGRADER_EXECUTION", "autograde")
+    assert repr(run_check(Notebook(), "", keep=False)) == repr(score)
+
+
+def test_checks_that_cannot_run_are_an_error(monkeypatch: pytest.MonkeyPatch) -> None:
+    def fail(name: str | None) -> Report:
+        raise CommandError("no lab")
+
+    monkeypatch.setattr(instant, "check", fail)
+    monkeypatch.setenv("NBGRADER_EXECUTION", "autograde")
+    with pytest.raises(CommandError, match="no points"):
+        run_check(Notebook(), "", keep=False)
+
+
+def test_each_notebook_has_a_lab_that_goes_with_it() -> None:
+    code = (
+        "import os; from labkit.grading.nbgrader import own_lab; place = own_lab();"
+        "assert os.environ['LABKIT_HOME'].startswith(str(place)); print(place, flush=True);"
+        "os.kill(os.getpid(), 9)"
+    )
+    result = subprocess.run(
+        [sys.executable, "-c", code], capture_output=True, text=True, check=False
+    )
+    path = Path(result.stdout.strip())
+    assert path.name.startswith("labkit-nb-"), result.stderr
+    deadline = time.monotonic() + 60
+    while path.exists() and time.monotonic() < deadline:
+        time.sleep(0.1)
+    assert not path.exists()
+
+
+def test_a_lab_waits_until_the_one_before_is_gone(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(nbgrader.tempfile, "gettempdir", lambda: str(tmp_path))
+    ended = subprocess.Popen(["true"])
+    ended.wait()
+    before = tmp_path / f"labkit-nb-{ended.pid}-x"
+    before.mkdir()
+    (tmp_path / f"labkit-nb-{os.getpid()}-y").mkdir()  # of a notebook that still runs
+    monkeypatch.setattr("labkit.base.polling.time.sleep", lambda _: before.rmdir())
+    nbgrader._wait_for_previous_labs()
+    assert not before.exists()
+
+
+def test_an_assignment_has_one_notebook() -> None:
+    config = SimpleNamespace(
+        CourseDirectory=SimpleNamespace(),
+        ClearSolutions=SimpleNamespace(),
+        Execute=SimpleNamespace(),
+    )
+    exercises = course_files() / "exercises"
+    runpy.run_path(str(exercises / "nbgrader_config.py"), {"get_config": lambda: config})
+    pattern = f"{config.CourseDirectory.notebook_id}.ipynb"
+    for folder in exercises.iterdir():
+        if folder.is_dir():
+            names = [path.name for path in folder.glob("*.ipynb") if fnmatch(path.name, pattern)]
+            assert names == [f"{folder.name}.ipynb"]

@@ -1,0 +1,48 @@
+"""A check asks for a pod as the cluster has it; what is missing fails in the student's words."""
+
+import pytest
+
+from labkit.base.errors import NotFound
+from labkit.judging.state.errors import Missing
+from labkit.judging.state.world import World
+
+
+class Lab:
+    def __init__(self, pods):
+        self.pods = pods
+
+    def get(self, path):
+        assert path in ("/v1/kube/pods", "/v1/kube/objects/services")
+        if self.pods is None:
+            raise NotFound("no Kubernetes cluster runs in this lab")
+        return self.pods
+
+
+def pod(name, namespace="default"):
+    return {"metadata": {"name": name, "namespace": namespace}, "spec": {}, "status": {}}
+
+
+def test_a_pod_is_found_by_name_and_namespace():
+    world = World(None, Lab([pod("web", "other"), pod("web")]))
+    assert world.pod("web")["metadata"]["namespace"] == "default"
+    assert world.pod("web", "other")["metadata"]["namespace"] == "other"
+
+
+@pytest.mark.parametrize(("pods", "lacks"), [(None, "a cluster"), ([], "a pod named web")])
+def test_a_missing_object_fails_the_check(pods, lacks):
+    with pytest.raises(Missing) as raised:
+        World(None, Lab(pods)).pod("web")
+    assert raised.value.expected == lacks
+
+
+def test_any_kind_of_object_is_found_the_same_way():
+    world = World(None, Lab([pod("web"), pod("web", "other"), {"metadata": {"name": "wide"}}]))
+    assert world.object("services", "web", "other")["metadata"]["namespace"] == "other"
+    assert [
+        endpoint_slice["metadata"]["name"] for endpoint_slice in world.objects("services", "")
+    ] == ["wide"]
+    with pytest.raises(Missing) as raised:
+        world.object("services", "db")
+    assert raised.value.expected == "db among the services"
+    with pytest.raises(Missing):
+        World(None, Lab(None)).objects("services")

@@ -1,0 +1,275 @@
+"""Drills, review and the exam, as far as they need no lab."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import re
+import shlex
+import time
+from pathlib import Path
+
+import pytest
+import yaml
+
+from labkit import cli
+from labkit.checks import Check, evaluate_all
+from labkit.coursefiles.answers import answers_file, record
+from labkit.coursefiles.files import chapter_document, course_files
+from labkit.coursefiles.notebook_file import read_notebook
+from labkit.judging.exercise import Exercise
+from labkit.practice.drills.catalog import FAULTS, SCENARIOS
+from labkit.practice.drills.catalog.exam_tasks import EXAM_TASKS
+from labkit.practice.drills.catalog.shop import PAGE
+from labkit.practice.drills.drill import Drill, choose_drill, topic_of_fault
+from labkit.practice.drills.exam import DOMAINS, choose_tasks, earned_share, score
+from labkit.practice.drills.model import Scenario
+from labkit.practice.drills.runner import command_lines
+from labkit.tutor.lesson import read_lesson
+from labkit.tutor.progress import TOPICS
+from labkit.tutor.questions import read_question
+from labkit.tutor.review import DAY_S, Card, cards, due_cards, record_result
+from labkit.tutor.start_page import start_page
+from tests.wire.drill_fakes import FAKES, WRONG_REPAIRS, wrong_answers
+
+
+@pytest.fixture(autouse=True)
+def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("LABKIT_HOME", str(tmp_path / "home"))
+    monkeypatch.delenv("LABKIT_ANSWERS", raising=False)
+    monkeypatch.setattr("labkit.client.ensure_daemon", lambda *_: pytest.fail("started"))
+    monkeypatch.chdir(tmp_path)
+
+
+def test_the_catalog_has_sixty_faults_with_unique_names() -> None:
+    assert len(FAULTS) == sum(len(scenario.faults) for scenario in (*SCENARIOS, *EXAM_TASKS))
+    names = [name for name, (_, fault) in FAULTS.items() if not fault.is_task]
+    assert len(names) >= 60
+    assert {topic_of_fault(name) for name in names} == set(TOPICS)
+
+
+def test_every_declaration_is_complete() -> None:
+    for name, (scenario, fault) in FAULTS.items():
+        drill = Drill(1, (name,))
+        broken, healthy = drill.files(broken=True), drill.files(broken=False)
+        assert broken != healthy or fault.repair, name
+        assert fault.repair or scenario.redeploy, name
+        assert fault.is_task or (fault.diagnose and fault.shows), name
+        scripts = drill.fill(f"{fault.diagnose}\n{fault.after}\n{fault.repair}")
+        texts = (scripts, fault.cause, fault.hint, fault.breaks.symptom, fault.report)
+        texts += tuple(broken.values())
+        assert set(re.findall(r"<(\w+)>", drill.fill("".join(texts)))) <= {"node"}, name
+        for line, stdin in command_lines(scripts):
+            assert shlex.split(line), name
+            list(yaml.safe_load_all(stdin))
+
+
+def test_every_kind_has_a_plausible_wrong_repair() -> None:
+    assert set(WRONG_REPAIRS) == {name for name in FAULTS if FAULTS[name][0].url}
+    assert all(map(wrong_answers, FAULTS))
+    assert set(FAKES) >= {name for name in WRONG_REPAIRS if FAULTS[name][1].breaks is not PAGE}
+    assert not [name for name, (repair, _) in WRONG_REPAIRS.items() if repair == FAKES.get(name)]
+    for name, (repair, _) in WRONG_REPAIRS.items():
+        texts = "".join(Drill(1, (name,)).files(broken=True).values())
+        if isinstance(repair, tuple):
+            assert all(Drill(1, (name,)).fill(old) in texts for old in repair[::2]), name
+
+
+@pytest.mark.parametrize("scenario", SCENARIOS[:2], ids=lambda scenario: scenario.name)
+def test_half_of_the_faults_are_in_no_file(scenario: Scenario) -> None:
+    faults = [fault for fault in scenario.faults if not fault.is_task]
+    hidden = [Drill(1, (fault.name,)) for fault in faults if fault.in_state]
+    assert 2 * len(hidden) >= len(faults)
+    for drill in hidden:
+        assert drill.given_files(broken=True) == drill.given_files(broken=False), drill.names
+        assert "deploy.sh" not in drill.given_files(broken=True)
+
+
+def test_an_assigned_drill_keeps_its_files() -> None:
+    for seed in range(20):
+        drill = choose_drill(seed, "volumes", 2, assigned=True)
+        assert drill.given_files(broken=True) == drill.files(broken=True)
+
+
+def test_every_outage_has_a_report_of_its_own() -> None:
+    for scenario in SCENARIOS:
+        reports = [fault.report for fault in scenario.faults if fault.breaks is PAGE]
+        assert all(reports)
+        assert len(set(reports)) == len(reports)
+
+
+def test_a_seed_determines_the_drill() -> None:
+    drills = [choose_drill(seed) for seed in range(60)]
+    assert drills == [choose_drill(seed) for seed in range(60)]
+    assert {len(drill.names) for drill in drills} == {1, 2, 3}
+    assert len({drill.values["app"] for drill in drills}) > 55
+    assert {topic_of_fault(drill.names[0]) for drill in drills} == set(TOPICS)
+
+
+def test_the_topology_varies_with_the_seed() -> None:
+    drills = [Drill(seed, ("swarm-constraint",)) for seed in range(60)]
+    companions = {tuple(re.findall(r"--name <(\w+)>", drill.prepare)) for drill in drills}
+    assert len(companions) == 8
+    assert {"--internal" in drill.fill(drill.prepare) for drill in drills} == {True, False}
+    for drill in drills:
+        assert ("<proxy>" in drill.visit) == ("<proxy>" in drill.prepare)
+        assert not re.search(r"<\w+>", drill.fill(drill.prepare + drill.description))
+
+
+@pytest.mark.parametrize("topic", TOPICS)
+def test_every_topic_has_drills_with_three_faults(topic: str) -> None:
+    for seed in range(20):
+        drill = choose_drill(seed, topic, 3)
+        assert len(drill.names) == 3
+        assert all(FAULTS[name][0] is drill.scenario for name in drill.names)
+
+
+def test_an_exam_is_weighted_by_domain() -> None:
+    tasks = choose_tasks(3)
+    assert tasks == choose_tasks(3) != choose_tasks(4)
+    assert len({task.names for task in tasks}) == len({t.values["app"] for t in tasks}) == 16
+    full = score([(task, True) for task in tasks])
+    assert [points for _, points in full.values()] == [20, 20, 15, 25, 20]
+    partial = score([(task, task.faults[0].domain == "environment") for task in tasks])
+    assert sum(points for _, points in partial.values()) == DOMAINS["environment"][1]
+
+
+def test_the_first_three_exams_repeat_no_kind() -> None:
+    for first in range(0, 30, 3):
+        names = [task.names for seed in range(first, first + 3) for task in choose_tasks(seed)]
+        assert len(set(names)) == 48
+
+
+@pytest.mark.parametrize(
+    ("name", "unmet", "share"),
+    [
+        ("kube-policy-port", "nothing", 1),
+        ("kube-policy-port", "A visitor sees", 0),
+        ("kube-policy-port", "Only the pods", 2 / 3),
+        ("kube-crash-loop", "No server runs as root", 1 / 2),
+        ("kube-secret-pod", "The pod runs as", 2 / 3),
+    ],
+)
+def test_each_requirement_of_a_task_earns_points(name: str, unmet: str, share: float) -> None:
+    drill = Drill(1, (name,))
+    titles = [drill.fill(requirement.title) for requirement in drill.requirements]
+    checks = [Check(t, lambda _, t=t: not t.startswith(unmet), t) for t in titles]
+    assert earned_share(drill, evaluate_all(checks, None)) == share
+
+
+def test_an_assigned_seed_gives_the_drill_of_the_release() -> None:
+    """The digest is that of 205f6bbe, whose students' notebooks are graded by later releases."""
+    drills = [
+        choose_drill(seed, topic, count, assigned=True)
+        for topic in TOPICS
+        for count in (1, 2, 3)
+        for seed in range(20)
+    ]
+    text = repr([(drill.names, sorted(drill.values.items())) for drill in drills])
+    assert hashlib.sha256(text.encode()).hexdigest()[:16] == "b8ec5de33e929d6b"
+
+
+def test_a_missed_drill_can_be_made_up_at_once(capsys: pytest.CaptureFixture[str]) -> None:
+    card = Card("drill:volume-name", "volumes")
+    record_result(card, is_right=False, now=time.time())
+    assert cli.main(["review"]) == 0
+    assert "Drills missed: 1" in capsys.readouterr().out
+    record_result(card, is_right=True, now=time.time())
+    assert cli.main(["review"]) == 0
+    output = capsys.readouterr().out
+    assert "1 of 1 right" in output
+    assert "The next review is within a day" in output
+
+
+def test_intervals_grow_and_a_wrong_answer_resets_them() -> None:
+    card, now, days = Card("drill:volume-name", "volumes"), 0.0, []
+    for is_right in (False, True, True, False, True, True, True, True):
+        due = record_result(card, is_right=is_right, now=now).due
+        assert due is not None
+        assert record_result(card, is_right=True, now=due - 1).due == due  # too early to count
+        days.append((due - now) / DAY_S)
+        now = due
+    assert days == [1, 3, 7, 1, 3, 7, 16, 35]
+    assert record_result(card, is_right=True, now=now).due is None
+
+
+def test_a_wrong_prediction_of_an_earlier_release_is_reviewed(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    steps = read_lesson("07", chapter_document("07")).steps
+    step = next(step for step in steps if step.expected and not step.needs)
+    question = read_question(step.question)
+    wrong = next(choice for choice in question.choices if choice != step.expected)
+    record(f"predicted:{question.key}", wrong, exercise="notebook")
+    assert "| Volumes | ○○○○○ | 0 of 1 |" in start_page(course_files())
+    assert cli.main(["review"]) == 0
+    assert "1 due. From chapter 07" in capsys.readouterr().out
+    assert cli.main(["review", "99"]) != 0
+    assert cli.main(["review", str(question.choices.index(step.expected) + 1)]) == 0
+    output = capsys.readouterr().out
+    assert "Correct." in output
+    assert "The next review is in 3 days" in output
+    assert "| Volumes | ●●●●● | 1 of 1 |" in start_page(course_files())
+
+
+@pytest.mark.parametrize("junk", [None, 3, {"topic": 1}, {"seed": 1, "names": [[]]}, "x", []])
+def test_damaged_progress_is_ignored(junk: object) -> None:
+    path = answers_file("practice")
+    path.parent.mkdir(parents=True)
+    path.write_text(json.dumps(dict.fromkeys(("card:x", "drill", "exam"), junk)))
+    assert cards(course_files()) == due_cards(1e12) == []
+    assert cli.main(["review"]) == 0
+
+
+@pytest.mark.parametrize(
+    ("line", "message"),
+    [
+        ("drill volums", "neither a topic nor a command"),
+        ("drill --faults 4", "1 to 3 faults"),
+        ("drill --faults 0", "at least one fault"),
+        ("drill images --build", "these have one: compose, containers"),
+        ("drill --seed x", "whole number"),
+        ("drill --kind nothing", "no kind"),
+        ("drill volumes --kind volume-name", "only with --seed"),
+        ("drill --review", "no drill is due"),
+        ("drill check", "no drill is in progress"),
+        ("drill assign volumes .", "already exists"),
+        ("exam start --minutes 0", "--minutes"),
+        ("exam task 1", "no exam is in progress"),
+        ("review 1", "nothing to answer"),
+    ],
+)
+def test_a_bad_command_line_is_explained(
+    line: str, message: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert cli.main(line.split()) != 0
+    assert message in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("topic", ["compose", "kubernetes"])
+def test_an_assignment_is_an_exercise_without_its_solution(topic: str, tmp_path: Path) -> None:
+    assert cli.main(["drill", "assign", topic, "week"]) == 0
+    exercise = Exercise.load(tmp_path / "week")
+    assert exercise.max_score == 10
+    assert not exercise.is_blank(read_notebook(exercise.solution_path))
+    assert "repair()" not in exercise.notebook_path.read_text()
+
+
+def test_the_curriculum_map_names_only_existing_drills() -> None:
+    page = (Path(__file__).parents[4] / "docs/practice.md").read_text(encoding="utf-8")
+    rows = [line for line in page.partition("## The CKAD")[2].splitlines() if line[:1] == "|"]
+    names = {name for row in rows for name in re.findall(r"`([\w-]+)`", row)} - set(TOPICS)
+    assert names
+    assert not {f"kube-{name}" for name in names} - set(FAULTS)
+    in_exam_form = {scenario.faults[0].name.removeprefix("kube-") for scenario in EXAM_TASKS}
+    subjects = [row for row in rows if ".ipynb" in row]
+    lacking = [row for row in subjects if not in_exam_form & set(re.findall(r"`([\w-]+)`", row))]
+    assert [row.split("|")[2].strip() for row in lacking] == ["a highly available control plane"]
+
+
+def test_a_build_names_every_container_so_that_a_killed_one_can_be_removed() -> None:
+    for name, (_, fault) in FAULTS.items():
+        drill = Drill(7, (name,))
+        for line, _ in command_lines(drill.fill(f"{drill.prepare}\n{fault.after}")):
+            if line.startswith(("docker run", "docker create")):
+                assert f"--name {drill.values['app']}" in line, name

@@ -1,0 +1,84 @@
+"""A milestone as an exercise: what reaches the grader, and how findings become points."""
+
+from __future__ import annotations
+
+import shutil
+from pathlib import Path
+from typing import Any
+from unittest.mock import Mock
+
+import pytest
+
+from labkit.authoring.exercise.release import release_exercise
+from labkit.grading.submissions.discovery import find_submissions
+from labkit.judging.checks import evaluate
+from labkit.judging.exercise import Exercise
+from labkit.judging.state.world import World
+from labkit.practice.project.assignment import judge_milestone, write_exercise
+from labkit.practice.project.milestones import MILESTONES, Milestone
+from tests.wire.project_answers import WRONG
+
+ROLLOUT = MILESTONES[7]
+
+
+@pytest.fixture
+def exercise(tmp_path: Path) -> Exercise:
+    write_exercise(ROLLOUT, tmp_path / "rollout")
+    return Exercise.load(tmp_path / "rollout")
+
+
+def test_only_the_project_is_taken_from_a_submission(exercise: Exercise, tmp_path: Path) -> None:
+    release = release_exercise(exercise, tmp_path / "release")
+    for student in ("ada", "bob"):
+        folder = shutil.copytree(release, tmp_path / "in" / student / "rollout")
+        for name in ("project/Dockerfile", "project/.dockerignore", "yaml.py"):
+            (folder / name).write_text(student)
+    ada, _ = find_submissions(tmp_path / "in", exercise)
+    names = {attachment.path for attachment in ada.attachments}
+    assert names == {"project/Dockerfile", "project/.dockerignore", "project/README.md"}
+    assert (ada.twins, ada.doubts) == ((), ())
+
+
+@pytest.mark.parametrize(
+    ("problems", "state", "score"),
+    [
+        (["", "", "", "", "", "", ""], "passed", 10),
+        (["", "", "", "", "no", "", "no"], "partial", 10 / 3),
+        (["", "", "", "", "no", "no", "no"], "failed", 0),
+        (["no", None, None, None, None, None, None], "failed", 0),
+        (None, "ungradable", 0),
+    ],
+)
+def test_only_the_new_requirements_earn_points(
+    exercise: Exercise, problems: Any, state: str, score: float
+) -> None:
+    titles = [requirement.title for requirement in ROLLOUT.requirements]
+    findings = problems and dict(zip(titles, problems, strict=True))
+    result = evaluate(exercise.checks[0], World(Mock(), answers={"findings": findings}))
+    assert (result.state, result.score) == (state, pytest.approx(score))
+
+
+@pytest.mark.parametrize("milestone", MILESTONES, ids=lambda milestone: str(milestone.number))
+def test_any_unmet_requirement_rules_out_full_marks(milestone: Milestone) -> None:
+    met = {requirement.title: "" for requirement in milestone.requirements}
+    for title in met:
+        world = World(Mock(), answers={"findings": met | {title: "no"}})
+        verdicts = judge_milestone(world, milestone.number)
+        assert [verdict.expected for verdict in verdicts if not verdict.passed] == [title]
+
+
+def test_a_requirement_that_was_not_judged_gives_no_mark(exercise: Exercise) -> None:
+    findings = {requirement.title: None for requirement in ROLLOUT.requirements}
+    world = World(Mock(), answers={"findings": findings, "undecided": "no node:22"})
+    result = evaluate(exercise.checks[0], world)
+    assert (result.outcome, result.problem) == ("not judged", "no node:22")
+
+
+def test_every_requirement_has_a_wrong_answer() -> None:
+    untested = {check.title for milestone in MILESTONES for check in milestone.requirements}
+    for answer in WRONG:
+        titles = [check.title for check in MILESTONES[answer.milestone - 1].requirements]
+        for part in answer.unmet:
+            [title] = [title for title in titles if part in title]
+            untested.discard(title)
+    assert not untested

@@ -1,0 +1,111 @@
+"""What the checks of milestones decide without a lab."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+from unittest.mock import Mock
+
+import pytest
+
+from labkit import cli
+from labkit.base.errors import InvalidParameter
+from labkit.judging.checks import check_of, evaluate
+from labkit.practice.project import kubernetes_checks, service_checks
+from labkit.practice.project.builds import base_images, build_steps, download_failure
+from labkit.practice.project.check import check_project
+from labkit.practice.project.files import catch_up
+from labkit.practice.project.kubernetes import KubeTrial
+from labkit.practice.project.milestones import MILESTONES
+from labkit.tutor.progress import milestones_done
+
+
+@pytest.fixture
+def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    for name in ("HOME", "LABKIT_HOME", "LABKIT_RUN"):
+        monkeypatch.setenv(name, str(tmp_path / name))
+    catch_up(tmp_path / "project", 7)
+    return tmp_path / "project"
+
+
+@pytest.mark.parametrize(
+    ("text", "images"),
+    [
+        ("\ufefffrom python:3.12-slim\r\n", {"python:3.12-slim"}),
+        ("ARG V=22\nFROM node:$V AS a\nFROM scratch\nCOPY --from=a / /", {"node:22"}),
+        ("FROM unused AS a\nFROM alpine\nCOPY --from=nginx /a /", {"alpine", "nginx"}),
+        ("FROM Python:slim", set()),
+        ("%%docker build\nFROM python", set()),
+    ],
+)
+def test_the_base_images_are_those_of_the_build(project: Path, text: str, images: set[str]) -> None:
+    (project / "Dockerfile").write_bytes(text.encode())
+    assert base_images(project / "Dockerfile") == images
+
+
+def step(instruction: str, *lines: str) -> str:
+    return "".join(f"#5 {line}\n" for line in (f"[build 2/3] {instruction}", *lines))
+
+
+@pytest.mark.parametrize(
+    ("output", "installs"),
+    [
+        (step('RUN ["npm", "ci"]', "CACHED"), True),
+        (step("RUN ./setup.sh", "1.0 added 3 packages"), True),
+        (step("RUN npm run build", "DONE"), False),
+        (step("RUN pip install .", "Processing /a", "Successfully installed a-1", "DONE"), False),
+        (
+            step("RUN pip install .", "Processing /a", "Successfully installed a-1 b-2", "DONE"),
+            True,
+        ),
+    ],
+)
+def test_a_step_that_installs_dependencies_is_recognised(output: str, installs: bool) -> None:
+    assert [step.installs_dependencies for step in build_steps(output)] == [installs]
+
+
+def test_only_a_failed_download_excuses_a_build() -> None:
+    assert "E404" in download_failure(step("RUN npm ci", "0.9 npm error code E404"))
+    assert download_failure(step("RUN npm ci"), is_stopped=True)
+    assert not download_failure(step("RUN python app.py"), is_stopped=True)
+    assert not download_failure(step("RUN pip install -r r", "Could not open requirements file"))
+
+
+@pytest.mark.parametrize(("after", "outcome"), [(1, "met"), (0, "unmet")])
+def test_the_votes_are_compared_after_redis_was_replaced(after: int, outcome: str) -> None:
+    trial = Mock(**{"vote.return_value": {"tea": 1}, "votes.return_value": {"tea": after}})
+    assert evaluate(check_of(service_checks.redis_keeps_votes), trial).outcome == outcome
+    assert [call[0] for call in trial.method_calls] == ["vote", "replace_redis", "votes"]
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [
+        ("metadata:\n  name: web", "metadata: web"),
+        ("containers:", "containers: 3\n      other:"),
+        ("image: poll:1", "image: [poll]"),
+        ("kind: Service", "kind: [Service]"),
+        ("kind: Service", "kind: List\nitems: [1]"),
+    ],
+)
+def test_a_malformed_manifest_is_unmet(project: Path, old: str, new: str) -> None:
+    path = project / "k8s/web.yaml"
+    path.write_text(path.read_text().replace(old, new))
+    trial = KubeTrial(project, project, print)
+    assert evaluate(check_of(kubernetes_checks.has_manifests), trial).outcome == "unmet"
+
+
+def test_a_project_that_is_too_large_is_refused(project: Path) -> None:
+    os.truncate(project / "app.py", 1 << 30)
+    with pytest.raises(InvalidParameter, match="more than 500 MiB"):
+        check_project(MILESTONES[0], project, print)
+
+
+def test_a_machine_without_a_disposable_lab_blames_nobody(
+    project: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setenv("LABKIT_KERNEL", "own")
+    monkeypatch.setenv("LABKIT_LINUX", str(project / "missing"))
+    assert cli.main(["project", "check", "1", "--dir", str(project)]) == 3
+    assert "labkit setup" in " ".join(capsys.readouterr().out.split())
+    assert not milestones_done()

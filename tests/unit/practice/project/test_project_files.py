@@ -1,0 +1,118 @@
+"""The project's directory: starting, catching up, and updates of the course around it."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+import pytest
+
+from labkit import cli
+from labkit.coursefiles.course_location import course_files
+from labkit.practice.project.files import catch_up, default_directory, files_after, files_of
+from labkit.practice.project.milestones import MILESTONES
+from labkit.tutor.learner_copy import MARK, copy_course
+from labkit.tutor.progress import record_milestone
+
+
+@pytest.fixture(autouse=True)
+def private_home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.setenv("LABKIT_HOME", str(tmp_path / "lab"))
+
+
+def contents(directory: Path) -> dict[str, bytes]:
+    files = (path for path in directory.rglob("*") if path.is_file())
+    return {path.relative_to(directory).as_posix(): path.read_bytes() for path in files}
+
+
+def test_catching_up_in_steps_gives_the_reference_project(tmp_path: Path) -> None:
+    for number in (0, 2, 7, 12):
+        assert catch_up(tmp_path / "p", number)[1] == []
+        assert contents(tmp_path / "p") == files_after(number)
+
+
+def test_catching_up_keeps_every_file_that_the_learner_wrote(tmp_path: Path) -> None:
+    project = tmp_path / "p"
+    catch_up(project, 1)
+    own = {"app.py": b"mine", "Dockerfile": b"FROM mine", "Dockerfile.reference": b"notes"}
+    for name, data in own.items():
+        (project / name).write_bytes(data)
+    (project / "compose.yaml").symlink_to(tmp_path / "elsewhere")
+    assert catch_up(project, 5)[1] == ["Dockerfile", "compose.yaml"]
+    assert contents(project).items() >= own.items()
+    assert not (tmp_path / "elsewhere").exists()
+    assert (project / "compose.yaml.reference").read_bytes() == files_of(5)["compose.yaml"]
+
+
+def test_catching_up_defines_nothing_twice(tmp_path: Path) -> None:
+    catch_up(tmp_path, 7)
+    (tmp_path / "k8s/web.yaml").rename(tmp_path / "k8s/mine.yml")
+    (tmp_path / "compose.yaml").rename(tmp_path / "docker-compose.yml")
+    assert catch_up(tmp_path, 9, passed={5}) == (["k8s/route.yaml"], ["k8s/web.yaml"])
+    assert [path.name for path in tmp_path.rglob("*.reference")] == ["web.yaml.reference"]
+
+
+def test_catching_up_to_an_earlier_milestone_undoes_nothing(tmp_path: Path) -> None:
+    catch_up(tmp_path / "p", 11)
+    catch_up(tmp_path / "p", 1)
+    assert contents(tmp_path / "p").items() >= files_after(11).items()
+
+
+def test_an_update_of_the_course_leaves_the_project_alone(tmp_path: Path) -> None:
+    copy = tmp_path / "course"
+    copy_course(copy)
+    assert not (copy / "notebooks" / "project").exists()  # the solutions stay with labkit
+    project = default_directory(copy / "notebooks")
+    catch_up(project, 3)
+    (project / "app.py").write_text("mine")
+    (project / "README.md").unlink()
+    before = contents(project)
+    record_milestone(1)
+    (copy / MARK).write_text("{}")
+    copy_course(copy)
+    assert (project, contents(project)) == (copy / "project", before)
+    assert re.search(r"notebooks/project\.md.*done: 1\n", (copy / "start.md").read_text())
+
+
+@pytest.mark.parametrize("place", [".", "notebooks", "project", "project/k8s"])
+def test_the_project_is_found_from_anywhere_in_the_copy(
+    tmp_path: Path, place: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    copy = tmp_path / "course"
+    (copy / place).mkdir(parents=True)
+    (copy / MARK).touch()
+    monkeypatch.chdir(copy / place)
+    assert cli.main(["project", "catch-up", "2"]) == 0
+    assert contents(copy / "project") == files_after(1)
+
+
+def test_the_finished_project_names_nothing_of_the_lab() -> None:
+    for name, data in files_after(len(MILESTONES)).items():
+        assert not re.search(rb"(?i)labkit|%lab|198\.19\.|kube-\d", data), name
+
+
+def test_each_milestone_has_a_text_a_solution_a_goal_and_a_link_in_its_chapter() -> None:
+    notebooks = course_files() / "notebooks"
+    guide = (notebooks / "project.md").read_text("utf-8")
+    for number, milestone in enumerate(MILESTONES, 1):
+        assert f"## {number}. {milestone.title}\n\n*After [chapter {milestone.chapter}]" in guide
+        assert f"labkit project check {number}\n" in guide
+        assert files_of(number)
+        assert milestone.goals
+        [chapter] = notebooks.glob(f"{milestone.chapter}-*.ipynb")
+        assert f"milestone {number}](project.md" in chapter.read_text("utf-8")
+
+
+@pytest.mark.parametrize("word", ["0", "13", "05", "first"])
+def test_an_unknown_milestone_is_refused(word: str, capsys: pytest.CaptureFixture[str]) -> None:
+    assert cli.main(["project", "solution", word]) != 0
+    assert "from 1 to 12" in capsys.readouterr().err
+
+
+def test_a_reference_file_with_crlf_is_still_replaced(tmp_path: Path) -> None:
+    catch_up(tmp_path, 1)
+    path = tmp_path / "Dockerfile"
+    path.write_bytes(path.read_bytes().replace(b"\n", b"\r\n"))
+    catch_up(tmp_path, 2)
+    assert "USER" in path.read_text()

@@ -1,0 +1,107 @@
+"""Every chapter keeps the rules of docs/chapters.md that can be checked without running it."""
+
+import ast
+import inspect
+import re
+from collections import Counter
+from functools import cache
+
+import pytest
+from IPython.core.inputtransformer2 import TransformerManager
+
+from labkit.coursefiles.files import chapter_document, course_files
+from labkit.tutor.chapter_checks import load_lesson
+from labkit.tutor.lesson import Gap, read_lesson, source_of
+from labkit.tutor.needs import describe_need
+from labkit.tutor.questions import read_question
+from labkit.tutor.waits import with_waits
+
+NUMBERS = sorted(path.name[:2] for path in (course_files() / "notebooks").glob("*.ipynb"))
+each_chapter = pytest.mark.parametrize("number", NUMBERS)
+COMMAND = re.compile(
+    r"get_ipython\(|\bsubprocess\b|\bos\.(system|popen)\b|\.(run|run_image|read|rows|exec|spawn|ps)\("
+)
+
+
+@cache
+def steps_of(number):
+    return load_lesson(number).steps
+
+
+def form_of(answer):
+    """Return an answer without the spacing, quotes and equals signs that do not change it."""
+    return tuple(re.findall(r"""[^\s="'\\]+""", answer))
+
+
+def as_python(code):
+    python = TransformerManager().transform_cell(code)
+    ast.parse(python)
+    return python
+
+
+@each_chapter
+def test_no_code_that_judges_is_in_the_notebook(number):
+    for step in read_lesson(number, chapter_document(number)).steps:
+        assert (step.outcome, step.waits) == ("", ()), step.id
+        assert step.gap is None or step.gap == Gap(step.gap.text), step.id
+
+
+@each_chapter
+def test_an_outcome_reads_the_output_and_runs_no_command(number):
+    for step in steps_of(number):
+        assert bool(step.question) == bool(step.read_outcome), step.id
+        if step.read_outcome:
+            assert not COMMAND.search(inspect.getsource(step.read_outcome)), step.id
+
+
+@each_chapter
+def test_every_requirement_has_a_wrong_answer_and_every_task_several_answers(number):
+    for step in steps_of(number):
+        gap = step.gap
+        if gap is None:
+            continue
+        titles = [check.title for check in gap.checks]
+        wrong = {answer.typed for answer in gap.wrong}
+        assert gap.nudge, step.id
+        assert titles, step.id
+        assert sorted(titles) == sorted({answer.unmet for answer in gap.wrong} - {""}), step.id
+        assert not wrong & {gap.text, *gap.right}, step.id
+        if step.task:
+            assert len({form_of(typed) for typed in (gap.text, *gap.right)}) >= 2, step.id
+            assert len(wrong) >= 2, step.id
+        for pattern in map(re.compile, gap.mistakes):
+            # An explanation that fits a right answer would be false after any small slip in it.
+            assert not any(map(pattern.search, (gap.text, *gap.right))), (step.id, pattern)
+            assert step.task or any(map(pattern.search, wrong)), (step.id, pattern)
+
+
+@each_chapter
+def test_waits_and_needs_are_well_formed(number):
+    for step in steps_of(number):
+        assert all(map(describe_need, step.needs.split()))
+        for wait in step.waits:
+            assert wait.when in ("before", "after", "line"), step.id
+            assert wait.line in step.source, step.id
+            assert not (wait.line and step.source.startswith("%%")), step.id
+            as_python(with_waits(step.source, step))
+
+
+@each_chapter
+def test_every_part_has_a_diagram_with_alt_text_or_a_view(number):
+    text = "\n".join(source_of(cell) for cell in chapter_document(number)["cells"])
+    parts = [section for section in text.split("\n## ") if re.match(r"\d+\. ", section)]
+    assert len(parts) == len(load_lesson(number).parts)
+    for part in parts:
+        assert re.search(r"(?m)!\[.+\]\(diagrams/|^%lab view ", part), part.splitlines()[0]
+
+
+@pytest.mark.parametrize("choices", [2, 3])
+def test_no_position_is_a_good_guess(choices):
+    questions = [
+        (read_question(step.question).choices, step.expected)
+        for number in NUMBERS
+        for step in steps_of(number)
+        if step.question
+    ]
+    positions = Counter(c.index(expected) for c, expected in questions if len(c) == choices)
+    assert max(positions.values()) / positions.total() < 1 / choices + 0.12, positions

@@ -1,0 +1,199 @@
+"""The cluster view, from what a swarm's store has kept to moments one can step through."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import replace
+from typing import Any
+from xml.etree import ElementTree
+
+import pytest
+
+from labkit.cluster.store.interface import Batch, Op
+from labkit.cluster.store.keyspace import Keyspace
+from labkit.cluster.swarm.objects import Node, Service, Task, TaskStatus, encode, key_of
+from labkit.cluster.swarm.states import TaskState
+from labkit.daemon.swarm.manager.history import history
+from labkit.views.cluster.drawing import describe
+from labkit.views.cluster.picture import picture
+from labkit.views.cluster.state import ClusterHistory
+from labkit.views.cluster.view import ClusterView
+from labkit.views.common.page import page_of
+
+TEMPLATE = {
+    "ContainerSpec": {"Image": "docker.io/library/nginx:1.27@sha256:00"},
+    "Resources": {"Reservations": {"NanoCPUs": 5 * 10**8, "MemoryBytes": 10**9}},
+}
+
+
+class Swarm:
+    """A store that is written to, and asked as labkitd asks it."""
+
+    def __init__(self) -> None:
+        self.keyspace = Keyspace()
+        self.now = 1_700_000_000.0
+        self.leader = "n1"
+        self.lost: list[str] = []
+
+    def write(self, *records: Any, after_s: float = 1.0) -> None:
+        self.now += after_s
+        wishes = [
+            Op(f"swarm/{key_of(record)}", encode(replace(record, updated_at=self.now)))
+            for record in records
+        ]
+        self.keyspace.write(Batch(tuple(wishes)))
+
+    def remove(self, record: Any) -> None:
+        self.keyspace.write(Batch((Op(f"swarm/{key_of(record)}", None),)))
+
+    def json(self, _method: str, _path: str, *, query: dict[str, Any]) -> Any:
+        past = history(self.keyspace, query["after"])
+        facts = {"cluster": "c", "now": self.now, "leader": self.leader, "lost": self.lost}
+        return json.loads(json.dumps({**past, **facts}))
+
+
+def node(number: int, role: str = "worker", **fields: Any) -> Node:
+    described = {
+        "Hostname": f"host-{number}",
+        "Resources": {"NanoCPUs": 4 * 10**9, "MemoryBytes": 8 * 10**9},
+    }
+    return Node(f"n{number}", {"Role": role}, described, "ready", role=role, **fields)
+
+
+def service(replicas: int = 2, **fields: Any) -> Service:
+    spec = {"Name": "web", "TaskTemplate": TEMPLATE, "Mode": {"Replicated": {"Replicas": replicas}}}
+    return Service("s1", spec, **fields)
+
+
+def task(slot: int, state: TaskState, where: str = "n2", err: str = "", made: float = 1.0) -> Task:
+    status = TaskStatus(state, err=err)
+    return Task(
+        f"t{slot}-{made:g}", "s1", "web", TEMPLATE, 0, slot, where, status=status, created_at=made
+    )
+
+
+@pytest.fixture
+def swarm() -> Swarm:
+    instance = Swarm()
+    instance.write(node(1, "manager"), node(2))
+    instance.write(service())
+    return instance
+
+
+def recorded(swarm: Swarm, record: ClusterHistory | None = None) -> ClusterHistory:
+    record = record or ClusterHistory()
+    record.apply_response(swarm.json("GET", "", query={"after": record.revision}))
+    return record
+
+
+def test_events_before_the_view_opened_are_shown(swarm: Swarm) -> None:
+    swarm.write(task(1, TaskState.PREPARING), task(2, TaskState.PREPARING))
+    swarm.write(task(1, TaskState.RUNNING), after_s=0.1)
+    swarm.write(task(2, TaskState.FAILED, err="task: non-zero exit (3)"))
+    assert [moment.sentence for moment in recorded(swarm).moments] == [
+        "joined: host-1 and host-2",
+        "new service: web",
+        "starting: web.2; running: web.1",
+        "failed: web.2",
+    ]
+
+
+def test_updates_are_merged_into_the_state(swarm: Swarm) -> None:
+    record = recorded(swarm)
+    before = list(record.moments)
+    swarm.write(replace(node(2), state="down"))
+    recorded(swarm, record)
+    assert list(record.moments)[: len(before)] == before
+    assert record.moments[-1].sentence == "down: host-2"
+    swarm.leader, swarm.lost = "", ["n1"]
+    recorded(swarm, record)
+    assert record.moments[-1].sentence == "leads now: no node"
+    assert "host-1 (manager, away, ready" in describe(record.moments[-1])
+
+
+def test_another_swarm_begins_a_new_record(swarm: Swarm) -> None:
+    record = recorded(swarm)
+    fresh = Swarm()
+    fresh.write(node(7, "manager"))
+    answer = fresh.json("GET", "", query={"after": record.revision})
+    assert answer["base"] is not None
+    record.apply_response({**answer, "cluster": "other"})
+    assert [moment.sentence for moment in record.moments] == ["joined: host-7"]
+
+
+def test_tasks_that_do_not_run_say_why(swarm: Swarm) -> None:
+    swarm.write(
+        task(1, TaskState.RUNNING),
+        task(2, TaskState.REJECTED, err="No such image: apline"),
+        task(3, TaskState.PENDING, where="", err="no suitable node (host-mode port in use on 2)"),
+    )
+    moment = recorded(swarm).moments[-1]
+    text = describe(moment)
+    assert "web (nginx:1.27): 1 of 2 run" in text
+    assert "web.3 waits for a node: no suitable node (host-mode port in use on 2)" in text
+    assert "rejected: No such image: apline" in text
+    assert "reserved 0.5 of 4 CPUs, 1 of 8 GB" in text
+    drawing, description = picture(swarm, [])  # type: ignore[arg-type]
+    assert description == text
+    ElementTree.fromstring(drawing)
+    for texts in ("web.3 waits for a node", "rejected: No such image", "leader", "host-2"):
+        assert texts in drawing
+
+
+def test_tasks_of_a_dead_machine_do_not_count_as_running(swarm: Swarm) -> None:
+    lost = replace(task(1, TaskState.RUNNING), desired=TaskState.SHUTDOWN)
+    swarm.write(service(1), lost, replace(node(2), state="down"))
+    swarm.write(task(1, TaskState.RUNNING, where="n1", made=2.0))
+    view = ClusterView(swarm, [])  # type: ignore[arg-type]
+    text = view.static()[1]
+    assert "web (nginx:1.27): 1 of 1 run" in text
+    assert "unknown: no heartbeat from its node" in text
+    assert "running tasks: 1" in view.state["facts"]
+    view.close()
+
+
+def test_of_old_failures_each_slot_shows_the_last(swarm: Swarm) -> None:
+    swarm.write(*(task(1, TaskState.FAILED, err=f"number {n}", made=n) for n in (1.0, 2.0, 3.0)))
+    text = describe(recorded(swarm).moments[-1])
+    assert "number 3" in text
+    assert "number 2" not in text
+
+
+def test_a_running_update_shows_its_progress(swarm: Swarm) -> None:
+    old = replace(task(1, TaskState.RUNNING), spec={"ContainerSpec": {"Image": "nginx:1.25"}})
+    swarm.write(service(update={"State": "updating"}), old, task(2, TaskState.RUNNING))
+    record = recorded(swarm)
+    assert "2 of 2 run  ·  updating: 1 of 2 are new" in describe(record.moments[-1])
+    assert "update begins: web" in record.moments[-1].sentence
+    swarm.write(service(update={"State": "paused", "Message": "update paused due to failure"}))
+    assert "paused: update paused due to failure" in describe(recorded(swarm, record).moments[-1])
+
+
+def test_a_crowded_node_shows_failed_tasks_first(swarm: Swarm) -> None:
+    tasks = [task(slot, TaskState.RUNNING) for slot in range(1, 40)]
+    swarm.write(*tasks, task(40, TaskState.FAILED, err="task: non-zero exit (1)"))
+    drawing, _ = picture(swarm, [])  # type: ignore[arg-type]
+    assert "web.40" in drawing
+    assert "and 27 of web" in drawing
+
+
+def test_the_browser_is_sent_each_piece_once(swarm: Swarm) -> None:
+    for slot in range(1, 6):
+        swarm.write(task(slot, TaskState.RUNNING))
+    view = ClusterView(swarm, [])  # type: ignore[arg-type]
+    state = view.state
+    assert len(state["frames"]) == 7
+    used = [part for *_, objects in state["frames"] for _, part, _, _ in objects]
+    assert set(used) == set(range(len(state["parts"])))
+    assert len(state["parts"]) < len(used)
+    view.refresh()
+    assert view.state is state
+    view.close()
+
+
+def test_the_exported_page_is_self_contained_and_escapes_text(swarm: Swarm) -> None:
+    swarm.write(task(1, TaskState.FAILED, err="</script><script>alert(1)</script>"))
+    page = page_of("cluster", ClusterView(swarm, []))  # type: ignore[arg-type]
+    assert page.count("</script>") == 1
+    assert "export default" not in page
+    assert "http" not in page.replace("http://www.w3.org/2000/svg", "")

@@ -1,0 +1,157 @@
+"""The namespaces view's nested regions, and one process's view beside the host's."""
+
+from __future__ import annotations
+
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from labkit.base.errors import NotFound
+from labkit.views.namespaces.comparison import aspects_of
+from labkit.views.namespaces.picture import scene
+from labkit.views.namespaces.regions import Region, nest
+from labkit.views.namespaces.selection import locate
+from labkit.views.namespaces.state import namespaces_state
+from tests.unit.views.view_examples import OWN, SIDE_OWN, namespaces_example
+
+PRIVATE = ["mnt", "pid", "ipc", "uts", "cgroup"]
+
+
+def outline(region: Region) -> list[Any]:
+    members = [process["pid"] for process in region.processes]
+    return [region.title, region.kinds, members, *map(outline, region.children)]
+
+
+def aspects(data: dict[str, Any], pid: int) -> dict[str, Any]:
+    state = namespaces_state(data)
+    [process] = [p for group in state["groups"] for p in group["processes"] if p["pid"] == pid]
+    return {aspect.kind: aspect for aspect in aspects_of(state, process)}
+
+
+def test_a_shared_namespace_is_one_region_around_its_containers() -> None:
+    assert outline(nest(namespaces_state(namespaces_example())))[2:] == [
+        [840],
+        ["Box mine", ["pid", "uts"], [841]],
+        [
+            "Shared by sidecar, web",
+            ["net"],
+            [],
+            ["Container sidecar", PRIVATE, [933]],
+            ["Container web", PRIVATE, [905, 911]],
+        ],
+    ]
+
+
+def test_namespaces_that_overlap_without_nesting_are_marked_as_parts() -> None:
+    data = namespaces_example()
+    data["processes"][-1]["namespaces"]["ipc"] = SIDE_OWN["ipc"]
+    box, shared = nest(namespaces_state(data)).children
+    assert "ipc (part)" in box.kinds
+    assert "ipc (part)" in shared.children[0].kinds
+
+
+def test_a_process_has_one_pid_inside_and_another_on_the_host() -> None:
+    _, inside, host = aspects(namespaces_example(), 911)["pid"]
+    assert [(entry.name, entry.is_chosen) for entry in inside.entries] == [
+        ("1", False),
+        ("7", True),
+    ]
+    assert [entry.name for entry in host.entries] == ["1", "812", "902", "905", "911"]
+    assert (inside.total, host.total) == (2, 173)
+
+
+def test_a_namespace_of_the_host_has_no_second_listing() -> None:
+    box = aspects(namespaces_example(), 841)
+    assert box["net"].inside is None
+    assert box["net"].host.entries[0].name == "docker0"
+    assert box["uts"].inside.entries == []  # its own, but the daemon could not read it
+
+
+def test_the_view_opens_on_the_simplest_case_or_the_named_one() -> None:
+    state = namespaces_state(namespaces_example())
+    titles = {case["key"]: case["title"] for case in scene(state)["cases"]}
+    assert titles[scene(state)["opening"]] == "Box mine"
+    assert titles[scene(state, "web")["opening"]] == "Shared by sidecar, web"
+    assert scene(state, "all")["opening"] == "all"
+
+
+def test_the_view_opens_on_what_was_started_last() -> None:
+    def opening(**started_at_s: int) -> list[str]:
+        state = namespaces_state(namespaces_example())
+        for group in state["groups"]:
+            group["started_at_s"] = started_at_s[group["name"]]
+        drawn = scene(state)
+        return next(case["names"] for case in drawn["cases"] if case["key"] == drawn["opening"])
+
+    assert opening(web=1, mine=50, sidecar=100) == ["sidecar", "web"]
+    assert opening(web=1, sidecar=50, mine=100) == ["mine"]
+    assert opening(web=98, sidecar=99, mine=100) == ["sidecar", "web", "mine"]
+
+
+def test_the_containers_of_a_pod_have_their_names_from_the_manifest() -> None:
+    data = namespaces_example()
+    ids = {process["owner"]["name"]: process["owner"]["id"] for process in data["processes"]}
+    pod = {"kind": "pod", "name": "shop", "namespace": "default"}
+    containers = {"web": "app", "sidecar": "POD"}
+    data["workloads"] = {
+        "default": [{**pod, "id": ids[a], "container": b} for a, b in containers.items()]
+    }
+    state = namespaces_state(data)
+    region = nest(state).children[1]
+    assert [each.title for each in (region, *region.children)] == [
+        "Pod shop",
+        "Container app",
+        "Container pause",
+    ]
+    assert scene(state)["cases"][1]["first"] == "pid:905"
+    assert state["hosts"] == [["default", "1 pod"]]
+
+
+def test_a_name_selects_the_host_that_runs_it() -> None:
+    workloads = {
+        "default": [],
+        "node-1": [{"name": "coredns-1", "namespace": "kube-system"}],
+        "node-2": [{"name": "web-5d4f-x7", "namespace": "default"}],
+        "node-3": [{"name": "web"}, {"name": "db.1"}],
+    }
+
+    def respond(_method: str, _path: str, query: Any = None) -> dict[str, Any]:
+        host = {"name": query["node"] if query else "default"}
+        return {"host": host, "processes": [], "workloads": workloads}
+
+    client = SimpleNamespace(json=respond)
+    expected = {
+        "": "node-2",
+        "node-1": "node-1",
+        "web": "node-3",
+        "web-5d4f": "node-2",
+        "db": "node-3",
+    }
+    assert {name: locate(client, name)["host"]["name"] for name in expected} == expected
+    with pytest.raises(NotFound, match="named 'shop'"):
+        locate(client, "shop")
+
+
+def test_a_task_on_another_node_does_not_hide_a_box() -> None:
+    def respond(_method: str, _path: str, query: Any = None) -> dict[str, Any]:
+        return {
+            "host": {"name": query["node"] if query else "default"},
+            "processes": [{"owner": {"kind": "box", "name": "mine"}}],
+            "workloads": {"node-1": [{"name": "web.1", "started_at_ns": 5}]},
+        }
+
+    assert locate(SimpleNamespace(json=respond), "")["host"]["name"] == "default"
+
+
+def test_a_crowded_container_keeps_the_map_small() -> None:
+    data = namespaces_example()
+    child = data["processes"][6]
+    data["processes"] += [
+        {**child, "pid": pid, "pids": [pid, pid - 990]} for pid in range(999, 1500)
+    ]
+    assert child["namespaces"]["pid"] == OWN["pid"]
+    drawn = scene(namespaces_state(data))
+    assert drawn["first"] == "pid:933"
+    assert len(drawn["comparisons"]) == 7
+    assert drawn["height"] < 400

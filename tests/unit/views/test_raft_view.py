@@ -1,0 +1,303 @@
+"""The Raft view: states at any step, messages, sentences, stills, and what drawings may ask."""
+
+from __future__ import annotations
+
+import re
+import time
+from collections.abc import Callable, Mapping
+from functools import lru_cache
+from pathlib import Path
+from typing import Any
+from xml.dom import minidom
+
+import pytest
+
+from labkit.base.errors import Conflict, InvalidParameter
+from labkit.cluster.raft_simulation.scenarios import SCENARIOS, play
+from labkit.cluster.raft_simulation.tour import play_tour
+from labkit.views.raft import view as raft_view
+from labkit.views.raft.picture import (
+    describe,
+    draw,
+    load_piece,
+    parse_raft_args,
+    picture,
+)
+from labkit.views.raft.trace import RaftTrace, in_flight, is_significant, message_name
+from labkit.world.trace_pages import RollingTrace, recorded
+
+
+@lru_cache(maxsize=16)
+def story(name: str, servers: int | None = None) -> dict[str, Any]:
+    return recorded(play(name, servers))
+
+
+class Client:
+    """The lab's API, as far as the view asks it; `live` is a swarm's trace while one is up."""
+
+    def __init__(self, live: RollingTrace | None = None) -> None:
+        self.live = live
+        self.posted: list[tuple[str, Any]] = []
+
+    def json(
+        self, method: str, path: str, body: Any = None, *, query: Mapping[str, str] | None = None
+    ) -> Any:
+        params = dict(query or {})
+        if method == "POST":
+            self.posted.append((path, body))
+            return {"index": 5, "term": 2, "node": "manager-1"}
+        if path == "/v1/raft/trace":
+            if self.live is None:
+                raise Conflict("no swarm is up in this lab", hint="labkit swarm up --managers 3")
+            return self.live.page(int(params["after"]), int(params["limit"]))
+        if path == "/v1/raft/tour":
+            interventions = [
+                intervention for intervention in params["interventions"].split(",") if intervention
+            ]
+            return recorded(play_tour(interventions, int(params["seed"])))
+        name = path.removeprefix("/v1/raft/scenarios").strip("/")
+        if not name:
+            return [
+                {"name": key, "title": scenario.title, "sizes": [3, 5]}
+                for key, scenario in SCENARIOS.items()
+            ]
+        return story(name, int(params["servers"]) if "servers" in params else None)
+
+
+def swarm() -> RollingTrace:
+    """A live trace made of a recorded one."""
+    rolling = RollingTrace({"swarm": "x1", "names": {"1": "manager-1", "2": "manager-2"}})
+    states: dict[int, dict[str, Any]] = {}
+    for event in play("old-leader", 3).events[:150]:
+        states[event.node] = {**states.get(event.node, {}), **event.changes}
+        state = states[event.node] if event.node else None
+        rolling.record(event.time_ns, event.kind, event.node, event.detail, state)
+    return rolling
+
+
+def until(condition: Callable[[], bool]) -> None:
+    deadline = time.monotonic() + 60
+    while not condition():
+        assert time.monotonic() < deadline
+        time.sleep(0.01)
+
+
+@pytest.mark.parametrize("name", SCENARIOS)
+def test_the_state_at_any_step_equals_a_replay_of_the_events(name: str) -> None:
+    piece = story(name)
+    trace = RaftTrace.of(piece)
+    walked: dict[int, dict[str, Any]] = {}
+    for number, event in enumerate(piece["events"]):
+        node = event["node"]
+        if node:
+            walked[node] = {**walked.get(node, {}), **event["state"]}
+            assert trace.state(node, number) == walked[node]
+    assert {node: trace.state(node, len(piece["events"]) - 1) for node in trace.nodes} == walked
+    assert trace.state(1, -1) is None
+
+
+def test_a_message_is_in_flight_from_send_to_delivery_or_loss() -> None:
+    trace = RaftTrace.of(story("divergence"))
+    flights = trace.flights()
+    for flight in flights:
+        if flight.end is not None:
+            assert flight.end >= flight.start
+            assert trace.events[flight.end]["kind"] in ("deliver", "lost")
+    assert any(flight.lost for flight in flights)
+    moment = next(flight for flight in flights if flight.end is not None and not flight.lost)
+    assert moment in in_flight(flights, moment.start)
+    assert moment.end is not None
+    assert moment not in in_flight(flights, moment.end)
+    assert {message_name(flight.message) for flight in flights} >= {
+        "RequestVote",
+        "AppendEntries",
+        "heartbeat",
+    }
+
+
+def test_lamport_clocks_rise_along_a_server_and_along_a_message() -> None:
+    trace = RaftTrace.of(story("split-vote"))
+    clocks = trace.clocks()
+    last: dict[int, int] = {}
+    for number, event in enumerate(trace.events):
+        if event["node"]:
+            assert clocks[number] > last.get(event["node"], 0)
+            last[event["node"]] = clocks[number]
+    for flight in trace.flights():
+        if flight.end is not None and not flight.lost:
+            assert clocks[flight.end] > clocks[flight.start]
+
+
+def test_the_split_vote_has_captions() -> None:
+    trace = RaftTrace.of(story("split-vote"))
+    captions = " ".join(trace.says)
+    assert "S1 times out after 10 ticks and starts an election." in captions
+    assert re.search(r"S\d is now leader in term 2", captions)
+    text = describe(trace, 155)
+    assert text.startswith("Raft: A split vote. Step 155 of")
+    assert len(re.findall(r"S\d +candidate +1 ", text)) == 2
+
+
+def test_thrown_away_entries_and_cuts_are_named() -> None:
+    trace = RaftTrace.of(story("divergence"))
+    assert any("are discarded" in note for note in trace.says)
+    middle = next(n for n, e in enumerate(trace.events) if e["kind"] == "cut")
+    assert trace.cuts(middle)
+    assert "Cut: " in describe(trace, middle)
+    assert trace.cuts(len(trace.events) - 1) == set()
+
+
+@pytest.mark.parametrize("servers", range(3, 10))
+def test_a_still_is_well_formed_at_every_size(servers: int) -> None:
+    trace = RaftTrace.of(story("latency", servers))
+    assert len(trace.nodes) == servers
+    for at in (0, trace.static_moment(), len(trace.events) - 1):
+        document = minidom.parseString(draw(trace, at))
+        assert document.getElementsByTagName("desc")[0].firstChild.data == describe(trace, at)
+
+
+def test_a_step_does_not_stop_at_a_tick_in_which_nothing_happens() -> None:
+    events = story("election")["events"]
+    quiet = [event for event in events if not is_significant(event)]
+    assert {event["kind"] for event in quiet} <= {"tick", "write", "apply", "change"}
+    assert any(event["kind"] == "tick" and is_significant(event) for event in events)
+
+
+def test_raft_view_arguments_are_parsed_or_refused() -> None:
+    assert parse_raft_args([]) == ("", {})
+    assert parse_raft_args(["latency", "7"]) == ("latency", {"servers": 7})
+    assert parse_raft_args(["election", "seed=3", "at=10"]) == ("election", {"seed": 3, "at": 10})
+    for texts in (["election", "latency"], ["x=1"], ["at=soon"]):
+        with pytest.raises(InvalidParameter):
+            parse_raft_args(texts)
+
+
+def test_the_default_view_is_the_live_swarm_or_else_the_tour() -> None:
+    svg, text = picture(Client(), [])  # type: ignore[arg-type]
+    assert text.startswith("Raft: a guided tour")
+    assert svg.startswith("<svg")
+    live = swarm()
+    _, text = picture(Client(live), [])  # type: ignore[arg-type]
+    assert text.startswith(
+        f"Raft: the servers of this cluster, live. Step {live.last} of {live.last}"
+    )
+    assert "manager-1" in text
+
+
+def test_a_recorded_view_has_a_caption_for_every_event() -> None:
+    client = Client()
+    view = raft_view.make(client, ["split-vote", "at=155"])  # type: ignore[arg-type]
+    assert view.state["mode"] == "recorded"
+    assert "recorded" in view.state["why"]
+    assert all({"say", "stop"} <= event.keys() for event in view.piece["events"])
+    assert "Step 155 of" in view.static()[1]
+    view._handle_message(view, {"type": "act", "action": "kill", "nodes": ["S1"]}, [])
+    view._handle_message(view, {"type": "load", "name": "latency", "servers": 5}, [])
+    until(lambda: view.state["name"] == "latency")
+    assert view.state["servers"] == 5
+    assert client.posted == []
+    view.close()
+
+
+def test_a_live_view_sends_new_events_and_forwards_actions_to_the_lab(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    live = swarm()
+    client = Client(live)
+    view = raft_view.make(client, [])  # type: ignore[arg-type]
+    sent: list[dict[str, Any]] = []
+    monkeypatch.setattr(view, "send", lambda content, buffers=None: sent.append(content))
+    assert view.state["mode"] == "live"
+    assert view.piece == {}
+    view.refresh()
+    assert sent == []
+    live.record(10**12, "chaos", 0, {"text": "labkit chaos kill manager-1"})
+    view.refresh()
+    assert [event["step"] for event in sent[-1]["events"]] == [live.last]
+    assert sent[-1]["events"][0]["say"] == "labkit chaos kill manager-1"
+
+    view._handle_message(view, {"type": "pull", "view": "a"}, [])
+    until(lambda: any(message.get("fresh") for message in sent))
+    assert next(message for message in sent if message.get("fresh"))["view"] == "a"
+    view._handle_message(
+        view, {"type": "act", "action": "partition", "nodes": ["manager-1", "manager-2"]}, []
+    )
+    view._handle_message(view, {"type": "act", "action": "reboot the machine", "nodes": []}, [])
+    view._handle_message(view, {"type": "propose", "value": "milk"}, [])
+    until(lambda: len(client.posted) == 2)
+    cut = {"action": "partition", "nodes": ["manager-1,manager-2"]}
+    assert sorted(client.posted, key=str) == [
+        ("/v1/chaos", cut),
+        ("/v1/raft/propose", {"value": "milk"}),
+    ]
+    client.live = None
+    view.refresh()
+    assert "no swarm is up" in view.state["error"]
+    # A drawing that asks too late, after "Run all", is told what was there at first.
+    view._handle_message(view, {"type": "pull", "view": "late"}, [])
+    until(lambda: any(message.get("view") == "late" for message in sent))
+    assert next(message for message in sent if message.get("view") == "late")["events"]
+    until(lambda: "no swarm" in str(sent[-1].get("text")))
+    client.live = RollingTrace({"swarm": "x2", "names": {}})
+    client.live.record(1, "note", 0, {"text": "another swarm"})
+    view.refresh()
+    assert sent[-1]["fresh"]
+    assert sent[-1]["meta"]["swarm"] == "x2"
+    assert view.state["error"] == ""
+    view.close()
+
+
+def test_the_static_tour_names_its_messages_and_shows_the_timers() -> None:
+    svg, text = picture(Client(), ["tour", "at=2"])  # type: ignore[arg-type]
+    labels = [
+        node.firstChild.data for node in minidom.parseString(svg).getElementsByTagName("text")
+    ]
+    assert labels.count("RequestVote") == 2
+    assert labels.count("Candidate") == 1
+    assert sum(label.startswith("timeout in") for label in labels) == 3
+    assert "13. The servers agree" in text
+    with pytest.raises(InvalidParameter, match="three servers"):
+        picture(Client(), ["tour", "servers=5"])  # type: ignore[arg-type]
+
+
+def test_a_timer_of_the_tour_is_empty_when_its_server_times_out() -> None:
+    view = raft_view.make(Client(), ["tour"])  # type: ignore[arg-type]
+    tour = view.state["tour"]
+    expiry = next(e for e in view.piece["events"] if e["state"].get("role") == "candidate")
+    *_, (_, _, placements) = (frame for frame in tour["keyframes"] if frame[0] < expiry["step"])
+    timer = next(placed for placed in placements if placed.key == f"timer-{expiry['node']}")
+    assert f'data-deadline="{expiry["t_ns"] / 1e6:.3f}"' in tour["parts"][timer.part]
+    view.close()
+
+
+def test_an_intervention_replaces_the_rest_of_the_tour() -> None:
+    view = raft_view.make(Client(), ["tour"])  # type: ignore[arg-type]
+    before = view.state["tour"]["steps"]
+    view._handle_message(view, {"type": "intervene", "interventions": ["4:stop:3"]}, [])
+    until(lambda: view.state["tour"]["interventions"] == ["4:stop:3"])
+    after = view.state["tour"]["steps"]
+    assert after[:5] == before[:5]
+    assert after[5]["title"] == "S3 crashes"
+    assert ("start:3", "Restart S3", True) in after[5]["actions"]
+    view.close()
+
+
+def test_a_saved_trace_loads_unchanged_and_an_invalid_file_is_refused(tmp_path: Path) -> None:
+    trace = play("split-vote")
+    trace.save(tmp_path / "run.jsonl")
+    piece = load_piece(tmp_path / "run.jsonl")
+    assert piece["events"] == story("split-vote")["events"]
+    assert piece["meta"]["title"] == "A split vote"
+    assert picture(Client(), [str(tmp_path / "run.jsonl"), "at=155"])[1].startswith("Raft: A split")  # type: ignore[arg-type]
+    (tmp_path / "no.jsonl").write_text('{"a": 1}\n')
+    for name in ("no.jsonl", "none.jsonl"):
+        with pytest.raises(InvalidParameter, match="cannot read a trace"):
+            load_piece(tmp_path / name)
+
+
+def test_a_recorded_view_opens_with_all_servers_and_ends_with_no_chapter() -> None:
+    view = raft_view.make(Client(), ["election"])  # type: ignore[arg-type]
+    assert view.state["at"] == 4
+    view.end("the chapter was left")
+    assert view.state["error"] == ""
+    view.close()

@@ -1,0 +1,128 @@
+"""The request view: a way told from packets, and what is missing between a Service and pods."""
+
+from types import SimpleNamespace
+
+from labkit.kubeapi.endpoint_slices import SLICES
+from labkit.kubeapi.gateway_api import GATEWAY_NAME_LABEL, HTTP_ROUTES
+from labkit.views.common.frames import describe, still
+from labkit.views.request.picture import read, request_story
+from labkit.views.request.state import endpoints_of, legs_of, missing_link, services_at
+from tests.unit.cluster.kube.slices import slice_of
+
+WEB, NGINX, API = "10.244.1.2", "10.244.0.4", "10.244.0.3"
+NAMES = {WEB: "web-x", NGINX: "nginx-y", API: "api-z"}
+
+
+def hop(location, direction, source, target):
+    kind = "container" if "/" in location else "host"
+    headers = {"ip": {"src": source, "dst": target}, "l4": {"src_port": 4000, "dst_port": 80}}
+    return {"place": {"name": location, "kind": kind}, "direction": direction, "headers": headers,
+            "changes": [], "at_ns": 0}  # fmt: skip
+
+
+def flow(at, *hops, opening="GET / HTTP/1.1", answer_to=None):
+    return {"started_ns": at, "hops": hops, "answer_to": answer_to, "payload": {"opening": opening}}
+
+
+def test_a_request_through_an_ingress_has_two_legs():
+    service = {
+        "metadata": {"namespace": "edge", "name": "door"},
+        "spec": {"clusterIPs": ["10.96.1.1"]},
+    }
+    probe = flow(0, hop("one", "out", "10.244.0.1", API), hop("one/api-z", "in", "10.244.0.1", API))
+    first = flow(
+        1,
+        hop("one/api-z", "out", API, "10.96.1.1"),
+        hop("one", "in", API, "10.96.1.1"),
+        hop("one", "out", API, NGINX),
+        hop("one/nginx-y", "in", API, NGINX),
+    )
+    second = flow(
+        2,
+        hop("one/nginx-y", "out", NGINX, WEB),
+        hop("one", "in", NGINX, WEB),
+        hop("two", "in", NGINX, WEB),
+        hop("two/web-x", "in", NGINX, WEB),
+    )
+    legs = legs_of([probe, first, second, {**probe, "started_ns": 3}], set())
+    assert legs == [first, second]
+    story = request_story(legs, services_at([service]), NAMES)
+    captions = [frame.say for frame in story["frames"]]
+    assert captions == [
+        "api-z sends to Service edge/door: GET / HTTP/1.1",
+        "10.96.1.1:80 is Service edge/door. DNAT on one picks the endpoint nginx-y.",
+        "nginx-y reads the host and path, and proxies the request to web-x.",
+        "one forwards the packet to web-x.",
+        "two forwards the packet to web-x.",
+        "web-x receives the request.",
+    ]
+    assert "through an Ingress" in describe(story)
+    assert "<svg" in still(story, lines=6)
+
+
+def test_a_request_follows_a_route_that_rewrites_its_path():
+    def route(name, backend, accepted):
+        conditions = [{"type": "Accepted", "status": accepted}]
+        return {
+            "metadata": {"namespace": "default", "name": name},
+            "spec": {"rules": [{"backendRefs": [{"name": backend}]}]},
+            "status": {"parents": [{"parentRef": {"name": "edge"}, "conditions": conditions}]},
+        }
+
+    metadata = {
+        "namespace": "default",
+        "name": "edge-nginx",
+        "labels": {GATEWAY_NAME_LABEL: "edge"},
+    }
+    sent = hop("one/api-z", "out", API, "10.96.1.1"), hop("one/nginx-y", "in", API, NGINX)
+    proxied = hop("one/nginx-y", "out", NGINX, WEB), hop("one/web-x", "in", NGINX, WEB)
+    flows = [flow(1, *sent, opening="GET /shop HTTP/1.1"), flow(2, *proxied)]
+    slices = slice_of("edge-nginx", NGINX, ports=[{"port": 80}]) | slice_of("web", WEB)
+    slices = slice_of("all", WEB, API) | slices
+    routes = [route("shop", "web", "True"), route("old", "web", "False"), route("x", "api", "True")]
+    responses = {
+        "services": [{"metadata": metadata, "spec": {"clusterIPs": ["10.96.1.1"]}}],
+        "pods": [],
+        SLICES: list(slices.values()),
+        HTTP_ROUTES: routes,
+        "captures": [{"id": "1", "kind": "pods"}],
+        "flows": {"flows": flows, "names": NAMES},
+    }
+    story = read(SimpleNamespace(json=lambda _, path: responses[path.rpartition("/")[2]]), [])
+    assert story["frames"][2].say == (
+        "The proxy of Gateway default/edge follows HTTPRoute shop to Service default/web, "
+        "and rewrites the path to /."
+    )
+    assert "through Gateway default/edge" in describe(story)
+    assert all(text in still(story, lines=0) for text in (">HTTPRoute shop<", "Endpoints now: 1"))
+
+
+def test_every_endpoint_is_drawn_and_the_chosen_one_is_marked():
+    def request(at, pod):
+        sent = hop("one/api-z", "out", API, "10.96.1.1")
+        return flow(at, sent, hop("one/web", "in", API, pod))
+
+    flows = [request(1, WEB), request(2, NGINX), request(3, WEB)]
+    services, legs = {"10.96.1.1": "default/web"}, legs_of(flows, set())
+    objects = [
+        *slice_of("other", WEB).values(),
+        *slice_of("web", NGINX, WEB, {"ip": "10.244.9.9", "conditions": {"ready": False}}).values(),
+    ]
+    backends = endpoints_of(legs, flows, objects, services)
+    counted = [(backend.address, backend.is_ready, backend.requests) for backend in backends]
+    assert counted == [(NGINX, True, 1), (WEB, True, 2), ("10.244.9.9", False, 0)]
+    svg = still(request_story(legs, services, NAMES, backends))
+    for label in (">1 captured request<", ">chosen · 2 captured requests<", ">not ready"):
+        assert svg.count(label) == 1
+
+
+def test_a_selector_that_matches_nothing_is_the_missing_link():
+    metadata = {"namespace": "default", "name": "web"}
+    service = {"metadata": metadata, "spec": {"selector": {"app": "wbe"}}}
+    pod = {"metadata": {"namespace": "default", "name": "web-x", "labels": {"app": "web"}}}
+    missing = missing_link(service, None, [pod])
+    assert missing["said"] == "No pod in namespace default has app=wbe."
+    assert missing["near"] == ["app=web"]
+    service["spec"]["selector"] = {"app": "web"}
+    assert "none of them is ready" in missing_link(service, None, [pod])["said"]
+    assert missing_link(service, list(slice_of("web", WEB).values()), [pod]) is None
