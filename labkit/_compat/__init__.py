@@ -6,9 +6,12 @@ without the `labkit.` prefix:
     old.module new.module               a module that moved
     module:name new.module:new_name     a name that left its module or was renamed
     module:Class.old new                a renamed method, under the class's current name
+    module:Class.old _compat.file:name  a method or property that only an adapter defines
     module[:name] !sentence             something that was removed, and what replaces it
 
 The table is searched by bisection and never parsed as a whole, so an import costs one lookup.
+The other modules of this package are the adapters. Each is imported when an old name first needs
+it; it may import current modules, and none of them imports it.
 """
 
 from __future__ import annotations
@@ -93,6 +96,22 @@ class _MovedLoader(SourceFileLoader):
         module.__path__ = []  # the module may have been a package
 
 
+class _AdaptedMember:
+    """A class member that an adapter defines, as `name` or `Class.name`.
+
+    The adapter is imported on first use: it imports the class's module, and few programs need it.
+    """
+
+    def __init__(self, target: str) -> None:
+        self._module, _, self._name = target.partition(":")
+
+    def __get__(self, instance: object, owner: type | None = None) -> Any:
+        member: Any = import_module(_PREFIX + self._module)
+        for name in self._name.split("."):
+            member = vars(member)[name]
+        return member.__get__(instance, owner) if hasattr(member, "__get__") else member
+
+
 class _AliasingLoader(SourceFileLoader):
     """The loader of a current module that also has to answer to old names."""
 
@@ -103,7 +122,7 @@ class _AliasingLoader(SourceFileLoader):
             class_name, _, method = old.partition(".")
             if method:
                 cls = getattr(module, class_name)
-                setattr(cls, method, vars(cls)[new])
+                setattr(cls, method, _AdaptedMember(new) if ":" in new else vars(cls)[new])
         own_getattr = vars(module).get("__getattr__")
 
         def getattr_with_released_names(name: str) -> Any:

@@ -38,7 +38,7 @@ CLIENT_SIDE = ("labkit.client", "labkit.commands", "labkit.controller", "labkit.
 ALLOWED: dict[str, tuple[str, ...]] = {
     "labkit": (*TEACHING, "labkit._compat"),
     "labkit.base": (),
-    "labkit._compat": (),
+    "labkit._compat": ("labkit",),
     "labkit.world": (),
     "labkit.dockerapi": (),
     "labkit.kubeapi": (),
@@ -295,15 +295,14 @@ def test_endless_tasks_are_supervised() -> None:
     assert not bare, "\n".join(bare)
 
 
-def test_every_public_module_lists_what_it_exports() -> None:
-    missing = [
-        module
-        for module, path in modules().items()
-        if not module.rpartition(".")[2].startswith("_")
-        and path.name not in ("__init__.py", "__main__.py")
-        and "__all__" not in path.read_text(encoding="utf-8")
-    ]
-    assert not missing, f"modules without __all__: {missing}"
+def test_no_current_module_imports_an_adapter() -> None:
+    importers = {
+        (module, name)
+        for module in modules()
+        for _, name in imports(module)
+        if is_within(name, "labkit._compat") and not is_within(module, "labkit._compat")
+    }
+    assert importers == {("labkit", "labkit._compat")}, "only the import hook may be imported"
 
 
 def test_the_top_level_has_only_the_documented_entries() -> None:

@@ -7,6 +7,7 @@ import pickle
 import re
 import subprocess
 import sys
+from operator import attrgetter
 from pathlib import Path
 from unittest import mock
 
@@ -40,6 +41,10 @@ def test_every_old_name_is_the_object_that_its_row_names() -> None:
         if new.startswith("!"):
             with pytest.raises(ImportError, match="is gone"):
                 getattr(module(old_module), old_name)
+        elif "." in old_name and new_name:
+            adapter = attrgetter(new_name)(module(new_module))
+            member = attrgetter(old_name)(module(old_module))
+            assert getattr(member, "__func__", member) is getattr(adapter, "__func__", adapter), old
         elif "." in old_name:
             class_name, method = old_name.split(".")
             members = vars(getattr(module(old_module), class_name))
