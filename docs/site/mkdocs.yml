@@ -75,4 +75,6 @@ nav:
   - Project:
       - CONTRIBUTING.md
       - docs/architecture.md
+      - docs/testing.md
+      - docs/maintaining.md
       - SECURITY.md

@@ -115,7 +115,9 @@ def test_the_api_page_has_the_parameters_of_every_world_method() -> None:
     }
 
 
-@pytest.mark.parametrize("name", ["docs/architecture.md", "CONTRIBUTING.md"])
+@pytest.mark.parametrize(
+    "name", ["docs/architecture.md", "docs/maintaining.md", "docs/testing.md", "CONTRIBUTING.md"]
+)
 def test_every_source_path_on_a_page_exists(name: str) -> None:
     page = (ROOT / name).read_text(encoding="utf-8")
     paths = re.findall(r"`(\w[\w/]*(?:/|\.py|\.c|\.txt))`", page)
