@@ -14,7 +14,7 @@ from labkit.authoring.course.cli import main
 from labkit.base.course_directory import course_files
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError
 from labkit.coursefiles.course_config import load_course
-from labkit.coursefiles.links import links_in
+from labkit.coursefiles.links import links_in, supporting_files
 from labkit.coursefiles.notebook_file import read_notebook
 from labkit.grading.submissions.given_cells import restore_given_cells
 from labkit.judging.exercise import Exercise
@@ -217,6 +217,26 @@ def test_students_get_weeks_and_corrections_through_git_with_their_work_kept(tmp
     shutil.rmtree("../out")
     assert course("copy ../ann") == 0
     assert "was not updated" in capsys.readouterr().err
+
+
+def test_consent_to_one_origin_does_not_cover_another():
+    course("publish ../out")
+    course("copy ../ann --from ../out --trust")
+    change(CHAPTER, "A=first", "A=stranger")
+    course("publish ../other")
+    with pytest.raises(LabkitError):
+        course("copy ../ann --from ../other")
+    assert "A=stranger" not in everything("../ann")
+    course("copy ../ann --from ../other --trust")
+    assert "A=stranger" in everything("../ann")
+
+
+def test_a_link_hands_out_nothing_from_an_exercise():
+    Path("slides.txt").touch()
+    Path("welcome.md").write_text(f"[checks]({EXERCISE}/checks.py) and [slides](slides.txt)")
+    files = supporting_files(load_course(Path()))
+    assert "slides.txt" in files
+    assert f"{EXERCISE}/checks.py" not in files
 
 
 def test_a_dropped_chapter_goes_unless_it_has_work():

@@ -59,6 +59,16 @@ def test_the_mark_is_that_of_the_visible_checks_also_the_second_time(desk, capsy
         assert Receipt.parse(contents(desk)[RECEIPT_FILE]) == Receipt(2, 4)
 
 
+def test_a_script_reaches_the_grader_executable(desk, tmp_path):
+    put(desk, {"start.sh": b"#!/bin/sh\n", "notes.txt": b"mine"})
+    (desk / "start.sh").chmod(0o755)
+    hand_in.main([])
+    put(tmp_path / "in", {"ada.zip": (desk / ZIP).read_bytes()})
+    (submission,) = find_submissions(tmp_path / "in", tiny_grader(tmp_path / "instructor").exercise)
+    executable = {file.path: file.is_executable for file in submission.attachments}
+    assert executable == {"start.sh": True, "notes.txt": False}
+
+
 def test_a_mark_below_the_live_lab_names_the_first_cell_that_differs(desk, capsys):
     document = tiny.notebook(tiny.SUM, "pass")
     document["cells"][-1]["outputs"] = [{"output_type": "stream", "text": "two pets\x1b[2J"}]
