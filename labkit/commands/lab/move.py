@@ -6,11 +6,13 @@ import shlex
 import subprocess
 import sys
 from functools import partial
+from pathlib import Path
 from signal import SIGTERM
 
 from labkit.base import move_error
 from labkit.base.errors import CommandError
-from labkit.base.lab_state import DISK, has_state
+from labkit.base.lab_files import HOME
+from labkit.base.lab_state import DISK, has_state, is_state
 from labkit.base.paths import LabPaths
 from labkit.base.syscalls import die_with_parent
 from labkit.client.shutdown import take_down
@@ -33,6 +35,11 @@ def move(call: Call) -> int:
     if not has_data[source]:
         call.surface.out(f"Nothing to move: this lab has no data in {_KERNELS[source]}.\n")
         return 0
+    if foreign := _foreign_file(paths.home):
+        raise CommandError(
+            f"cannot move the lab: it would take {foreign} along, which labkit did not write",
+            hint="move that out of the lab's directory, then repeat the command",
+        )
     refusal = CommandError(
         f"a move replaces the lab's data in {target_name}; nothing was moved",
         hint=f"to confirm: labkit move --force {shlex.quote(target)}",
@@ -57,3 +64,17 @@ def move(call: Call) -> int:
         )
     call.surface.out("Moved. The next command starts it there.\n")
     return 0
+
+
+def _foreign_file(home: Path) -> Path | None:
+    """Return a user's file in one of the directories that a move replaces as a whole."""
+    owned = set(HOME.owned(home))
+    pending = [path for path in home.iterdir() if is_state(home, path.name)]
+    while pending:
+        path = pending.pop()
+        if path in owned:
+            continue
+        if path.is_symlink() or not path.is_dir():
+            return path
+        pending += path.iterdir()
+    return None

@@ -6,6 +6,7 @@ import os
 
 import pytest
 
+from labkit import cli
 from labkit.base import lab_state, move_error
 from labkit.base.errors import Conflict, InvalidParameter
 from labkit.daemon.uml import migration_commit, state_stream
@@ -79,3 +80,15 @@ def test_a_failure_reason_reaches_the_waiting_process(capsys):
     assert (parsed.message, parsed.hint) == ("in use", "labkit down")
     assert move_error.parse_move_error(b"Traceback\nMemoryError\n").message == "MemoryError"
     assert move_error.parse_move_error(b"").message == "it was interrupted"
+
+
+@pytest.mark.parametrize("name", ["catalog/2026/photo.jpg", "robot/control.json", "hosts/list.txt"])
+def test_a_move_takes_no_file_of_the_user_along(tmp_path, short_tmp, monkeypatch, capsys, name):
+    monkeypatch.setenv("LABKIT_HOME", str(tmp_path))
+    monkeypatch.setenv("LABKIT_RUN", str(short_tmp))
+    for path in (tmp_path / "hosts/default/docker/volumes/data", tmp_path / name):
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.touch()
+    assert cli.main(["move", "--force", "own"]) == 1
+    assert f"{name} along" in capsys.readouterr().err
+    assert (tmp_path / name).exists()
