@@ -30,7 +30,7 @@ FOR_APPLICATION_TO_START = Wait(
 
 
 # What happens when your colleague runs `app.py`?
-step = chapter.step("03eb87e9")
+step = chapter.step("colleague runs app")
 
 
 @step.outcome
@@ -43,7 +43,7 @@ def _(world: Attempt) -> str | None:
 # %docker run -d --name files -p 8000 python:slim python -m http.server
 CONNECT = "import socket; socket.create_connection(('127.0.0.1', 8000)); print('ready')"
 chapter.step(
-    "9fc0a2a9",
+    "file server",
     waits=[
         Wait(
             "the server to start",
@@ -56,11 +56,11 @@ chapter.step(
 
 
 # %docker run -d --name hello -p 5000 -v .:/app --init python:slim sh /app/start.sh
-chapter.step("08165df0", waits=[FOR_APPLICATION_TO_START.before_line("%lab open")])
+chapter.step("flask server", waits=[FOR_APPLICATION_TO_START.before_line("%lab open")])
 
 
 # Gap: return "<h1>____</h1>"
-step = chapter.step("b2d4ac5e", hint="Any short greeting will do.", right=["Grüezi!"])
+step = chapter.step("greeting", hint="Any short greeting will do.", right=["Grüezi!"])
 
 
 @step.check(title="`app.py` is valid Python", wrong=['"Hi"'])
@@ -88,12 +88,11 @@ def has_new_text(world: Attempt) -> Verdict:
 
 
 # %docker restart hello
-chapter.step("f94a2dc9", waits=[FOR_APPLICATION_TO_START.before_line("%lab open")])
+chapter.step("restart", waits=[FOR_APPLICATION_TO_START.before_line("%lab open")])
 
 
-# Task 00.1
 step = chapter.step(
-    "97444845",
+    "Task 00.1",
     hint="Begin with `%docker`, then a command, then the name of the container.",
     undo=["docker start hello"],
     right=["%docker container stop -t 1 hello"],
@@ -133,7 +132,7 @@ def has_stopped(world: Attempt) -> Verdict:
 
 # Gap: RUN ____
 step = chapter.step(
-    "444befcc",
+    "first image",
     hint="The script `start.sh` of part 1 has the command.",
     right=["python -m pip install Flask"],
 )
@@ -149,7 +148,7 @@ def has_flask(world: Attempt) -> Verdict:
 
 # You start the image on `colleague`, without your folder and without installing anything. What …
 step = chapter.step(
-    "82719637",
+    "colleague runs image",
     waits=[
         Wait(
             "the application to start",
@@ -170,9 +169,8 @@ def _(world: Attempt) -> str | None:
     return next((choice for text, choice in evidence.items() if text in world.output), None)
 
 
-# Task 00.2
 step = chapter.step(
-    "baae1668",
+    "Task 00.2",
     hint="Compare the `docker run` line above, without `--context colleague`.",
     right=["%docker run --detach --init --name=second hello:1"],
 )

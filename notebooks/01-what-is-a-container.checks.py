@@ -25,7 +25,7 @@ def listed_processes(world: Attempt) -> list[dict[str, str]]:
 
 # Gap: naive.run("____")
 step = chapter.step(
-    "87a0a466",
+    "first command",
     hint="The container had its own hostname and its own list of processes.",
     mistakes={
         "^uname( -r)?$": (
@@ -50,7 +50,7 @@ def shows_the_host(world: Attempt) -> Verdict:
 
 
 # The box changes its root to the BusyBox directory. What does `ls /` show?
-step = chapter.step("33cf0f4d")
+step = chapter.step("chroot")
 
 
 @step.outcome
@@ -64,7 +64,7 @@ def _(world: Attempt) -> str | None:
 
 
 # The box sets the hostname inside its chroot. Where does the hostname change?
-step = chapter.step("25c9a026")
+step = chapter.step("hostname in chroot")
 
 
 @step.outcome
@@ -76,7 +76,7 @@ def _(world: Attempt) -> str | None:
 
 
 # Which processes does the box see inside its chroot?
-step = chapter.step("eea57d92")
+step = chapter.step("processes in chroot")
 
 
 @step.outcome
@@ -87,7 +87,7 @@ def _(world: Attempt) -> str | None:
 
 
 # After these three system calls, what does `ls /` show in the box?
-step = chapter.step("9c7b1376")
+step = chapter.step("chroot escape")
 
 
 @step.outcome
@@ -98,9 +98,8 @@ def _(world: Attempt) -> str | None:
     return "still the BusyBox files" if {"bin", "etc"} <= names else None
 
 
-# Task 01.1
 step = chapter.step(
-    "c3cc8810",
+    "Task 01.1",
     hint="`%host chroot --help` shows the order of the arguments.",
     mistakes={
         r"^\s*!?chroot": "Begin the line with `%host`, so that the command runs on the lab host.",
@@ -147,7 +146,7 @@ def uses_chroot(world: Attempt) -> Verdict:
 
 
 # This box sets the hostname too. Where does the hostname change now?
-step = chapter.step("508cf517")
+step = chapter.step("uts namespace")
 
 
 @step.outcome
@@ -159,7 +158,7 @@ def _(world: Attempt) -> str | None:
 
 
 # After `unshare("pid")`, what does `ps` inside the box list?
-step = chapter.step("8019cbdd")
+step = chapter.step("pid namespace")
 
 
 @step.outcome
@@ -170,7 +169,7 @@ def _(world: Attempt) -> str | None:
 
 
 # The box repeats the escape from part 1. What does `ls /` show now?
-step = chapter.step("26a0b98a")
+step = chapter.step("second escape")
 
 
 @step.outcome
@@ -183,7 +182,7 @@ def _(world: Attempt) -> str | None:
 
 # Which network interfaces exist in a new network namespace?
 step = chapter.step(
-    "951287ac",
+    "network namespace",
     hint="Call `box.unshare` with the namespace type in quotes.",
     mistakes={"network": "The type has a shorter name. See the table at the start of this part."},
     right=["box.unshare('net')"],
@@ -220,9 +219,8 @@ def _(world: Attempt) -> str | None:
     return "only lo, which is down" if "LOOPBACK" in world.output else None
 
 
-# Task 01.2
 step = chapter.step(
-    "a8f15109",
+    "Task 01.2",
     hint="You need a new PID namespace, a child process that enters it, and a new `/proc`. See "
     "`%host unshare --help`.",
     mistakes={
@@ -286,7 +284,7 @@ def ps_is_first(world: Attempt) -> Verdict:
 
 
 # A program in the box uses more than 64 MB. What happens?
-step = chapter.step("cb8f73c2")
+step = chapter.step("memory limit")
 
 
 @step.outcome
@@ -297,7 +295,7 @@ def _(world: Attempt) -> str | None:
 
 
 # The box enters the remaining namespaces. Its user namespace maps UID 0 to an unprivileged UID …
-step = chapter.step("248931da")
+step = chapter.step("user namespace")
 
 
 @step.outcome
@@ -306,9 +304,8 @@ def _(world: Attempt) -> str | None:
     return uid if uid in ("0", "65534") else "the unprivileged UID"
 
 
-# Task 01.3
 step = chapter.step(
-    "671f72b5",
+    "Task 01.3",
     hint="The form is `%docker run OPTIONS IMAGE COMMAND`. `%docker run --help` lists the options.",
     mistakes={
         r"busybox\s+-": (

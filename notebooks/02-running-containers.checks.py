@@ -31,7 +31,7 @@ def state_of(world: Attempt, name: str) -> str:
 
 
 # Alpine's default command is `/bin/sh`. What does the container do when this shell has no input?
-step = chapter.step("b7756b54")
+step = chapter.step("default shell")
 
 
 @step.outcome
@@ -51,7 +51,7 @@ def _(world: Attempt) -> str | None:
 
 # Gap: %docker run -d --name awake alpine ____
 step = chapter.step(
-    "b40d9e17",
+    "keep awake",
     hint="Any program that waits or loops will do, such as `sleep` with a long time.",
     mistakes={"^(/bin/)?sh$": "This is the default command: without input, the shell exits."},
     right=[
@@ -86,7 +86,7 @@ def lasts_an_hour(world: Attempt) -> Verdict:
 
 
 # The program `nosuchcommand` does not exist. What is the exit code of `docker run alpine …
-step = chapter.step("bf98aa68")
+step = chapter.step("unknown command")
 
 
 @step.outcome
@@ -95,7 +95,7 @@ def _(world: Attempt) -> str | None:
 
 
 # A container with `--rm` prints an error and exits. What does `docker logs` show afterwards?
-step = chapter.step("c96b4f2e")
+step = chapter.step("logs after rm")
 
 
 @step.outcome
@@ -107,7 +107,7 @@ def _(world: Attempt) -> str | None:
 
 # %docker start two-steps
 chapter.step(
-    "57b31e75",
+    "start created",
     waits=[
         Wait(
             "the greeting", "docker logs two-steps", until="started", container="two-steps"
@@ -116,9 +116,8 @@ chapter.step(
 )
 
 
-# Task 02.1
 step = chapter.step(
-    "a31c783e",
+    "Task 02.1",
     hint="`%docker create --help` lists the options for the name and the environment.",
     mistakes={
         r"alpine\s+-": (
@@ -176,7 +175,7 @@ def has_variable(world: Attempt) -> Verdict:
 
 # %docker logs --tail 3 quotes
 chapter.step(
-    "974b421c",
+    "log tail",
     waits=[
         Wait("three lines in the log", "docker logs quotes", until="quote 3:", container="quotes")
     ],
@@ -184,7 +183,7 @@ chapter.step(
 
 
 # What happens when you run `docker exec quotes sh`?
-step = chapter.step("b63767b3")
+step = chapter.step("exec shell")
 
 
 @step.outcome
@@ -199,7 +198,7 @@ def _(world: Attempt) -> str | None:
 
 # We attach to `parrot` and send `bye`. What happens to the container?
 step = chapter.step(
-    "6a32541b",
+    "attach",
     waits=[
         Wait(
             "`parrot` to read its input",
@@ -224,7 +223,7 @@ def _(world: Attempt) -> str | None:
 
 
 # Container `one` writes `/note.txt`. Can container `two` read the file?
-step = chapter.step("a9fd0297")
+step = chapter.step("separate files")
 
 
 @step.outcome
@@ -234,9 +233,8 @@ def _(world: Attempt) -> str | None:
     )
 
 
-# Task 02.2
 step = chapter.step(
-    "c2352fa1",
+    "Task 02.2",
     hint="`touch PATH` creates an empty file. `%docker exec --help` shows how to run it in a "
     "container.",
     mistakes={
@@ -287,7 +285,7 @@ def is_empty(world: Attempt) -> Verdict:
 
 
 # A container runs `sleep 1d`. How long does `docker stop` take?
-step = chapter.step("03daef02")
+step = chapter.step("slow stop")
 
 
 @step.outcome
@@ -300,7 +298,7 @@ def _(world: Attempt) -> str | None:
 
 # %docker run -d --name server alpine sh -c 'trap "echo reloading" HUP; trap "echo goodbye; …
 chapter.step(
-    "aa881ede",
+    "signal handlers",
     waits=[
         Wait(
             "the signal handlers", "docker logs server", until="ready", container="server"
@@ -313,7 +311,7 @@ chapter.step(
 
 
 # `quotes` prints one line per second. How many lines does it add during the pause?
-step = chapter.step("6c4cdd7f")
+step = chapter.step("pause")
 
 
 @step.outcome
@@ -323,7 +321,7 @@ def _(world: Attempt) -> str | None:
 
 
 # We stop the container `one` and start it again. Does `/note.txt` still exist?
-step = chapter.step("1f709d10")
+step = chapter.step("file after restart")
 
 
 @step.outcome
@@ -338,9 +336,8 @@ def _(world: Attempt) -> str | None:
     )
 
 
-# Task 02.3
 step = chapter.step(
-    "2b887097",
+    "Task 02.3",
     hint="`%docker kill --help` shows how to choose the signal.",
     mistakes={
         r"docker\s+(container\s+)?(stop|restart)": (
@@ -389,7 +386,7 @@ def has_reported(world: Attempt) -> Verdict:
 
 
 # Which containers does `docker ps -a --filter name=two` list?
-step = chapter.step("daa27e63")
+step = chapter.step("name filter")
 
 
 @step.outcome
@@ -400,7 +397,7 @@ def _(world: Attempt) -> str | None:
 
 
 # `finished` has exited. `unused` was created, but never ran. Does `prune` remove it too?
-step = chapter.step("b9050fec")
+step = chapter.step("prune")
 
 
 @step.outcome
@@ -410,9 +407,8 @@ def _(world: Attempt) -> str | None:
     return "no" if "unused" in world.output.split() else "yes"
 
 
-# Task 02.4
 step = chapter.step(
-    "55257a10",
+    "Task 02.4",
     hint="First list the IDs with `%docker ps` and a label filter. Then pass them to `%docker "
     "rm` with `$(…)`.",
     mistakes={

@@ -20,7 +20,7 @@ def process_status(world: Attempt, container: str, field: str) -> str:
 
 
 # How many of the four privileged operations does the kernel allow?
-step = chapter.step("5aca2022")
+step = chapter.step("privileged operations")
 
 
 @step.outcome
@@ -34,7 +34,7 @@ def _(world: Attempt) -> str | None:
 
 
 # With `--cap-drop CHOWN`, can root change the owner of a file?
-step = chapter.step("aac7dc38")
+step = chapter.step("drop chown")
 
 
 @step.outcome
@@ -51,7 +51,7 @@ def _(world: Attempt) -> str | None:
 
 # Gap: %docker run --rm --cap-drop ALL ____ busybox sh -c 'chown 1000 /tmp && echo "owner …
 step = chapter.step(
-    "04c2c8ce",
+    "add chown",
     hint="Write the option that adds a capability, then the capability's name. `man 7 "
     "capabilities` lists the names.",
     mistakes={
@@ -78,9 +78,8 @@ def has_one_capability(world: Attempt) -> Verdict:
     )
 
 
-# Task 03.1
 step = chapter.step(
-    "36663200",
+    "Task 03.1",
     hint="Combine `--cap-drop` and `--cap-add` before the image name. See `%docker run --help`.",
     mistakes={
         r"busybox\s+-": (
@@ -141,7 +140,7 @@ def has_no_other(world: Attempt) -> Verdict:
 
 
 # Can root mount a filesystem without the seccomp filter, but with the default capabilities?
-step = chapter.step("01cf2afb")
+step = chapter.step("without seccomp")
 
 
 @step.outcome
@@ -151,9 +150,8 @@ def _(world: Attempt) -> str | None:
     return "no" if "permission denied" in world.output.lower() else None
 
 
-# Task 03.2
 step = chapter.step(
-    "5a77b68e",
+    "Task 03.2",
     hint="You need `--user` and two security options. `%docker inspect -f "
     "'{{.HostConfig.SecurityOpt}}' NAME` shows those of a container.",
     mistakes={
@@ -233,7 +231,7 @@ def denies_mkdir(world: Attempt) -> Verdict:
 
 
 # Root in the container writes to `/proc/sys/kernel/printk`. What is the result?
-step = chapter.step("ad9038d0")
+step = chapter.step("write to proc")
 
 
 @step.outcome
@@ -252,7 +250,7 @@ def _(world: Attempt) -> str | None:
 
 
 # The container has `--memory 32m`. What is its exit code?
-step = chapter.step("b13f6421")
+step = chapter.step("out of memory")
 
 
 @step.outcome
@@ -261,7 +259,7 @@ def _(world: Attempt) -> str | None:
 
 
 # A container has no capabilities, and the socket is mounted read-only. Can it start a …
-step = chapter.step("d50c4e73")
+step = chapter.step("mounted socket")
 
 
 @step.outcome
@@ -271,9 +269,8 @@ def _(world: Attempt) -> str | None:
     return None
 
 
-# Task 03.3
 step = chapter.step(
-    "60b6e9ff",
+    "Task 03.3",
     hint="You need three options besides `-d` and `--name`. Try `%docker run --help | grep -E "
     "'read|tmpfs|pids'`.",
     mistakes={

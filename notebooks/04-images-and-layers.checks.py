@@ -27,7 +27,7 @@ def tags_of(world: Attempt, repository: str) -> list[str]:
 
 
 # Two containers share one root directory. The first empties `etc/passwd`. What does the second …
-step = chapter.step("8eb12347")
+step = chapter.step("shared root")
 
 
 @step.outcome
@@ -38,7 +38,7 @@ def _(world: Attempt) -> str | None:
 
 # Gap: %docker exec hand mount -t overlay overlay -o lowerdir=____,upperdir=upper,workdir=work …
 step = chapter.step(
-    "8b7806b9",
+    "lower directories",
     hint="The form is `TOP:BOTTOM`.",
     mistakes={",": "A comma separates the mount options. Within `lowerdir`, use a colon."},
     undo=["docker exec hand umount merged"],
@@ -66,7 +66,7 @@ def low2_is_on_top(world: Attempt) -> Verdict:
 
 
 # `b` is in a read-only lower directory. What does the kernel do when you remove it?
-step = chapter.step("ec4b22f8")
+step = chapter.step("whiteout")
 
 
 @step.outcome
@@ -78,9 +78,8 @@ def _(world: Attempt) -> str | None:
     return "it creates a marker in upper" if has_b["upper"] == ["c"] else None
 
 
-# Task 04.1
 step = chapter.step(
-    "aaffc6f3",
+    "Task 04.1",
     hint="Use `%docker exec`. OverlayFS records only the changes that go through its mount point.",
     mistakes={
         "upper/c": (
@@ -124,7 +123,7 @@ def has_whiteout(world: Attempt) -> Verdict:
 
 
 # A container appends one byte to the 20 MB file from its image. How large is its writable …
-step = chapter.step("7b50efea")
+step = chapter.step("copy up")
 
 
 @step.outcome
@@ -133,9 +132,8 @@ def _(world: Attempt) -> str | None:
     return {"B": "1 byte", "kB": "one block of 4 kB", "MB": "20 MB"}[unit]
 
 
-# Task 04.2
 step = chapter.step(
-    "84fc1a0f",
+    "Task 04.2",
     hint="The form is `%docker commit OPTIONS CONTAINER IMAGE`. Put the whole instruction in "
     "quotes.",
     mistakes={
@@ -198,7 +196,7 @@ def has_default_command(world: Attempt) -> Verdict:
 
 
 # We delete the 20 MB file and the password. How large is `film:2`, compared with `film:1`?
-step = chapter.step("cc42c20f")
+step = chapter.step("size after deletion")
 
 
 @step.outcome
@@ -211,7 +209,7 @@ def _(world: Attempt) -> str | None:
 
 
 # We compress the same archive with two different compression levels. What changes?
-step = chapter.step("4976b435")
+step = chapter.step("compression")
 
 
 @step.outcome
@@ -226,7 +224,7 @@ def _(world: Attempt) -> str | None:
 
 
 # `film:2` uses every layer of `film:1`. What does removing `film:1` delete from the disk?
-step = chapter.step("50ef0f29")
+step = chapter.step("remove base image")
 
 
 @step.outcome
@@ -236,9 +234,8 @@ def _(world: Attempt) -> str | None:
     return None
 
 
-# Task 04.3
 step = chapter.step(
-    "bedce7be",
+    "Task 04.3",
     undo=["rm -f flat.tar"],
     hint="Run `%docker export` with `-o FILE`, then `%docker import`. Both commands have `--help`.",
     mistakes={

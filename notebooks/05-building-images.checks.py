@@ -71,7 +71,7 @@ def expect_prints_file(world: Attempt, image: str, name: str) -> Verdict:
 
 # Gap: CMD ["cat", "prices"]
 step = chapter.step(
-    "1da52bc4",
+    "default command",
     hint="The command must run when a container starts, not during the build. See the table.",
     mistakes={
         r"\A\s*RUN.*\s*\Z": (
@@ -101,9 +101,8 @@ def prints_prices(world: Attempt) -> Verdict:
     return expect_prints(world, "shop:1", "bread 2.50")
 
 
-# Task 05.1
 step = chapter.step(
-    "b05483c0",
+    "Task 05.1",
     hint="You need three instructions: `FROM`, `RUN` and `CMD`. Test the image with `%docker "
     "run --rm greeter:1`.",
     mistakes={
@@ -160,7 +159,7 @@ def prints_greeting(world: Attempt) -> Verdict:
 
 
 # We change the price and the date in `index.html` and build again. Which steps run again?
-step = chapter.step("caaa5940")
+step = chapter.step("cache miss")
 
 
 @step.outcome
@@ -178,7 +177,7 @@ def _(world: Attempt) -> str | None:
 
 # Gap: COPY packages.txt .
 step = chapter.step(
-    "fe80c752",
+    "copy order",
     hint="The form is `COPY SOURCE DESTINATION`. Which file does the next line read?",
     mistakes={
         r"COPY\s+\./?\s": (
@@ -222,7 +221,7 @@ def caches_installation(world: Attempt) -> Iterator[Verdict]:
 
 
 # The Dockerfile says `COPY . .` and does not mention `.env`. Is that file in the image?
-step = chapter.step("77bd5f5c")
+step = chapter.step("copied env file")
 
 
 @step.outcome
@@ -234,7 +233,7 @@ def _(world: Attempt) -> str | None:
 
 # Gap: .env
 step = chapter.step(
-    "f06f3503",
+    "dockerignore",
     hint="Exclude the file that contains the password. `!ls -a shop` lists the build context.",
     mistakes={
         "^env$": "The dot is part of the file's name.",
@@ -265,9 +264,8 @@ def keeps_own_files(world: Attempt) -> Iterator[Verdict]:
         yield expect_in(name, files, hint="That pattern also matches files that the image needs.")
 
 
-# Task 05.2
 step = chapter.step(
-    "ba73cdfd",
+    "Task 05.2",
     hint="Search the options with `%docker build --help | grep cache`. The build context is the "
     "last argument.",
     mistakes={
@@ -314,7 +312,7 @@ def installs_again(world: Attempt) -> Verdict:
 
 
 # The first stage uses Debian, and the last uses the much smaller BusyBox. How large is the …
-step = chapter.step("f53b6571")
+step = chapter.step("multi-stage size")
 
 
 @step.outcome
@@ -324,7 +322,7 @@ def _(world: Attempt) -> str | None:
 
 
 # Is the image with a single `RUN` smaller?
-step = chapter.step("8e2018bf")
+step = chapter.step("single run")
 
 
 @step.outcome
@@ -334,7 +332,7 @@ def _(world: Attempt) -> str | None:
 
 
 # What does a container of this image print?
-step = chapter.step("53ec00c7")
+step = chapter.step("entrypoint and cmd")
 
 
 @step.outcome
@@ -343,7 +341,7 @@ def _(world: Attempt) -> str | None:
 
 
 # `--entrypoint` replaces the program. Does `docker run --entrypoint ls tool` pass the argument …
-step = chapter.step("65da6165")
+step = chapter.step("replace entrypoint")
 
 
 @step.outcome
@@ -354,7 +352,7 @@ def _(world: Attempt) -> str | None:
 
 
 # What does a container of `tool:shell` print?
-step = chapter.step("52a51acb")
+step = chapter.step("shell form")
 
 
 @step.outcome
@@ -362,9 +360,8 @@ def _(world: Attempt) -> str | None:
     return world.output.splitlines()[0]
 
 
-# Task 05.3
 step = chapter.step(
-    "0061c04b",
+    "Task 05.3",
     hint="Name the first stage with `FROM debian AS NAME`, and use that name in `COPY "
     "--from=NAME`. Test with `%docker run --rm version:1`.",
     mistakes={
@@ -436,7 +433,7 @@ def prints_version(world: Attempt) -> Verdict:
 
 
 # The token is not in a file or in the container's environment. Can you still read it from the …
-step = chapter.step("5e07f8d4")
+step = chapter.step("token in history")
 
 
 @step.outcome
@@ -448,7 +445,7 @@ def _(world: Attempt) -> str | None:
 
 # Gap: RUN echo one && ____
 step = chapter.step(
-    "de322faa",
+    "line continuation",
     hint="A Dockerfile continues a line in the same way as a shell script: with a backslash at "
     "the end.",
     mistakes={
@@ -473,9 +470,8 @@ def is_one_instruction(world: Attempt) -> Verdict:
     )
 
 
-# Task 05.4
 step = chapter.step(
-    "dc8ef5c3",
+    "Task 05.4",
     hint="Use `ARG`, `ENV NAME=$OTHER` and `USER`. Test the image with `%docker run --rm app:1 "
     "env`.",
     mistakes={

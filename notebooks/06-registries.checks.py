@@ -43,7 +43,7 @@ def image_in(world: Attempt, server: str, repository: str, reference: str) -> st
 
 
 # Compared with the archive of version 1, the archive of version 2 is …
-step = chapter.step("88ce6444")
+step = chapter.step("archive sizes")
 
 
 @step.outcome
@@ -55,7 +55,7 @@ def _(world: Attempt) -> str | None:
 
 
 # We tag version 1 as `web:stable`, and then version 2 as well. What does `docker run …
-step = chapter.step("15b0c408")
+step = chapter.step("moved tag")
 
 
 @step.outcome
@@ -63,9 +63,8 @@ def _(world: Attempt) -> str | None:
     return world.output.strip()
 
 
-# Task 06.1
 step = chapter.step(
-    "1f99e6c9",
+    "Task 06.1",
     hint="See `%docker save --help`: one option names the file, and several images may follow.",
     mistakes={
         "export": (
@@ -119,7 +118,7 @@ def has_busybox(world: Attempt) -> Verdict:
 
 # Gap: %docker run -d -p ____ --name registry registry:2
 step = chapter.step(
-    "1d90c7f0",
+    "start registry",
     hint="The notebook replaces `{port}` with the value of the variable.",
     mistakes={"^port": "Write `{port}` with braces, so that the notebook inserts its value."},
     right=["127.0.0.1:{port}:5000/tcp"],
@@ -144,7 +143,7 @@ def publishes_port(world: Attempt) -> Verdict:
 
 # !curl -sS {registry}/v2/_catalog
 chapter.step(
-    "e6c9b425",
+    "catalog",
     waits=[
         Wait(
             "the registry to answer",
@@ -157,7 +156,7 @@ chapter.step(
 
 
 # Version 2 also has three layers. How many does `docker push` upload?
-step = chapter.step("a90d4377")
+step = chapter.step("second push")
 
 
 @step.outcome
@@ -165,9 +164,8 @@ def _(world: Attempt) -> str | None:
     return {1: "one", 2: "two", 3: "three"}.get(world.output.count(": Pushed"))
 
 
-# Task 06.2
 step = chapter.step(
-    "06597db4",
+    "Task 06.2",
     hint="First give the image its new reference with `docker tag`, then upload that reference.",
     mistakes={
         r"\sshop:stable": (
@@ -223,7 +221,7 @@ def shop_is_version_2(world: Attempt) -> Verdict:
 
 
 # The registry sent a `Docker-Content-Digest` header with the manifest. This header and the …
-step = chapter.step("148c5abe")
+step = chapter.step("manifest digest")
 
 
 @step.outcome
@@ -233,7 +231,7 @@ def _(world: Attempt) -> str | None:
 
 
 # One server runs `web:1`. A second server runs `web@sha256:…`, with the digest from before the …
-step = chapter.step("85362da9")
+step = chapter.step("run by digest")
 
 
 @step.outcome
@@ -242,9 +240,8 @@ def _(world: Attempt) -> str | None:
     return by_digest if by_tag == "version 2" else None
 
 
-# Task 06.3
 step = chapter.step(
-    "a712e523",
+    "Task 06.3",
     hint="`docker tag SOURCE TARGET` accepts a digest reference as its source. Then upload the "
     "tag.",
     mistakes={
@@ -303,7 +300,7 @@ def tag_2_is_kept(world: Attempt) -> Verdict:
 
 
 # The index has no entry for `linux/s390x`. A pull for that platform …
-step = chapter.step("071adce3")
+step = chapter.step("missing platform")
 
 
 @step.outcome
@@ -315,7 +312,7 @@ def _(world: Attempt) -> str | None:
 
 # %env DOCKER_CONFIG={work}/docker-config
 chapter.step(
-    "3ff37839",
+    "private registry",
     waits=[
         Wait(
             "the registry `vault` to answer",
@@ -328,7 +325,7 @@ chapter.step(
 
 
 # In `config.json`, your password is …
-step = chapter.step("9f4c4581")
+step = chapter.step("stored password")
 
 
 @step.outcome
@@ -338,9 +335,8 @@ def _(world: Attempt) -> str | None:
     return None
 
 
-# Task 06.4
 step = chapter.step(
-    "f6d3351c",
+    "Task 06.4",
     hint="You need `docker login`, `tag` and `push`. See `%docker login --help`.",
     mistakes={
         r"(?s)\A(?!.*login)": (

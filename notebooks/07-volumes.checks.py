@@ -37,7 +37,7 @@ def describe(mounts: dict[str, Any]) -> list[str]:
 
 # Gap: %docker exec shop cat /data/orders
 step = chapter.step(
-    "614ad606",
+    "read orders",
     hint="Run `cat` as an additional process in the container, like `sh` in the line above.",
     mistakes={
         r"docker\s+run": (
@@ -60,7 +60,7 @@ def prints_orders(world: Attempt) -> Verdict:
 
 
 # After `docker rm -f` and a new `docker run` under the same name, the orders are …
-step = chapter.step("8ecef8b1")
+step = chapter.step("lost orders")
 
 
 @step.outcome
@@ -77,7 +77,7 @@ def _(world: Attempt) -> str | None:
 
 # Gap: %docker run -d --name shop -v ____ busybox sleep 1d
 step = chapter.step(
-    "57a84836",
+    "mount volume",
     hint="The form is `NAME:PATH`, with an absolute path in the container.",
     mistakes={
         "^/data:": (
@@ -115,7 +115,7 @@ def mounts_at_data(world: Attempt) -> Verdict:
 
 
 # We replace the container again, and mount the same volume. The orders are …
-step = chapter.step("cea00c6d")
+step = chapter.step("kept orders")
 
 
 @step.outcome
@@ -131,7 +131,7 @@ def _(world: Attempt) -> str | None:
 
 
 # We stop the container. Can its volume be removed now?
-step = chapter.step("e91eaa86")
+step = chapter.step("volume in use")
 
 
 @step.outcome
@@ -139,9 +139,8 @@ def _(world: Attempt) -> str | None:
     return "no" if "volume is in use" in world.output else None
 
 
-# Task 07.1
 step = chapter.step(
-    "03d4a9e0",
+    "Task 07.1",
     hint="Look for `--volume` in `%docker run --help`. The container must keep running.",
     mistakes={
         r"busybox\s+-": (
@@ -182,7 +181,7 @@ def sees_orders(world: Attempt) -> Verdict:
 
 
 # We mount a *new, empty* volume at `/etc`. What does `ls /etc` show?
-step = chapter.step("e5733b64")
+step = chapter.step("volume over etc")
 
 
 @step.outcome
@@ -193,7 +192,7 @@ def _(world: Attempt) -> str | None:
 
 
 # We remove a container with `docker rm -f`. Its anonymous volume is …
-step = chapter.step("f8f06c66")
+step = chapter.step("anonymous volume")
 
 
 @step.outcome
@@ -207,7 +206,7 @@ def _(world: Attempt) -> str | None:
 
 # !mkdir -p site && echo "version 1" > site/index.html
 chapter.step(
-    "30bfdd04",
+    "bind mount",
     waits=[
         Wait(
             "the web server to answer",
@@ -220,7 +219,7 @@ chapter.step(
 
 
 # We change the file on the host, and do not restart the container. What does the web server …
-step = chapter.step("759f5d90")
+step = chapter.step("edit on host")
 
 
 @step.outcome
@@ -230,7 +229,7 @@ def _(world: Attempt) -> str | None:
 
 # Gap: %docker run --rm -v ./project:/app ____ app:dev
 step = chapter.step(
-    "4c8e02d5",
+    "node modules",
     hint="Mount an anonymous volume on the directory of the dependencies.",
     mistakes={"tmpfs": "A tmpfs always starts empty."},
     right=["--mount type=volume,target=/app/node_modules", "-v app-modules:/app/node_modules"],
@@ -258,9 +257,8 @@ def sees_dependencies(world: Attempt) -> Verdict:
     )
 
 
-# Task 07.2
 step = chapter.step(
-    "6604fa99",
+    "Task 07.2",
     hint="Each mount needs its own option before the image name. See `--volume` and `--tmpfs` "
     "in `%docker run --help`.",
     mistakes={
@@ -330,7 +328,7 @@ def has_tmpfs(world: Attempt) -> Verdict:
 
 # Gap: %docker run --rm ____ -v ./backup:/backup busybox tar cvf /backup/feed.tar -C /out .
 step = chapter.step(
-    "6b3655f5",
+    "backup",
     undo=["rm -f backup/feed.tar"],
     hint="The cell above shows which volume `writer` has at `/out`.",
     mistakes={
@@ -351,7 +349,7 @@ def archives_log(world: Attempt) -> Verdict:
 
 
 # A process with user ID 1000 writes to a new volume. What happens?
-step = chapter.step("76c95012")
+step = chapter.step("write as user")
 
 
 @step.outcome
@@ -371,7 +369,7 @@ def _(world: Attempt) -> str | None:
 
 # Gap: %docker run --rm -v private:/data busybox ____
 step = chapter.step(
-    "509e0474",
+    "chown volume",
     hint="`chown` takes the user ID, and the path of the volume in the container.",
     mistakes={
         "chmod": "`chmod` changes the permission bits, not the owner.",
@@ -395,7 +393,7 @@ def has_owner(world: Attempt) -> Verdict:
 
 
 # `docker volume prune -f` removes …
-step = chapter.step("4a74929d")
+step = chapter.step("prune")
 
 
 @step.outcome
@@ -406,9 +404,8 @@ def _(world: Attempt) -> str | None:
     return "all unused volumes" if "archive" in pruned.split() else None
 
 
-# Task 07.3
 step = chapter.step(
-    "3828f643",
+    "Task 07.3",
     hint="The container needs two mounts: the new volume, and the host directory that contains "
     "the archive.",
     mistakes={

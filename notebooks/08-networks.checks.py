@@ -53,12 +53,12 @@ def published_ports(world: Attempt, container: str) -> dict[str, Any]:
 
 
 # %docker run -d --name db busybox sh -c 'echo "order 1: bread" > /tmp/index.html; httpd -f -h …
-chapter.step("7bd66f8a", waits=[FOR_DB_TO_ANSWER.after_cell()])
+chapter.step("default bridge", waits=[FOR_DB_TO_ANSWER.after_cell()])
 
 
 # `web` still uses the same address. Which container answers?
 step = chapter.step(
-    "67a9c87d",
+    "reused address",
     waits=[
         Wait(
             "`cache` to answer",
@@ -85,7 +85,7 @@ def _(world: Attempt) -> str | None:
 
 # Gap: %docker ____
 step = chapter.step(
-    "4f1ddebc",
+    "connect network",
     hint="`web` must join `shop` too: names resolve only within a network.",
     mistakes={"web shop": "The network comes first, then the container."},
     undo=removal_of("shop"),
@@ -102,9 +102,8 @@ def reaches_db(world: Attempt) -> Iterator[Verdict]:
     yield expect_in("order 1", world.output)
 
 
-# Task 08.1
 step = chapter.step(
-    "d3efeb32",
+    "Task 08.1",
     hint="`%docker network --help` lists the two subcommands that you need.",
     mistakes={
         "connect (web|cache)": "The network comes first, then the container.",
@@ -166,7 +165,7 @@ def connects_cache(world: Attempt) -> Verdict:
 
 
 # `intruder` requests the orders from `db`. What does it get?
-step = chapter.step("ab43aea6")
+step = chapter.step("intruder")
 
 
 @step.outcome
@@ -177,11 +176,11 @@ def _(world: Attempt) -> str | None:
 
 
 # %docker run -d --name web --network front busybox sleep 1d
-chapter.step("847f03ea", waits=[FOR_DB_TO_ANSWER])
+chapter.step("two networks", waits=[FOR_DB_TO_ANSWER])
 
 
 # `web` cannot resolve `db`, so it pings the database's IP address. Does it get a reply?
-step = chapter.step("a6ff576d")
+step = chapter.step("ping across networks")
 
 
 @step.outcome
@@ -198,7 +197,7 @@ def _(world: Attempt) -> str | None:
 
 # %docker run -d --name s1 --network front --network-alias search busybox sh -c 'echo s1 > …
 chapter.step(
-    "715436d5",
+    "aliases",
     waits=[
         Wait(
             "`s1` to answer",
@@ -217,7 +216,7 @@ chapter.step(
 
 
 # `web` sends twenty requests to `search`. Which container answers?
-step = chapter.step("23c12430")
+step = chapter.step("alias requests")
 
 
 @step.outcome
@@ -228,9 +227,8 @@ def _(world: Attempt) -> str | None:
     return "always s1" if answered == {"s1"} else None
 
 
-# Task 08.2
 step = chapter.step(
-    "1fa6cde8",
+    "Task 08.2",
     hint="Search the options with `%docker run --help | grep network`.",
     mistakes={
         r"busybox\s+-": (
@@ -293,7 +291,7 @@ def has_alias(world: Attempt) -> Verdict:
 
 # Gap: %docker run -d --name site --network front ____ busybox sh -c 'echo welcome > …
 step = chapter.step(
-    "873074a2",
+    "publish port",
     hint="See `--publish` in `%docker run --help`. Give it only the container's port.",
     mistakes={
         "^--expose[ =]80$": "`--expose` only documents a port. It does not publish it.",
@@ -328,11 +326,11 @@ def docker_picks_port(world: Attempt) -> Verdict:
 
 
 # %lab open site:80
-chapter.step("6bffdd0d", waits=[FOR_SITE_TO_ANSWER])
+chapter.step("open site", waits=[FOR_SITE_TO_ANSWER])
 
 
 # Which component changes the packet on its way to `site`?
-step = chapter.step("f0bbb65a", waits=[FOR_SITE_TO_ANSWER])
+step = chapter.step("port translation", waits=[FOR_SITE_TO_ANSWER])
 
 
 @step.outcome
@@ -341,7 +339,7 @@ def _(world: Attempt) -> str | None:
 
 
 # With `--network host`, which interfaces does a container see?
-step = chapter.step("3e7a968f")
+step = chapter.step("host network")
 
 
 @step.outcome
@@ -352,9 +350,8 @@ def _(world: Attempt) -> str | None:
     return {("lo",): "only lo", ("eth0", "lo"): "lo and eth0"}.get(tuple(sorted(names)))
 
 
-# Task 08.3
 step = chapter.step(
-    "5d82881f",
+    "Task 08.3",
     hint="See `--publish` in `%docker run --help`. An empty host port still needs both colons.",
     mistakes={
         r"busybox\s+-": (

@@ -79,7 +79,7 @@ def substitute(path: str, pattern: str, text: str) -> None:
 
 # Gap: COPY index.cgi /www/cgi-bin/index.cgi
 step = chapter.step(
-    "f5881f89",
+    "copy script",
     hint="You need the instruction that takes a file from the build context: INSTRUCTION SOURCE "
     "DESTINATION.",
     mistakes={
@@ -123,7 +123,7 @@ def has_script(world: Attempt) -> Verdict:
 
 
 # The script in `web` connects to the name `redis`. What does the page show?
-step = chapter.step("ee7b6f36", waits=[FOR_WEB_SERVER_TO_LISTEN, FOR_REDIS_TO_ANSWER])
+step = chapter.step("unresolved name", waits=[FOR_WEB_SERVER_TO_LISTEN, FOR_REDIS_TO_ANSWER])
 
 
 @step.outcome
@@ -134,7 +134,7 @@ def _(world: Attempt) -> str | None:
 
 # Gap: %docker run -d --name web ____ -p {port}:80 counter
 step = chapter.step(
-    "0d7a2029",
+    "shared network",
     hint="web must join the same network as redis. See %docker run --help | grep network.",
     waits=[FOR_WEB_SERVER_TO_LISTEN.before_line("curl"), FOR_REDIS_TO_ANSWER.before_line("curl")],
     right=["--net app"],
@@ -164,7 +164,7 @@ def counts_visits(world: Attempt) -> Verdict:
 
 
 # The old containers are still running. Which greeting does the page show?
-step = chapter.step("abadb18b")
+step = chapter.step("second script run")
 
 
 @step.outcome
@@ -175,14 +175,13 @@ def _(world: Attempt) -> str | None:
 
 # %docker rm -f -v web redis
 chapter.step(
-    "90351d5b",
+    "replace by hand",
     waits=[FOR_WEB_SERVER_TO_LISTEN.before_line("curl"), FOR_REDIS_TO_ANSWER.before_line("curl")],
 )
 
 
-# Task 09.1
 step = chapter.step(
-    "60fbb6e5",
+    "Task 09.1",
     hint="See %docker rm --help and %docker network --help. You need two commands.",
     mistakes={
         r"\A\s*%?docker network (rm|remove) app": (
@@ -251,7 +250,7 @@ def removes_network(world: Attempt) -> Verdict:
 
 # Gap: - ____
 step = chapter.step(
-    "a4aaff52",
+    "ports",
     hint='An entry of ports has the form "HOST_PORT:CONTAINER_PORT".',
     mistakes={
         r"\{port\}": (
@@ -286,7 +285,7 @@ def publishes_port(world: Attempt) -> Verdict:
 
 # %compose up -d
 chapter.step(
-    "693ef0ec",
+    "first up",
     waits=[
         FOR_WEB_SERVICE.before_line("curl"),
         FOR_REDIS_SERVICE.before_line("curl"),
@@ -295,7 +294,7 @@ chapter.step(
 
 
 # We run `compose up -d` again, with no change. What happens?
-step = chapter.step("8417c04e")
+step = chapter.step("unchanged up")
 
 
 @step.outcome
@@ -311,7 +310,7 @@ def _(world: Attempt) -> str | None:
 
 # Gap: environment: ____
 step = chapter.step(
-    "9d895e62",
+    "environment",
     hint="Write a mapping, {KEY: VALUE}, or a list, [KEY=VALUE].",
     right=["[GREETING=Welcome]", '\n      GREETING: "Welcome"'],
 )
@@ -343,7 +342,7 @@ def has_greeting(world: Attempt) -> Verdict:
 
 # `web` has a new variable. `compose up -d` recreates …
 step = chapter.step(
-    "648a8093",
+    "changed up",
     waits=[
         FOR_WEB_SERVICE.before_line("curl"),
         FOR_REDIS_SERVICE.before_line("curl"),
@@ -364,7 +363,7 @@ def _(world: Attempt) -> str | None:
 
 # After `compose down` and `compose up -d`, the counter …
 step = chapter.step(
-    "090cab76",
+    "down and up",
     waits=[
         FOR_WEB_SERVICE.before_line("# after"),
         FOR_REDIS_SERVICE.before_line("# after"),
@@ -384,7 +383,7 @@ def _(world: Attempt) -> str | None:
 
 # Gap: - ____
 step = chapter.step(
-    "a995dc9b",
+    "named volume",
     hint="The syntax is that of docker run -v: NAME:PATH.",
     mistakes={
         r"^\w+: /": "Leave out the space. With it, YAML reads a mapping instead of a string.",
@@ -426,7 +425,7 @@ def is_writable_at_data(world: Attempt) -> Iterator[Verdict]:
 
 # %compose --progress quiet up -d
 chapter.step(
-    "8fcf227a",
+    "kept counter",
     waits=[
         FOR_WEB_SERVICE.before_line("# before"),
         FOR_REDIS_SERVICE.before_line("# before"),
@@ -436,9 +435,8 @@ chapter.step(
 )
 
 
-# Task 09.2
 step = chapter.step(
-    "9de3b253",
+    "Task 09.2",
     hint="%compose --help lists a command that executes a program in a running container.",
     mistakes={
         "compose run(?!.*-h )": (
@@ -489,7 +487,7 @@ def uses_compose(world: Attempt) -> Verdict:
 
 
 # Compose starts `redis` first, then `report`. The report …
-step = chapter.step("546bc8e1")
+step = chapter.step("start order")
 
 
 @step.outcome
@@ -502,7 +500,7 @@ def _(world: Attempt) -> str | None:
 
 # Gap: test: ____
 step = chapter.step(
-    "a0e263bb",
+    "health check",
     hint="Which of the three commands needs an answer from the server?",
     right=["[CMD, redis-cli, ping]"],
 )
@@ -540,7 +538,7 @@ def succeeds_with_server(world: Attempt) -> Verdict:
 
 
 # We use `--scale web=3` with one published port. What happens?
-step = chapter.step("afb0dc72")
+step = chapter.step("scale with port")
 
 
 @step.outcome
@@ -553,7 +551,7 @@ def _(world: Attempt) -> str | None:
 
 # Gap: networks: ____
 step = chapter.step(
-    "1fc9a8a5", hint="A service can join several networks.", right=["\n      - back\n      - front"]
+    "networks", hint="A service can join several networks.", right=["\n      - back\n      - front"]
 )
 
 
@@ -587,12 +585,11 @@ def joins_back(world: Attempt) -> Verdict:
 
 
 # %compose --progress quiet down
-chapter.step("bb11fe8c", waits=[FOR_PROXY_TO_ANSWER.before_line("curl")])
+chapter.step("proxy requests", waits=[FOR_PROXY_TO_ANSWER.before_line("curl")])
 
 
-# Task 09.3
 step = chapter.step(
-    "d9a7f4ea",
+    "Task 09.3",
     hint="See --scale in %compose up --help, and remember -d.",
     mistakes={
         "--replicas": "--replicas is an option of Swarm services. Compose takes SERVICE=NUMBER.",
@@ -640,7 +637,9 @@ def keeps_file(world: Attempt) -> Verdict:
 
 
 # Gap: GREETING: ____
-step = chapter.step("3c9b0474", hint="The form is ${NAME:-DEFAULT}.", right=['"${GREETING-Hello}"'])
+step = chapter.step(
+    "variable default", hint="The form is ${NAME:-DEFAULT}.", right=['"${GREETING-Hello}"']
+)
 
 
 @step.check(title="The file is valid", wrong=["${GREETING:Hello}"])
@@ -678,11 +677,11 @@ def has_default(world: Attempt) -> Verdict:
 
 
 # %compose --progress quiet up -d
-chapter.step("868c3924", waits=[FOR_PROXY_TO_ANSWER.before_line("curl")])
+chapter.step("merged config", waits=[FOR_PROXY_TO_ANSWER.before_line("curl")])
 
 
 # Which of the two passwords does `docker inspect` show?
-step = chapter.step("235adfe7")
+step = chapter.step("visible password")
 
 
 @step.outcome
@@ -697,9 +696,8 @@ def _(world: Attempt) -> str | None:
     return None
 
 
-# Task 09.4
 step = chapter.step(
-    "65c5d232",
+    "Task 09.4",
     hint="See %compose down --help.",
     undo=["compose up -d"],
     right=["%compose down\n%docker volume rm counter_counts"],
@@ -738,7 +736,7 @@ def project_has_no_volumes(world: Attempt) -> Verdict:
 
 # %compose --progress quiet -f dev.yaml up -d --build
 chapter.step(
-    "6d4e771a",
+    "development server",
     waits=[
         Wait("the server to answer", "curl -s localhost:{port}", until="version").before_line(
             "curl"
@@ -748,7 +746,7 @@ chapter.step(
 
 
 # We change the text to `version 2` and run `up -d` again. The server returns …
-step = chapter.step("497052d9")
+step = chapter.step("up without build")
 
 
 @step.outcome
@@ -759,7 +757,7 @@ def _(world: Attempt) -> str | None:
 
 # watcher = %compose -f dev.yaml watch --no-up > watch.log 2>&1 &
 chapter.step(
-    "edc4a2e4",
+    "watch",
     waits=[
         Wait("Compose Watch to start", "cat watch.log", until="Watch enabled").before_line("echo"),
         Wait("the container to restart", "curl -s localhost:{port}", until="version 3").before_line(
@@ -769,9 +767,8 @@ chapter.step(
 )
 
 
-# Task 09.5
 step = chapter.step(
-    "7c1f27a6",
+    "Task 09.5",
     hint="See %compose up --help for the option that builds first. -f dev.yaml comes before up.",
     mistakes={
         r"(?s)\A(?!.*\bup\b).*restart": "restart reuses the container and its old image.",

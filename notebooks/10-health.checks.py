@@ -67,7 +67,7 @@ def restart_policy(world: Attempt, container: str) -> Any:
 
 # Gap: %docker logs quotes ____
 step = chapter.step(
-    "22d10d31",
+    "stderr only",
     hint="`> FILE` redirects stdout, and `2> FILE` redirects stderr. /dev/null discards what it "
     "receives.",
     mistakes={
@@ -109,7 +109,7 @@ def hides_quotes(world: Attempt) -> Verdict:
 
 
 # A process started with `docker exec` prints a line. Does `docker logs` show it?
-step = chapter.step("5c36ce7f")
+step = chapter.step("exec output")
 
 
 @step.outcome
@@ -124,7 +124,7 @@ def _(world: Attempt) -> str | None:
 
 # Gap: %docker run --name legacy busybox sh -c 'ln -sf ____ /var/app.log; echo "written to a …
 step = chapter.step(
-    "dbef604a",
+    "log to stdout",
     hint="Run %docker run --rm busybox ls /dev and give the full path.",
     mistakes={
         "null": "/dev/null discards everything.",
@@ -152,7 +152,7 @@ def logs_to_stdout(world: Attempt) -> Verdict:
 
 # Gap: %docker run -d --name chatty --log-opt ____ --log-opt max-file=2 busybox seq 2000
 step = chapter.step(
-    "8d1184eb",
+    "log rotation",
     hint="Write max-size=SIZE, with a unit such as k or m.",
     right=["max-size=10000"],
     failing=["10k"],
@@ -179,7 +179,7 @@ def holds_20_kb(world: Attempt) -> Verdict:
 
 
 # `chatty` printed the numbers 1 to 2000. Which is the first in `docker logs`?
-step = chapter.step("4f193e88")
+step = chapter.step("oldest line")
 
 
 @step.outcome
@@ -190,9 +190,8 @@ def _(world: Attempt) -> str | None:
     return "1" if first == "1" else "a later one"
 
 
-# Task 10.1
 step = chapter.step(
-    "34a5580b",
+    "Task 10.1",
     hint="See --log-opt in %docker run --help. Repeat it for each KEY=VALUE.",
     mistakes={
         "--max-": "max-size and max-file are options of the driver. Pass each with --log-opt.",
@@ -293,7 +292,7 @@ def limits_each_file(world: Attempt) -> Verdict:
 
 # Can you still find its exit code?
 step = chapter.step(
-    "fdc9c418",
+    "removed exit code",
     waits=[
         Wait(
             "the last event",
@@ -312,7 +311,7 @@ def _(world: Attempt) -> str | None:
 
 # %docker run -d --name naive fragile
 chapter.step(
-    "956e7995",
+    "hang server",
     waits=[
         Wait(
             "the web server to answer",
@@ -326,7 +325,7 @@ chapter.step(
 
 
 # The request timed out. Which status does `docker ps` show?
-step = chapter.step("8d942b60")
+step = chapter.step("hung status")
 
 
 @step.outcome
@@ -337,7 +336,7 @@ def _(world: Attempt) -> str | None:
 
 # Gap: %docker run -d --name watched --health-cmd '____' \
 step = chapter.step(
-    "444b2e2b",
+    "health command",
     hint="A good check does what a client does.",
     right=["wget -q -O /dev/null http://127.0.0.1:80/"],
 )
@@ -379,7 +378,7 @@ def fails_while_hanging(world: Attempt) -> Verdict:
 
 # %docker ps --filter name=watched
 chapter.step(
-    "dd4aa578",
+    "healthy status",
     waits=[
         Wait(
             "the first successful check",
@@ -393,7 +392,7 @@ chapter.step(
 
 # Now this server hangs too. What does Docker do with an unhealthy container?
 step = chapter.step(
-    "dc1bfde0",
+    "unhealthy container",
     waits=[
         Wait(
             "two checks to fail",
@@ -416,9 +415,8 @@ def _(world: Attempt) -> str | None:
     return "it only reports the status" if "(unhealthy)" in world.output else None
 
 
-# Task 10.2
 step = chapter.step(
-    "44556e04",
+    "Task 10.2",
     hint="Run %docker run --help | grep health. You need two of those options.",
     mistakes={
         "cmd[ =]test": "Put the check in quotation marks, so that it is one argument.",
@@ -492,7 +490,7 @@ def is_healthy(world: Attempt) -> Verdict:
 
 # Gap: %docker run -d --name thrice --restart ____ busybox sh -c 'echo starting; exit 1'
 step = chapter.step(
-    "74354ec2",
+    "restart limit",
     hint="Only one policy in the table accepts a limit. Write a number in place of N.",
     mistakes={":N": "N stands for a number: the most restarts that you allow."},
     right=['"on-failure:3"'],
@@ -522,7 +520,7 @@ def restarts_three_times(world: Attempt) -> Verdict:
 
 # %docker inspect -f '{{.State.Status}} after {{.RestartCount}} restarts' thrice
 chapter.step(
-    "e5668a73",
+    "restart count",
     waits=[
         Wait(
             "the last attempt to fail",
@@ -536,7 +534,7 @@ chapter.step(
 
 # With `--restart always`, a program exits with code 0. The container is …
 step = chapter.step(
-    "fff0040d",
+    "restart always",
     waits=[
         Wait(
             "Docker to react",
@@ -557,7 +555,7 @@ def _(world: Attempt) -> str | None:
 
 # %docker run -d --name shop --restart on-failure:2 shop
 chapter.step(
-    "6c6a7105",
+    "crashing shop",
     waits=[
         Wait(
             "the last restart to fail",
@@ -569,9 +567,8 @@ chapter.step(
 )
 
 
-# Task 10.3
 step = chapter.step(
-    "a5a61ef5",
+    "Task 10.3",
     hint="Remove the old container first. Then see --env and --restart in %docker run --help.",
     mistakes={
         r"(?s)\A(?!.*\b(rm|remove|rename)\b).*\brun\b": (

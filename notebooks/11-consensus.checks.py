@@ -51,7 +51,7 @@ def quorums(world: Attempt) -> dict[int, float]:
 
 # Gap: difference = ____
 step = chapter.step(
-    "280771e3",
+    "reconcile",
     hint="Use the two variables from the line above. The result must be positive when "
     "containers are missing.",
     mistakes={
@@ -101,7 +101,7 @@ def rests_when_equal(world: Attempt) -> Verdict:
 
 
 # A is isolated from B and C. One client writes web=5 to A, and another writes web=0 to C. What …
-step = chapter.step("249fb107")
+step = chapter.step("split brain")
 
 
 @step.outcome
@@ -119,7 +119,7 @@ def _(world: Attempt) -> str | None:
 
 
 # The leader A is isolated. It replies `done` to web=5, and then it crashes. B takes over. Is …
-step = chapter.step("7287a5f8")
+step = chapter.step("lost write")
 
 
 @step.outcome
@@ -130,9 +130,8 @@ def _(world: Attempt) -> str | None:
     return "yes" if "web=5" in logs["B"] else "no"
 
 
-# Task 11.1
 step = chapter.step(
-    "858c86ed",
+    "Task 11.1",
     hint="You need three statements: create the Cluster, set its attribute down, and call "
     "write(server, change). The cells above contain examples of each.",
     right=[
@@ -235,7 +234,7 @@ def c_missed_it(world: Attempt) -> Verdict:
 
 
 # A client writes web=9 to A, the old leader. What happens to db=1?
-step = chapter.step("a003997a")
+step = chapter.step("old leader")
 
 
 @step.outcome
@@ -247,7 +246,7 @@ def _(world: Attempt) -> str | None:
 
 
 # C was down while A and B committed db=1. Now A crashes. C restarts and declares itself the …
-step = chapter.step("7c57b248")
+step = chapter.step("stale leader")
 
 
 @step.outcome
@@ -259,7 +258,7 @@ def _(world: Attempt) -> str | None:
 
 
 # How many of the four rules are needed to survive 1,000 random failure scenarios without …
-step = chapter.step("1a5a9f9c")
+step = chapter.step("random failures")
 
 
 @step.outcome
@@ -270,9 +269,8 @@ def _(world: Attempt) -> str | None:
     return None
 
 
-# Task 11.2
 step = chapter.step(
-    "cf7e8cc3",
+    "Task 11.2",
     hint="Try your function: may_vote((2, 1), (1, 5)) and may_vote((2, 3), (2, 3)) must both be "
     "True. Python compares tuples element by element.",
     right=[
@@ -352,7 +350,7 @@ def equal_log_wins(world: Attempt) -> Verdict:
 
 
 # Two of five servers become candidates in the same term. Each gets two votes, including its …
-step = chapter.step("c61e9dc0")
+step = chapter.step("split vote")
 
 
 @step.outcome
@@ -365,7 +363,7 @@ def _(world: Attempt) -> str | None:
 
 # Three managers tolerate one failure. How many failures do four managers tolerate?
 step = chapter.step(
-    "b0c039e3",
+    "quorum",
     hint="Check your expression against examples: the quorum is 2 for n = 3, and 3 for n = 4.",
     right=["(n + 2) // 2"],
 )
@@ -398,9 +396,8 @@ def _(world: Attempt) -> str | None:
     return {"1": "one", "2": "two", "3": "three"}.get(row[1]) if row else None
 
 
-# Task 11.3
 step = chapter.step(
-    "87f0b699",
+    "Task 11.3",
     hint="Try your function: can_commit(2, 3) must be True, and can_commit(2, 4) must be False.",
     right=["def can_commit(up, n):\n    return up >= n // 2 + 1"],
 )
@@ -457,12 +454,12 @@ def minority_cannot(world: Attempt) -> Verdict:
 
 
 # %swarm up --managers 3 --workers 0 --clock fast
-chapter.step("10cf8c28", waits=[FOR_LEADER_AND_TWO_FOLLOWERS.before_line("%lab raft")])
+chapter.step("three managers", waits=[FOR_LEADER_AND_TWO_FOLLOWERS.before_line("%lab raft")])
 
 
 # The leader of three managers crashes. What happens?
 step = chapter.step(
-    "09ed5814",
+    "leader crash",
     waits=[
         FOR_LEADER_AND_TWO_FOLLOWERS.before_line("# before"),
         Wait("the election", "lab raft", until=" leader ", timeout_s=30).before_line("# after"),
@@ -482,12 +479,12 @@ def _(world: Attempt) -> str | None:
 
 
 # %lab nodes start manager-1 manager-2 manager-3
-chapter.step("e9f0b7bb", waits=[FOR_LEADER_AND_TWO_FOLLOWERS.before_line("%lab raft")])
+chapter.step("restart managers", waits=[FOR_LEADER_AND_TWO_FOLLOWERS.before_line("%lab raft")])
 
 
 # A partition isolates the leader from both followers. Which manager is the leader a moment …
 step = chapter.step(
-    "f3532641",
+    "isolated leader",
     waits=[
         FOR_LEADER_AND_TWO_FOLLOWERS.before_line("partition"),
         Wait(
@@ -513,12 +510,12 @@ def _(world: Attempt) -> str | None:
 
 
 # %lab chaos heal
-chapter.step("1a840d57", waits=[FOR_LEADER_AND_TWO_FOLLOWERS.before_line("%lab raft")])
+chapter.step("heal partition", waits=[FOR_LEADER_AND_TWO_FOLLOWERS.before_line("%lab raft")])
 
 
 # Two managers crash, and only `manager-1` keeps running. Is it the leader a moment later?
 step = chapter.step(
-    "b42582e6",
+    "lone manager",
     waits=[
         FOR_LEADER_AND_TWO_FOLLOWERS.before_line("kill manager-2"),
         Wait(

@@ -50,7 +50,7 @@ def spare_membership(world: Attempt) -> Any:
 
 # Gap: %docker --context beta run -d --name shop --restart ____ busybox sleep 1d
 step = chapter.step(
-    "2c01113d",
+    "restart policy",
     hint="Chapter 10 compares the restart policies. See also --restart in `%docker run --help`.",
     mistakes={
         "on-failure": (
@@ -77,7 +77,7 @@ def always_restarts(world: Attempt) -> Verdict:
 
 
 # `beta` loses power. `alpha` is running and idle. What happens to the shop?
-step = chapter.step("26f5a0e8")
+step = chapter.step("power loss")
 
 
 @step.outcome
@@ -91,7 +91,7 @@ def _(world: Attempt) -> str | None:
 
 # %lab chaos restart beta
 chapter.step(
-    "bff6ac05",
+    "restart beta",
     waits=[
         Wait("beta to start the shop", "docker --context beta ps", until="Up ").before_line(
             "beta ps"
@@ -101,11 +101,11 @@ chapter.step(
 
 
 # %docker service create -d --name web --replicas 5 --restart-delay 0s --stop-grace-period …
-chapter.step("675a8402", waits=[FOR_TASKS_OF_WEB_TO_RUN.after_cell()])
+chapter.step("create service", waits=[FOR_TASKS_OF_WEB_TO_RUN.after_cell()])
 
 
 # There are five tasks and five nodes. Three of the nodes are managers. Where do the tasks run?
-step = chapter.step("517f3dea", waits=[FOR_TASKS_OF_WEB_TO_RUN])
+step = chapter.step("task placement", waits=[FOR_TASKS_OF_WEB_TO_RUN])
 
 
 @step.outcome
@@ -120,9 +120,8 @@ def _(world: Attempt) -> str | None:
     return "all on manager-1" if set(used) == {"manager-1"} else None
 
 
-# Task 12.1
 step = chapter.step(
-    "4066c98a",
+    "Task 12.1",
     hint="See `%docker service create --help`. Options come before the image, and the command "
     "comes after it.",
     right=[
@@ -180,7 +179,7 @@ def clock_runs(world: Attempt) -> Verdict:
 
 # The container of a task is killed. What fills its slot afterwards?
 step = chapter.step(
-    "aafc629c",
+    "killed task",
     waits=[
         FOR_TASKS_OF_WEB_TO_RUN,
         Wait(
@@ -202,7 +201,7 @@ def _(world: Attempt) -> str | None:
 
 # %lab chaos kill worker-1
 chapter.step(
-    "44ea76d1",
+    "kill worker",
     waits=[
         Wait(
             "the leader to miss the heartbeats of worker-1",
@@ -221,7 +220,7 @@ chapter.step(
 
 # `worker-1` is Ready again and has no task of `web`. Another node has two. Where do the five …
 step = chapter.step(
-    "851fb003",
+    "worker returns",
     waits=[
         Wait("worker-1 to be Ready", "docker node ls", until="worker-1 +Ready").before_line(
             "# after"
@@ -241,9 +240,8 @@ def _(world: Attempt) -> str | None:
     return "on all five nodes again" if len(set(after)) == 5 else None
 
 
-# Task 12.2
 step = chapter.step(
-    "4aa26f2a",
+    "Task 12.2",
     hint="Search the options: `%docker service create --help | grep -i mode`.",
     mistakes={
         "--replicas": (
@@ -328,7 +326,7 @@ def agent_runs_everywhere(world: Attempt) -> Iterator[Verdict]:
 
 # %docker service create -d --name db --stop-grace-period 200ms \
 chapter.step(
-    "e9015324",
+    "constraint",
     waits=[
         Wait(
             "the scheduler",
@@ -341,7 +339,7 @@ chapter.step(
 
 # Gap: %docker node update --label-add ____ worker-2
 step = chapter.step(
-    "1c45c474",
+    "node label",
     hint="`%docker node update --help` shows the format: key=value. The constraint above "
     "contains both.",
     mistakes={
@@ -380,12 +378,12 @@ def has_value(world: Attempt) -> Verdict:
 
 
 # %docker service ps db
-chapter.step("260a6e63", waits=[FOR_TASK_OF_DB_TO_RUN])
+chapter.step("db scheduled", waits=[FOR_TASK_OF_DB_TO_RUN])
 
 
 # `db` may run only on `worker-2`, and you drain `worker-2`. What happens to `db`?
 step = chapter.step(
-    "e402edec",
+    "drain",
     waits=[
         Wait(
             "the task on worker-2 to stop",
@@ -413,12 +411,12 @@ def _(world: Attempt) -> str | None:
 
 
 # %docker node update --availability active worker-2
-chapter.step("84aabb8f", waits=[FOR_TASK_OF_DB_TO_RUN.before_line("service ps")])
+chapter.step("activate node", waits=[FOR_TASK_OF_DB_TO_RUN.before_line("service ps")])
 
 
 # %lab chaos kill manager-1
 chapter.step(
-    "39ee12d2",
+    "kill manager",
     waits=[
         Wait("the election", "docker node ls", until="manager-[23] .*Leader").before_line("node ls")
     ],
@@ -427,7 +425,7 @@ chapter.step(
 
 # A second manager fails, so only one of three is left. What happens to the tasks on the workers?
 step = chapter.step(
-    "de2290fc",
+    "lost quorum",
     waits=[
         Wait(
             "the last manager to notice", "lab raft", until=" leader ", count=0, timeout_s=30
@@ -450,7 +448,7 @@ def _(world: Attempt) -> str | None:
 
 # %lab chaos restart manager-1
 chapter.step(
-    "d6a25db8",
+    "restart managers",
     waits=[
         Wait(
             "the managers to return", "docker node ls", until="Ready .*(Leader|Reachable)", count=3
@@ -459,9 +457,8 @@ chapter.step(
 )
 
 
-# Task 12.3
 step = chapter.step(
-    "11ff3572",
+    "Task 12.3",
     hint="Use --constraint with the attribute node.role. `%docker service ps --no-trunc cache` "
     "shows why a task is pending.",
     mistakes={
@@ -580,7 +577,7 @@ def cache_runs(world: Attempt) -> Verdict:
 
 
 # Both workers joined with the old token. After the rotation, `spare` tries to join with it …
-step = chapter.step("5befc436")
+step = chapter.step("rotated token")
 
 
 @step.outcome
@@ -595,7 +592,7 @@ def _(world: Attempt) -> str | None:
 
 # %docker node promote worker-1
 chapter.step(
-    "ebe91406",
+    "promote",
     waits=[
         Wait(
             "the promotion to complete",

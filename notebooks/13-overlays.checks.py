@@ -43,7 +43,7 @@ def networks_of_cleo(world: Attempt) -> Any:
 
 
 # `ann` has 10.9.0.11 and `bob` has 10.9.0.12. Both networks are named `shop`. Does `ann` get a …
-step = chapter.step("61d1c3e0")
+step = chapter.step("separate bridges")
 
 
 @step.outcome
@@ -83,7 +83,7 @@ def has_own_address(world: Attempt) -> Verdict:
 
 
 # Each bridge now has a VTEP with VNI 42. Does the ping get a reply now?
-step = chapter.step("1d4f783a")
+step = chapter.step("ping with vteps")
 
 
 @step.outcome
@@ -135,7 +135,7 @@ def bob_replies(world: Attempt) -> Verdict:
 
 
 # The ping leaves `ann` as a frame of 98 bytes. How long is it on the underlay?
-step = chapter.step("21f90fe3")
+step = chapter.step("frame size")
 
 
 @step.outcome
@@ -149,7 +149,7 @@ def _(world: Attempt) -> str | None:
 
 
 # A new container sends `bob` a small ping, and then one of exactly 1500 bytes. Does the large …
-step = chapter.step("70b1278b")
+step = chapter.step("large ping")
 
 
 @step.outcome
@@ -247,7 +247,7 @@ def cleo_replies(world: Attempt) -> Verdict:
 
 # %docker service create -d --name web --replicas 2 --network back --constraint …
 chapter.step(
-    "aa8fb84c",
+    "overlay service",
     waits=[
         Wait(
             "the tasks of web to run",
@@ -261,7 +261,7 @@ chapter.step(
 
 # %docker run -d --name ann --network back busybox sleep 1d
 chapter.step(
-    "e2ab7f4b",
+    "attach container",
     waits=[
         Wait(
             "the manager to learn both addresses",
@@ -275,7 +275,7 @@ chapter.step(
 
 
 # `ann` pings a task for the first time, so it sends an ARP request. Which workers receive that …
-step = chapter.step("3927dace")
+step = chapter.step("arp request")
 
 
 @step.outcome
@@ -287,7 +287,7 @@ def _(world: Attempt) -> str | None:
 
 # %docker node update --availability drain worker-2
 chapter.step(
-    "6d755dbf",
+    "drain worker",
     waits=[
         Wait(
             "both tasks to reply from worker-1",
@@ -302,7 +302,7 @@ chapter.step(
 
 
 # `ann` fetches a page from `web`. What does the capture reveal?
-step = chapter.step("a1d8ff1d")
+step = chapter.step("plain capture")
 
 
 @step.outcome
@@ -312,9 +312,8 @@ def _(world: Attempt) -> str | None:
     return "only that two nodes exchange packets" if " ESP " in world.output else None
 
 
-# Task 13.2
 step = chapter.step(
-    "b8431d9a",
+    "Task 13.2",
     hint="See `%docker network create --help`. You need a driver, a subnet and one more option.",
     right=["%docker network create front --subnet=10.20.0.0/24 --driver=overlay --attachable=true"],
 )
@@ -375,7 +374,7 @@ def is_attachable(world: Attempt) -> Verdict:
 
 # `ann` looks up the name `web`. The service has two tasks. How many addresses does DNS return?
 step = chapter.step(
-    "4ee319db",
+    "virtual ip",
     waits=[
         Wait(
             "the name to resolve",
@@ -396,7 +395,7 @@ def _(world: Attempt) -> str | None:
 
 # packets = %lab capture --overlay manager-1/ann -- docker exec ann wget -qO- http://web
 chapter.step(
-    "0ed3cc8a",
+    "trace request",
     waits=[
         Wait(
             "web to answer",
@@ -411,7 +410,7 @@ chapter.step(
 
 # The tasks of `web` run only on workers. A client outside the overlay connects to the …
 step = chapter.step(
-    "b580de75",
+    "routing mesh",
     waits=[
         Wait(
             "the published port to open",
@@ -430,7 +429,7 @@ def _(world: Attempt) -> str | None:
 
 # %docker network create -d overlay --attachable --opt encrypted secure
 chapter.step(
-    "bdba84aa",
+    "encrypted overlay",
     waits=[
         Wait(
             "vault to answer",
@@ -443,7 +442,7 @@ chapter.step(
 
 
 # `bea` fetches a page from `vault`. What does the capture reveal now?
-step = chapter.step("048c7147")
+step = chapter.step("encrypted capture")
 
 
 @step.outcome
@@ -453,9 +452,8 @@ def _(world: Attempt) -> str | None:
     return "only that two nodes exchange packets" if " ESP " in world.output else None
 
 
-# Task 13.3
 step = chapter.step(
-    "28adb0f6",
+    "Task 13.3",
     hint="Search the options: `%docker service create --help | grep -A1 endpoint`. The service "
     "also needs --network and --replicas.",
     mistakes={

@@ -67,7 +67,7 @@ def expect_same_shop(world: Attempt) -> Verdict:
 
 # %docker service create -d --name shop …
 chapter.step(
-    "cf08f298",
+    "create service",
     waits=[
         Wait(
             "the tasks of shop to run",
@@ -81,7 +81,7 @@ chapter.step(
 
 
 # All three tasks are replaced at once. How many requests fail during the update?
-step = chapter.step("38e1a66e")
+step = chapter.step("all at once")
 
 
 @step.outcome
@@ -95,7 +95,7 @@ def _(world: Attempt) -> str | None:
 
 
 # One task is replaced at a time. How many requests fail now?
-step = chapter.step("e2d30739", waits=[FOR_SHOP_TO_ANSWER])
+step = chapter.step("one at a time", waits=[FOR_SHOP_TO_ANSWER])
 
 
 @step.outcome
@@ -108,7 +108,7 @@ def _(world: Attempt) -> str | None:
 
 # Gap: HEALTHCHECK --interval=500ms --retries=5 CMD ____
 step = chapter.step(
-    "03bc451f",
+    "health check",
     hint="A good check does what a client does: it requests a page.",
     right=['["wget", "-qO-", "127.0.0.1:80"]', "wget -qO- 127.0.0.1/version | grep version"],
 )
@@ -146,7 +146,7 @@ def succeeds_with_server(world: Attempt) -> Verdict:
 
 
 # You roll out version 3, again one task at a time. How many requests fail?
-step = chapter.step("a11ec0c4", waits=[FOR_SHOP_TO_ANSWER])
+step = chapter.step("healthy rollout", waits=[FOR_SHOP_TO_ANSWER])
 
 
 @step.outcome
@@ -157,9 +157,8 @@ def _(world: Attempt) -> str | None:
     return "none, or almost none" if share <= 0.02 else "many"
 
 
-# Task 14.1
 step = chapter.step(
-    "83097b57",
+    "Task 14.1",
     hint="Search the options: `%docker service update --help | grep -A1 order`. The service's "
     "name comes last.",
     mistakes={
@@ -214,7 +213,7 @@ def order_keeps_shop(world: Attempt) -> Verdict:
 
 
 # You roll out version 4 and do not watch the update. How many clients get the 404 error?
-step = chapter.step("353bd76d")
+step = chapter.step("broken version")
 
 
 @step.outcome
@@ -234,7 +233,7 @@ def _(world: Attempt) -> str | None:
 
 # %docker network create -d overlay --attachable back
 chapter.step(
-    "acf9834e",
+    "shared alias",
     waits=[
         Wait(
             "the four tasks to become healthy",
@@ -254,7 +253,7 @@ chapter.step(
 
 
 # A client requests `http://store` 200 times. How many replies come from the new version?
-step = chapter.step("ae785b24")
+step = chapter.step("canary share")
 
 
 @step.outcome
@@ -268,9 +267,8 @@ def _(world: Attempt) -> str | None:
     return "about 50" if counts["5"] < 75 else "about 100"
 
 
-# Task 14.2
 step = chapter.step(
-    "2cbe0a9d",
+    "Task 14.2",
     hint="You need three options from `%docker service update --help | grep -e --update`.",
     mistakes={r"delay[ =]+5(\s|$)": "A duration needs a unit, such as 5s."},
     undo=[
@@ -358,7 +356,7 @@ def policy_keeps_shop(world: Attempt) -> Verdict:
 
 
 # A colleague runs `docker service inspect legacy`. Does the output contain the password?
-step = chapter.step("155fd078")
+step = chapter.step("password in spec")
 
 
 @step.outcome
@@ -367,11 +365,11 @@ def _(world: Attempt) -> str | None:
 
 
 # task = %docker --context worker-1 ps -q --latest -f name=db
-chapter.step("d431e2d4", waits=[FOR_TASK_OF_DB_TO_RUN])
+chapter.step("read secret", waits=[FOR_TASK_OF_DB_TO_RUN])
 
 
 # On which of the three nodes does the search find the password?
-step = chapter.step("f7dd106c", waits=[FOR_TASK_OF_DB_TO_RUN])
+step = chapter.step("secret on disk", waits=[FOR_TASK_OF_DB_TO_RUN])
 
 
 @step.outcome
@@ -389,7 +387,7 @@ def _(world: Attempt) -> str | None:
 
 # Gap: --secret-add ____ db
 step = chapter.step(
-    "04651c4e",
+    "rotate secret",
     hint="The source is the new secret, and the target is the old file name.",
     undo=[
         "docker service update -q --secret-rm db-password --secret-rm db-password-2 db",
@@ -420,12 +418,12 @@ def keeps_file_name(world: Attempt) -> Verdict:
 
 
 # task = %docker --context worker-1 ps -q --latest -f name=db
-chapter.step("27f96346", waits=[FOR_TASK_OF_DB_TO_RUN])
+chapter.step("read new secret", waits=[FOR_TASK_OF_DB_TO_RUN])
 
 
 # Gap: deploy: {replicas: 3}
 step = chapter.step(
-    "334b0b61",
+    "stack replicas",
     hint="A service's Swarm settings go below the key deploy.",
     mistakes={"^replicas": "replicas is a Swarm setting, so it belongs below deploy."},
     right=["deploy:\n      mode: replicated\n      replicas: 3"],
@@ -444,7 +442,7 @@ def has_replicas(world: Attempt) -> Verdict:
 
 # %docker stack ps town
 chapter.step(
-    "3a96db6b",
+    "stack tasks",
     waits=[
         Wait(
             "the tasks of town to run",
@@ -456,9 +454,8 @@ chapter.step(
 )
 
 
-# Task 14.3
 step = chapter.step(
-    "975bd538",
+    "Task 14.3",
     hint="Search the options: `%docker service create --help | grep -i config`. Separate source "
     "and target with a comma.",
     mistakes={

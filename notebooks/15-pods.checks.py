@@ -34,7 +34,7 @@ def first_container(world: Attempt, pod: str) -> Any:
 
 # Gap: %docker run -d --name sidecar --network ____ busybox sleep 1d
 step = chapter.step(
-    "8abf4388",
+    "shared network",
     hint="`--network` takes a network's name, or `container:NAME` to join the network namespace "
     "of another container.",
     mistakes={
@@ -66,7 +66,7 @@ def shares_namespace(world: Attempt) -> Verdict:
 
 
 # You remove `web` and create it again. What does the sidecar find at `localhost`?
-step = chapter.step("621cbfcc")
+step = chapter.step("orphaned sidecar")
 
 
 @step.outcome
@@ -79,7 +79,7 @@ def _(world: Attempt) -> str | None:
 
 # Gap: %kubectl exec shop -c sidecar -- wget -qO- ____/hostname
 step = chapter.step(
-    "cfd2a2d0",
+    "localhost",
     hint="The containers of a Pod share one network namespace, including its loopback interface.",
     mistakes={
         "web": (
@@ -106,7 +106,7 @@ def receives_page(world: Attempt) -> Verdict:
 
 
 # The Pod has two containers. How many does the node run for it?
-step = chapter.step("25c121c6")
+step = chapter.step("pause container")
 
 
 @step.outcome
@@ -116,7 +116,7 @@ def _(world: Attempt) -> str | None:
 
 # You kill the container `web` directly on the node. What does the sidecar find at `localhost` …
 step = chapter.step(
-    "da0e5cd2",
+    "killed container",
     waits=[
         Wait(
             "the kubelet to notice", "kubectl get pod shop", until="2/2 +Running +[1-9]"
@@ -136,9 +136,8 @@ def _(world: Attempt) -> str | None:
     return None
 
 
-# Task 15.1
 step = chapter.step(
-    "392192d2",
+    "Task 15.1",
     hint="`%kubectl exec --help` shows how to choose a container. touch creates a file.",
     mistakes={
         "exec (pod/)?web": "`exec` takes the name of the Pod. Choose the container with `-c`."
@@ -172,7 +171,7 @@ def has_file(world: Attempt) -> Verdict:
 
 # What happens to the Pod?
 step = chapter.step(
-    "e56e0ea2",
+    "node selector",
     waits=[
         Wait("the scheduler", "kubectl events --for pod/picky", until="Schedul").before_line(
             "get pod"
@@ -190,7 +189,7 @@ def _(world: Attempt) -> str | None:
 
 # Gap: %kubectl label ____
 step = chapter.step(
-    "1c8121e5",
+    "node label",
     hint="Give the type and the name of the object, then `KEY=VALUE`. `%kubectl get nodes` "
     "shows the name.",
     mistakes={
@@ -221,7 +220,7 @@ def labels_node(world: Attempt) -> Iterator[Verdict]:
 
 
 # You delete the Pod. Does a control loop recreate it?
-step = chapter.step("f6791861")
+step = chapter.step("deleted pod")
 
 
 @step.outcome
@@ -232,9 +231,8 @@ def _(world: Attempt) -> str | None:
     return None
 
 
-# Task 15.2
 step = chapter.step(
-    "6f4bc07e",
+    "Task 15.2",
     hint="Use two lines: the command above with another name and > FILE, then `%kubectl apply`. "
     "See `%kubectl apply --help`.",
     mistakes={
@@ -324,7 +322,7 @@ def clock_starts(world: Attempt) -> Verdict:
 
 
 # When does the container `web` start?
-step = chapter.step("550d3108")
+step = chapter.step("init container")
 
 
 @step.outcome
@@ -340,7 +338,7 @@ def _(world: Attempt) -> str | None:
 
 # The process runs, but its port is closed. What does Kubernetes report for the Pod?
 step = chapter.step(
-    "69902f9a",
+    "closed port",
     waits=[
         Wait("the container to start", "kubectl get pod hasty", until="Running").before_line(
             "get pod"
@@ -356,7 +354,7 @@ def _(world: Attempt) -> str | None:
 
 # Gap: ____:
 step = chapter.step(
-    "e0bf2f5f",
+    "readiness probe",
     hint="`%kubectl explain pod.spec.containers` lists the probes. Field names are case-sensitive.",
     mistakes={
         "(?i)liveness": (
@@ -388,12 +386,13 @@ def has_readiness_probe(world: Attempt) -> Verdict:
 
 # %kubectl get pods hasty careful
 chapter.step(
-    "725b8b5e", waits=[Wait("the container to start", "kubectl get pod careful", until="Running")]
+    "compare readiness",
+    waits=[Wait("the container to start", "kubectl get pod careful", until="Running")],
 )
 
 
 # The readiness probe now fails. What does the kubelet do with the container?
-step = chapter.step("1197588e")
+step = chapter.step("failed readiness")
 
 
 @step.outcome
@@ -405,7 +404,7 @@ def _(world: Attempt) -> str | None:
 
 # %kubectl get pod sturdy -o wide
 chapter.step(
-    "bae996fd",
+    "sturdy pod",
     waits=[
         Wait(
             "the web server to start",
@@ -418,7 +417,7 @@ chapter.step(
 
 # This web server hangs, too. What replaces it?
 step = chapter.step(
-    "53507e7e",
+    "failed liveness",
     waits=[
         Wait(
             "the liveness probe to fail twice", "kubectl get pod sturdy", until="Running +[1-9]"
@@ -434,9 +433,8 @@ def _(world: Attempt) -> str | None:
     return None
 
 
-# Task 15.3
 step = chapter.step(
-    "2a1b8c69",
+    "Task 15.3",
     hint="Start with containers, indented by two spaces. `%kubectl explain "
     "pod.spec.containers.readinessProbe` lists the probe's fields.",
     mistakes={"-p, *8080": 'Every item of `command` must be a string. Write `"8080"` in quotes.'},

@@ -58,11 +58,13 @@ def expect_completions(world: Attempt, job: str, count: int) -> Verdict:
 
 
 # %kubectl get rs,pods
-chapter.step("f20f51c6", waits=[Wait("the Pods to start", "kubectl get rs shop", until="3 +3 +3")])
+chapter.step(
+    "replicaset", waits=[Wait("the Pods to start", "kubectl get rs shop", until="3 +3 +3")]
+)
 
 
 # You delete all three Pods. Which Pods exist a moment later?
-step = chapter.step("20e72f75")
+step = chapter.step("deleted pods")
 
 
 @step.outcome
@@ -76,7 +78,7 @@ def _(world: Attempt) -> str | None:
 
 # Gap: %kubectl label --overwrite pod {suspect} ____
 step = chapter.step(
-    "010dca59",
+    "relabel pod",
     hint="Which label makes the Pod match the selector? `%kubectl label --help` shows the syntax.",
     mistakes={
         r"^(?!app)\w+=": (
@@ -111,14 +113,14 @@ def leaves_selector(world: Attempt) -> Verdict:
 
 # %kubectl get pods --show-labels
 chapter.step(
-    "f2f2ba6d",
+    "pod labels",
     waits=[Wait("the controller to act", "kubectl get pods -l app=shop", until="Running", count=3)],
 )
 
 
 # Which version do the ReplicaSet's three Pods run afterwards?
 step = chapter.step(
-    "3ae76037",
+    "replicaset image",
     waits=[
         Wait(
             "the controller to see the change",
@@ -134,9 +136,8 @@ def _(world: Attempt) -> str | None:
     return "version 1" if world.output.count("shop:1") == 3 else None
 
 
-# Task 16.1
 step = chapter.step(
-    "3f3d2632",
+    "Task 16.1",
     hint="See `%kubectl scale --help`.",
     mistakes={
         "deploy": "shop is a ReplicaSet, not a Deployment. Its short name is rs.",
@@ -164,7 +165,7 @@ def has_four_replicas(world: Attempt) -> Verdict:
 
 
 # What does the Deployment controller do with the ReplicaSet?
-step = chapter.step("a911a014")
+step = chapter.step("deployment image")
 
 
 @step.outcome
@@ -177,7 +178,7 @@ def _(world: Attempt) -> str | None:
 
 # How many of the four old Pods stay available?
 step = chapter.step(
-    "b84cd6d3",
+    "stuck rollout",
     waits=[
         Wait(
             "the rollout to go as far as it can",
@@ -197,7 +198,7 @@ def _(world: Attempt) -> str | None:
 
 # Gap: %kubectl ____
 step = chapter.step(
-    "6dc16592",
+    "undo rollout",
     hint="`%kubectl rollout --help` lists the subcommands.",
     mistakes={
         "rollback": "That is Swarm's word. `%kubectl rollout --help` lists kubectl's.",
@@ -229,9 +230,8 @@ def returns_to_2(world: Attempt) -> Verdict:
     )
 
 
-# Task 16.2
 step = chapter.step(
-    "8285f799",
+    "Task 16.2",
     hint="`%kubectl rollout undo --help` shows how to choose a revision.",
     mistakes={
         "--revision": (
@@ -275,7 +275,7 @@ def returns_to_1(world: Attempt) -> Verdict:
 
 # %kubectl run client --image busybox -- sleep 1d
 chapter.step(
-    "a7dc9641",
+    "client pod",
     waits=[
         Wait(
             "every Pod to answer",
@@ -288,7 +288,7 @@ chapter.step(
 
 
 # The shop is updated to version 2 under load. What do the clients see?
-step = chapter.step("763ebb73")
+step = chapter.step("update under load")
 
 
 @step.outcome
@@ -298,7 +298,7 @@ def _(world: Attempt) -> str | None:
 
 # Gap: httpGet: {path: /, port: 80}
 step = chapter.step(
-    "eb85f39e",
+    "readiness probe",
     hint="Chapter 15 has a readiness probe. `%kubectl explain "
     "pod.spec.containers.readinessProbe` lists the kinds of check.",
     mistakes={"8080": "This shop listens on port 80."},
@@ -332,7 +332,7 @@ def probes_the_shop(world: Attempt) -> Verdict:
 
 # %lab open service/shop
 chapter.step(
-    "99f6ed7b",
+    "open shop",
     waits=[
         Wait(
             "the new manifest to roll out",
@@ -345,7 +345,7 @@ chapter.step(
 
 # You repeat the update. How many requests fail now?
 step = chapter.step(
-    "6d517d65",
+    "update with probe",
     waits=[
         Wait(
             "the new manifest to roll out",
@@ -365,7 +365,7 @@ def _(world: Attempt) -> str | None:
 
 # What share of the requests does the canary receive?
 step = chapter.step(
-    "4cbf56c7",
+    "canary share",
     waits=[
         Wait(
             "the canary to receive traffic",
@@ -387,7 +387,7 @@ def _(world: Attempt) -> str | None:
 
 # Gap: %kubectl patch service shop -p "spec: {selector: {____}}"
 step = chapter.step(
-    "a3eb4a99",
+    "switch selector",
     hint="`%kubectl get pods --show-labels` shows which label differs between the versions.",
     mistakes={
         "stable": "That selects the old Pods.",
@@ -426,7 +426,7 @@ def selects_version_3(world: Attempt) -> Verdict:
 
 # %kubectl exec client -- sh -c 'for i in $(seq 50); do wget -qO- shop; done' | sort | uniq -c
 chapter.step(
-    "0c04f807",
+    "switched requests",
     waits=[
         Wait(
             "the nodes to see the new selector",
@@ -438,9 +438,8 @@ chapter.step(
 )
 
 
-# Task 16.3
 step = chapter.step(
-    "09befa08",
+    "Task 16.3",
     hint="See `%kubectl explain deployment.spec.strategy.rollingUpdate`. Indent the first line "
     "by two spaces.",
     mistakes={"(?m)^ {0,4}max": "Both limits belong under `strategy`, inside `rollingUpdate`."},
@@ -496,7 +495,7 @@ def surges_by_one(world: Attempt) -> Verdict:
 
 # Gap: %kubectl ____
 step = chapter.step(
-    "bdeb4453",
+    "job",
     hint="The form is `create job NAME --image IMAGE -- COMMAND`.",
     mistakes={"^run": "`kubectl run` creates a single Pod, not a Job."},
     right=['create job report --image=busybox -- sh -c "echo 12 orders"'],
@@ -526,7 +525,7 @@ def report_prints(world: Attempt) -> Verdict:
 
 # Gap: %kubectl create cronjob nightly --image busybox --schedule ____ -- echo "12 orders"
 step = chapter.step(
-    "95551ff9",
+    "cron schedule",
     hint="Write five fields, separated by spaces and enclosed in quotes. See `%kubectl create "
     "cronjob --help`.",
     mistakes={
@@ -550,9 +549,8 @@ def runs_at_half_past_three(world: Attempt) -> Verdict:
     )
 
 
-# Task 16.4
 step = chapter.step(
-    "d7cff0d7",
+    "Task 16.4",
     hint="Get a draft from `%kubectl create job` with `--dry-run=client -o yaml`, and see "
     "`%kubectl explain job.spec`.",
     mistakes={
@@ -711,7 +709,7 @@ def backup_prints(world: Attempt) -> Verdict:
 
 
 # Does this controller reach the desired number of Pods in every scenario?
-step = chapter.step("df561228")
+step = chapter.step("naive controller")
 
 
 @step.outcome
@@ -721,7 +719,7 @@ def _(world: Attempt) -> str | None:
 
 # Gap: ignored["terminating"] = lambda pod: ____
 step = chapter.step(
-    "86837669",
+    "terminating pods",
     hint="Write a Python expression that is true only for a terminating Pod.",
     mistakes={
         r"\bnot in\b": "The test must be true for the Pods to ignore.",
@@ -767,7 +765,7 @@ def ignores_terminating(world: Attempt) -> Iterator[Verdict]:
 
 # Gap: ignored["finished"] = lambda pod: ____
 step = chapter.step(
-    "ebb85f83",
+    "failed pods",
     hint='`pod.value.get("status", {})` is the status, or an empty dictionary.',
     mistakes={
         "Error|Crash": (
@@ -800,7 +798,7 @@ def passes_scenarios(world: Attempt) -> Verdict:
 
 # %kubectl delete pod crew-1
 chapter.step(
-    "1f5df956",
+    "podset repair",
     waits=[
         Wait("the first Pods", "kubectl get pods -l app=crew", until="^crew-", count=3),
         Wait(
@@ -810,9 +808,8 @@ chapter.step(
 )
 
 
-# Task 16.5
 step = chapter.step(
-    "8511867a",
+    "Task 16.5",
     hint="See `%kubectl patch --help`, and the patch of the Service in part 3.",
     mistakes={
         "(?s)^(?!.*--type).*patch": (

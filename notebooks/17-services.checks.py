@@ -87,7 +87,7 @@ def route_spec(world: Attempt) -> Any:
 
 
 # What does the shop find at the old address?
-step = chapter.step("00cf4032")
+step = chapter.step("old address")
 
 
 @step.outcome
@@ -103,7 +103,7 @@ def _(world: Attempt) -> str | None:
 
 # Gap: targetPort: 8080
 step = chapter.step(
-    "acfcb881",
+    "target port",
     hint="See `%kubectl explain service.spec.ports`. The Deployment shows the port on which the "
     "Pods listen.",
     mistakes={
@@ -129,7 +129,7 @@ def prices_targets_pods(world: Attempt) -> Verdict:
 
 # %kubectl get service prices
 chapter.step(
-    "33bc255f",
+    "endpoints",
     waits=[
         Wait(
             "the Service to reach the nodes",
@@ -142,7 +142,7 @@ chapter.step(
 
 # What happens to the list of ready endpoints?
 step = chapter.step(
-    "0186c963",
+    "frozen endpoint",
     waits=[
         Wait(
             "the EndpointSlice controller",
@@ -163,7 +163,7 @@ def _(world: Attempt) -> str | None:
 
 # %kubectl patch service prices -p "spec: {selector: {app: price}}"
 chapter.step(
-    "4ddecdd6",
+    "break selector",
     waits=[
         Wait(
             "the nodes to see the change",
@@ -176,7 +176,7 @@ chapter.step(
 
 # Gap: %kubectl patch service prices -p "spec: {____}"
 step = chapter.step(
-    "baefd31b",
+    "repair selector",
     hint="The patch has the structure of the manifest. Change the field that you broke.",
     mistakes={
         "matchLabels": "A Service's selector is a plain map of labels, without `matchLabels`."
@@ -196,9 +196,8 @@ def selects_prices(world: Attempt) -> Verdict:
     return expect_selects_prices(world, "prices")
 
 
-# Task 17.1
 step = chapter.step(
-    "3c18b4bb",
+    "Task 17.1",
     hint="See `%kubectl expose --help`. You need a name and two ports.",
     mistakes={
         "(?s)^(?!.*--name).*expose": (
@@ -257,7 +256,7 @@ def quotes_answers(world: Attempt) -> Iterator[Verdict]:
 
 # %kubectl create namespace bakery
 chapter.step(
-    "d9d5c3b4",
+    "second namespace",
     waits=[
         Wait(
             "the namespace", "kubectl -n bakery get serviceaccounts", until="^default"
@@ -268,7 +267,7 @@ chapter.step(
 
 # Gap: %kubectl exec shop -- timeout 5 wget -qO- http://____
 step = chapter.step(
-    "5da5994a",
+    "qualified name",
     hint="The full name is SERVICE.NAMESPACE.svc.cluster.local. The search line lets you omit "
     "the last three parts.",
     mistakes={
@@ -298,7 +297,7 @@ def bakery_answers(world: Attempt) -> Verdict:
 
 # The shop connects to the cluster IP. Which source address does the server see?
 step = chapter.step(
-    "1aa1190b",
+    "source address",
     waits=[
         Wait(
             "the Service to answer",
@@ -321,7 +320,7 @@ def _(world: Attempt) -> str | None:
 
 # Gap: matchLabels: {____}
 step = chapter.step(
-    "801c2255",
+    "network policy",
     hint="`%kubectl get pod shop --show-labels` shows the label.",
     mistakes={
         "=": "In YAML, write KEY: VALUE.",
@@ -354,7 +353,7 @@ def admits_only_shop(world: Attempt) -> Iterator[Verdict]:
 
 # The policy blocks the bakery. How does its request fail?
 step = chapter.step(
-    "f13790d9",
+    "blocked request",
     waits=[
         Wait(
             "the nodes to enforce the policy",
@@ -372,9 +371,8 @@ def _(world: Attempt) -> str | None:
     return None
 
 
-# Task 17.2
 step = chapter.step(
-    "dfe8a1f4",
+    "Task 17.2",
     hint="Start from the policy above, and see `%kubectl explain networkpolicy.spec.ingress.from`.",
     right=[
         (
@@ -610,7 +608,7 @@ def answers_bakery(world: Attempt) -> Iterator[Verdict]:
 
 # port = labkit.free_port("prices")
 chapter.step(
-    "5835744f",
+    "port forward",
     waits=[
         Wait("the tunnel", "curl -s -m 5 http://127.0.0.1:{port}", until="^prices-").before_line(
             "!curl"
@@ -621,7 +619,7 @@ chapter.step(
 
 # %kubectl patch service prices -p "spec: {type: NodePort}"
 chapter.step(
-    "c1741bf4",
+    "node port",
     waits=[
         Wait("the port to open", "lab kube service prices", until="^http").before_line("%lab open")
     ],
@@ -630,7 +628,7 @@ chapter.step(
 
 # %kubectl scale deployment prices --replicas 1
 chapter.step(
-    "b1ae48aa",
+    "single replica",
     waits=[
         Wait(
             "the other Pod to stop", "kubectl get pods -l app=prices", until="^prices", count=1
@@ -641,7 +639,7 @@ chapter.step(
 
 # Only one node runs a `prices` Pod. You send a request to each node. Which respond?
 step = chapter.step(
-    "67175b08",
+    "request each node",
     waits=[
         Wait(
             "the nodes to open the port",
@@ -666,7 +664,7 @@ def _(world: Attempt) -> str | None:
 
 # %kubectl patch service prices -p "spec: {type: LoadBalancer}"
 chapter.step(
-    "a00025d2",
+    "load balancer",
     waits=[
         Wait(
             "the load balancer", "kubectl get service prices", until=r"LoadBalancer +\S+ +\d"
@@ -675,9 +673,8 @@ chapter.step(
 )
 
 
-# Task 17.3
 step = chapter.step(
-    "9884d378",
+    "Task 17.3",
     hint="See `%kubectl explain service.spec`. You need a type, a selector and a list of ports.",
     mistakes={
         "matchLabels": "A Service's selector is a plain map of labels, without `matchLabels`."
@@ -798,7 +795,7 @@ def public_answers(world: Attempt) -> Iterator[Verdict]:
 
 # %kubectl wait --for=condition=Programmed gateway/street --timeout=120s
 chapter.step(
-    "1bfc8644",
+    "gateway",
     waits=[
         Wait(
             "the Gateway's port to open", "lab kube service street-nginx", until="^http:"
@@ -809,7 +806,7 @@ chapter.step(
 
 # !curl -s -m 5 -H "Host: bakery.test" {url}/
 chapter.step(
-    "e490be61",
+    "host route",
     waits=[
         Wait(
             "the controller to load the rules",
@@ -822,7 +819,7 @@ chapter.step(
 
 # The rules `/` and `/cakes` both match the path `/cakes/`, and `/` is listed first. Which …
 step = chapter.step(
-    "26fc54a7",
+    "path precedence",
     waits=[
         Wait(
             "the Services to answer",
@@ -840,7 +837,7 @@ def _(world: Attempt) -> str | None:
 
 # You scale `prices` to zero replicas. Which status does a client get?
 step = chapter.step(
-    "13845612",
+    "no backends",
     waits=[
         Wait(
             "the controller to notice",
@@ -858,7 +855,7 @@ def _(world: Attempt) -> str | None:
 
 # %kubectl create ingress cakes --class nginx --rule "cakes.test/*=cakes:80"
 chapter.step(
-    "c9f86f36",
+    "ingress",
     waits=[
         Wait(
             "the controller's port to open",
@@ -874,9 +871,8 @@ chapter.step(
 )
 
 
-# Task 17.4
 step = chapter.step(
-    "5c6ffa4a",
+    "Task 17.4",
     hint="Start from the route `bakery` above. A rule without `matches` takes every path.",
     right=[
         """

@@ -38,7 +38,7 @@ def ledger(world: Attempt) -> Any:
 
 # Where does the running container see the new value, after a short delay?
 step = chapter.step(
-    "fcc356ee",
+    "changed configmap",
     waits=[
         Wait(
             "the kubelet to see the change",
@@ -59,13 +59,12 @@ def _(world: Attempt) -> str | None:
 
 # %kubectl logs rome
 chapter.step(
-    "d5d469a0", waits=[Wait("the Pod to finish", "kubectl get pod rome", until="Completed")]
+    "rome logs", waits=[Wait("the Pod to finish", "kubectl get pod rome", until="Completed")]
 )
 
 
-# Task 18.1
 step = chapter.step(
-    "85cf0715",
+    "Task 18.1",
     hint="Begin with `%kubectl create configmap`. Its `--help` shows how to give a key and a "
     "value on the command line.",
     mistakes={
@@ -114,7 +113,7 @@ def has_values(world: Attempt) -> Verdict:
 
 
 # The output does not show `hunter2`. Can a reader of this output recover the password?
-step = chapter.step("749063b5")
+step = chapter.step("decode secret")
 
 
 @step.outcome
@@ -124,7 +123,7 @@ def _(world: Attempt) -> str | None:
 
 # Gap: stringData:
 step = chapter.step(
-    "f7ba0c7c",
+    "plain secret",
     hint="Write one of the two fields, and the key with its value indented below it.",
     mistakes={
         r"^data:[\s\S]*hunter2": (
@@ -153,9 +152,8 @@ def holds_password(world: Attempt) -> Iterator[Verdict]:
     )
 
 
-# Task 18.2
 step = chapter.step(
-    "266012e2",
+    "Task 18.2",
     hint="You need an env list with one entry. `%kubectl explain "
     "pod.spec.containers.env.valueFrom` lists the sources of a value.",
     mistakes={
@@ -231,7 +229,7 @@ def sees_password(world: Attempt) -> Iterator[Verdict]:
 
 # First the process exits, and the kubelet restarts the container. Then you delete the Pod, and …
 step = chapter.step(
-    "c95bcc4b",
+    "emptydir lifetime",
     waits=[
         Wait(
             "the kubelet to restart the container",
@@ -250,12 +248,14 @@ def _(world: Attempt) -> str | None:
 
 
 # %kubectl get storageclass,pvc,pv
-chapter.step("58332d2a", waits=[Wait("the provisioner", "kubectl get pvc guests", until="Bound")])
+chapter.step(
+    "list claims", waits=[Wait("the provisioner", "kubectl get pvc guests", until="Bound")]
+)
 
 
 # %kubectl rollout status deployment/book --timeout=60s
 chapter.step(
-    "2ac4c484",
+    "open guest book",
     waits=[
         Wait("the port to open", "lab kube service book", until="^http").before_line("%lab open")
     ],
@@ -263,7 +263,7 @@ chapter.step(
 
 
 # You delete the claim while the Pod is using it. What happens to the data?
-step = chapter.step("942c9595")
+step = chapter.step("delete used claim")
 
 
 @step.outcome
@@ -275,14 +275,13 @@ def _(world: Attempt) -> str | None:
 
 # %kubectl get pvc/treasure pod/pirate
 chapter.step(
-    "b16c9e70",
+    "pending claim",
     waits=[Wait("the claim to be examined", "kubectl describe pvc treasure", until="not found")],
 )
 
 
-# Task 18.3
 step = chapter.step(
-    "a2719fa6",
+    "Task 18.3",
     hint="A manifest needs apiVersion, kind, metadata and spec. `%kubectl explain pvc.spec` "
     "lists the fields of the spec.",
     mistakes={
@@ -421,7 +420,7 @@ def is_bound(world: Attempt) -> Verdict:
 
 # You delete `db-0`. What replaces it?
 step = chapter.step(
-    "6c139292",
+    "stateful replacement",
     waits=[
         Wait("the replacement to start", "kubectl get pod db-0", until="1/1").before_line(
             "rollout status"
@@ -437,7 +436,7 @@ def _(world: Attempt) -> str | None:
 
 # Gap: %kubectl exec client -- timeout 5 wget -qO- http://____
 step = chapter.step(
-    "6ca9dbd8",
+    "pod dns name",
     hint="The form is POD.SERVICE. `%kubectl get pods,services` shows both names.",
     mistakes={
         "^db-1$": "The name of a Pod alone is not in DNS. Add the name of the Service.",
@@ -471,9 +470,8 @@ def second_replica_answers(world: Attempt) -> Iterator[Verdict]:
     )
 
 
-# Task 18.4
 step = chapter.step(
-    "32ddbb4b",
+    "Task 18.4",
     hint="`%kubectl delete --help` shows how to delete several objects, by name or by label "
     "selector.",
     mistakes={

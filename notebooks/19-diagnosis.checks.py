@@ -43,7 +43,7 @@ def cordoned_nodes(world: Attempt) -> list[str]:
 
 # %kubectl get pods
 chapter.step(
-    "aed24800",
+    "broken pods",
     waits=[
         Wait("the Pods to fail", "kubectl get pods", until="^butcher .*(Error|CrashLoopBackOff)")
     ],
@@ -52,7 +52,7 @@ chapter.step(
 
 # Gap: %kubectl ____
 step = chapter.step(
-    "22f61d39",
+    "butcher logs",
     hint="Find its status in the table above.",
     mistakes={
         "describe": (
@@ -81,20 +81,20 @@ def shows_log(world: Attempt) -> Verdict:
 
 # %kubectl describe pod grocer | tail -n 6
 chapter.step(
-    "d73da5a0", waits=[Wait("the kubelet to try", "kubectl describe pod grocer", until="not found")]
+    "grocer events",
+    waits=[Wait("the kubelet to try", "kubectl describe pod grocer", until="not found")],
 )
 
 
 # %kubectl describe pod florist | tail -n 3
 chapter.step(
-    "a9e4d329",
+    "debug florist",
     waits=[Wait("the probe to fail", "kubectl describe pod florist", until="probe failed")],
 )
 
 
-# Task 19.1
 step = chapter.step(
-    "79e5e23a",
+    "Task 19.1",
     hint="`%kubectl describe pod baker` shows the container's name and its image. `%kubectl set "
     "image --help` shows how to change the image.",
     mistakes={
@@ -139,7 +139,7 @@ def baker_runs(world: Attempt) -> Verdict:
 
 # The cluster has three nodes. You scale to four replicas. How many Pods run?
 step = chapter.step(
-    "5ce9e76c",
+    "four replicas",
     waits=[
         Wait(
             "the Pods to start", "kubectl get pods -l app=sleepers", until="Running", count=3
@@ -157,7 +157,7 @@ def _(world: Attempt) -> str | None:
 
 # Gap: %kubectl set resources deployment sleepers --requests cpu=____
 step = chapter.step(
-    "75bda0fc",
+    "cpu request",
     hint="One core is `1000m`. A small fraction of that is enough.",
     mistakes={
         r"^[1-9]\d*$": "A number without a unit means whole cores. Add `m` for millicores.",
@@ -184,7 +184,7 @@ def requests_little(world: Attempt) -> Verdict:
 
 # %kubectl scale deployment sleepers --replicas 5
 chapter.step(
-    "marks",
+    "scheduler scores",
     waits=[
         Wait(
             "the smaller Pods to roll out",
@@ -195,9 +195,8 @@ chapter.step(
 )
 
 
-# Task 19.2
 step = chapter.step(
-    "b9d1db20",
+    "Task 19.2",
     hint="`%kubectl set resources --help` shows the flags for requests and limits.",
     mistakes={
         r"(16|64)(m|M|MB|mi)\b": (
@@ -254,7 +253,7 @@ def has_memory_limit(world: Attempt) -> Verdict:
 
 
 # There are two replicas, each with a readiness probe and a preStop hook. Do any requests fail …
-step = chapter.step("ade59b7b")
+step = chapter.step("drain under load")
 
 
 @step.outcome
@@ -266,7 +265,7 @@ def _(world: Attempt) -> str | None:
 
 # Gap: %kubectl create poddisruptionbudget shop --selector app=shop ____
 step = chapter.step(
-    "9b3f6d5f",
+    "disruption budget",
     hint="A budget sets either the minimum number of available Pods or the maximum number of "
     "unavailable ones.",
     mistakes={
@@ -306,7 +305,7 @@ def frees_one(world: Attempt) -> Verdict:
 
 
 # You make the other nodes schedulable, and drain `kube-1`. What happens?
-step = chapter.step("731bfc8a")
+step = chapter.step("drain with budget")
 
 
 @step.outcome
@@ -316,9 +315,8 @@ def _(world: Attempt) -> str | None:
     return None
 
 
-# Task 19.3
 step = chapter.step(
-    "8432c32c",
+    "Task 19.3",
     hint="One subcommand both cordons a node and evicts its Pods. `%kubectl --help` lists it.",
     mistakes={
         r"drain +node\s": "`drain` takes the name of the node directly, without the word `node`."
@@ -370,7 +368,7 @@ def is_drained(world: Attempt) -> Verdict:
 
 # The leader's node is down, and you create three Pods. Are they scheduled?
 step = chapter.step(
-    "0fd87b96",
+    "leader down",
     waits=[
         Wait(
             "the Pods to be created", "kubectl get pods -l app=late", until="^late-", count=3
@@ -386,9 +384,8 @@ def _(world: Attempt) -> str | None:
     return None
 
 
-# Task 19.4
 step = chapter.step(
-    "3b1eb8e7",
+    "Task 19.4",
     hint="Part 3 used this subcommand to keep new Pods away from a node. `%kubectl --help` "
     "lists it.",
     mistakes={

@@ -57,7 +57,7 @@ def public_spec(world: Attempt) -> Any:
 
 # !curl -sS "localhost:{vote_port}/?tea"
 chapter.step(
-    "84356d62",
+    "compose vote",
     waits=[
         FOR_VOTE_TO_REACH_QUEUE.before_line("?tea"),
         FOR_VOTE_TO_BE_COUNTED.before_line("result_port"),
@@ -67,7 +67,7 @@ chapter.step(
 
 # While the worker is stopped, a client votes for coffee. Then the worker starts again. What …
 step = chapter.step(
-    "4ca2878f",
+    "stopped worker",
     waits=[
         Wait(
             "the vote to be counted", "curl -s -m 5 localhost:{result_port}", until="^coffee"
@@ -84,9 +84,8 @@ def _(world: Attempt) -> str | None:
     return None
 
 
-# Task 20.1
 step = chapter.step(
-    "2b1db374",
+    "Task 20.1",
     hint="`%compose up --help` has a flag that sets the number of containers of a service. "
     "Remember -d.",
     mistakes={
@@ -128,7 +127,7 @@ def keeps_the_others(world: Attempt) -> Verdict:
 
 # %docker stack services town
 chapter.step(
-    "29c8c819",
+    "swarm vote",
     waits=[
         FOR_FIVE_SERVICES_TO_RUN,
         FOR_VOTE_TO_REACH_QUEUE.before_line("?tea"),
@@ -139,7 +138,7 @@ chapter.step(
 
 # This node crashes. After Swarm has reacted, a client votes for coffee. What does the result …
 step = chapter.step(
-    "ba85cc2e",
+    "database node crash",
     waits=[
         Wait(
             "the manager to miss the heartbeats",
@@ -169,7 +168,7 @@ def _(world: Attempt) -> str | None:
 
 # %lab chaos restart {db_node}
 chapter.step(
-    "e4b12679",
+    "restart node",
     waits=[
         Wait("the node to be Ready", "docker node ls", until="Ready", count=3).before_line(
             "node ls"
@@ -178,9 +177,8 @@ chapter.step(
 )
 
 
-# Task 20.2
 step = chapter.step(
-    "d79de0dc",
+    "Task 20.2",
     hint="`%docker service update --help` lists the flags for constraints. A constraint looks "
     "like node.hostname==NAME.",
     mistakes={
@@ -258,7 +256,7 @@ def runs_there(world: Attempt) -> Iterator[Verdict]:
 
 # !curl -sS localhost:{result_port}
 chapter.step(
-    "687e5dd1",
+    "recovered result",
     waits=[Wait("the database to start", "curl -s -m 5 localhost:{result_port}", until="^tea")],
 )
 
@@ -267,7 +265,7 @@ chapter.step(
 
 
 # All Deployments are available, but `vote` returns 503: it cannot reach the queue. What is the …
-step = chapter.step("5a1835ff")
+step = chapter.step("unreachable queue")
 
 
 @step.outcome
@@ -281,7 +279,7 @@ def _(world: Attempt) -> str | None:
 
 # Gap: %kubectl patch service redis -p "spec: {selector: {____}}"
 step = chapter.step(
-    "d243bf48",
+    "repair selector",
     hint="`%kubectl get pods --show-labels` shows the label of the Redis Pod. In YAML, write it "
     "as `key: value`.",
     mistakes={
@@ -322,7 +320,7 @@ def selects_only_redis(world: Attempt) -> Iterator[Verdict]:
 
 # %kubectl exec deployment/vote -- wget -qO- "http://127.0.0.1/?tea"
 chapter.step(
-    "9d089d6b",
+    "kubernetes vote",
     waits=[
         FOR_VOTE_TO_REACH_QUEUE_2,
         Wait(
@@ -334,9 +332,8 @@ chapter.step(
 )
 
 
-# Task 20.3
 step = chapter.step(
-    "a426cafd",
+    "Task 20.3",
     hint="The spec needs type, selector and ports. `%kubectl explain service.spec.ports` "
     "describes port and targetPort.",
     mistakes={
@@ -480,7 +477,7 @@ def forwards_port(world: Attempt) -> Iterator[Verdict]:
 
 # The worker runs again. How many of the votes for milk are counted?
 step = chapter.step(
-    "6ac351af",
+    "queued votes",
     waits=[
         FOR_VOTE_TO_REACH_QUEUE_2,
         FOR_VOTE_TO_REACH_QUEUE_2.before_line("?water"),
@@ -510,7 +507,7 @@ def _(world: Attempt) -> str | None:
 
 # Is every accepted vote counted?
 step = chapter.step(
-    "76592c04",
+    "votes under load",
     waits=[
         FOR_VOTE_TO_REACH_QUEUE_2,
         FOR_VOTE_TO_REACH_QUEUE_2.before_line("?juice"),
@@ -539,9 +536,8 @@ def _(world: Attempt) -> str | None:
     return "yes" if counted >= int(load[1]) else "no, some are lost"
 
 
-# Task 20.4
 step = chapter.step(
-    "291a1308",
+    "Task 20.4",
     hint="`%kubectl explain pdb` shows the API group and version, and `%kubectl explain "
     "pdb.spec` shows the fields.",
     mistakes={

@@ -47,7 +47,7 @@ def security_level(world: Attempt, mode: str) -> Any:
 
 # port = labkit.free_port("proxy")
 chapter.step(
-    "d19a7e53",
+    "api proxy",
     waits=[
         Wait("the proxy", "curl -s -m 5 http://127.0.0.1:{port}/api", until="versions").before_line(
             "!curl"
@@ -58,7 +58,7 @@ chapter.step(
 
 # %kubectl create namespace payments
 chapter.step(
-    "1cb9564f",
+    "bank secret",
     waits=[
         Wait(
             "the namespace", "kubectl -n payments get serviceaccounts", until="^default"
@@ -69,7 +69,7 @@ chapter.step(
 
 # The Pod uses its token to list the Pods of its own namespace. What does the API server answer?
 step = chapter.step(
-    "fc088a98",
+    "default token",
     waits=[
         Wait(
             "the Pod to reach the API server",
@@ -87,7 +87,7 @@ def _(world: Attempt) -> str | None:
 
 # %kubectl -n payments exec web -- sh /scripts/get "secrets?fieldSelector=metadata.name=bank" | …
 chapter.step(
-    "826a2b92",
+    "stolen password",
     waits=[
         Wait(
             "the binding to take effect",
@@ -98,9 +98,8 @@ chapter.step(
 )
 
 
-# Task 21.1
 step = chapter.step(
-    "29cbe4c2",
+    "Task 21.1",
     hint="`%kubectl create --help` lists the kinds of object that it can create.",
     mistakes={
         "create +user": "Kubernetes has no User objects. Programs use a ServiceAccount.",
@@ -135,7 +134,7 @@ def auditor_exists(world: Attempt) -> Verdict:
 
 # Gap: %kubectl -n payments create role secret-names --resource secrets --verb ____
 step = chapter.step(
-    "171b22a2",
+    "list role",
     hint="The verbs are those of the API, not kubectl's subcommands. One reads a single object, "
     "and another reads a collection.",
     mistakes={
@@ -167,7 +166,7 @@ def allows_nothing_else(world: Attempt) -> Iterator[Verdict]:
 
 
 # This Role does not allow `get` on Secrets. Can the status page read the password?
-step = chapter.step("9bb975de")
+step = chapter.step("list reveals secrets")
 
 
 @step.outcome
@@ -175,9 +174,8 @@ def _(world: Attempt) -> str | None:
     return "yes" if "aHVudGVyMg" in world.output else None
 
 
-# Task 21.2
 step = chapter.step(
-    "d1e4c93b",
+    "Task 21.2",
     hint="The table shows which kind of binding you need. `%kubectl create rolebinding --help` "
     "shows its flags.",
     right=[
@@ -277,7 +275,7 @@ def reads_only_payments(world: Attempt) -> Iterator[Verdict]:
 
 # The image's user is root, and the Pod sets only `runAsNonRoot: true`. What happens?
 step = chapter.step(
-    "5d0315c0",
+    "run as non-root",
     waits=[
         Wait(
             "the kubelet",
@@ -295,9 +293,8 @@ def _(world: Attempt) -> str | None:
     return None
 
 
-# Task 21.3
 step = chapter.step(
-    "3b9583fd",
+    "Task 21.3",
     hint="`%kubectl explain pod.spec.containers.securityContext.capabilities` shows two lists.",
     mistakes={
         "cap[-_](add|drop)": (
@@ -377,7 +374,7 @@ def has_only_that(world: Attempt) -> Iterator[Verdict]:
 
 # You enforce `restricted`, and then scale this Deployment to two replicas. How many of its …
 step = chapter.step(
-    "b9226aef",
+    "restricted namespace",
     waits=[
         Wait(
             "the ReplicaSet controller",
@@ -393,9 +390,8 @@ def _(world: Attempt) -> str | None:
     return {"0": "none", "1": "one", "2": "two"}.get(world.search(r"legacy +(\d)/2")[1])
 
 
-# Task 21.4
 step = chapter.step(
-    "e44dc68e",
+    "Task 21.4",
     hint="You need two labels of the form `pod-security.kubernetes.io/MODE=LEVEL`.",
     mistakes={
         "annotate": "Pod Security admission reads labels, not annotations.",

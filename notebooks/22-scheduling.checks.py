@@ -18,7 +18,7 @@ def patient_class(world: Attempt) -> Any:
 
 # You double the memory of the running Pod `limits`. What happens to its container?
 step = chapter.step(
-    "66de829e",
+    "resize memory",
     waits=[
         Wait("the Pod to run", "kubectl get pod limits", until="Running"),
         Wait(
@@ -39,7 +39,7 @@ def _(world: Attempt) -> str | None:
 
 # %kubectl -n interns get resourcequota
 chapter.step(
-    "60f8ec15",
+    "quota",
     waits=[
         Wait("the namespace", "kubectl -n interns get serviceaccounts", until="^default"),
         Wait(
@@ -52,7 +52,7 @@ chapter.step(
 
 
 # None of the quota is used. You create a Pod without any requests. What happens?
-step = chapter.step("4e248d62")
+step = chapter.step("pod without requests")
 
 
 @step.outcome
@@ -62,7 +62,7 @@ def _(world: Attempt) -> str | None:
 
 # %kubectl -n interns create deployment demo --image busybox --replicas 3 --
 chapter.step(
-    "be50a025",
+    "exceed quota",
     waits=[
         Wait(
             "the ReplicaSet controller", "kubectl -n interns events", until="exceeded quota"
@@ -71,9 +71,8 @@ chapter.step(
 )
 
 
-# Task 22.1
 step = chapter.step(
-    "da54675e",
+    "Task 22.1",
     hint="`%kubectl create quota --help` has an example.",
     mistakes={
         "(service|secret)=": "Write the resource names in the plural.",
@@ -120,7 +119,7 @@ def limits_objects(world: Attempt) -> Verdict:
 
 
 # The shop has four replicas. How many of them run on `kube-3`?
-step = chapter.step("eb00c73f")
+step = chapter.step("spread replicas")
 
 
 @step.outcome
@@ -132,7 +131,7 @@ def _(world: Attempt) -> str | None:
 
 
 # You taint `kube-3` with the effect `NoSchedule`. What happens to the shop's Pods on it?
-step = chapter.step("06148833")
+step = chapter.step("taint")
 
 
 @step.outcome
@@ -144,14 +143,14 @@ def _(world: Attempt) -> str | None:
 
 # %kubectl events --for pod/training
 chapter.step(
-    "0f173e16",
+    "pending training",
     waits=[Wait("the scheduler", "kubectl events --for pod/training", until="FailedScheduling")],
 )
 
 
 # Gap: "value": {____}}]'
 step = chapter.step(
-    "763d5f9d",
+    "toleration",
     hint='The patch is JSON, so write `"field": "value"`, with commas between the fields.',
     mistakes={
         "=": "The key and the value are separate fields.",
@@ -182,13 +181,13 @@ def tolerates_taint(world: Attempt) -> Verdict:
 
 # %kubectl get pod training -o wide
 chapter.step(
-    "28dbc03f", waits=[Wait("the scheduler", "kubectl get pod training -o wide", until="kube-3")]
+    "training scheduled",
+    waits=[Wait("the scheduler", "kubectl get pod training -o wide", until="kube-3")],
 )
 
 
-# Task 22.2
 step = chapter.step(
-    "e53f419f",
+    "Task 22.2",
     hint="`%kubectl taint --help` has an example. The syntax is the same as for removing a label.",
     mistakes={
         "untaint|delete": (
@@ -222,7 +221,7 @@ def removes_taint(world: Attempt) -> Verdict:
 
 # The report is already running. What happens when the checkout starts?
 step = chapter.step(
-    "6e5c486d",
+    "preemption",
     waits=[
         Wait("the scheduler", "kubectl get pods -l app=checkout", until="Running").before_line(
             "get pods"
@@ -238,9 +237,8 @@ def _(world: Attempt) -> str | None:
     return None
 
 
-# Task 22.3
 step = chapter.step(
-    "9e1a8e59",
+    "Task 22.3",
     hint="`%kubectl create priorityclass --help` lists the flags.",
     mistakes={
         "never": "The value is case-sensitive: `Never`.",
@@ -307,7 +305,7 @@ def is_not_default(world: Attempt) -> Verdict:
 
 # %kubectl top pods -l app=worker
 chapter.step(
-    "350e866e",
+    "pod metrics",
     waits=[
         Wait(
             "the first measurement, about ten seconds",
@@ -320,7 +318,7 @@ chapter.step(
 
 # The target is 50%, with one to three replicas. How many replicas does the worker get?
 step = chapter.step(
-    "7f7b853a",
+    "autoscale",
     waits=[
         Wait(
             "the autoscaler's decision, up to half a minute",
@@ -337,9 +335,8 @@ def _(world: Attempt) -> str | None:
     return {"1": "one", "2": "two", "3": "three"}.get(world.search(r"(\d) desired")[1])
 
 
-# Task 22.4
 step = chapter.step(
-    "b5d9662e",
+    "Task 22.4",
     hint='Use %kubectl patch hpa worker -p "spec: {…}". `%kubectl explain '
     "hpa.spec.behavior.scaleDown` names the field.",
     mistakes={

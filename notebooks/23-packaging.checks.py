@@ -46,7 +46,7 @@ def shop_spec(world: Attempt, name: str) -> Any:
 
 
 # You change only the greeting in the overlay, and apply it again. Does the variable `GREETING` …
-step = chapter.step("feface7d")
+step = chapter.step("changed overlay")
 
 
 @step.outcome
@@ -56,9 +56,8 @@ def _(world: Attempt) -> str | None:
     return None
 
 
-# Task 23.1
 step = chapter.step(
-    "61366c97",
+    "Task 23.1",
     hint="Start from the overlay for Paris. `%kubectl kustomize rome` shows the result, or the "
     "error.",
     mistakes={
@@ -117,9 +116,8 @@ def has_three_replicas(world: Attempt) -> Verdict:
 # -- Part 23.2 ------------------------------------------------------------------------------------
 
 
-# Task 23.2
 step = chapter.step(
-    "369c8931",
+    "Task 23.2",
     hint="A values file has the same structure as the chart's values.yaml.",
     mistakes={
         r"shop\.greeting": (
@@ -160,7 +158,7 @@ def sets_greeting(world: Attempt) -> Verdict:
 
 # Gap: !sed -i "s|^apiVersion:.*|apiVersion: ____|" inventory.yaml
 step = chapter.step(
-    "c6a1454a",
+    "api version",
     hint="Copy the column APIVERSION from the output above.",
     mistakes={
         "^v1$": "v1 alone is the core group, which has Pods and Services. Write GROUP/VERSION.",
@@ -182,7 +180,7 @@ def inventory_exists(world: Attempt) -> Verdict:
 
 # %%kubectl apply -f -
 chapter.step(
-    "33b26be2",
+    "resource definition",
     waits=[
         Wait(
             "the new type", "kubectl api-resources --api-group example.com", until="^shops"
@@ -192,7 +190,7 @@ chapter.step(
 
 
 # You create an object of the kind `Shop`, with `replicas: 2`. How many Pods start?
-step = chapter.step("c48e2be8")
+step = chapter.step("custom object")
 
 
 @step.outcome
@@ -202,9 +200,8 @@ def _(world: Attempt) -> str | None:
     return None
 
 
-# Task 23.3
 step = chapter.step(
-    "93772f60",
+    "Task 23.3",
     hint="`%kubectl api-resources --api-group example.com` shows the apiVersion and the kind.",
     mistakes={
         "apiextensions|CustomResourceDefinition": (
@@ -287,7 +284,7 @@ def has_one_replica(world: Attempt) -> Verdict:
 
 # You scale the Deployment `oslo` to one replica by hand. How many replicas does it have a few …
 step = chapter.step(
-    "016b98e4",
+    "operator reverts scale",
     waits=[
         Wait("a few seconds to pass", "kubectl get deployment oslo", until="2/2").before_line(
             "%kubectl get shop/oslo deployment/oslo"
@@ -301,9 +298,8 @@ def _(world: Attempt) -> str | None:
     return {"1": "one", "2": "two"}.get(world.search(r"deployment.apps/oslo +\d/(\d)")[1])
 
 
-# Task 23.4
 step = chapter.step(
-    "25b087c3",
+    "Task 23.4",
     hint="Change the object that the operator reads. Part 3 has a command that patches it.",
     mistakes={
         "deploy": "The operator would undo that. Change the Shop.",

@@ -36,7 +36,7 @@ def webhook(world: Attempt) -> Any:
 
 # %kubectl get pods -o wide -n kube-system
 chapter.step(
-    "7ec814b9",
+    "system pods",
     waits=[
         Wait(
             "the control plane to appear",
@@ -49,7 +49,7 @@ chapter.step(
 
 
 # You delete the scheduler's Pod with kubectl. What happens to the scheduler's container?
-step = chapter.step("7681e596")
+step = chapter.step("delete mirror pod")
 
 
 @step.outcome
@@ -62,7 +62,7 @@ def _(world: Attempt) -> str | None:
 
 # You create a Deployment with two replicas. How far does it get?
 step = chapter.step(
-    "d56d9bf7",
+    "without scheduler",
     waits=[
         Wait("the scheduler to stop", "docker --context kube-1 ps", until="kube-scheduler", count=0)
     ],
@@ -114,7 +114,7 @@ def scheduler_runs(world: Attempt) -> Iterator[Verdict]:
 
 # Steps 1 and 2 of the restore
 chapter.step(
-    "bec82b82",
+    "restore snapshot",
     waits=[
         Wait(
             "the control plane to stop",
@@ -128,7 +128,7 @@ chapter.step(
 
 
 # Which of the two ConfigMaps exist after the restore?
-step = chapter.step("dec03c98")
+step = chapter.step("restored objects")
 
 
 @step.outcome
@@ -137,9 +137,8 @@ def _(world: Attempt) -> str | None:
     return "only prices" if listed == {"prices"} else None
 
 
-# Task 24.2
 step = chapter.step(
-    "2a26444d",
+    "Task 24.2",
     hint="Begin with `%kubectl -n kube-system exec etcd-kube-1 -- {etcdctl}`, as for `monday.db`.",
     mistakes={"restore": "`restore` unpacks an existing snapshot. You need to create one."},
     waits=[
@@ -205,7 +204,7 @@ def is_new_snapshot(world: Attempt) -> Iterator[Verdict]:
 
 # %kubectl patch validatingwebhookconfiguration owner \
 chapter.step(
-    "03db6086",
+    "webhook certificate",
     waits=[
         Wait(
             "the API server to call the webhook",
@@ -218,7 +217,7 @@ chapter.step(
 
 # The webhook now has no Pod. What happens to a new Pod in `guarded` that has the label `owner`?
 step = chapter.step(
-    "d7979e05",
+    "webhook down",
     waits=[
         Wait(
             "the webhook to stop", "kubectl get pods -l app=hook", until="^hook-", count=0
@@ -232,9 +231,8 @@ def _(world: Attempt) -> str | None:
     return "it is refused" if "failed calling webhook" in world.output else None
 
 
-# Task 24.3
 step = chapter.step(
-    "f6a00f67",
+    "Task 24.3",
     hint="Patch the entry of webhooks that has the name owner.example.com, as the cell with "
     "`caBundle` did.",
     mistakes={

@@ -12,7 +12,7 @@ chapter = Chapter()
 
 
 # Which MAC address does a container on a macvlan network have?
-step = chapter.step("a9e10006")
+step = chapter.step("macvlan address")
 
 
 @step.outcome
@@ -23,7 +23,7 @@ def _(world: Attempt) -> str | None:
 
 # %host tc qdisc replace dev far0 root netem delay 100ms
 chapter.step(
-    "a9e10012",
+    "far network",
     waits=[
         Wait(
             "`site` to answer",
@@ -35,9 +35,8 @@ chapter.step(
 )
 
 
-# Task 90.1
 step = chapter.step(
-    "a9e10018",
+    "Task 90.1",
     hint="Start from the first cell of this appendix. `%docker run --help | grep address` shows "
     "the missing option.",
     mistakes={

@@ -42,6 +42,7 @@ from labkit.base.text_files import check_keys, decode, describe_unusual_whitespa
 from labkit.coursefiles.course_config import load_course
 from labkit.coursefiles.course_location import course_files
 from labkit.coursefiles.given_files import OWN_FILES, given_entries, given_files
+from labkit.coursefiles.markup import without_marks
 from labkit.coursefiles.notebook_file import (
     Cell,
     Notebook,
@@ -413,6 +414,7 @@ class Exercise:
             with suppress(InvalidParameter):  # most exercises have no chapter
                 chapter = read_notebook(root.parent / "notebooks" / f"{self.name}.ipynb")
                 texts |= {cell.normal for cell in chapter.cells}
+        texts |= set(map(without_marks, texts))  # as in a student's copy
         return frozenset(texts)
 
     @cached_property

@@ -9,7 +9,7 @@ from functools import cache
 import pytest
 from IPython.core.inputtransformer2 import TransformerManager
 
-from labkit.coursefiles.files import chapter_document, course_files
+from labkit.coursefiles.files import chapter_document, chapter_path, course_files
 from labkit.tutor.chapter_checks import load_lesson
 from labkit.tutor.lesson import Gap, read_lesson, source_of
 from labkit.tutor.needs import describe_need
@@ -44,6 +44,14 @@ def test_no_code_that_judges_is_in_the_notebook(number):
     for step in read_lesson(number, chapter_document(number)).steps:
         assert (step.outcome, step.waits) == ("", ()), step.id
         assert step.gap is None or step.gap == Gap(step.gap.text), step.id
+
+
+@each_chapter
+def test_the_checks_file_addresses_steps_by_name_or_task_label(number):
+    source = chapter_path(number).with_suffix(".checks.py").read_text()
+    keys = set(re.findall(r'chapter\.step\(\s*"(.+?)"', source))
+    assert keys
+    assert keys <= {step.name or step.task.removeprefix("# ") for step in steps_of(number)}
 
 
 @each_chapter
