@@ -104,5 +104,9 @@ def test_an_exercise_before_and_after_it_loads_labkit(course):
         for name in ("write", "load", "write", "answer"):
             kernel.run(f"%cd {course.parent}", "own")
             run(kernel, name, sources=EXERCISE)
+        kernel.run(f"%cd {course.parent}", "own")
+        metadata = {"nbgrader": {"solution": True}}
+        kernel.run("!touch from-vs-code", "vscode-notebook-cell:/99#W1", metadata=metadata)
+    assert (folder / "from-vs-code").exists()
     assert (folder / "Dockerfile").exists()
     assert (folder / "answer.txt").exists()

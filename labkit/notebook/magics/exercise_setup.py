@@ -144,7 +144,7 @@ class ExerciseSetup:
 
     def _enter(self, cell_id: str | None, *, is_given: bool) -> None:
         """Enter the exercise for one of its cells. Answers may use a subdirectory, as if graded."""
-        is_answer = cell_id in self._answer_ids
+        is_answer = cell_id in self._answer_ids or self._is_answer_in_vs_code()
         if is_answer:
             self._note_subdirectory()
         if is_given or is_answer:
@@ -153,6 +153,13 @@ class ExerciseSetup:
             self._acting.callback(self._entry.note_directory)
         elif is_answer or not cell_id:
             self._acting.callback(self._note_subdirectory)
+
+    def _is_answer_in_vs_code(self) -> bool:
+        """VS Code sends the cell's metadata instead of its ID."""
+        match getattr(self._shell, "parent_header", None):
+            case {"metadata": {"nbgrader": {"solution": True}}}:
+                return True
+        return False
 
     def _note_subdirectory(self) -> None:
         if self._entry.is_inside():
