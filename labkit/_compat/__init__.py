@@ -40,6 +40,10 @@ def _rows(prefix: str) -> dict[str, str]:
     return {key: value for key, _, value in (row[len(prefix) :].partition(" ") for row in rows)}
 
 
+def _has_rows(prefix: str) -> bool:
+    return bisect_left(_ROWS, prefix) < bisect_left(_ROWS, prefix + "~")
+
+
 def _lookup(key: str) -> str | None:
     """Return the current name of `key`. Raises ImportError if it was removed."""
     index = bisect_left(_ROWS, f"{key} ")
@@ -123,6 +127,8 @@ class _AliasingLoader(SourceFileLoader):
             if method:
                 cls = getattr(module, class_name)
                 setattr(cls, method, _AdaptedMember(new) if ":" in new else vars(cls)[new])
+            elif "__all__" in vars(module) and not new.startswith("!"):
+                module.__all__.append(old)  # for `import *`
         own_getattr = vars(module).get("__getattr__")
 
         def getattr_with_released_names(name: str) -> Any:
@@ -133,7 +139,7 @@ class _AliasingLoader(SourceFileLoader):
             return _resolve(key, name)
 
         vars(module)["__getattr__"] = getattr_with_released_names
-        if not hasattr(module, "__path__") and _rows(f"{key}."):
+        if not hasattr(module, "__path__") and _has_rows(f"{key}."):
             module.__path__ = []  # it was a package, whose modules are still imported through it
 
 
@@ -153,7 +159,7 @@ class _Finder:
             return None
         key = fullname.removeprefix(_PREFIX)
         moved_to = _lookup(key)
-        if moved_to is None and not _rows(f"{key}:"):
+        if moved_to is None and not _has_rows(f"{key}:") and not _has_rows(f"{key}."):
             return None
         if source := _source_file(key):
             spec = PathFinder.find_spec(fullname, path, target)

@@ -100,14 +100,6 @@ class Reference:
             raise InvalidParameter("invalid tag format")
         return replace(self, tag=tag, digest="")
 
-    def with_digest(self, digest: str) -> Reference:
-        """Return a reference to the same repository by digest.
-
-        Raises InvalidParameter for an invalid digest.
-        """
-        validate_digest(digest)
-        return replace(self, tag="", digest=digest)
-
     def __str__(self) -> str:
         return self.name + self.suffix
 

@@ -10,7 +10,7 @@ from typing import Any
 
 from labkit.base.errors import CommandError, InvalidParameter
 from labkit.coursefiles.course_config import load_course
-from labkit.coursefiles.course_location import course_files, exercise_files
+from labkit.coursefiles.course_location import course_files
 from labkit.coursefiles.markup import read_marks, source_of
 
 __all__ = [
@@ -18,7 +18,6 @@ __all__ = [
     "chapter_path",
     "course_files",
     "document_text",
-    "exercise_files",
     "read_document",
 ]
 

@@ -13,9 +13,7 @@ import json
 from collections.abc import Sequence
 from typing import Any
 
-__all__ = ["EMPTY_DIGEST", "canonical_json", "chain_ids", "digest_of", "hex_of"]
-
-EMPTY_DIGEST = "sha256:e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
+__all__ = ["canonical_json", "chain_ids", "digest_of", "hex_of"]
 
 
 def digest_of(data: bytes, like: str = "sha256:") -> str:

@@ -204,10 +204,6 @@ class Grader:
         seed = notebook_seed(notebook) if notebook else None
         return default_seed(self.exercise.notebook) if seed is None else seed
 
-    def seed_of(self, student: str) -> int:  # noqa: ARG002  # a released signature
-        """Return the seed for a student whose notebook names none. See `seed_for`."""
-        return self.seed_for(None)
-
     def _seed_doubts(self, submission: Submission) -> list[str]:
         if not self.seeds_differ or submission.notebook is None:
             return []

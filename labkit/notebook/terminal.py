@@ -1,4 +1,4 @@
-"""The `labkit lab`, `labkit view` and `labkit course` commands."""
+"""The `labkit lab` and `labkit view` commands."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from labkit.commands.terminal import TerminalSurface
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = ["TABLE", "course", "lab", "main", "view"]
+__all__ = ["TABLE", "lab", "main", "view"]
 
 TABLE = Tree(
     program="labkit",
@@ -89,10 +89,3 @@ def view(call: Call) -> None:
         write_output(Path(output), rendered, mode=0o644)
     else:
         call.surface.out(f"{rendered}\n")
-
-
-def course(call: Call) -> int:
-    """Run `labkit course` from a parsed command line, as earlier releases did."""
-    from labkit.authoring.course import cli
-
-    return cli.main(call.args, call.surface)

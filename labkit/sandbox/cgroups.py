@@ -22,7 +22,7 @@ from pathlib import Path
 from labkit.host.isolation.cgroups.delegation import delegate_process
 from labkit.judging.exercise import Limits
 
-__all__ = ["CgroupHierarchies", "SubmissionCgroup", "usable_controllers"]
+__all__ = ["CgroupHierarchies", "SubmissionCgroup"]
 
 _ROOT = Path("/sys/fs/cgroup")
 _V1_CONTROLLERS = ("memory", "pids", "cpu", "freezer", "cpuacct", "cpuset", "devices", "blkio")
@@ -177,11 +177,6 @@ class SubmissionCgroup:
     def _directories(self) -> Iterator[Path]:
         for top in self.groups.tops.values():
             yield top / self.path
-
-
-def usable_controllers() -> frozenset[str]:
-    """Return the cgroup controllers that can limit submissions on this host."""
-    return CgroupHierarchies.find().controllers
 
 
 def _v2_controllers(cgroup: Path) -> frozenset[str]:

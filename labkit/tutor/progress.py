@@ -38,7 +38,6 @@ __all__ = [
     "record_route",
     "record_step",
     "steps_done",
-    "topic_of",
 ]
 
 _FILE = "course"
@@ -54,11 +53,6 @@ def _builtin_topics() -> dict[str, tuple[str, ...]]:
 
 TOPICS = _builtin_topics()
 """The topics of practice, with their chapters in labkit's own course."""
-
-
-def topic_of(number: str) -> str:
-    """Return the topic of one of labkit's chapters."""
-    return next((topic for topic, numbers in TOPICS.items() if number in numbers), "kubernetes")
 
 
 def chosen_route() -> str:

@@ -1,4 +1,4 @@
-"""The interfaces through which cluster logic uses time, randomness, network, disk and encryption.
+"""The interfaces through which cluster logic uses randomness, disk and encryption.
 
 They are injected, so that the same code runs in real time and in a seeded simulation.
 """
@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import MutableSequence, Sequence
 from typing import Any, Protocol, TypeVar
 
-__all__ = ["Cipher", "Clock", "Disk", "Net", "Rng"]
+__all__ = ["Cipher", "Disk", "Rng"]
 
 T = TypeVar("T")
 
@@ -21,13 +21,6 @@ class Cipher(Protocol):
 
     def open(self, sealed: bytes, /) -> bytes:
         """Decrypt bytes. Raises InvalidParameter for a wrong key."""
-
-
-class Clock(Protocol):
-    """A clock that never runs backwards."""
-
-    def now_ns(self) -> int:
-        """Return the nanoseconds since an arbitrary fixed point."""
 
 
 class Rng(Protocol):
@@ -47,13 +40,6 @@ class Rng(Protocol):
 
     def expovariate(self, lambd: float, /) -> float:
         """Return an exponentially distributed number with mean 1/lambd."""
-
-
-class Net(Protocol):
-    """A network that sends messages without any delivery guarantee."""
-
-    def send(self, source: int, target: int, message: Any) -> None:
-        """Send one message."""
 
 
 class Disk(Protocol):

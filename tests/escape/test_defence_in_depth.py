@@ -21,7 +21,7 @@ from labkit.base.syscalls import pidfd_open
 from labkit.host.isolation import defaults, spec_encoding
 from labkit.host.isolation.capabilities import ALL_CAPABILITIES
 from labkit.host.isolation.native import syscall_number
-from labkit.host.isolation.runtime import ContainerStartFailure, ExitStatus
+from labkit.host.isolation.runtime import ExitStatus
 from labkit.host.isolation.spec import (
     CapabilitySets,
     IdMapping,
@@ -30,6 +30,7 @@ from labkit.host.isolation.spec import (
     NamespaceChoice,
     ProcessSpec,
 )
+from labkit.host.isolation.start_errors import ContainerStartFailure
 from tests.system.host.isolation.isolation_kit import ALL_NEW, Host, has_all_ids, read_proc
 
 pytestmark = pytest.mark.quick

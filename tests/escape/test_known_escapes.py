@@ -19,8 +19,8 @@ from labkit.base.errors import InvalidParameter
 from labkit.host.isolation import defaults
 from labkit.host.isolation.capabilities import ALL_CAPABILITIES
 from labkit.host.isolation.native import shim_path, syscall_number
-from labkit.host.isolation.runtime import ContainerStartFailure
 from labkit.host.isolation.spec import CapabilitySets, Mount, NamespaceChoice
+from labkit.host.isolation.start_errors import ContainerStartFailure
 from tests.system.host.isolation.isolation_kit import ALL_NEW, Host, process_state
 
 pytestmark = pytest.mark.quick

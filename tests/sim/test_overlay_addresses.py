@@ -2,10 +2,10 @@
 
 import pytest
 
+from labkit._compat.cluster_names import overlays_of
 from labkit.base.errors import LabkitError
 from labkit.cluster.control import View
 from labkit.cluster.control.simulation import Faults
-from labkit.cluster.swarm.overlay_config import overlays_of
 from labkit.cluster.swarm.overlays import attach_container, create_network, remove_network
 from labkit.cluster.swarm.states import TaskState
 from tests.sim.swarm_kit import begin, respec, run_seed, running, service

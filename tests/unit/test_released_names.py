@@ -57,11 +57,14 @@ def test_every_old_name_is_the_object_that_its_row_names() -> None:
     assert not wrong, "a current name hides these released ones"
 
 
-def test_the_source_imports_no_old_module() -> None:
+def test_the_source_imports_no_old_module_or_name() -> None:
+    statement = re.compile(r"(?m)^ *from labkit\.([\w.]+) import (\([^)]*|.*)")
     for path in PACKAGE.rglob("*.py"):
-        for name in re.findall(r"(?m)^ *from labkit\.([\w.]+) import", path.read_text()):
-            target = PACKAGE.joinpath(*name.split("."))
-            assert target.is_dir() or target.with_suffix(".py").exists(), (path, name)
+        for source, names in statement.findall(path.read_text()):
+            target = PACKAGE.joinpath(*source.split("."))
+            assert target.is_dir() or target.with_suffix(".py").exists(), (path, source)
+            for name in re.findall(r"(?:^|[(,])\s*(\w+)", names):
+                assert f"{source}:{name}" not in ROWS, path
 
 
 def test_every_form_of_import_works_in_a_new_interpreter() -> None:
@@ -85,6 +88,42 @@ print(logs.__module__)
     assert run_python("-c", script) == "labkit.commands.kubectl.cmd.logs\n"
 
 
+def test_a_moved_package_is_an_attribute_of_its_old_parent() -> None:
+    script = """
+import labkit.notebook.grading.checks, labkit.views
+assert labkit.notebook.widgets.VIEWS is labkit.views.VIEWS
+print(labkit.notebook.course.box.Box is labkit.Box)
+"""
+    assert run_python("-c", script) == "True\n"
+
+
+def test_a_star_import_includes_the_names_that_left_a_module() -> None:
+    names: dict[str, object] = {}
+    exec("from labkit.world.interfaces import *", names)
+    assert {"Clock", "Disk"} <= set(names)
+
+
+def test_a_method_of_an_adapter_is_bound_and_imported_on_first_use() -> None:
+    script = """
+import sys
+from labkit.base.image_reference import Reference
+assert not [name for name in sys.modules if name.startswith("labkit._compat.")]
+print(Reference("docker.io", "library/nginx", "1").with_digest("sha256:" + "0" * 64).digest)
+"""
+    assert run_python("-c", script) == f"sha256:{'0' * 64}\n"
+
+
+def test_the_imports_of_files_that_earlier_releases_generated_work() -> None:
+    script = """
+from labkit.notebook.drills.assignment import judge_assignment
+from labkit.notebook.grading.papermill_engine import LabkitEngine
+from labkit.notebook.jupyter import _jupyter_server_extension_points
+from labkit.notebook.magics.shim import main
+from labkit.notebook.project.assignment import examine, judge_milestone
+"""
+    exec(script, {})
+
+
 def test_patching_an_old_module_changes_the_current_one() -> None:
     current = module("base.polling")
     original = current.wait_until
@@ -98,10 +137,11 @@ def test_a_pickle_that_names_an_old_module_is_read() -> None:
 
 
 @pytest.mark.parametrize(
-    "program", ["cluster.raft.simulation", "daemon.guest.run", "daemon.registry_api"]
+    "program",
+    ["cluster.raft.simulation", "daemon.guest.run", "daemon.registry_api", "notebook.grading.cli"],
 )
 def test_an_old_module_runs_as_a_program(program: str) -> None:
-    assert run_python("-m", f"labkit.{program}", "--help").startswith("usage:")
+    assert run_python("-m", f"labkit.{program}", "--help").lower().startswith("usage:")
 
 
 def test_unknown_names_fail_as_usual() -> None:

@@ -12,12 +12,12 @@ from pathlib import Path
 
 import pytest
 
+from labkit._compat.cell_rerun import begin_step
 from labkit.base.errors import Forbidden, Unavailable
 from labkit.base.polling import wait_until
 from labkit.client import LabClient, ownership
 from labkit.client.ownership import helm, lab_objects
 from labkit.client.ownership.lab_guard import LabGuard
-from labkit.tutor.cell_rerun import begin_step
 from tests.notebooks.decoys import succeed as learner
 from tests.notebooks.decoys import terminal as run
 from tests.notebooks.writes import Writes, restore_all, trash

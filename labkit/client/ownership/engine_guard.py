@@ -29,7 +29,7 @@ from labkit.client.streams import Response
 if TYPE_CHECKING:
     from labkit.client.ownership.images import ImageRecorder
 
-__all__ = ["ChapterGuard", "EngineGuard", "full_tag"]
+__all__ = ["EngineGuard", "full_tag"]
 
 _HARMLESS = re.compile(r"/auth|/exec/[^/]+/\w+|/containers/.+/wait")
 _PRUNE = re.compile(r"/(container|image|network|volume)s/prune")
@@ -295,22 +295,6 @@ class EngineGuard(Guard):
             with suppress(LabkitError):
                 self.engine.send("DELETE", f"/{added[0].kind}s/{added[0].id}", v=True)
             raise
-
-
-class ChapterGuard:
-    """The check of `EngineGuard` for a chapter, with the interface of an earlier release."""
-
-    def __init__(self, send: Any, address: str, chapter: str) -> None:
-
-        self._client = getattr(send, "__self__", None) or EngineApi(address)
-        self._actor = Actor(f"chapter:{chapter}")
-
-    def confine(self, method: str, request: Request) -> Request:
-        """Return the request to send. Raises ApiError if it would change the learner's objects."""
-        guard = EngineGuard(self._client, self._actor)
-        if _PRUNE.fullmatch(request.path):
-            raise guard.refusal(guard.place, "no filter limits prune to a chapter's objects")
-        return guard.check(method, request)
 
 
 def _task_mounts(service: Mapping[str, Any]) -> list[dict[str, Any]]:

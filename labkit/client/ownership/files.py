@@ -26,7 +26,6 @@ __all__ = [
     "is_in_workdir",
     "outside_work_directories",
     "record_written",
-    "remove_files",
     "stamp",
     "watch",
     "workdir_name",
@@ -196,18 +195,6 @@ def _move_to_trash(path: Path, owner: str, keep: Collection[Path]) -> None:
             os.chdir(path)
     finally:
         notice.add(*trash.close(item))
-
-
-def remove_files(chosen: list[Entry]) -> list[str]:
-    """Move the work directories among `chosen` to the trash, and return those that stay."""
-    kept = []
-    for entry in chosen:
-        if entry.kind == "directory":
-            try:
-                clear_directory(entry, remove=True)
-            except SystemFailure:
-                kept.append(entry.name)
-    return kept
 
 
 def _is_current(directory: str) -> bool:

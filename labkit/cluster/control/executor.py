@@ -1,4 +1,4 @@
-"""The Executor protocol, which runs Swarm tasks and Kubernetes pods on nodes.
+"""The types with which nodes run Swarm tasks and Kubernetes pods.
 
 A node receives its full desired set of workloads, never commands: workloads missing from the set
 are stopped, new ones are started, and receiving a set twice changes nothing.
@@ -13,7 +13,7 @@ An event is a change of assignment (`Assigned`, `Unassigned`), the result of an 
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple, Protocol, TypeVar
 
 __all__ = [
@@ -21,7 +21,6 @@ __all__ = [
     "CancelActions",
     "Done",
     "Due",
-    "Executor",
     "Failed",
     "Lifecycle",
     "Logs",
@@ -34,7 +33,6 @@ __all__ = [
     "Unassigned",
 ]
 
-W = TypeVar("W", contravariant=True)
 R = TypeVar("R", covariant=True)
 
 
@@ -89,24 +87,6 @@ class Stream(Protocol):
 
     async def close(self) -> None:
         """Close the stream."""
-
-
-class Executor(Protocol[W, R]):
-    """The interface through which an orchestrator runs workloads on nodes."""
-
-    def assign(self, node: str, version: SetVersion, workloads: Mapping[str, W]) -> None:
-        """Set the full desired set of workloads of a node, by ID."""
-
-    def provide(self, node: str, version: SetVersion, secrets: Mapping[str, bytes]) -> None:
-        """Supply the secrets and configs, by ID, that this version of the set uses. Call before
-        `assign`.
-        """
-
-    def reports(self, node: str) -> AsyncIterator[Mapping[str, R]]:
-        """Yield status changes by workload ID, coalesced to the latest status of each."""
-
-    async def open(self, node: str, workload: str, request: Logs | Request) -> Stream:
-        """Open a log, exec, attach or port stream to a workload. Raises NotFound, Unavailable."""
 
 
 class ObservedContainer(NamedTuple):

@@ -29,7 +29,6 @@ from labkit.cluster.raft.types import (
 
 __all__ = [
     "decode",
-    "encode",
     "encode_body",
     "encode_numbered",
     "pack",
@@ -65,11 +64,6 @@ def pack(message: Message) -> list[Any]:
     """Return a message as `[kind, field, …]`. Commands must be serializable by `blobs.dumps`."""
     fields = [_pack_field(value) for value in message]
     return [type(message).__name__, *fields]
-
-
-def encode(number: int, message: Message) -> bytes:
-    """Encode a transport frame: the sender's sequence number and the message."""
-    return encode_numbered(number, encode_body(message))
 
 
 def encode_body(message: Message) -> bytes:

@@ -56,9 +56,6 @@ class _Branch:
     branches: dict[str, _Branch] = field(default_factory=dict)
     heap: list[tuple[Any, str]] = field(default_factory=list)
 
-    def is_full(self) -> bool:
-        return not self.heap and not self.branches
-
 
 class _Group(Generic[W, N]):
     """One group while it is being placed."""

@@ -215,17 +215,6 @@ class Keyspace:
             self._drop_oldest()
             budget -= 1
 
-    def compact_history(self, revision: int, most: int = 1000) -> bool:
-        """Compact up to `most` changes at or below a revision. Return False if more remain."""
-        while self._history and self._history[0].revision <= revision:
-            if len(self._history) <= self._history_least:
-                break
-            if most <= 0:
-                return False
-            self._drop_oldest()
-            most -= 1
-        return True
-
     def _drop_oldest(self) -> None:
         change = self._history.popleft()
         self._history_size -= _weight(change)

@@ -1,4 +1,4 @@
-"""The TaskExecutor contract, and hollow tasks, which go through their states without a process.
+"""Task assignments, and hollow tasks, which go through their states without a process.
 
     READY       wanted so far: accepted → preparing → ready
     RUNNING     … → starting → running, until it ends by itself
@@ -14,15 +14,13 @@ from __future__ import annotations
 import heapq
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
-from labkit.cluster.control.executor import Executor, SetVersion
+from labkit.cluster.control.executor import SetVersion
 from labkit.cluster.swarm.objects import Assignment, TaskStatus
 from labkit.cluster.swarm.states import TaskState
 
-__all__ = ["STAGES", "HollowTasks", "Stage", "TaskExecutor", "advance"]
-
-TaskExecutor: TypeAlias = Executor[Assignment, TaskStatus]
+__all__ = ["STAGES", "HollowTasks", "Stage", "advance"]
 
 
 class Stage(NamedTuple):

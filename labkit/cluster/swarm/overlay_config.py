@@ -16,7 +16,7 @@ from labkit.cluster.swarm.overlay_keys import keys_of
 from labkit.cluster.swarm.overlays import VXLAN_PORT, ingress_network, published
 from labkit.cluster.swarm.tasks import cluster_of
 
-__all__ = ["OverlaySets", "overlays_of"]
+__all__ = ["OverlaySets"]
 
 
 class _Overlay(NamedTuple):
@@ -88,11 +88,6 @@ class OverlaySets:
             network: Network | None = view.value(f"networks/{identifier}")
             if network is not None:
                 self._overlays[identifier] = _overlay(view, network, tasks.get(identifier, ()))
-
-
-def overlays_of(view: View, node_id: str, now: float = 0.0) -> dict[str, Any]:
-    """Return the overlay configuration of one node."""
-    return OverlaySets(view).of(node_id, now)
 
 
 def _overlay(view: View, network: Network, tasks: Iterable[tuple[Task, Json]]) -> _Overlay:

@@ -43,7 +43,7 @@ from labkit.commands.grammar.flags import FlagError, parse_flags
 if TYPE_CHECKING:
     from labkit.client import Client
 
-__all__ = ["advise_on_docker", "remark_on_docker", "remark_on_run"]
+__all__ = ["advise_on_docker", "remark_on_docker"]
 
 _LIST = "`%docker ps` lists containers, and `%docker images` lists images"
 _REMOVE = "`%docker rm` removes containers, and `%docker rmi` removes images"
@@ -207,11 +207,6 @@ def _not_running(line: TypedLine, output: str, engine: EngineEvidence) -> str | 
         if "-c" not in argv and variable[0] in " ".join(argv):
             return f"no shell runs a CMD in brackets, so {variable[0]} stays text: write it without the brackets"
     return None
-
-
-def remark_on_run(argv: Sequence[str], connect: Callable[[], Client]) -> str | None:
-    """Return a remark on the volumes or ports of a container that was created, or None."""
-    return _mounts_and_ports(read_line(COMMANDS, "", argv), _evidence(argv, connect))
 
 
 def _mounts_and_ports(line: TypedLine, engine: EngineEvidence) -> str | None:

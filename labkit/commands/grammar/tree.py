@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from labkit.base.errors import CommandError
 from labkit.commands.grammar.flags import Flag, Flags, flag_usages, read_table
@@ -221,21 +221,3 @@ def _program_help(tree: Tree, columns: int) -> str:
         f"Global Options:\n{flag_usages(tree.option_table, columns - 1)}\n"
         f"Run '{program} COMMAND --help' for help on a command.\n"
     )
-
-
-def records(tree: Tree) -> list[dict[str, Any]]:
-    """Return every command and its flags as plain data, for the reference pages."""
-    return [
-        {
-            "path": command.path,
-            "spellings": list(command.spellings),
-            "usage": command.usage,
-            "description": command.description,
-            "flags": [
-                {"long": flag.long, "short": flag.short, "kind": flag.kind, "help": flag.help}
-                for flag in command.table
-                if not flag.hidden
-            ],
-        }
-        for command in tree.commands
-    ]

@@ -6,7 +6,7 @@ from labkit.base.errors import CommandError
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.discovery import Kind, ResourceRef
 
-__all__ = ["list_namespace", "requested_paths", "requested_resources"]
+__all__ = ["requested_paths", "requested_resources"]
 
 
 def requested_resources(call: Call) -> list[ResourceRef]:
@@ -36,7 +36,3 @@ def requested_paths(call: Call) -> list[tuple[Kind, str, str]]:
     return [
         (kind, call.search_namespace(kind, name), name) for kind, name in requested_resources(call)
     ]
-
-
-def list_namespace(call: Call, kind: Kind) -> str:
-    return call.search_namespace(kind)

@@ -9,15 +9,7 @@ if TYPE_CHECKING:
     from labkit.client import LabClient
     from labkit.commands.surface import Surface
 
-__all__ = ["GROUPS", "main", "run", "run_in_terminal"]
-
-GROUPS: dict[str, str] = {
-    "nodes": "Simulated hosts: add, rm, stop, start, pause, unpause, ls",
-    "swarm": "A cluster of managers and workers: up, status, down",
-    "chaos": "Inject faults into the cluster and list past ones",
-    "raft": "Each manager's Raft state: role, term, vote, log",
-    "clock": "Switch between Docker's timeouts and faster ones",
-}
+__all__ = ["main", "run", "run_in_terminal"]
 
 
 def run(

@@ -111,6 +111,7 @@ class EarlyPing:
     def __init__(self, listeners: Sequence[socket.socket]) -> None:
         self._listeners = {listener.fileno(): listener for listener in listeners}
         self._deferred: list[tuple[socket.socket, socket.socket]] = []
+        # Only the released method `forward_to` sets a receiver.
         self._receiver: Callable[[socket.socket, socket.socket], object] | None = None
         self._lock = threading.Lock()
         responses = [
@@ -124,13 +125,6 @@ class EarlyPing:
         for listener in listeners:
             listener.setblocking(False)
         self._thread.start()
-
-    def forward_to(self, receiver: Callable[[socket.socket, socket.socket], object]) -> None:
-        """Pass held and future connections to `receiver(listener, connection)`, from any thread."""
-        with self._lock:
-            self._receiver = receiver
-            while self._deferred:
-                receiver(*self._deferred.pop(0))
 
     def hand_over(self) -> Mapping[socket.socket, list[socket.socket]]:
         """Stop the thread and return the open connections, grouped by listener."""

@@ -27,12 +27,10 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from labkit.cluster.swarm.objects import Assignment, TaskStatus, from_plain, to_plain
-from labkit.daemon.controlplane.directory import CONTROL
 from labkit.kubeapi.merge_patch import merge_patched
 
 __all__ = [
     "AGENT_PATH",
-    "CONTROL",
     "MESSAGE_BYTES_MAX",
     "STREAM_PATH",
     "Memo",

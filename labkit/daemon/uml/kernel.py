@@ -25,8 +25,6 @@ __all__ = [
     "find_kernel",
     "find_memory",
     "make_disk",
-    "memory_directory",
-    "memory_mib",
     "place_memory",
 ]
 
@@ -103,21 +101,6 @@ def find_memory(choices: Iterable[str], available_bytes: int) -> tuple[str, int]
             else f"free some space in {directory}, or set TMPDIR to another directory",
         )
     return directory, mib_by_directory[directory]
-
-
-def memory_directory(choices: Iterable[str]) -> str:
-    """Return the first directory that can hold the kernel's memory, ignoring free space.
-
-    `find_memory` checks the free space too. Raises Unsupported if there is no such directory.
-    """
-    return next(_executable_directories(choices))
-
-
-def memory_mib(available_bytes: int) -> int:
-    """Return the kernel's share of the available memory in MiB, regardless of where it is
-    stored.
-    """
-    return max(_MIN_MIB, _desired_mib(available_bytes))
 
 
 def _desired_mib(available_bytes: int) -> int:

@@ -8,10 +8,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter
-from labkit.base.lab_state import ASKED, COPIED, DISK, MOVED
+from labkit.base.lab_state import ASKED, COPIED, MOVED
 
 __all__ = [
-    "DISK",
     "INSIDE",
     "MACHINE",
     "MACHINE_PID",

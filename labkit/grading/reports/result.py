@@ -25,7 +25,6 @@ __all__ = [
     "Result",
     "ResultStore",
     "conditions_digest",
-    "fingerprint",
     "private_file",
     "private_folder",
     "private_opener",
@@ -114,11 +113,6 @@ def conditions_digest(
     """Return a digest of what a class shares: exercise, limits, `--seed` and the images' IDs."""
     shared = (limits, seed, *sorted((images or {}).items()))
     return hashlib.sha256(exercise.digest + repr(shared).encode()).hexdigest()
-
-
-def fingerprint(submission: Submission, exercise: Exercise, seed: int | None) -> str:
-    """Return the digest of a submission that is graded with the exercise's own limits."""
-    return submission_digest(submission, conditions_digest(exercise, exercise.limits, seed))
 
 
 def submission_digest(submission: Submission, conditions: str) -> str:

@@ -20,7 +20,6 @@ from typing import IO, TYPE_CHECKING
 
 from labkit.base.errors import SystemFailure, Unavailable
 from labkit.base.paths import LabPaths
-from labkit.base.polling import wait_until
 from labkit.base.syscalls import pidfd_open, pidfd_send_signal
 from labkit.host.isolation import idmap
 from labkit.host.isolation.cgroups.processes import kill_all, process_start_time
@@ -45,7 +44,6 @@ __all__ = [
     "should_be_running",
     "start_anchor",
     "stop_anchor",
-    "wait_for_process_exit",
 ]
 
 CLONE_NEWNS, CLONE_NEWUTS, CLONE_NEWUSER, CLONE_NEWNET = 0x20000, 0x4000000, 0x10000000, 0x40000000
@@ -350,16 +348,3 @@ def run_on_host(
     finally:
         for fd in fds:
             os.close(fd)
-
-
-def wait_for_process_exit(pid: int, *, timeout_s: float) -> bool:
-    """Wait for a process that is not our child to exit; return False on timeout."""
-
-    def is_gone() -> bool:
-        try:
-            process_start_time(pid)
-        except OSError:
-            return True
-        return False
-
-    return wait_until(is_gone, timeout_s)

@@ -15,7 +15,6 @@ __all__ = [
     "DEFAULT_PATH",
     "DEFAULT_SHM_BYTES",
     "DEVICES",
-    "DEVICE_LINKS",
     "MASKED_PATHS",
     "READONLY_PATHS",
     "default_environment",
@@ -64,15 +63,6 @@ DEVICES: tuple[Device, ...] = tuple(
     )
 )
 
-DEVICE_LINKS: tuple[tuple[str, str], ...] = (
-    ("/dev/fd", "/proc/self/fd"),
-    ("/dev/stdin", "/proc/self/fd/0"),
-    ("/dev/stdout", "/proc/self/fd/1"),
-    ("/dev/stderr", "/proc/self/fd/2"),
-    ("/dev/ptmx", "pts/ptmx"),
-    ("/dev/core", "/proc/kcore"),
-)
-"""Symbolic links (path, target) below /dev."""
 
 DEFAULT_DEVICE_RULES: tuple[str, ...] = (
     "c *:* m",

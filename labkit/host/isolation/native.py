@@ -14,12 +14,10 @@ from labkit.host.isolation.shim_file import shim_path
 
 __all__ = [
     "SealedExecutable",
-    "audit_arch",
     "become_subreaper",
     "log_frames",
     "shim_path",
     "spawn",
-    "syscall_name",
     "syscall_number",
 ]
 
@@ -39,18 +37,6 @@ def syscall_number(name: str) -> int | None:
     """Return a system call's number on this host, or None if the headers do not define it."""
     number = int(_core().lib.lk_syscall_number(name.encode("ascii", "replace")))
     return number if number >= 0 else None
-
-
-def syscall_name(number: int) -> str | None:
-    """Return the name of a system call number on this host, or None if it is unknown."""
-    core = _core()
-    c_name = core.lib.lk_syscall_name(number)
-    return None if c_name == core.ffi.NULL else core.ffi.string(c_name).decode("ascii")
-
-
-def audit_arch() -> int:
-    """Return the AUDIT_ARCH_ constant that seccomp filters compare with."""
-    return int(_core().lib.lk_audit_arch())
 
 
 def log_frames(

@@ -38,12 +38,12 @@ from labkit.host.isolation.spec import (
     ResourceLimits,
 )
 from labkit.host.isolation.spec_encoding import FdTable, LaunchContext, encode
-from labkit.host.isolation.start_errors import ContainerStartFailure, failure_from
+from labkit.host.isolation.start_errors import failure_from
 
 if TYPE_CHECKING:
     from labkit.host.isolation.probe import Probe
 
-__all__ = ["Connect", "ContainerStartFailure", "ExitStatus", "Runtime", "Shim", "connect_held"]
+__all__ = ["Connect", "ExitStatus", "Runtime", "Shim", "connect_held"]
 
 Connect = Callable[[int], Awaitable[None]]
 """A callback that connects a container to its networks, given its network namespace descriptor."""

@@ -24,7 +24,7 @@ from labkit.base.errors import (
     Unavailable,
 )
 
-__all__ = ["BoundedHttpClient", "connect_address", "connect_unix"]
+__all__ = ["BoundedHttpClient", "connect_unix"]
 
 _MAX_ANSWER_BYTES = 16 << 20
 _HEAD_BYTES_MAX = 1 << 14
@@ -54,20 +54,6 @@ def connect_unix(path: str | os.PathLike[str], *, timeout_s: float = 10.0) -> so
         if dir_fd >= 0:
             os.close(dir_fd)
     return connection
-
-
-def connect_address(address: str, *, timeout_s: float = 10.0) -> socket.socket:
-    """Connect to `unix://PATH` or `tcp://HOST:PORT`, the formats of DOCKER_HOST."""
-    kind, _, rest = address.partition("://")
-    if kind == "unix":
-        return connect_unix(rest, timeout_s=timeout_s)
-    host, _, port = rest.partition(":")
-    if kind not in ("tcp", "http") or not port.isdecimal():
-        raise InvalidParameter(f"cannot read the address {address!r}: use unix:// or tcp://")
-    try:
-        return socket.create_connection((host, int(port)), timeout=timeout_s)
-    except OSError as error:
-        raise Unavailable(f"cannot reach {address}: {error.strerror or error}") from error
 
 
 class BoundedHttpClient:

@@ -5,60 +5,20 @@ from __future__ import annotations
 import os
 import threading
 import time
-from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.paths import LabPaths
-from labkit.client.ownership import current
 
 if TYPE_CHECKING:
     from labkit.client import Client, LabClient
     from labkit.controller import Running
     from labkit.views.common.jobs import Jobs
 
-__all__ = ["CHAPTER_LABEL", "LabelledClient", "Session"]
+__all__ = ["CHAPTER_LABEL", "Session"]
 
 
 CHAPTER_LABEL = "labkit.chapter"
 _AFTER_THE_CELL_S = 0.05
-
-
-class LabelledClient:
-    """A client that labels the objects that it creates."""
-
-    def __init__(self, client: Client, labels: Callable[[], Mapping[str, str]]) -> None:
-        self._client = client
-        self._labels = labels
-
-    def __getattr__(self, name: str) -> Any:
-        return getattr(self._client, name)
-
-    def request(self, method: str, path: str, **arguments: Any) -> Any:
-        return self._client.request(method, path, **self._with_labels(method, path, arguments))
-
-    def open(self, method: str, path: str, **arguments: Any) -> Any:
-        return self._client.open(method, path, **self._with_labels(method, path, arguments))
-
-    def stream(self, method: str, path: str, **arguments: Any) -> Any:
-        return self._client.stream(method, path, **self._with_labels(method, path, arguments))
-
-    def _with_labels(self, method: str, path: str, arguments: dict[str, Any]) -> dict[str, Any]:
-        labels = dict(self._labels())
-        if not labels or method != "POST":
-            return arguments
-        from labkit.client.chapter_scope import Request, with_labels
-
-        request = Request(path, arguments.get("query") or {}, arguments.get("json"))
-        labelled = with_labels(self._client.request, request, labels)
-        if labelled is request:
-            return arguments
-        return {**arguments, "query": labelled.query, "json": labelled.body}
-
-
-def chapter_labels() -> dict[str, str]:
-    """Return the current chapter's label, or an empty dict outside a chapter."""
-    actor = current()
-    return {CHAPTER_LABEL: actor.chapter} if actor and actor.chapter else {}
 
 
 class Session:

@@ -10,12 +10,12 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from labkit.views.common.svg import Drawing, fit, text_on
-from labkit.views.events.state import EventFeed, event_row, events_state
+from labkit.views.events.state import EventFeed
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
 
-__all__ = ["describe", "draw", "event_row", "events_state", "picture"]
+__all__ = ["describe", "draw", "picture"]
 
 _WIDTH, _LEFT, _RIGHT = 960, 190, 30
 _LANE_PX, _TOP = 40, 64

@@ -310,28 +310,6 @@ class RaftTrace:
                 cut_pairs |= pairs | ({(b, a) for a, b in pairs} if detail.get("both") else set())
         return cut_pairs
 
-    def clocks(self) -> list[int]:
-        """Return each event's Lamport clock (Lamport 1978, rules IR1 and IR2).
-
-        Events that belong to no server get 0.
-        """
-        now: dict[int, int] = {}
-        sent: dict[tuple[int, int], int] = {}
-        timestamps = []
-        for event in self.events:
-            node, detail = int(event["node"]), event["detail"]
-            if not node:
-                timestamps.append(0)
-                continue
-            sender_clock = (
-                sent.get((detail["from"], detail["id"]), 0) if event["kind"] == "deliver" else 0
-            )
-            now[node] = max(now.get(node, 0), sender_clock) + 1
-            if event["kind"] == "send":
-                sent[(node, detail["id"])] = now[node]
-            timestamps.append(now[node])
-        return timestamps
-
     def seconds(self, at: int) -> float:
         """Return the time of event `at` in seconds."""
         return float(self.events[at]["t_ns"]) / 1e9 if self.events else 0.0

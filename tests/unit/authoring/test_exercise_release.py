@@ -13,7 +13,7 @@ from labkit.authoring.exercise.cli import main
 from labkit.authoring.exercise.hidden_checks import without_checks
 from labkit.authoring.exercise.release import release_exercise
 from labkit.base.errors import Conflict, InvalidParameter
-from labkit.coursefiles.files import exercise_files
+from labkit.coursefiles.course_location import exercise_files
 from labkit.grading.lms.roster import read_roster
 from labkit.grading.runner import Grader
 from labkit.grading.seeds import with_seed_doubts

@@ -6,10 +6,11 @@ from typing import Any
 
 import pytest
 
+from labkit._compat.commands_names import GROUPS
 from labkit.base.errors import InvalidParameter
 from labkit.base.node_platform import DEFAULT_PLATFORM
 from labkit.commands.surface import BufferSurface
-from labkit.commands.swarm import GROUPS, run
+from labkit.commands.swarm import run
 
 STATUS = {
     "id": "abc",

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from labkit.base.errors import InvalidParameter, NotFound
-from labkit.coursefiles.files import exercise_files
+from labkit.coursefiles.course_location import exercise_files
 from labkit.grading.reports.report import MIME_TYPE, run_all
 from labkit.judging.checks import (
     Check,

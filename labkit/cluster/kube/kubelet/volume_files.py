@@ -21,7 +21,6 @@ __all__ = [
     "File",
     "files_of",
     "mount_path",
-    "mounts_token",
     "nested_mount_points",
     "referenced_objects",
     "shows_changed_metadata",
@@ -167,11 +166,6 @@ def nested_mount_points(pod: Json, volume: str) -> set[str]:
                 ):
                     points.add(path.removeprefix(f"{parent}/"))
     return points
-
-
-def mounts_token(pod: Json) -> bool:
-    """Return whether a pod has a projected service account token."""
-    return bool(token_audiences(pod))
 
 
 def token_audiences(pod: Json) -> set[str]:

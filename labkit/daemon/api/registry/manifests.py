@@ -10,13 +10,12 @@ from typing import Any
 from labkit.daemon.api.registry.errors import RegistryError
 from labkit.daemon.api.registry.names import check_digest
 
-__all__ = ["EMPTY_TYPE", "INDEX", "MANIFEST_BYTES_MAX", "Document", "describe", "read_document"]
+__all__ = ["INDEX", "MANIFEST_BYTES_MAX", "Document", "describe", "read_document"]
 
 MANIFEST = "application/vnd.oci.image.manifest.v1+json"
 INDEX = "application/vnd.oci.image.index.v1+json"
 _IMAGES = (MANIFEST, "application/vnd.docker.distribution.manifest.v2+json")
 _INDEXES = (INDEX, "application/vnd.docker.distribution.manifest.list.v2+json")
-EMPTY_TYPE = "application/vnd.oci.empty.v1+json"
 MANIFEST_BYTES_MAX = 4 << 20
 """The manifest size limit; the specification requires at least four megabytes."""
 

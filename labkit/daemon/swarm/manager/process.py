@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import logging
 import shutil
 import time
 from datetime import UTC, datetime
@@ -26,7 +25,6 @@ from labkit.daemon.swarm.manager.listeners import ManagerListeners
 
 __all__ = ["serve"]
 
-_LOG = logging.getLogger("labkit.swarm")
 _POLL_INTERVAL_S = 0.2
 
 

@@ -31,6 +31,7 @@ from labkit.host.engine.model.go_json import changed, read
 from labkit.host.engine.model.host_config import HostConfig, NetworkingConfig
 from labkit.host.engine.networks import host_files
 from labkit.host.engine.networks import sandbox as networking
+from labkit.host.engine.networks.endpoints import check_endpoints, endpoints_for
 from labkit.host.engine.process import specs
 from labkit.host.engine.process.limits import limits_of
 from labkit.host.engine.storage import image_mounts
@@ -198,8 +199,8 @@ class ContainerCreator:
         """Create the directory, the writable layer and then the row; undo all if one fails."""
         container = Container(definition, name)
         directory = self._paths.container_dir(definition.id)
-        endpoints = networking.endpoints_for(self._networks, definition)
-        networking.check_endpoints(self._networks, endpoints)
+        endpoints = endpoints_for(self._networks, definition)
+        check_endpoints(self._networks, endpoints)
         change = Change("created", definition.created_ns, "create")
         # Create all files in one thread call: each call costs a third of a millisecond.
         files = asyncio.ensure_future(

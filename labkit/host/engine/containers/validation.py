@@ -9,7 +9,7 @@ from collections.abc import Iterable
 
 from labkit.base.errors import InvalidParameter
 from labkit.base.signals import parse_signal
-from labkit.host.engine.core.log_drivers import DEFAULT_LOG_LIMITS, log_limits
+from labkit.host.engine.core.log_drivers import log_limits
 from labkit.host.engine.model.config import ContainerConfig, Healthcheck
 from labkit.host.engine.model.go_json import changed
 from labkit.host.engine.model.host_config import HostConfig, LogConfig, RestartPolicy
@@ -18,7 +18,6 @@ from labkit.host.isolation.capabilities import normalize_capability
 from labkit.host.isolation.defaults import DEFAULT_SHM_BYTES, MASKED_PATHS, READONLY_PATHS
 
 __all__ = [
-    "DEFAULT_LOG_LIMITS",
     "check_config",
     "check_host",
     "check_host_files",

@@ -28,6 +28,7 @@ from labkit.host.engine.model.go_json import read
 from labkit.host.engine.model.host_config import HostConfig, NetworkingConfig
 from labkit.host.engine.networks import host_files
 from labkit.host.engine.networks import sandbox as networking
+from labkit.host.engine.networks.endpoints import check_endpoints, endpoints_for
 from labkit.host.engine.process.limits import limits_of
 from labkit.host.image.builder.build_state import BuildPorts, download
 from labkit.host.image.builder.cache_mounts import CacheMounts
@@ -190,8 +191,8 @@ class ContainerRunner:
                 host_files.write_host_files, directory, definition.config, definition.host
             )
             container = Container(definition, f"build-{short_id(request.id)}")
-            endpoints = networking.endpoints_for(self._networks, definition)
-            networking.check_endpoints(self._networks, endpoints)
+            endpoints = endpoints_for(self._networks, definition)
+            check_endpoints(self._networks, endpoints)
             self._networks.by_container[request.id] = endpoints
             with self._namespaces.open_for_start(definition) as namespaces:
                 spec = await self._specs.container_spec(
@@ -218,7 +219,7 @@ class ContainerRunner:
         container = Container(definition, name, state)
         self._containers.claim_name(name, request.id)
         directory = self._paths.container_dir(request.id)
-        endpoints = networking.endpoints_for(self._networks, definition)
+        endpoints = endpoints_for(self._networks, definition)
         change = Change("exited", now, "die")
         event = self._events.make("container", "create", container.id, container.attributes())
         try:

@@ -6,7 +6,6 @@ handles both. An unknown filter name is an error, as in Docker.
 
 from __future__ import annotations
 
-import json
 import re
 import time
 from collections.abc import Collection, Mapping, Sequence
@@ -25,7 +24,6 @@ __all__ = [
     "matches_labels",
     "matches_pattern",
     "matches_prune_filters",
-    "parse",
     "parse_time_ns",
 ]
 
@@ -34,27 +32,6 @@ Filters = Mapping[str, Sequence[str]]
 _RFC3339 = re.compile(
     r"(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d)(?::(\d\d)(?:\.(\d{1,9}))?)?)?(Z|[+-]\d\d:\d\d)?\Z"
 )
-
-
-def parse(text: str | None) -> dict[str, list[str]]:
-    """Parse the `filters` query parameter in either form; empty or absent means no filters."""
-    if not text:
-        return {}
-    try:
-        decoded = json.loads(text)
-    except ValueError as error:
-        raise InvalidParameter(f"invalid filter: {error}") from None
-    if not isinstance(decoded, dict):
-        raise InvalidParameter("invalid filter: expected an object")
-    result: dict[str, list[str]] = {}
-    for name, values in decoded.items():
-        if isinstance(values, dict):
-            result[name] = [str(value) for value, is_set in values.items() if is_set]
-        elif isinstance(values, list):
-            result[name] = [str(value) for value in values]
-        else:
-            raise InvalidParameter(f"invalid filter '{name}={values}'")
-    return result
 
 
 def check_names(filters: Filters, known: Collection[str]) -> None:

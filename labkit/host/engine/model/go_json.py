@@ -33,7 +33,6 @@ __all__ = [
     "list_of",
     "map_of",
     "optional",
-    "parse_json",
     "read",
     "struct",
     "wire",
@@ -273,11 +272,3 @@ def changed(value: _T, **values: Any) -> _T:
     clone = object.__new__(type(value))
     clone.__dict__.update(value.__dict__, **values)
     return clone
-
-
-def parse_json(text: bytes | str) -> Any:
-    """Parse a JSON request body. Raises InvalidParameter if it is not JSON."""
-    try:
-        return json.loads(text)
-    except ValueError as error:
-        raise InvalidParameter(f"invalid JSON: {error}") from None

@@ -29,14 +29,11 @@ from labkit.host.engine.networks.dns import (
 from labkit.host.engine.networks.endpoints import (
     allocate,
     attachment,
-    check_endpoints,
     endpoint_rows,
-    endpoints_for,
     gateways,
     main_endpoint,
     network_of,
     release_endpoint,
-    require_networks,
 )
 from labkit.host.engine.networks.gateway import add_gateway_endpoint, is_listed
 from labkit.host.engine.networks.links import linked
@@ -58,10 +55,7 @@ if TYPE_CHECKING:
 
 __all__ = [
     "NetworkSandboxes",
-    "check_endpoints",
     "endpoint_rows",
-    "endpoints_for",
-    "require_networks",
 ]
 
 _LOG = logging.getLogger("labkit.network")

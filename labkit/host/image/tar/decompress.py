@@ -11,7 +11,7 @@ from labkit.base.errors import InvalidParameter
 if TYPE_CHECKING:
     from labkit.host.image.tar.reader import ByteSource
 
-__all__ = ["PeekedSource", "decompressor", "media_compression", "open_decompressed"]
+__all__ = ["PeekedSource", "decompressor", "open_decompressed"]
 
 _GZIP_CHUNK = 1 << 20
 _ZLIB_ERROR = cast("type[Exception]", isal_zlib.error)
@@ -61,13 +61,6 @@ class _ZstdReader:
             return self._source.read(size)
         except self._error as error:
             raise InvalidParameter(f"cannot read the layer: {error}") from error
-
-
-def media_compression(media_type: str) -> str:
-    """Return the compression of a layer's media type: `gzip`, `zstd` or an empty string."""
-    if media_type.endswith(("+gzip", ".gzip")):
-        return "gzip"
-    return "zstd" if media_type.endswith(("+zstd", ".zstd")) else ""
 
 
 def decompressor(source: ByteSource, head: bytes) -> ByteSource:

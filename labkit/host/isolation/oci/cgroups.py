@@ -11,7 +11,6 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import InvalidParameter, SystemFailure, Unsupported
-from labkit.base.polling import wait_until
 
 if TYPE_CHECKING:
     from labkit.host.isolation.cgroups import Cgroup
@@ -25,7 +24,6 @@ __all__ = [
     "make_group",
     "members",
     "remove_groups",
-    "wait_empty",
 ]
 
 Groups = Mapping[str, Any]
@@ -147,8 +145,3 @@ def make_group(
     if group.unified is not None:
         paths["unified"] = str(group.unified)
     return group, paths
-
-
-def wait_empty(groups: Groups, *, timeout_s: float = 5.0) -> bool:
-    """Wait until the cgroup has no processes; return False on timeout."""
-    return wait_until(lambda: not members(groups), timeout_s, every_s=0.002)

@@ -10,7 +10,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import ipaddress
-import logging
 import socket
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
@@ -31,7 +30,6 @@ __all__ = [
 
 ADDRESS = "127.0.0.11"
 PORT = 53
-_LOG = logging.getLogger("labkit.network")
 _BURST = 32
 _FORWARDS_MAX = 100
 _TCP_IDLE_S = 10.0

@@ -393,16 +393,6 @@ class expr:  # noqa: N801 - reads as a word in rules: expr.meta(…)
         return expr._make("masq")
 
     @staticmethod
-    def redirect(port_register: int = 1) -> bytes:
-        """Redirect the connection to a local port."""
-        return expr._make("redir", _u32(1, port_register))
-
-    @staticmethod
-    def tproxy(port_register: int = 1) -> bytes:
-        """Deliver the packet to a local transparent socket without changing its addresses."""
-        return expr._make("tproxy", _u32(1, 0), _u32(3, port_register))
-
-    @staticmethod
     def counter() -> bytes:
         """Count packets and bytes."""
         return expr._make("counter")

@@ -25,7 +25,6 @@ __all__ = ["InstalledDistribution", "find_installed", "installed_files", "normal
 
 _DEBIAN = Path("/usr/lib/python3/dist-packages")
 _DPKG = Path("/var/lib/dpkg/info")
-_OURS = frozenset({"RECORD", "INSTALLER", "REQUESTED", "direct_url.json", "WHEEL"})
 _COMPILED = re.compile(r"\.cpython-3(\d+)-(\w+)-linux-gnu\.so\Z")
 _OPTIONAL_EXTENSIONS = frozenset({"markupsafe"})
 """Projects that fall back to Python without their compiled module. They are packed without it,

@@ -9,8 +9,8 @@ from collections.abc import Iterator
 import pytest
 
 from labkit.host.isolation import apparmor
-from labkit.host.isolation.runtime import ContainerStartFailure
 from labkit.host.isolation.spec import CapabilitySets, IoSpec, ProcessSpec
+from labkit.host.isolation.start_errors import ContainerStartFailure
 from tests.system.host.isolation.isolation_kit import ALL_NEW, CAPS, Host, read_proc
 
 pytestmark = pytest.mark.skipif(

@@ -12,7 +12,6 @@ from pathlib import Path
 import pytest
 
 from labkit.host.isolation import defaults
-from labkit.host.isolation.runtime import ContainerStartFailure
 from labkit.host.isolation.spec import (
     CapabilitySets,
     Mount,
@@ -20,6 +19,7 @@ from labkit.host.isolation.spec import (
     ResourceLimits,
     Rlimit,
 )
+from labkit.host.isolation.start_errors import ContainerStartFailure
 from tests.system.host.isolation.isolation_kit import CAPS, Host, process_state, read_proc
 
 KINDS = ("mnt", "pid", "ipc", "uts", "net", "cgroup")

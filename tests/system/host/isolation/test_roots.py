@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from labkit.host.isolation.runtime import ContainerStartFailure
 from labkit.host.isolation.spec import ContainerSpec, Mount, RootSpec
+from labkit.host.isolation.start_errors import ContainerStartFailure
 from tests.system.host.isolation.isolation_kit import Host
 
 

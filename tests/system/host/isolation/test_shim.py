@@ -16,8 +16,9 @@ import pytest
 from labkit.base.errors import Conflict, Unavailable
 from labkit.base.syscalls import pidfd_open, pidfd_send_signal
 from labkit.host.isolation.protocol import Connection, Kind, Message, connect
-from labkit.host.isolation.runtime import ContainerStartFailure, ExitStatus, Runtime, Shim
+from labkit.host.isolation.runtime import ExitStatus, Runtime, Shim
 from labkit.host.isolation.spec import IoSpec, Mount, ProcessSpec, Streams
+from labkit.host.isolation.start_errors import ContainerStartFailure
 from tests.system.host.isolation.isolation_kit import Host, has_all_ids, process_state, split_frames
 
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from labkit.host.isolation.runtime import ContainerStartFailure
+from labkit.host.isolation.start_errors import ContainerStartFailure
 from tests.system.host.isolation.isolation_kit import Host, has_all_ids
 
 HERE = Path(__file__).parent

@@ -15,7 +15,7 @@ from labkit.commands.docker.formatter.rows import ports_text
 from labkit.commands.docker_cli import main
 from labkit.commands.grammar.flags import FlagError, FlagHelp, flag_usages, parse_flags, read_table
 from labkit.commands.grammar.formatting import ellipsis, tabulate
-from labkit.commands.grammar.tree import Command, records
+from labkit.commands.grammar.tree import Command
 from labkit.commands.surface import BufferSurface
 
 TABLE = read_table(
@@ -80,10 +80,8 @@ def test_consecutive_ports_are_shown_as_a_range() -> None:
     assert ports_text(ports) == "0.0.0.0:80-81->80-81/tcp, 0.0.0.0:90->90/tcp"
 
 
-def test_every_command_has_a_page_for_the_reference() -> None:
-    pages = records(COMMANDS)
-    assert len(pages) == len(COMMANDS.commands)
-    assert all(page["description"] and page["usage"] is not None for page in pages)
+def test_every_command_has_a_description() -> None:
+    assert all(command.description for command in COMMANDS.commands)
 
 
 @settings(deadline=None)  # nothing here is about time

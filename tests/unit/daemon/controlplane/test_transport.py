@@ -13,7 +13,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from labkit.cluster.raft.encoding import decode, encode
+from labkit._compat.cluster_names import encode
+from labkit.cluster.raft.encoding import decode
 from labkit.cluster.raft.errors import BadMessage
 from labkit.cluster.raft.types import Vote
 from labkit.world.real.addresses import UnixAddress

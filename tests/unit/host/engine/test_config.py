@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from labkit._compat.host_names import parse
 from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.signals import parse_signal
 from labkit.host.engine.model.config import (
@@ -14,7 +15,7 @@ from labkit.host.engine.model.config import (
     image_config,
     merge_with_image,
 )
-from labkit.host.engine.model.filters import parse, parse_time_ns
+from labkit.host.engine.model.filters import parse_time_ns
 from labkit.host.engine.model.go_json import read, write
 from labkit.host.engine.model.host_config import HostConfig
 from labkit.host.engine.reports.listing import status_text

@@ -7,12 +7,9 @@ from functools import partial
 
 import pytest
 
+from labkit._compat.judging_names import connect_address
 from labkit.base.errors import Conflict, InvalidParameter, NotFound, SystemFailure, Unavailable
-from labkit.judging.state.bounded_http import (
-    BoundedHttpClient,
-    connect_address,
-    connect_unix,
-)
+from labkit.judging.state.bounded_http import BoundedHttpClient, connect_unix
 
 UPGRADED = b"HTTP/1.1 101 UPGRADED\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\n"
 

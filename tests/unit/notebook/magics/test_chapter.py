@@ -9,9 +9,10 @@ from typing import Any
 import pytest
 from IPython.utils.capture import capture_output
 
+from labkit._compat.notebook_names import LabelledClient, chapter_labels
 from labkit.base.errors import Unavailable
 from labkit.notebook.magics import chapter
-from labkit.notebook.magics.session import LabelledClient, Session, chapter_labels
+from labkit.notebook.magics.session import Session
 from tests.unit.notebook.magics.magic_fakes import FakeClient
 
 STATUS = {

@@ -6,9 +6,10 @@ from types import SimpleNamespace
 import pytest
 from IPython.core.error import UsageError
 
+from labkit._compat.commands_names import remark_on_run
 from labkit.base.errors import CommandError
 from labkit.commands.advice.cells import advise_on_cell
-from labkit.commands.advice.docker import advise_on_docker, remark_on_run
+from labkit.commands.advice.docker import advise_on_docker
 from labkit.commands.advice.remarks import remark
 from labkit.commands.kubectl.suggestions import advise_on_kubectl
 from labkit.commands.terminal import IN_CELL_VARIABLE, TerminalSurface

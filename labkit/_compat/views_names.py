@@ -1,0 +1,28 @@
+"""Released names of `labkit.views` that labkit itself no longer uses."""
+
+from __future__ import annotations
+
+from labkit.views.raft.trace import RaftTrace
+
+
+def clocks(self: RaftTrace) -> list[int]:
+    """Return each event's Lamport clock (Lamport 1978, rules IR1 and IR2).
+
+    Events that belong to no server get 0.
+    """
+    now: dict[int, int] = {}
+    sent: dict[tuple[int, int], int] = {}
+    timestamps = []
+    for event in self.events:
+        node, detail = int(event["node"]), event["detail"]
+        if not node:
+            timestamps.append(0)
+            continue
+        sender_clock = (
+            sent.get((detail["from"], detail["id"]), 0) if event["kind"] == "deliver" else 0
+        )
+        now[node] = max(now.get(node, 0), sender_clock) + 1
+        if event["kind"] == "send":
+            sent[(node, detail["id"])] = now[node]
+        timestamps.append(now[node])
+    return timestamps
