@@ -13,6 +13,7 @@ from labkit.client import Client
 from labkit.commands.grammar.completion import Completion, propose
 from labkit.commands.grammar.dispatch import CommandLineError, parse_command_line
 from labkit.commands.grammar.tree import Command, Tree
+from labkit.commands.subcommands import HIDDEN
 from labkit.commands.terminal import TerminalSurface
 
 __all__ = ["main", "next_words"]
@@ -103,8 +104,8 @@ def next_words(line: str) -> list[Completion]:
     """Return the completions for a line that begins with `labkit`, or none on an error."""
     _, *words = line.split() or [""]
     current = "" if line[-1:].isspace() or not words else words.pop()
-    if not words:
-        names = ((name, text) for name, (text, _) in COMMANDS.items())
+    if words in ([], ["help"]):
+        names = ((name, text) for name, (text, _) in COMMANDS.items() if name not in HIDDEN)
         return [
             Completion(name, "command", text) for name, text in names if _has_prefix(name, current)
         ]

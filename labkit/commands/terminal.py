@@ -27,13 +27,6 @@ _FOREGROUND_NOTICE_DELAY_S = 5.0
 _FORWARDED = ("SIGTERM", "SIGHUP", "SIGQUIT", "SIGUSR1", "SIGUSR2", "SIGALRM", "SIGCONT")
 
 
-_MAGIC = (
-    r"%lab (?=(?:capture|chaos|clock|doctor|down|kube|load|logs|nodes|raft|reset|status|up|view)\b)"
-    r"|%(?=(?:compose|docker|host|kubectl|swarm)\b)"
-)
-"""The prefix of a magic in a daemon's hint, if the magic is also a `labkit` subcommand."""
-
-
 class TerminalSurface(Surface):
     """A surface on the process's standard streams, which behaves like the Docker CLI.
 
@@ -247,11 +240,20 @@ class TerminalSurface(Surface):
             termios.tcsetattr(descriptor, termios.TCSADRAIN, saved_attributes)
 
 
+def _for_terminal(hint: str) -> str:
+    """Spell the magics in a hint as `labkit` commands, where there are such."""
+    from labkit.commands.subcommands import ENTRIES
+
+    shared = "|".join(name for name, entry in ENTRIES.items() if entry.terminal and entry.magic)
+    prefix = rf"%lab (?=(?:{shared})\b)|%(?=(?:compose|docker|host|kubectl|swarm)\b)"
+    return re.sub(prefix, "labkit ", hint)
+
+
 def print_error(error: LabkitError, program: str) -> int:
     """Print an error and its hint to stderr, and return its exit code."""
     print(f"{program}: {error.message}", file=sys.stderr)
     if error.hint:
-        print(f"  next: {re.sub(_MAGIC, 'labkit ', error.hint)}", file=sys.stderr)
+        print(f"  next: {_for_terminal(error.hint)}", file=sys.stderr)
     return error.exit_code
 
 

@@ -17,6 +17,7 @@ import pytest
 import labkit
 from labkit import cli
 from labkit.commands.grammar.tree import Tree
+from labkit.commands.subcommands import ENTRIES
 from labkit.host.offline import catalog
 from labkit.views import VIEWS
 
@@ -74,6 +75,11 @@ def test_missing_and_released_names_do_not_resolve() -> None:
 
 def test_labkit_subcommand_handlers_resolve() -> None:
     assert_all_resolve([f"labkit.{handler.split()[0]}" for _, handler in cli.COMMANDS.values()])
+
+
+def test_lab_magic_handlers_resolve() -> None:
+    handlers = [entry.magic.split()[0] for entry in ENTRIES.values() if entry.magic]
+    assert_all_resolve([f"labkit.notebook.magics.{handler}" for handler in handlers])
 
 
 def test_every_command_tree_is_listed() -> None:

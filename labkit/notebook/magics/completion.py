@@ -59,7 +59,7 @@ def _lab(notebook: Notebook, words: list[str], current: str) -> list[tuple[str, 
     from labkit.notebook.magics.lab import SUBCOMMANDS
     from labkit.views import VIEWS
 
-    if not words:
+    if words in ([], ["help"]):
         completions = [(name, "command") for name in SUBCOMMANDS]
     elif words == ["view"]:
         completions = [(name, "view") for name in VIEWS]

@@ -1,16 +1,19 @@
-"""The `%lab` magic and its subcommands."""
+"""The `%lab` magic, and its handlers for the table in `commands/subcommands.py`."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from html import escape
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import InvalidParameter
+from labkit.commands.subcommand_help import HELP_WORDS, help_arguments, overview, suggest
+from labkit.commands.subcommands import ENTRIES, load_handler
 from labkit.commands.surface import Table
 from labkit.notebook.magics import chapter
-from labkit.notebook.magics.controller import control, judge
+from labkit.notebook.magics.controller import judge
 from labkit.notebook.magics.grammar import MagicLine
 from labkit.notebook.magics.line import Notebook
 from labkit.notebook.magics.surface import NotebookSurface
@@ -39,6 +42,7 @@ _HELP_THEMSELVES = frozenset(
         "review",
         "exam",
         "elections",
+        "kube",
         "trash",
     }
 )
@@ -71,14 +75,16 @@ def run_lab(notebook: Notebook, text: str, *, keep: bool) -> Any:
         words = list(line.words)
         if name in _TERMINAL_COMMANDS and (line.background or line.tail):
             return _by_shell(notebook, text, line, surface, value)
-        if not words or words[0] in ("--help", "-h", "help"):
+        if words and words[0] in HELP_WORDS:
+            words = help_arguments(words[1:])
+        if not words:
             surface.out(usage())
             return 0
         name, rest = words[0], words[1:]
         subcommand = SUBCOMMANDS.get(name)
         if subcommand is None:
             raise InvalidParameter(
-                f"%lab: '{name}' is not one of its commands", hint=_nearest(name)
+                f"%lab: '{name}' is not one of its commands", hint=suggest("%lab", name)
             )
         if ("--help" in rest or "-h" in rest) and name not in _HELP_THEMSELVES:
             surface.out(f"Usage:  %lab {subcommand.usage}\n\n{subcommand.help}\n")
@@ -115,25 +121,25 @@ def _by_shell(
     return 0
 
 
-def _capture(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_capture(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
     from labkit.commands.lab.capture import run
 
     return run(words, _lab_for(notebook, words), surface, prog="%lab")
 
 
-def _load(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_load(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
     from labkit.commands.lab.load import run
 
     return run(words, _lab_for(notebook, words), surface, prog="%lab")
 
 
-def _measure(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_measure(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
     from labkit.commands.lab.measure import run
 
     return run(words, notebook.session.docker(), surface)
 
 
-def _elections(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_elections(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
     from labkit.notebook.magics.elections import run
 
     return run(words, _lab_for(notebook, words), surface)
@@ -141,18 +147,8 @@ def _elections(notebook: Notebook, words: list[str], surface: NotebookSurface) -
 
 def usage() -> str:
     """Return the help text of %lab."""
-    width = max(len(subcommand.usage) for subcommand in SUBCOMMANDS.values())
-    lines = [f"  {command.usage:<{width}}   {command.help}" for command in SUBCOMMANDS.values()]
-    return "Usage:  %lab COMMAND\n\nThe lab itself, its views and its jobs.\n\nCommands:\n" + (
-        "\n".join(lines) + "\n\nRun '%lab COMMAND --help' for more on one of them.\n"
-    )
-
-
-def _nearest(name: str) -> str:
-    from difflib import get_close_matches
-
-    close = get_close_matches(name, SUBCOMMANDS, n=1)
-    return f"%lab {close[0]}" if close else "%lab --help"
+    summaries = {name: subcommand.help for name, subcommand in SUBCOMMANDS.items()}
+    return overview("%lab", "The lab itself, its views and its jobs.", summaries)
 
 
 def _expect(words: list[str], allowed: int, name: str) -> None:
@@ -160,7 +156,7 @@ def _expect(words: list[str], allowed: int, name: str) -> None:
         raise InvalidParameter(f"%lab {name}: too many arguments", hint=f"%lab {name} --help")
 
 
-def _status(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_status(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
     _expect(words, 0, "status")
     status = notebook.session.lab().json("GET", "/v1/status")
     from labkit.base.version import __version__
@@ -193,23 +189,17 @@ def run_cluster(notebook: Notebook, group: str, text: str, *, keep: bool) -> Any
     return notebook.guard(work, keep=keep)
 
 
-def _cluster(group: str) -> _Run:
-    def run(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
-        from labkit.commands.swarm import run
+def run_cluster_command(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+    from labkit.commands.swarm import run
 
-        return run(group, words, _lab_for(notebook, words), surface, prog="%lab")
-
-    return run
+    group, *args = words
+    return run(group, args, _lab_for(notebook, args), surface, prog="%lab")
 
 
-def _practice(module: str) -> _Run:
-    def run(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
-        from importlib import import_module
-
-        command = import_module(f"labkit.practice.{module}")
-        return int(command.run(words, _lab_for(notebook, words), surface, prog="%lab"))
-
-    return run
+def run_practice(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+    module, *args = words
+    run, _ = load_handler("labkit.practice", f"{module}:run")
+    return run(args, _lab_for(notebook, args), surface, prog="%lab")
 
 
 def _lab_for(notebook: Notebook, words: Sequence[str]) -> LabClient:
@@ -241,14 +231,14 @@ def _view_arguments(notebook: Notebook, words: list[str]) -> tuple[str, LabClien
     return name, source.client, source.words
 
 
-def _view(notebook: Notebook, words: list[str], _surface: NotebookSurface) -> int:
+def run_view(notebook: Notebook, words: list[str], _surface: NotebookSurface) -> int:
     from labkit import views
 
     views.show_view(*_view_arguments(notebook, words))
     return 0
 
 
-def _verdict(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_verdict(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
     from labkit.client.seccomp import query_seccomp_verdict
     from labkit.targets.selection import require_lab_engine
 
@@ -262,7 +252,7 @@ def _verdict(notebook: Notebook, words: list[str], surface: NotebookSurface) -> 
     return 0
 
 
-def _jobs(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_jobs(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
     jobs = notebook.session.jobs
     if words[:1] == ["stop"] and len(words) <= 2:
         if words[1:] in ([], ["all"]):
@@ -284,7 +274,7 @@ def _jobs(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int
     return 0
 
 
-def _open(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_open(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
     if words:
         from labkit.notebook.magics.open_port import open_port
 
@@ -300,7 +290,7 @@ def _open(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int
     return 0
 
 
-def _logs(_notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_logs(_notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
     from labkit.base.paths import LabPaths
     from labkit.commands.lab.logs import last_lines
 
@@ -311,26 +301,26 @@ def _logs(_notebook: Notebook, words: list[str], surface: NotebookSurface) -> in
     return 0
 
 
-def _route(_notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_route(_notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
     from labkit.tutor.learner_copy import choose_route
 
     surface.out(choose_route(" ".join(words)))
     return 0
 
 
-def _trash(_notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_trash(_notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
     from labkit.commands.lab.trash import run
 
     return run(words, surface, "%lab trash")
 
 
-def _tools(_notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_tools(_notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
     from labkit.commands.lab.tools import run
 
     return run(words, surface, "%lab tools")
 
 
-def _doctor(_notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_doctor(_notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
     _expect(words, 0, "doctor")
     from labkit.base.paths import LabPaths
     from labkit.commands.lab.doctor import diagnose
@@ -351,7 +341,7 @@ def _doctor(_notebook: Notebook, words: list[str], surface: NotebookSurface) -> 
     return 0
 
 
-def _up(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_up(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
     _expect(words, 0, "up")
     from labkit.base.paths import LabPaths
     from labkit.commands.lab.restart import stop_if_outdated
@@ -363,7 +353,7 @@ def _up(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
     return 0
 
 
-def _down(_notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_down(_notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
     _expect(words, 0, "down")
     from labkit.base.paths import LabPaths
     from labkit.commands.lab.reset import stop_labs
@@ -372,7 +362,7 @@ def _down(_notebook: Notebook, words: list[str], surface: NotebookSurface) -> in
     return 0
 
 
-def _reset(_notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_reset(_notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
     from labkit.base.paths import LabPaths
     from labkit.commands.lab.reset import describe_reset, reset_labs
 
@@ -390,16 +380,13 @@ def _reset(_notebook: Notebook, words: list[str], surface: NotebookSurface) -> i
     return 0
 
 
-def _as_in_terminal(name: str) -> _Run:
-    def run(_notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
-        from labkit.commands.lab.daemon import main
+def run_as_in_terminal(_notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+    from labkit.commands.lab.daemon import main
 
-        return main([name, *words], surface)
-
-    return run
+    return main(words, surface)
 
 
-def _kube(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_kube(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
     from labkit.commands.lab.kube import run
 
     lab = _lab_for(notebook, words)
@@ -432,12 +419,12 @@ def _frame(url: str) -> None:
         show(url, f"<style>{_DARKENED}</style>{frame}")
 
 
-def _judge(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def run_judge(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
     judge(notebook, words, surface)
     return 0
 
 
-def _begin_chapter(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+def begin_chapter(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
     from labkit.tutor.guide import track_progress
 
     code = chapter.enter(notebook, words, surface)
@@ -445,99 +432,22 @@ def _begin_chapter(notebook: Notebook, words: list[str], surface: NotebookSurfac
     return code
 
 
+def explain_until(notebook: Notebook, _words: list[str], surface: NotebookSurface) -> int:
+    """Refuse an `until` without a command. `run_lab` runs a complete one, from its raw text."""
+    return run_until(notebook, "", surface)
+
+
+def _run_handler(
+    handler: str, notebook: Notebook, words: list[str], surface: NotebookSurface
+) -> int:
+    run, first_args = load_handler("labkit.notebook.magics", handler)
+    return run(notebook, [*first_args, *words], surface)
+
+
 SUBCOMMANDS: dict[str, Subcommand] = {
-    "status": Subcommand("status", "Show the mode, limits, images, sockets and warnings", _status),
-    "nodes": Subcommand(
-        "nodes [COMMAND]", "Manage simulated nodes: add, rm, stop, …", _cluster("nodes")
-    ),
-    "chaos": Subcommand("chaos [ACTION]", "Break the cluster on purpose", _cluster("chaos")),
-    "raft": Subcommand("raft", "Show the Raft state of each swarm manager", _cluster("raft")),
-    "clock": Subcommand(
-        "clock [docker|fast]", "Use Docker's swarm timings or faster ones", _cluster("clock")
-    ),
-    "kube": Subcommand(
-        "kube COMMAND", "Kubernetes: start, stop, status, ip, load, dashboard, delete", _kube
-    ),
-    "judge": Subcommand(
-        "judge FUNCTION [--hasty]", "Test a controller against crashes and stale reads", _judge
-    ),
-    "control": Subcommand(
-        "control [FUNCTION|stop]", "Run a controller of this notebook on the cluster", control
-    ),
-    "view": Subcommand(
-        "view NAME [WORDS] [--still] [--dock]",
-        "Draw live state: namespaces, lifecycle, events…",
-        _view,
-    ),
-    "capture": Subcommand(
-        "capture WHOSE [FILTER]", "Capture packets of a container, a network or the host", _capture
-    ),
-    "load": Subcommand(
-        "load SERVICE [-- COMMAND]", "Send requests to a service, and count those that fail", _load
-    ),
-    "measure": Subcommand(
-        "measure CONTAINER", "Sample a container's CPU and memory use over time", _measure
-    ),
-    "elections": Subcommand(
-        "elections [TIMEOUT_MS…]",
-        "Time the leader elections of a simulated Raft cluster",
-        _elections,
-    ),
-    "until": Subcommand(
-        "until PATTERN -- COMMAND",
-        "Rerun a command until a line matches (--count N, --timeout S)",
-        lambda notebook, _words, surface: run_until(notebook, "", surface),
-    ),
-    "verdict": Subcommand(
-        "verdict CONTAINER CALL [ARG…]",
-        "Show how a container's seccomp filter treats a syscall",
-        _verdict,
-    ),
-    "project": Subcommand(
-        "project COMMAND", "Check the milestones of your own application", _practice("project.cli")
-    ),
-    "drill": Subcommand(
-        "drill [TOPIC|COMMAND]",
-        "Repair a broken application, given the symptom",
-        _practice("drills.cli"),
-    ),
-    "review": Subcommand(
-        "review [CHOICE]", "Repeat what you got wrong", _practice("drills.review")
-    ),
-    "exam": Subcommand("exam COMMAND", "Take a timed practice exam", _practice("drills.exam")),
-    "jobs": Subcommand("jobs [stop NUMBER|all]", "List or stop background commands", _jobs),
-    "chapter": Subcommand(
-        "chapter NN", "Start a chapter and record what it creates", _begin_chapter
-    ),
-    "leave": Subcommand(
-        "leave [[exercise] NN]",
-        "Remove what a chapter or an exercise's setup created",
-        chapter.leave,
-    ),
-    "route": Subcommand("route NAME", "Choose your route through the course", _route),
-    "trash": Subcommand(
-        "trash [ACTION [ID]]", "List, restore or empty what the course moved aside", _trash
-    ),
-    "separate": Subcommand(
-        "separate [off]", "Use a second lab in this notebook, beside your own", chapter.separate
-    ),
-    "open": Subcommand(
-        "open [NAME[:PORT]]",
-        "Open a port of a container, service/NAME or localhost, or show terminal commands",
-        _open,
-    ),
-    "logs": Subcommand("logs [LINES]", "Show the end of the daemon's log", _logs),
-    "doctor": Subcommand("doctor", "Check this machine's features and suggest fixes", _doctor),
-    "tools": Subcommand(
-        "tools [install [NAME]]", "Install Helm, kubectl and the upstream control plane", _tools
-    ),
-    "up": Subcommand("up", "Start the daemon (it also starts automatically)", _up),
-    "down": Subcommand("down", "Stop every container and the daemon", _down),
-    "repair": Subcommand(
-        "repair [--force]", "Repair damaged records and images", _as_in_terminal("repair")
-    ),
-    "report": Subcommand(
-        "report [-o FILE]", "Write a report to send for help", _as_in_terminal("report")
-    ),
-    "reset": Subcommand("reset [--force]", "Remove everything that the lab has created", _reset),
+    name: Subcommand(
+        f"{name} {entry.operands}".rstrip(), entry.summary, partial(_run_handler, entry.magic)
+    )
+    for name, entry in ENTRIES.items()
+    if entry.magic
 }

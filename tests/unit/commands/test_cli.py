@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import json
+import re
 import socket
 import subprocess
 import sys
@@ -29,15 +30,55 @@ def own_lab(short_tmp: Path, monkeypatch: pytest.MonkeyPatch) -> LabPaths:
     return LabPaths.from_environment()
 
 
-def test_help_names_every_command(capsys: pytest.CaptureFixture[str]) -> None:
+def test_help_groups_the_commands_and_has_one_spelling_for_each_job(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
     assert cli.main([]) == 0
     printed = capsys.readouterr().out
-    assert all(f"  {name} " in printed for name in cli.COMMANDS)
+    described, more = printed.split("More:\n")
+    names = re.findall(r"(?m)^  (\w+)", described) + re.findall(r"\w+", more.split("\n\n")[0])
+    assert sorted(names) == sorted(cli.COMMANDS.keys() - {"rehearse"})
+    assert re.search(r"Learn:\n  lab .*\n  handin ", printed)
+    assert max(map(len, printed.splitlines())) <= 80
 
 
-def test_an_unknown_command_is_named(capsys: pytest.CaptureFixture[str]) -> None:
-    assert cli.main(["dokcer"]) == 1
-    assert "'dokcer' is not a labkit command" in capsys.readouterr().err
+@pytest.mark.parametrize(
+    ("topic", "command"),
+    [
+        ("grade", "grade"),
+        ("course publish", "course publish"),
+        ("docker run busybox", "docker run"),
+        ("host ls", "host"),
+        ("help", ""),
+    ],
+)
+def test_help_on_a_command_prints_its_help_and_runs_nothing(
+    topic: str, command: str, capfd: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("labkit.client.ensure_daemon", lambda *_: pytest.fail("started"))
+    assert cli.main([*command.split(), "--help"]) == 0
+    expected = capfd.readouterr().out
+    assert cli.main(["help", *topic.split()]) == 0
+    assert capfd.readouterr().out == expected != ""
+
+
+@pytest.mark.parametrize(
+    ("name", "hint"),
+    [
+        ("dokcer", "labkit docker"),
+        ("hand-in", "labkit handin"),
+        ("Status", "labkit status"),
+        ("route", "labkit course route"),
+        ("leave", "%lab leave (in a notebook)"),
+        ("check", "%check (in a notebook)"),
+        ("xyzzy", "labkit --help"),
+    ],
+)
+def test_an_unknown_command_gets_a_suggestion(
+    name: str, hint: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert cli.main([name]) == 1
+    assert capsys.readouterr().err == f"labkit: '{name}' is not a labkit command\n  next: {hint}\n"
 
 
 def test_env_points_docker_at_the_lab(

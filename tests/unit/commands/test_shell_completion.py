@@ -28,7 +28,8 @@ def test_every_command_has_completions(name):
 @pytest.mark.parametrize(
     ("line", "expected"),
     [
-        ("labkit do", ["down", "doctor", "docker"]),
+        ("labkit do", ["docker", "doctor", "down"]),
+        ("labkit help gr", ["grade", "gradebook"]),
         ("labkit up --mode r", ["rootful", "rootless"]),
         ("labkit kube start --no", ["--nodes"]),
         ("labkit docker run --pull=", ["--pull=always", "--pull=missing", "--pull=never"]),
@@ -36,7 +37,7 @@ def test_every_command_has_completions(name):
         ("labkit kubectl certi", ["certificate"]),
         ("labkit view sched", ["scheduler"]),
         ("labkit nothing-such ", []),
-        ("", list(COMMANDS)),
+        ("", [name for name in COMMANDS if name != "rehearse"]),
     ],
 )
 def test_completion_offers_the_next_arguments(line, expected):

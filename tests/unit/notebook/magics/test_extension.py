@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -243,13 +244,21 @@ def test_help_of_lab_lists_every_command_and_typos_get_the_nearest(shell: Any) -
 
     captured = run(shell, "%lab")
     for name in SUBCOMMANDS:
-        assert f"  {name}" in captured.stdout
+        assert re.search(rf"(?m)^  (\w+, )*{name}\b", captured.stdout)
         assert "Usage:  %lab " in run(shell, f"%lab {name} --help").stdout
     captured = run(shell, "%lab statsu")
     assert captured.outputs[0].data["text/plain"] == "try next: %lab status"
     assert "later" not in "".join(
         subcommand.help for subcommand in SUBCOMMANDS.values()
     )  # what is there works
+
+
+def test_lab_helps_on_a_command_and_names_the_spelling_of_one_that_it_lacks(shell: Any) -> None:
+    assert run(shell, "%lab help reset").stdout.startswith("Usage:  %lab reset [--force]")
+    assert "--nodes" in run(shell, "%lab help kube start").stdout
+    hints = {"swarm": "%swarm", "handin": "%handin", "images": "labkit images (in a terminal)"}
+    for name, hint in hints.items():
+        assert run(shell, f"%lab {name}").outputs[0].data["text/plain"] == f"try next: {hint}"
 
 
 def test_a_command_error_keeps_its_exit_code(shell: Any, docker: Any) -> None:

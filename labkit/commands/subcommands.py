@@ -1,0 +1,326 @@
+"""The table of `labkit X` and `%lab X`, which their help, completion and reference pages read.
+
+Imports dominate start-up time, and `labkit docker ps` should cost little more than starting Python.
+Each handler is therefore named by a string, `module:function [FIRST_ARG]`, and imported only when
+it runs.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from importlib import import_module
+
+
+class Entry:
+    """One command. It is a plain class, because a dataclass would slow every start.
+
+    `terminal` is its handler in `labkit`, and `magic` the one in `labkit.notebook.magics`. Where a
+    handler is missing, `instead` is what to type there. `operands` follow the name in the help of
+    `%lab`; "COMMAND" means that it has commands of its own, each with its help.
+    """
+
+    def __init__(
+        self,
+        summary: str,
+        *,
+        terminal: str = "",
+        magic: str = "",
+        operands: str = "",
+        instead: str = "",
+    ) -> None:
+        self.summary = summary
+        self.terminal = terminal
+        self.magic = magic
+        self.operands = operands
+        self.instead = instead
+
+
+GROUPS = {
+    "Learn": {
+        "lab": Entry("Open JupyterLab on the course", terminal="notebook.terminal:lab"),
+        "handin": Entry(
+            "Pack an exercise into one file, and show its mark",
+            terminal="grading.hand_in:main",
+            instead="%handin",
+        ),
+        "route": Entry(
+            "Choose your route through the course",
+            magic="lab:run_route",
+            operands="NAME",
+            instead="labkit course route",
+        ),
+        "drill": Entry(
+            "Repair a broken application, given the symptom",
+            terminal="practice.drills.cli:run_in_terminal",
+            magic="lab:run_practice drills.cli",
+            operands="[TOPIC|COMMAND]",
+        ),
+        "review": Entry(
+            "Repeat what you got wrong",
+            terminal="practice.drills.review:run_in_terminal",
+            magic="lab:run_practice drills.review",
+            operands="[CHOICE]",
+        ),
+        "exam": Entry(
+            "Take a timed practice exam",
+            terminal="practice.drills.exam:run_in_terminal",
+            magic="lab:run_practice drills.exam",
+            operands="COMMAND",
+        ),
+        "project": Entry(
+            "Check the milestones of your own application",
+            terminal="practice.project.cli:run_in_terminal",
+            magic="lab:run_practice project.cli",
+            operands="COMMAND",
+        ),
+        "leave": Entry(
+            "Remove what a chapter or an exercise's setup created",
+            magic="chapter:leave",
+            operands="[[exercise] NN]",
+        ),
+        "trash": Entry(
+            "List, restore or empty what the course moved aside",
+            terminal="commands.lab.trash:main",
+            magic="lab:run_trash",
+            operands="[ACTION [ID]]",
+        ),
+    },
+    "Teach": {
+        "course": Entry(
+            "Write, check and publish a course, or list its chapters",
+            terminal="authoring.course.cli:main",
+            operands="COMMAND",
+        ),
+        "exercise": Entry(
+            "Write, validate and release an exercise without a course",
+            terminal="authoring.exercise.cli:main",
+            operands="COMMAND",
+        ),
+        "grade": Entry("Grade a class of notebooks", terminal="grading.cli:main"),
+        "gradebook": Entry(
+            "Review grades and return them",
+            terminal="grading.gradebook_cli:main",
+            operands="COMMAND",
+        ),
+    },
+    "Run": {
+        "docker": Entry(
+            "Run a docker command in the lab",
+            terminal="commands.entry_points:docker",
+            operands="COMMAND",
+            instead="%docker",
+        ),
+        "compose": Entry(
+            "Run a Docker Compose command in the lab",
+            terminal="commands.entry_points:docker compose",
+            operands="COMMAND",
+            instead="%compose",
+        ),
+        "kubectl": Entry(
+            "Run a kubectl command on the lab's cluster",
+            terminal="commands.entry_points:kubectl",
+            operands="COMMAND",
+            instead="%kubectl",
+        ),
+        "swarm": Entry(
+            "Start, stop or inspect the lab's Swarm cluster",
+            terminal="commands.swarm:main swarm",
+            operands="COMMAND",
+            instead="%swarm",
+        ),
+        "kube": Entry(
+            "Start, stop or inspect the lab's Kubernetes cluster",
+            terminal="commands.lab.kube:run_in_terminal",
+            magic="lab:run_kube",
+            operands="COMMAND",
+        ),
+        "host": Entry(
+            "Run a command on the lab host", terminal="commands.lab.host:main", instead="%host"
+        ),
+        "env": Entry(
+            "Print shell lines that point docker at the lab",
+            terminal="commands.lab.daemon:main env",
+        ),
+        "open": Entry(
+            "Open a port of a container, service/NAME or localhost, or show terminal commands",
+            magic="lab:run_open",
+            operands="[NAME[:PORT]]",
+        ),
+        "jobs": Entry(
+            "List or stop background commands", magic="lab:run_jobs", operands="[stop NUMBER|all]"
+        ),
+        "until": Entry(
+            "Rerun a command until a line matches (--count N, --timeout S)",
+            magic="lab:explain_until",
+            operands="PATTERN -- COMMAND",
+        ),
+    },
+    "Observe and experiment": {
+        "view": Entry(
+            "Draw the lab's state, such as its namespaces or layers",
+            terminal="notebook.terminal:main view",
+            magic="lab:run_view",
+            operands="NAME [WORDS] [--still] [--dock]",
+        ),
+        "capture": Entry(
+            "Capture packets of a container, a network or the host",
+            terminal="commands.lab.capture:run_in_terminal",
+            magic="lab:run_capture",
+            operands="WHOSE [FILTER]",
+        ),
+        "measure": Entry(
+            "Sample a container's CPU and memory use over time",
+            magic="lab:run_measure",
+            operands="CONTAINER",
+        ),
+        "load": Entry(
+            "Send requests to a service, and count those that fail",
+            terminal="commands.lab.load:run_in_terminal",
+            magic="lab:run_load",
+            operands="SERVICE [-- COMMAND]",
+        ),
+        "chaos": Entry(
+            "Inject faults into the cluster",
+            terminal="commands.swarm:main chaos",
+            magic="lab:run_cluster_command chaos",
+            operands="[ACTION]",
+        ),
+    },
+    "Your lab": {
+        "status": Entry(
+            "Show what runs and where, and any warnings",
+            terminal="commands.lab.daemon:main status",
+            magic="lab:run_status",
+        ),
+        "doctor": Entry(
+            "Check this machine's features and suggest fixes",
+            terminal="commands.lab.daemon:main doctor",
+            magic="lab:run_doctor",
+        ),
+        "setup": Entry(
+            "Prepare this machine for a lab without root", terminal="commands.lab.setup:main"
+        ),
+        "up": Entry(
+            "Start the daemon (it also starts automatically)",
+            terminal="commands.lab.daemon:main up",
+            magic="lab:run_up",
+        ),
+        "down": Entry(
+            "Stop every container and the daemon",
+            terminal="commands.lab.daemon:main down",
+            magic="lab:run_down",
+        ),
+        "repair": Entry(
+            "Repair damaged records and images",
+            terminal="commands.lab.daemon:main repair",
+            magic="lab:run_as_in_terminal repair",
+            operands="[--force]",
+        ),
+        "reset": Entry(
+            "Delete everything the lab has created",
+            terminal="commands.lab.daemon:main reset",
+            magic="lab:run_reset",
+            operands="[--force]",
+        ),
+        "report": Entry(
+            "Write a report to send for help",
+            terminal="commands.lab.daemon:main report",
+            magic="lab:run_as_in_terminal report",
+            operands="[-o FILE]",
+        ),
+    },
+}
+"""The commands that the help describes, by who needs them."""
+
+MORE = {
+    "chapter": Entry(
+        "Start a chapter and record what it creates", magic="lab:begin_chapter", operands="NN"
+    ),
+    "clock": Entry(
+        "Switch between Docker's timeouts and faster ones",
+        terminal="commands.swarm:main clock",
+        magic="lab:run_cluster_command clock",
+        operands="[docker|fast]",
+    ),
+    "completion": Entry("Set up Tab completion in bash, zsh or fish", terminal="completion:main"),
+    "control": Entry(
+        "Run a controller of this notebook on the cluster",
+        magic="controller:control",
+        operands="[FUNCTION|stop]",
+    ),
+    "elections": Entry(
+        "Time the leader elections of a simulated Raft cluster",
+        magic="lab:run_elections",
+        operands="[TIMEOUT_MS…]",
+    ),
+    "images": Entry(
+        "Verify, transfer and list the course's images",
+        terminal="commands.lab.images:main",
+        operands="COMMAND",
+    ),
+    "judge": Entry(
+        "Test a controller against crashes and stale reads",
+        magic="lab:run_judge",
+        operands="FUNCTION [--hasty]",
+    ),
+    "logs": Entry(
+        "Show the daemon's log",
+        terminal="commands.lab.logs:main",
+        magic="lab:run_logs",
+        operands="[LINES]",
+    ),
+    "move": Entry(
+        "Move the lab's data to its other kernel", terminal="commands.lab.daemon:main move"
+    ),
+    "nodes": Entry(
+        "Manage simulated nodes: add, rm, stop, …",
+        terminal="commands.swarm:main nodes",
+        magic="lab:run_cluster_command nodes",
+        operands="[COMMAND]",
+    ),
+    "raft": Entry(
+        "Show each manager's Raft state",
+        terminal="commands.swarm:main raft",
+        magic="lab:run_cluster_command raft",
+    ),
+    "separate": Entry(
+        "Use a second lab in this notebook, beside your own",
+        magic="chapter:separate",
+        operands="[off]",
+    ),
+    "tools": Entry(
+        "Install Helm, kubectl and the upstream control plane",
+        terminal="commands.lab.tools:main",
+        magic="lab:run_tools",
+        operands="[install [NAME]]",
+    ),
+    "verdict": Entry(
+        "Show how a container's seccomp filter treats a syscall",
+        magic="lab:run_verdict",
+        operands="CONTAINER CALL [ARG…]",
+    ),
+}
+"""The commands that the help only names."""
+
+HIDDEN = {
+    "rehearse": Entry(
+        "Grade your notebook as the instructor will",
+        terminal="grading.rehearsal:main",
+        instead="%rehearse",
+    ),
+    "check": Entry("Check an exercise", instead="%check"),
+    "explain": Entry("Show how a container started", instead="%explain"),
+    "hint": Entry("Show a hint for an exercise", instead="%hint"),
+}
+"""What the help omits: superseded commands, and magics that are easily taken for commands."""
+
+ENTRIES = {
+    name: entry for group in (*GROUPS.values(), MORE, HIDDEN) for name, entry in group.items()
+}
+
+
+def load_handler(package: str, handler: str) -> tuple[Callable[..., int], list[str]]:
+    """Import a handler. Return its function, and the arguments that precede the typed ones."""
+    target, *first_args = handler.split()
+    module, _, function = target.partition(":")
+    return getattr(import_module(f"{package}.{module}"), function), first_args
