@@ -15,6 +15,7 @@ INSTALLED := $(shell find native labkit/notebook/jupyter/labextension labkit/not
 unexport PYTHONDONTWRITEBYTECODE
 BIOME := npm exec --yes --prefer-offline -- @biomejs/biome@2.6.11
 BIOME_SKIPPED := echo "Skipped the JavaScript linter: npm is not installed."
+LINTED := labkit tests exercises notebooks binder docs/site
 PYTEST := $(BIN)/python -m pytest
 PARALLEL = $(PYTEST) -n $(WORKERS) --dist loadfile -q -rfE --durations=25
 # Only the long tier retries: some of its tests run five nodes on cores that other tests use too.
@@ -187,8 +188,8 @@ diff-docker: $(VENV)/.dev ## the same commands against Docker Engine (as root); 
 	$(BIN)/python -m tests.differential --verbose
 
 check: $(VENV)/.dev ## ruff, mypy strict, clang-format, the C compiler's warnings; Biome where npm is installed
-	$(BIN)/ruff format --check labkit tests exercises docs/site
-	$(BIN)/ruff check labkit tests exercises docs/site
+	$(BIN)/ruff format --check $(LINTED)
+	$(BIN)/ruff check $(LINTED)
 	$(BIN)/mypy
 	$(BIN)/mypy notebooks/*.checks.py
 	@if command -v npm >/dev/null; then $(BIOME) ci --error-on-warnings; else $(BIOME_SKIPPED); fi
@@ -198,8 +199,8 @@ check: $(VENV)/.dev ## ruff, mypy strict, clang-format, the C compiler's warning
 	$(BIN)/clang-format --dry-run -Werror native/*.[ch]
 
 format: $(VENV)/.dev ## let ruff, Biome and clang-format lay out the code
-	$(BIN)/ruff format labkit tests exercises docs/site
-	$(BIN)/ruff check --fix labkit tests exercises docs/site
+	$(BIN)/ruff format $(LINTED)
+	$(BIN)/ruff check --fix $(LINTED)
 	if command -v npm >/dev/null; then $(BIOME) format --write; fi
 	$(BIN)/clang-format -i native/*.[ch]
 
