@@ -35,6 +35,8 @@ from labkit.judging.state.leaks import fields_with, leaks_in_namespace, leaks_in
 from labkit.judging.state.permissions import Permission, permissions_of
 from labkit.judging.state.reachability import other_destinations, other_sources
 from labkit.judging.state.world import ExecResult, World
+from labkit.kubeapi.label_selector import matches as selector_matches
+from labkit.kubeapi.quantity import exact as parse_quantity
 from labkit.tutor.attempt import Attempt
 from labkit.tutor.chapter_checks import Chapter
 from labkit.tutor.lesson import Wait
@@ -78,7 +80,9 @@ __all__ = [
     "load_checks",
     "other_destinations",
     "other_sources",
+    "parse_quantity",
     "permissions_of",
     "record_command",
     "recording",
+    "selector_matches",
 ]

@@ -2,8 +2,8 @@
 
 import re
 
+from labkit import Box
 from labkit.checks import Attempt, Chapter, Verdict, expect, expect_all, expect_equal, expect_in
-from labkit.tutor.box import Box
 
 chapter = Chapter()
 chapter.retire("0762f8bc 113b0970 4ec93c1d 50636d37 56a82073 5ebdb67b 8071285f a7bf0aa5 b4443385")

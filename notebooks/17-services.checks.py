@@ -17,8 +17,8 @@ from labkit.checks import (
     expect_object,
     expect_output,
     other_sources,
+    selector_matches,
 )
-from labkit.cluster.kube.selectors import matches
 
 chapter = Chapter()
 chapter.retire(
@@ -76,7 +76,7 @@ def admitted_by(world: Attempt, peer: Any) -> set[str]:
     names += selector.get("matchLabels", {}).values()
     for expression in selector.get("matchExpressions", []):
         names += expression.get("values", [])
-    return {name for name in names if matches(selector, {label: name})}
+    return {name for name in names if selector_matches(selector, {label: name})}
 
 
 def route_spec(world: Attempt) -> Any:
@@ -342,7 +342,7 @@ def admits_only_shop(world: Attempt) -> Iterator[Verdict]:
     shop = world.object("pods", "shop")
     selector = dig(peers_of(world.object(POLICIES, "prices")), 0, "podSelector", default={})
     yield expect(
-        matches(selector, shop["metadata"]["labels"]),
+        selector_matches(selector, shop["metadata"]["labels"]),
         expected="a selector that matches the shop",
         found=selector,
         hint="`%kubectl get pod shop --show-labels` shows the label.",
@@ -432,7 +432,7 @@ def protects_only_prices(world: Attempt) -> Iterator[Verdict]:
         "the shop": {"run": "shop"},
         "any other app": {"app": "other"},
     }
-    selected = [name for name, labels in pods.items() if matches(selector, labels)]
+    selected = [name for name, labels in pods.items() if selector_matches(selector, labels)]
     yield expect_equal(
         selected,
         ["the prices Pods"],

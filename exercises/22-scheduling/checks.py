@@ -1,7 +1,6 @@
 """The checks of exercise 22."""
 
-from labkit.checks import check, expect
-from labkit.kubeapi.quantity import exact
+from labkit.checks import check, expect, parse_quantity
 
 BUDGET = {"requests.cpu": "400m", "requests.memory": "128Mi"}
 
@@ -9,7 +8,7 @@ BUDGET = {"requests.cpu": "400m", "requests.memory": "128Mi"}
 def requests(pod, resource):
     """Return the request of each container of a Pod, with 0 for none."""
     return [
-        exact(container.get("resources", {}).get("requests", {}).get(resource, "0"))
+        parse_quantity(container.get("resources", {}).get("requests", {}).get(resource, "0"))
         for container in pod["spec"]["containers"]
     ]
 
@@ -46,7 +45,7 @@ def quota(world):
         look="%kubectl -n team describe pods",
     )
     has_room = all(
-        0 < 4 * sum(requests(pod, name)) <= exact(BUDGET[f"requests.{name}"])
+        0 < 4 * sum(requests(pod, name)) <= parse_quantity(BUDGET[f"requests.{name}"])
         for pod in pods
         for name in ("cpu", "memory")
     )

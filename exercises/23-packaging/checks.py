@@ -2,8 +2,7 @@
 
 import re
 
-from labkit.checks import check, expect
-from labkit.kubeapi.quantity import exact
+from labkit.checks import check, expect, parse_quantity
 
 
 @check(
@@ -40,7 +39,7 @@ def overlay(world):
     )
     limit = container.get("resources", {}).get("limits", {}).get("memory", "0")
     yield expect(
-        exact(limit) == exact("64Mi"),
+        parse_quantity(limit) == parse_quantity("64Mi"),
         expected="its container has a memory limit of 64Mi",
         found="no limit" if limit == "0" else limit,
         look=look,

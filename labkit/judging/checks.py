@@ -22,11 +22,13 @@ import sys
 import textwrap
 import time
 import traceback
-from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextvars import ContextVar
+from dataclasses import dataclass, field, replace
 from pathlib import Path
+from tokenize import TokenError
 from types import ModuleType
-from typing import Any, Literal, TypeVar
+from typing import Any, Literal, TypedDict, TypeVar
 
 from labkit.base.errors import InvalidParameter, Unavailable
 from labkit.judging.state.commands import RecordedCommand, record_command, recording
@@ -63,6 +65,7 @@ _T = TypeVar("_T")
 _POLL_S = 0.3
 _MAX_OFFENDERS = 5
 _MARK = "__labkit_check__"
+_DECLARED: ContextVar[list[Check] | None] = ContextVar("declared", default=None)
 _MAX_TEXT = 2000
 _EPSILON = 1e-9
 HIDDEN_POINTS = "HIDDEN_POINTS"
@@ -71,7 +74,10 @@ HIDDEN_POINTS = "HIDDEN_POINTS"
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """The result of one comparison: the expected and actual values, and where to see them."""
+    """The result of one comparison: the expected and actual values, and where to see them.
+
+    It is true if it has passed, so `a and b` is the first verdict that fails, or else the last.
+    """
 
     passed: bool
     expected: str
@@ -80,6 +86,9 @@ class Verdict:
     weight: float = 1.0
     hint: str = ""
     final: bool = False
+
+    def __bool__(self) -> bool:
+        return bool(self.passed)
 
 
 def expect(
@@ -187,7 +196,8 @@ class Check:
     `points` is its share of the exercise. `hints` help a student who fails it, from vague to
     explicit. `hidden` checks count but are never shown. `cell` is the grade_id of the solution cell
     that reports quote (default: the function's name). `out_of` is the total weight of its verdicts.
-    `wait_s` is how long it may take to become true; it is evaluated again until then.
+    `wait_s` is how long it may take to become true; it is evaluated again until then. With `stop`,
+    it ends at its first failed verdict. A milestone ends at an unmet check that `is_gate`.
     """
 
     name: str
@@ -199,6 +209,18 @@ class Check:
     cell: str = ""
     out_of: float | None = None
     wait_s: float = 0.0
+    stop: bool = False
+    is_gate: bool = False
+
+
+class CheckOptions(TypedDict, total=False):
+    """The options of `check` that a decorator which wraps it passes on unchanged."""
+
+    points: float
+    hint: str | Sequence[str]
+    hidden: bool
+    cell: str
+    out_of: float | None
 
 
 @dataclass(slots=True)
@@ -242,6 +264,7 @@ def check(
     cell: str = "",
     out_of: float | None = None,
     wait_s: float = 0.0,
+    stop: bool = False,
 ) -> Callable[[_F], _F]:
     """Mark a function in a checks.py as a check. `Check` describes the parameters."""
     if points <= 0:
@@ -255,9 +278,11 @@ def check(
     def mark(function: _F) -> _F:
         name = function.__name__
         definition = Check(
-            name, function, title, float(points), hints, hidden, cell or name, out_of, wait_s
+            name, function, title, float(points), hints, hidden, cell or name, out_of, wait_s, stop
         )
         setattr(function, _MARK, definition)
+        if (declared := _DECLARED.get()) is not None:
+            declared.append(definition)
         return function
 
     return mark
@@ -296,6 +321,19 @@ def load_checks(folder: Path) -> tuple[Check, ...]:
     return tuple(checks)
 
 
+def replaced_checks(folder: Path) -> list[Check]:
+    """Return the checks of `folder`/checks.py that are lost, because their name is used again."""
+    declared: list[Check] = []
+    token = _DECLARED.set(declared)
+    try:
+        module = _load_module(folder / "checks.py")
+    finally:
+        _DECLARED.reset(token)
+    kept = [getattr(value, _MARK, None) for value in vars(module).values()]
+    own = (one for one in declared if one.function.__module__ == module.__name__)
+    return [one for one in own if one.name in vars(module) and one not in kept]
+
+
 def hidden_points(folder: Path) -> float:
     """Return the points of an exercise's hidden checks, also if its release has removed them."""
     removed = getattr(_load_module(folder / "checks.py"), HIDDEN_POINTS, 0)
@@ -332,23 +370,28 @@ def evaluate(one: Check, world: object, *, wait: bool = True) -> CheckResult:
             return result
 
 
+def verdicts_of(one: Check, world: object) -> Iterator[Verdict]:
+    """Call a check's function once, and yield its verdicts. Its exceptions propagate."""
+    outcome = one.function(world)
+    if outcome is None:
+        raise TypeError("the check returned nothing; return or yield expect(…)")
+    if isinstance(outcome, bool):
+        outcome = Verdict(outcome, one.title, "it holds" if outcome else "it does not hold")
+    for item in [outcome] if isinstance(outcome, Verdict) else outcome:
+        if not isinstance(item, Verdict):
+            raise TypeError(f"the check yielded {type(item).__name__}, not a Verdict")
+        verdict = _unless_blank(item)
+        yield verdict
+        if one.stop and not verdict.passed:
+            return
+
+
 def _evaluate_once(one: Check, world: object) -> CheckResult:
     verdicts: list[Verdict] = []
     unanswered: list[Missing] = []
     token = UNANSWERED.set(unanswered)
     try:
-        outcome = one.function(world)
-        if isinstance(outcome, bool):
-            outcome = Verdict(outcome, one.title, "it does not hold" if not outcome else "it holds")
-        if isinstance(outcome, Verdict):
-            verdicts.append(_unless_blank(outcome))
-        elif outcome is None:
-            raise TypeError("the check returned nothing; return or yield expect(…)")
-        else:
-            for verdict in outcome:
-                if not isinstance(verdict, Verdict):
-                    raise TypeError(f"the check yielded {type(verdict).__name__}, not a Verdict")
-                verdicts.append(_unless_blank(verdict))
+        verdicts.extend(verdicts_of(one, world))  # keeps those before an exception
         if unanswered:
             raise unanswered[0]
         if not verdicts:
@@ -356,10 +399,12 @@ def _evaluate_once(one: Check, world: object) -> CheckResult:
         remaining = (one.out_of or 0) - _weight(verdicts)
         if one.out_of and remaining < -_EPSILON:
             raise TypeError(f"its verdicts weigh {_weight(verdicts):g}, but out_of is {one.out_of}")
+        if one.stop and not verdicts[-1].passed:
+            return _ended_early(one, verdicts[:-1], verdicts[-1])
         if remaining > _EPSILON:
             verdicts.append(Verdict(False, "the rest of this check", "not reached", "", remaining))
     except Missing as error:
-        return _ended_early(one, verdicts, unanswered[0] if unanswered else error)
+        return _ended_early(one, verdicts, _failure_of(unanswered[0] if unanswered else error))
     except NotGradableHere as error:
         return CheckResult(one, "ungradable", 0.0, tuple(verdicts), error.message)
     except Unavailable as error:
@@ -369,21 +414,25 @@ def _evaluate_once(one: Check, world: object) -> CheckResult:
     except Exception as error:  # noqa: BLE001 - a check is foreign code; its fault is reported, not hidden
         if not unanswered:
             return CheckResult(one, "broken", 0.0, tuple(verdicts), _describe_error(error))
-        return _ended_early(one, verdicts, unanswered[0])
+        return _ended_early(one, verdicts, _failure_of(unanswered[0]))
     finally:
         UNANSWERED.reset(token)
     return _scored(one, tuple(verdicts))
 
 
-def _ended_early(definition: Check, verdicts: list[Verdict], missing: Missing) -> CheckResult:
-    """Return the result of a check whose remaining verdicts fail because something is missing.
+def _failure_of(missing: Missing) -> Verdict:
+    return Verdict(False, missing.expected, missing.found, missing.look)
+
+
+def _ended_early(definition: Check, verdicts: list[Verdict], failure: Verdict) -> CheckResult:
+    """Return the result of a check that ended with `failure`, so its remaining verdicts fail.
 
     If their weight is unknown, no partial credit is certain to be less than a wrong object earns.
     """
     total = total_weight(definition)
     remaining = (total or 0) - _weight(verdicts)
-    weight = remaining if remaining > _EPSILON else 1.0
-    failure = Verdict(False, missing.expected, missing.found, missing.look, weight)
+    if remaining > _EPSILON:
+        failure = replace(failure, weight=remaining)
     if total is None:
         return CheckResult(definition, "failed", 0.0, (*verdicts, failure))
     return _scored(definition, (*verdicts, failure))
@@ -393,19 +442,21 @@ def total_weight(definition: Check) -> float | None:
     """Return the most that a check's verdicts can weigh, or None if it does not say.
 
     Without `out_of`, a check says so only by spelling out each `yield expect(…)`, outside loops.
+    A shorthand counts as `expect` does.
     """
     if definition.out_of is not None:
         return definition.out_of
     try:
         tree = ast.parse(textwrap.dedent(inspect.getsource(definition.function)))
-    except (OSError, TypeError, SyntaxError):
+    except (OSError, TypeError, SyntaxError, TokenError):
         return None
+    known = {"expect", "expect_all", *_imported_shorthands(definition.function)}
     total = 0.0
     for node in ast.walk(tree):
         match node:
             case ast.For() | ast.While() if any(isinstance(n, ast.Yield) for n in ast.walk(node)):
                 return None
-            case ast.Yield(ast.Call(ast.Name("expect" | "expect_all"), keywords=keywords)):
+            case ast.Yield(ast.Call(ast.Name(name), keywords=keywords)) if name in known:
                 weights = (k.value for k in keywords if k.arg in ("weight", None))
                 match next(weights, ast.Constant(1)):
                     case ast.Constant(int(weight) | float(weight)):
@@ -415,6 +466,13 @@ def total_weight(definition: Check) -> float | None:
             case ast.Yield() | ast.YieldFrom():
                 return None
     return total or None
+
+
+def _imported_shorthands(function: CheckFunction) -> Iterator[str]:
+    """Yield their names. An author's own `expect_…` function may give its verdict any weight."""
+    for name, value in getattr(inspect.unwrap(function), "__globals__", {}).items():
+        if inspect.isfunction(value) and value.__module__ == f"{__package__}.expectations":
+            yield name
 
 
 def _weight(verdicts: Iterable[Verdict]) -> float:

@@ -1,9 +1,9 @@
-"""Verdicts that many requirements share."""
+"""Verdicts that many requirements share. Each takes the `hint` and the `weight` of `expect`."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import Any
 
 from labkit.judging.checks import Verdict, expect
@@ -49,76 +49,105 @@ def _in_words(value: object) -> str:
     return str(value).strip() or "nothing"
 
 
+def _with_type(value: object) -> str:
+    return f"{value!r} ({type(value).__name__})"
+
+
 def expect_equal(
-    found: object, expected: object, *, hint: str = "", look: str = "", final: bool = False
+    found: object,
+    expected: object,
+    *,
+    hint: str = "",
+    look: str = "",
+    final: bool = False,
+    weight: float = 1.0,
 ) -> Verdict:
     """Return a verdict that passes if `found == expected`."""
+    is_equal = found == expected
+    looks_equal = _in_words(found) == _in_words(expected)
+    show = _with_type if looks_equal and not is_equal else _in_words
     return expect(
-        found == expected,
-        expected=_in_words(expected),
-        found=_in_words(found),
+        is_equal,
+        expected=show(expected),
+        found=show(found),
         hint=hint,
         look=look,
         final=final,
+        weight=weight,
     )
 
 
-def expect_in(item: object, found: Any, *, hint: str = "", look: str = "") -> Verdict:
+def expect_in(
+    item: object, found: Any, *, hint: str = "", look: str = "", weight: float = 1.0
+) -> Verdict:
     """Return a verdict that passes if the text, list or set `found` contains `item`."""
+    is_in = item in found
+    looks_in = isinstance(found, Collection) and _in_words(item) in map(_in_words, found)
+    show = _with_type if looks_in and not is_in else _in_words
     return expect(
-        item in found, expected=_in_words(item), found=_in_words(found), hint=hint, look=look
+        is_in, expected=show(item), found=show(found), hint=hint, look=look, weight=weight
     )
 
 
-def expect_output(result: ExecResult, text: str = "", *, hint: str = "") -> Verdict:
+def expect_output(
+    result: ExecResult, text: str = "", *, hint: str = "", weight: float = 1.0
+) -> Verdict:
     """Return a verdict that passes if a command succeeded, and its stdout contains `text`."""
     expected = f"output with `{text}`" if text else "exit status 0"
-    if result.exit_code:
-        return expect(False, expected=expected, found=f"exit status {result.exit_code}", hint=hint)
     found = result.stdout.strip() or "no output"
-    if "\n" in found:
+    if result.exit_code:
+        found = f"exit status {result.exit_code}"
+    elif "\n" in found:
         found = "the output below"
-    return expect(text in result.stdout, expected=expected, found=found, hint=hint)
+    is_met = not result.exit_code and text in result.stdout
+    return expect(is_met, expected=expected, found=found, hint=hint, weight=weight)
 
 
-def expect_running(world: World, name: str) -> Verdict:
+def expect_running(world: World, name: str, *, hint: str = "", weight: float = 1.0) -> Verdict:
     """Return a verdict on whether the container `name` runs, with its log if it has exited."""
     container = world.find(name)
     if container is None:
         found = "no container of that name"
-        hint = "`--name`, before the image, names a container."
+        advice = "`--name`, before the image, names a container."
     elif container.state == "exited":
         log = world.logs(name).splitlines()[-_LOG_LINES:]
         found = "\n".join([f"it exited with status {container.exit_code}", *log])
-        hint = "A container runs only as long as its command."
+        advice = "A container runs only as long as its command."
     elif container.state == "created":
-        found, hint = "it was created, but never started", "`docker run` also starts a container."
+        found, advice = "it was created, but never started", "`docker run` also starts a container."
     else:
-        found, hint = container.state, ""
+        found, advice = container.state, ""
     return expect(
         found == "running",
         expected=f"`{name}` running",
         found=found,
-        hint=hint,
+        hint=hint or advice,
+        weight=weight,
         look="docker ps -a",
     )
 
 
-def expect_image(reference: str, repository: str) -> Verdict:
+def expect_image(
+    reference: str, repository: str, *, hint: str = "", weight: float = 1.0
+) -> Verdict:
     """Return a verdict on whether an image reference is any version of `repository`."""
     is_match = re.search(rf"(^|/){re.escape(repository)}($|[:@])", reference)
-    return expect(is_match, expected=repository, found=reference)
+    return expect(is_match, expected=repository, found=reference, hint=hint, weight=weight)
 
 
-def expect_service(world: World, name: str) -> Verdict:
+def expect_service(world: World, name: str, *, hint: str = "", weight: float = 1.0) -> Verdict:
     """Return a verdict on whether the swarm has the service `name`."""
-    hint = f"Create it with `docker service create --name {name}`."
+    advice = f"Create it with `docker service create --name {name}`."
     if world.find(name):
-        hint += " `docker run` starts only one container, which the swarm does not manage."
-    return expect_in(name, [service.name for service in world.services()], hint=hint)
+        advice += " `docker run` starts only one container, which the swarm does not manage."
+    return expect_in(
+        name, [service.name for service in world.services()], hint=hint or advice, weight=weight
+    )
 
 
-def expect_tasks(world: World, service: str, count: int) -> Verdict:
+def expect_tasks(
+    world: World, service: str, count: int, *, hint: str = "", weight: float = 1.0
+) -> Verdict:
     """Return a verdict on whether `count` tasks of a service run, with the errors of the others."""
     tasks = world.tasks(service)
     running = sum(task.running for task in tasks)
@@ -128,38 +157,50 @@ def expect_tasks(world: World, service: str, count: int) -> Verdict:
         expected=f"{count} running",
         found="; ".join([f"{running} running", *errors]),
         look=f"docker service ps --no-trunc {service}",
+        hint=hint,
+        weight=weight,
         final=any(re.search("scheduling constraints|max replicas", error) for error in errors),
     )
 
 
-def expect_command(words: Sequence[str], command: str) -> Verdict:
+def expect_command(
+    words: Sequence[str], command: str, *, hint: str = "", weight: float = 1.0
+) -> Verdict:
     """Return a verdict on whether `words` end with `command`. `sleep` may use any unit."""
 
     def in_seconds(sleep: re.Match[str]) -> str:
         return f"sleep {int(sleep[1]) * _SECONDS[sleep[2]]}"
 
-    found, hint = " ".join(words), ""
+    found, advice = " ".join(words), ""
     if not words or any(word.startswith("--") for word in words):
-        hint = "Options come before the image, and the command comes after it."
+        advice = "Options come before the image, and the command comes after it."
     return expect(
         _SLEEP.sub(in_seconds, found).endswith(_SLEEP.sub(in_seconds, command)),
         expected=command,
         found=found or "no command",
-        hint=hint,
+        hint=hint or advice,
+        weight=weight,
     )
 
 
-def expect_template(world: World, service: str, image: str, command: str) -> Verdict:
+def expect_template(
+    world: World, service: str, image: str, command: str, *, hint: str = "", weight: float = 1.0
+) -> Verdict:
     """Return a verdict on the image and the command of a service's tasks."""
     spec = world.service(service).details["Spec"]["TaskTemplate"]["ContainerSpec"]
-    verdict = expect_image(spec["Image"], image)
-    if not verdict.passed:
-        return verdict
-    return expect_command((spec.get("Command") or []) + (spec.get("Args") or []), command)
+    words = (spec.get("Command") or []) + (spec.get("Args") or [])
+    has_image = expect_image(spec["Image"], image, hint=hint, weight=weight)
+    return has_image and expect_command(words, command, hint=hint, weight=weight)
 
 
 def expect_object(
-    world: World, resource: str, name: str, namespace: str = "default", *, hint: str = ""
+    world: World,
+    resource: str,
+    name: str,
+    namespace: str = "default",
+    *,
+    hint: str = "",
+    weight: float = 1.0,
 ) -> Verdict:
     """Return a verdict on whether a Kubernetes object exists, with the names of those that do."""
     names = [item["metadata"]["name"] for item in world.objects(resource, namespace)]
@@ -167,10 +208,12 @@ def expect_object(
         misplaced = [item["metadata"]["name"] for item in world.objects(resource)]
         if name in misplaced:
             hint = f"`{name}` is in the namespace `default`. Add `-n {namespace}`."
-    return expect_in(name, names, hint=hint)
+    return expect_in(name, names, hint=hint, weight=weight)
 
 
-def expect_pod_running(world: World, name: str, namespace: str = "default") -> Verdict:
+def expect_pod_running(
+    world: World, name: str, namespace: str = "default", *, hint: str = "", weight: float = 1.0
+) -> Verdict:
     """Return a verdict on whether a pod's first container runs, with the kubelet's reason."""
     pod = world.object("pods", name, namespace)
     state = dig(pod, "status", "containerStatuses", 0, "state", default={})
@@ -183,5 +226,7 @@ def expect_pod_running(world: World, name: str, namespace: str = "default") -> V
         expected="Running",
         found=f"{reason} {message}".strip(),
         look=f"%kubectl -n {namespace} describe pod {name}",
+        hint=hint,
+        weight=weight,
         final=cannot_pull or reason in ("CrashLoopBackOff", "CreateContainerConfigError"),
     )

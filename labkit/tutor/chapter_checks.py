@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import runpy
 import textwrap
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from functools import lru_cache, partial
+from functools import lru_cache, partial, wraps
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any, TypeVar, Unpack
 
 from labkit.base.errors import InvalidParameter
 from labkit.coursefiles.files import chapter_path, read_document
-from labkit.judging.checks import Check, Verdict
+from labkit.judging.checks import Check, CheckOptions, Verdict, check, check_of
 from labkit.judging.expectations import expect_command, expect_image, expect_running
 from labkit.tutor.attempt import Attempt
 from labkit.tutor.lesson import Lesson, Step, Wait, WrongAnswer, read_lesson
@@ -38,16 +38,28 @@ class StepChecks:
     read_outcome: _Outcome | None = None
 
     def check(
-        self, *, title: str, wait_s: float = 0, wrong: Sequence[str] = ()
+        self,
+        *,
+        title: str,
+        wait_s: float = 0,
+        wrong: Sequence[str] = (),
+        stop: bool = True,
+        **options: Unpack[CheckOptions],
     ) -> Callable[[_Requirement], _Requirement]:
-        """Add a requirement, which is judged only if those above it are met.
+        """Declare a check as `@check` does. It is judged only if those above it are met.
 
-        `wait_s` is how long it may take to become true. `wrong` lists answers that it must refuse.
+        `wrong` lists answers that it must refuse.
         """
+        if options.get("hidden"):
+            raise InvalidParameter(
+                f"the check {title!r} cannot be hidden: a chapter shows every requirement",
+                hint="move it to an exercise",
+            )
+        mark = check(title=title, wait_s=wait_s, stop=stop, **options)
 
         def add(function: _Requirement) -> _Requirement:
-            judge = partial(_first_failure, function)
-            self.checks.append(Check(function.__name__, judge, title, wait_s=wait_s))
+            # The mark goes on a wrapper, because a bound method takes no attributes.
+            self.checks.append(check_of(mark(wraps(function)(partial(function)))))
             self.wrong += [WrongAnswer(_unindented(typed), title) for typed in wrong]
             return function
 
@@ -121,19 +133,6 @@ class Chapter:
             list(undo),
         )
         return self.steps[cell_id]
-
-
-def _first_failure(function: Callable[[Attempt], Any], world: Attempt) -> Any:
-    """Call a requirement. There is no partial credit, so a generator ends at a failed verdict."""
-    result = function(world)
-    if not isinstance(result, Iterator):
-        return result
-    verdicts = []
-    for verdict in result:
-        verdicts.append(verdict)
-        if not verdict.passed:
-            break
-    return verdicts
 
 
 def _unindented(answer: str) -> str:

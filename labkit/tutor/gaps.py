@@ -10,12 +10,11 @@ from typing import Any
 from labkit.base.errors import CommandError
 from labkit.judging.checklist import Checklist, evaluate_all
 from labkit.judging.checks import Check, Verdict, expect
-from labkit.judging.released_requirements import UNMET, Finding, Report
 from labkit.tutor.attempt import Attempt
 from labkit.tutor.execution import evaluate, execute, hidden
 from labkit.tutor.lesson import Gap
 
-__all__ = ["check_gap", "judge_gap", "undo_gap"]
+__all__ = ["judge_gap", "undo_gap"]
 
 
 def judge_gap(gap: Gap, world: Attempt) -> Checklist:
@@ -48,18 +47,6 @@ def undo_gap(shell: Any, gap: Gap) -> None:
             except Exception as error:
                 reason = f"{type(error).__name__}: {error}"
                 raise CommandError(f"the last attempt could not be undone ({reason})") from error
-
-
-def check_gap(shell: Any, gap: Gap, evidence: Mapping[str, Any]) -> Report:
-    """Return the result of `judge_gap` in the form of earlier releases."""
-    known = {key: evidence[key] for key in ("typed", "output", "statuses") if key in evidence}
-    problems = {"met": "", "not checked": None}
-    return Report(
-        tuple(
-            Finding(result.check.title, " ".join(result.hints), problems.get(result.outcome, UNMET))
-            for result in judge_gap(gap, Attempt(shell, **known)).results
-        )
-    )
 
 
 def _checks_in_metadata(gap: Gap) -> list[Check]:

@@ -99,6 +99,7 @@ class Guide:
         self._run: _Run | None = None
         self._misses: dict[str, int] = {}
         self._unsolved: set[str] = set()
+        self._unmet_hints: dict[str, tuple[str, ...]] = {}
         self._hints_shown: dict[str, int] = {}
         self._evidence: dict[str, Attempt] = {}
         self.entry = entry_of(shell)
@@ -392,6 +393,7 @@ class Guide:
         record_attempt(self.lesson.number, step.id, report)
         self._unsolved.add(step.id)
         unmet = report.first_unmet if report else None
+        self._unmet_hints[step.id] = unmet.check.hints if unmet else ()
         if unmet is None:
             _show(gap_note(f"Not yet: {failure}. {mistake}".strip()))
         else:
@@ -442,7 +444,7 @@ class Guide:
             _show(Markdown(step.explanation))  # type: ignore[no-untyped-call]
 
     def show_hint(self) -> None:
-        """Show the hint for the gap that the learner is at, and when asked again a solution."""
+        """Show one more hint for the gap that the learner is at, and after the last a solution."""
         steps = self.lesson.steps[max(self.cells.position, 0) :]
         gaps = ((s, s.gap) for s in steps if s.gap and s.id not in self.ran)
         step, gap = next(gaps, (None, None))
@@ -452,9 +454,13 @@ class Guide:
         number = self._hints_shown[step.id] = self._hints_shown.get(step.id, 0) + 1
         line = next(line.strip() for line in step.shown.splitlines() if BLANK in line)
         subject = step.task.removeprefix("# ").lower() or f"`{line}`"
-        if gap.nudge:
-            _show(notice(f"Hint for {subject}: {gap.nudge}"))
-        if gap.nudge and number == 1:
+        hints = [gap.nudge] if gap.nudge else []
+        hints += self._unmet_hints.get(step.id, ())
+        for hint in hints[:number]:
+            _show(notice(f"Hint for {subject}: {hint}"))
+        if number < len(hints):
+            _show(notice("For another hint: `%hint` again."))
+        elif number == len(hints):
             _show(notice("For a solution: `%hint` again."))
         else:
             _show(answer_note(step.source))

@@ -43,7 +43,7 @@ step = chapter.step(
 def exists(world):
     return expect_in("notes", world.run("docker volume ls -q").stdout.split(), hint="Name it.")
 
-@step.check(title="it is the only new one")
+@step.check(title="it is the only new one", hint="Count them.")
 def is_alone(world):
     if "bug" in world.typed:
         misspelt()
@@ -139,6 +139,14 @@ def test_a_task_is_judged_by_status_and_requirements(notebook, lab):
         assert not shown.errors
         assert ("✓ Correct." in shown.text) == ("notes" in answer)
     assert "Not yet" in notebook.cell("task", "pass").text  # the earlier volume does not count
+
+
+def test_the_hints_of_the_unmet_check_come_before_the_solution(notebook):
+    notebook.cells("p1", "data")
+    notebook.cell("task", "%docker volume create notes\n%docker volume create other")
+    texts = [notebook.run("%hint", "own").text for _ in range(3)]
+    assert ["Count them." in text for text in texts] == [False, True, True]
+    assert ["Show a solution" in text for text in texts] == [False, False, True]
 
 
 def test_a_wrong_attempt_is_undone_only_when_its_cell_runs_again(notebook, lab, tmp_path):

@@ -17,7 +17,7 @@ from labkit.grading.runner import Grader, default_seed
 from labkit.grading.self_check import describe_losses, prepare_images, unmet_needs
 from labkit.grading.submissions.given_cells import notebook_seed, restore_given_cells
 from labkit.grading.submissions.written import written_questions, written_solutions
-from labkit.judging.checks import total_weight
+from labkit.judging.checks import replaced_checks, total_weight
 from labkit.judging.exercise import PLANTED, Exercise
 
 __all__ = ["Finding", "structural_mistakes", "validate_exercise"]
@@ -107,6 +107,8 @@ def structural_mistakes(exercise: Exercise, solution: Notebook) -> Iterator[str]
     for grade_id, count in Counter(cell.grade_id for cell in notebook.cells).items():
         if grade_id and count > 1:
             yield f"{count} cells of {name} have the grade_id {grade_id!r}; a copy needs its own"
+    for check in replaced_checks(exercise.folder):
+        yield f"checks.py defines {check.name} twice, so {check.title!r} never runs; rename one"
     for check in exercise.checks:
         if check.cell != check.name and notebook.by_grade_id(check.cell) is None:
             yield f"the check {check.name} names the cell {check.cell!r}, which {name} lacks"

@@ -21,7 +21,6 @@ from labkit.judging.checks import (
     eventually,
     expect,
 )
-from labkit.judging.released_requirements import Report, report_of
 from labkit.judging.state.world import World
 from labkit.practice.drills.catalog import FAULTS, NEWER_FAULTS
 from labkit.practice.drills.catalog.kube_requirements import INGRESS
@@ -201,20 +200,7 @@ class Drill:
             expected, found = self.fill(verdict.expected), self.fill(verdict.found)
             return replace(verdict, expected=expected, found=found)
 
-        title = self.fill(goal.title)
-        return Check(goal.title, function, title, hints=(goal.symptom,), wait_s=goal.wait_s)
-
-    def report(self, world: World) -> Report:
-        """Return `evaluate` of all requirements in the form of earlier releases."""
-        return self.outcome(world, self.requirements, 0)
-
-    def outcome(self, world: World, requirements: list[Goal], wait_s: float) -> Report:
-        """Return `evaluate` in the form of earlier releases."""
-        return report_of(self.evaluate(world, requirements, wait_s))
-
-    def disturb(self, world: World, disturbance: Disturbance, requirements: list[Goal]) -> Report:
-        """Return `evaluate_after` in the form of earlier releases."""
-        return report_of(self.evaluate_after(world, disturbance, requirements))
+        return replace(goal.check, function=function, title=self.fill(goal.title))
 
 
 def verdict_of(result: CheckResult) -> Verdict:

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from labkit.judging.checks import Missing, Verdict
+from labkit.judging.checks import Check, Missing, Verdict, verdicts_of
 from labkit.judging.state.world import ExecResult, World
 
 __all__ = [
@@ -47,21 +47,17 @@ class Goal:
     function: Callable[[App], Verdict | Iterable[Verdict]]
     wait_s: float = 0.0
 
+    @property
+    def check(self) -> Check:
+        hints = (self.symptom,)
+        return Check(
+            self.title, self.function, self.title, hints=hints, wait_s=self.wait_s, stop=True
+        )
+
     def verdict(self, app: App) -> Verdict:
         """Return the first verdict that fails, or else the last. Each builds on those before it."""
-        verdicts = self.function(app)
-        if isinstance(verdicts, Verdict):
-            return verdicts
-        verdict = Verdict(False, self.title, "nothing to examine")
-        for verdict in verdicts:
-            if not verdict.passed:
-                break
-        return verdict
-
-    def judge(self, app: App) -> str:
-        """Return what is wrong, or "", for programs of earlier releases."""
-        verdict = self.verdict(app)
-        return "" if verdict.passed else verdict.found
+        verdicts = list(verdicts_of(self.check, app))
+        return verdicts[-1] if verdicts else Verdict(False, self.title, "nothing to examine")
 
 
 @dataclass(frozen=True)

@@ -36,7 +36,6 @@ from labkit.judging.checks import (
     evaluate,
     expect,
 )
-from labkit.judging.released_requirements import Report, report_of
 from labkit.judging.state.commands import record_command
 from labkit.judging.state.world import World
 from labkit.kubeapi.gateway_api import GATEWAY_GROUP
@@ -307,10 +306,6 @@ class Runner:
         if checklist.first_not_judged:
             raise CannotJudge(checklist.first_not_judged.problem)
         return True
-
-    def examine(self) -> Report:
-        """Return `check` in the form of earlier releases."""
-        return report_of(self.check())
 
     def repair(self) -> str:
         """Apply the reference repair, and return its output."""

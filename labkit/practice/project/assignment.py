@@ -84,7 +84,7 @@ def judge_milestone(world: World, number: int) -> list[Verdict]:
     findings = Findings.from_answers(world.answers)
     if findings.undecided:
         raise world.not_gradable(findings.undecided)
-    goals = {goal.title for goal in MILESTONES[number - 1].goals}
+    goals = {goal.title for goal in MILESTONES[number - 1].new_checks}
     verdicts = []
     for title, problem in findings.problems.items():
         if title in goals or problem:

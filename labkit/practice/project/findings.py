@@ -59,7 +59,7 @@ def judge(
     milestone: Milestone, directory: Path, findings: Findings, notify: Callable[[str], None]
 ) -> Iterator[str]:
     """Judge a project in this process, fill `findings`, and yield each entry of the report."""
-    pending = list(milestone.requirements)
+    pending = list(milestone.checks)
     findings.problems = {requirement.title: None for requirement in pending}
     with (
         tempfile.TemporaryDirectory(
@@ -69,7 +69,7 @@ def judge(
     ):
         while pending:
             requirement = pending.pop(0)
-            result = evaluate(requirement.check, trial)
+            result = evaluate(requirement, trial)
             text = result_text(result)
             if result.state == "ungradable" and not requirement.is_gate:
                 del findings.problems[requirement.title]

@@ -2,21 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from dataclasses import dataclass
-from functools import cache
+from collections.abc import Callable, Sequence
+from dataclasses import InitVar, dataclass, field, replace
 
-from labkit.judging.checks import check_of
+from labkit.judging.checks import Check, check_of
 from labkit.judging.exercise import Limits
 from labkit.practice.project import image_checks as image
 from labkit.practice.project import kubernetes_checks as kube
 from labkit.practice.project import service_checks as service
 from labkit.practice.project.compose import ComposeTrial, StackTrial
 from labkit.practice.project.kubernetes import ChartTrial, KubeTrial
-from labkit.practice.project.requirement import Requirement
 from labkit.practice.project.trial import Trial
 
-__all__ = ["LIMITS", "MILESTONES", "Milestone", "Requirement"]
+__all__ = ["LIMITS", "MILESTONES", "Milestone"]
 
 LIMITS = Limits(cell_s=900, total_s=1000, memory_bytes=3 << 30, disk_bytes=2 << 30)
 """The limits of the disposable lab, for the learner's check and for the grader."""
@@ -30,22 +28,28 @@ class Milestone:
     chapter: str
     title: str
     trial: type[Trial]
-    requirements: tuple[Requirement, ...]
+    requirements: InitVar[Sequence[Check]] = ()
+    checks: tuple[Check, ...] = field(init=False)
+
+    def __post_init__(self, requirements: Sequence[Check]) -> None:
+        # The attribute `requirements` is a released name, with another type.
+        object.__setattr__(self, "checks", tuple(requirements))
 
     @property
     def tool_images(self) -> list[str]:
         """The images that the check itself needs."""
-        if _ROUTE[0] in self.requirements:
+        if any(check.function is kube.routes for check in self.checks):
             return ["busybox", kube.GATEWAY_IMAGE]
         return ["busybox"]
 
     @property
-    def goals(self) -> list[Requirement]:
-        """The requirements that the previous milestone does not meet already."""
+    def new_checks(self) -> list[Check]:
+        """The checks that the previous milestone does not meet already."""
         earlier = [m for m in MILESTONES[: self.number - 1] if m.trial is self.trial]
-        known = {_IMAGE[0]} if self.number > 1 else set()
-        known.update(*(milestone.requirements for milestone in earlier))
-        return [requirement for requirement in self.requirements if requirement not in known]
+        known = {check.function for milestone in earlier for check in milestone.checks}
+        if self.number > 1:
+            known.add(image.builds)
+        return [check for check in self.checks if check.function not in known]
 
 
 _GATES = {
@@ -55,15 +59,8 @@ _GATES = {
 }
 
 
-@cache
-def _requirement(function: Callable[..., object]) -> Requirement:
-    return Requirement.from_check(
-        check_of(function), is_gate=function in _GATES, needs_user_ids=function is image.is_not_root
-    )
-
-
-def _requirements(*functions: Callable[..., object]) -> tuple[Requirement, ...]:
-    return tuple(map(_requirement, functions))
+def _requirements(*functions: Callable[..., object]) -> tuple[Check, ...]:
+    return tuple(replace(check_of(function), is_gate=function in _GATES) for function in functions)
 
 
 _IMAGE = _requirements(image.builds, image.serves)

@@ -66,6 +66,12 @@ def test_a_bug_in_a_check_is_named(classroom):
     [
         (f"{tiny.NAME}.ipynb", '"words"', '"sum"', "have the grade_id 'sum'"),
         ("checks.py", 'cell="sum"', 'cell="summ"', "names the cell 'summ'"),
+        (
+            "checks.py",
+            "@check",
+            "@check(title='x')\ndef a(w): ...\na = 1\n@check",
+            "defines a twice",
+        ),
         ("solution.ipynb", tiny.IMPORT, "pass", "the given cell 'setup' was edited"),
         ("exercise.toml", "lab = false", 'editable = ["app"]', "'app', which is no given file"),
     ],

@@ -35,6 +35,7 @@ def test_only_an_answer_between_line_breaks_is_dedented(tmp_path):
         ("chapter.step('plain').outcome(print)", "follows no question"),
         ("chapter.step('plain', waits=[Wait('', '', '').before_line('z')])", "no line with 'z'"),
         ("chapter.step(", "cannot read mine.checks.py: SyntaxError"),
+        ("chapter.step('task').check(title='x', hidden=True)", "cannot be hidden"),
         ("del chapter", "defines no chapter"),
     ],
 )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shutil
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 from unittest.mock import Mock
@@ -52,7 +53,7 @@ def test_only_the_project_is_taken_from_a_submission(exercise: Exercise, tmp_pat
 def test_only_the_new_requirements_earn_points(
     exercise: Exercise, problems: Any, state: str, score: float
 ) -> None:
-    titles = [requirement.title for requirement in ROLLOUT.requirements]
+    titles = [requirement.title for requirement in ROLLOUT.checks]
     findings = problems and dict(zip(titles, problems, strict=True))
     result = evaluate(exercise.checks[0], World(Mock(), answers={"findings": findings}))
     assert (result.state, result.score) == (state, pytest.approx(score))
@@ -60,7 +61,7 @@ def test_only_the_new_requirements_earn_points(
 
 @pytest.mark.parametrize("milestone", MILESTONES, ids=lambda milestone: str(milestone.number))
 def test_any_unmet_requirement_rules_out_full_marks(milestone: Milestone) -> None:
-    met = {requirement.title: "" for requirement in milestone.requirements}
+    met = {requirement.title: "" for requirement in milestone.checks}
     for title in met:
         world = World(Mock(), answers={"findings": met | {title: "no"}})
         verdicts = judge_milestone(world, milestone.number)
@@ -68,17 +69,27 @@ def test_any_unmet_requirement_rules_out_full_marks(milestone: Milestone) -> Non
 
 
 def test_a_requirement_that_was_not_judged_gives_no_mark(exercise: Exercise) -> None:
-    findings = {requirement.title: None for requirement in ROLLOUT.requirements}
+    findings = {requirement.title: None for requirement in ROLLOUT.checks}
     world = World(Mock(), answers={"findings": findings, "undecided": "no node:22"})
     result = evaluate(exercise.checks[0], world)
     assert (result.outcome, result.problem) == ("not judged", "no node:22")
 
 
 def test_every_requirement_has_a_wrong_answer() -> None:
-    untested = {check.title for milestone in MILESTONES for check in milestone.requirements}
+    untested = {check.title for milestone in MILESTONES for check in milestone.checks}
     for answer in WRONG:
-        titles = [check.title for check in MILESTONES[answer.milestone - 1].requirements]
+        titles = [check.title for check in MILESTONES[answer.milestone - 1].checks]
         for part in answer.unmet:
             [title] = [title for title in titles if part in title]
             untested.discard(title)
     assert not untested
+
+
+def test_a_milestone_still_gives_and_takes_the_requirements_of_earlier_releases():
+    given = MILESTONES[8]
+    mine = replace(given.requirements[0], title="Mine", symptom="A hint.", judge=str)
+    own = replace(replace(given, requirements=(*given.requirements, mine)), title="Own")
+    assert own.goals == [*given.goals, mine]
+    assert own.tool_images == given.tool_images != ["busybox"]
+    result = evaluate(own.checks[-1], "it is down")
+    assert (result.losses[0].found, result.hints) == ("it is down", ("A hint.",))

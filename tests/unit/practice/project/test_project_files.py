@@ -99,7 +99,7 @@ def test_each_milestone_has_a_text_a_solution_a_goal_and_a_link_in_its_chapter()
         assert f"## {number}. {milestone.title}\n\n*After [chapter {milestone.chapter}]" in guide
         assert f"labkit project check {number}\n" in guide
         assert files_of(number)
-        assert milestone.goals
+        assert milestone.new_checks
         [chapter] = notebooks.glob(f"{milestone.chapter}-*.ipynb")
         assert f"milestone {number}](project.md" in chapter.read_text("utf-8")
 

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
+from labkit._compat.project_requirements import requirements_of
+from labkit._compat.requirements import Finding, Report
 from labkit.base.errors import CommandError
-from labkit.judging.released_requirements import Finding, Report
 from labkit.practice.project.check import check_project
 from labkit.practice.project.milestones import Milestone
 
@@ -20,7 +21,7 @@ def check_milestone(milestone: Milestone, directory: Path, notify: Callable[[str
     findings = check_project(milestone, directory, notify)
     if findings.undecided:
         raise CommandError(f"cannot check the project: {findings.undecided}")
-    symptoms = {requirement.title: requirement.symptom for requirement in milestone.requirements}
+    symptoms = {entry.title: entry.symptom for entry in requirements_of(milestone)}
     return Report(
         tuple(
             Finding(title, symptoms[title], problem) for title, problem in findings.problems.items()

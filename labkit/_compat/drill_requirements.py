@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from labkit.judging import released_requirements
-from labkit.judging.checks import Verdict, expect
-from labkit.judging.state.world import Container
+from labkit._compat.requirements import Report, report_of
+from labkit._compat.requirements import Requirement as BaseRequirement
+from labkit.judging.checks import Check, Verdict, expect
+from labkit.judging.state.world import Container, World
 from labkit.practice.drills.catalog import docker
 from labkit.practice.drills.drill import Drill
 from labkit.practice.drills.exam import earned_share
-from labkit.practice.drills.model import App
+from labkit.practice.drills.model import App, Disturbance, Goal
+from labkit.practice.drills.runner import Runner
 
 __all__ = [
     "Requirement",
@@ -20,8 +22,12 @@ __all__ = [
 ]
 
 
-class Requirement(released_requirements.Requirement[App]):
+class Requirement(BaseRequirement[App]):
     """A stand-in for a Goal, whose `judge` returns what is wrong, or ""."""
+
+    @property
+    def check(self) -> Check:
+        return Goal(self.title, self.symptom, self.verdict, self.wait_s).check
 
     def verdict(self, app: App) -> Verdict:
         """Return the verdict of `judge`."""
@@ -53,6 +59,36 @@ def judge_publishing(app: App, web: list[Container]) -> str:
     return _problem(docker.expect_published(app, web))
 
 
-def share_of(drill: Drill, report: released_requirements.Report) -> float:
+def share_of(drill: Drill, report: Report) -> float:
     """Return the part of a task's points that a report earns."""
     return earned_share(drill, report.checklist)
+
+
+# The rest are methods, which released.txt adds to their classes.
+
+
+def report(self: Drill, world: World) -> Report:
+    """Return `evaluate` of all requirements in the form of earlier releases."""
+    return outcome(self, world, self.requirements, 0)
+
+
+def outcome(self: Drill, world: World, requirements: list[Goal], wait_s: float) -> Report:
+    """Return `evaluate` in the form of earlier releases."""
+    return report_of(self.evaluate(world, requirements, wait_s))
+
+
+def disturb(
+    self: Drill, world: World, disturbance: Disturbance, requirements: list[Goal]
+) -> Report:
+    """Return `evaluate_after` in the form of earlier releases."""
+    return report_of(self.evaluate_after(world, disturbance, requirements))
+
+
+def examine(self: Runner) -> Report:
+    """Return `check` in the form of earlier releases."""
+    return report_of(self.check())
+
+
+def judge_goal(self: Goal, app: App) -> str:
+    """Return what is wrong, or ""."""
+    return _problem(self.verdict(app))

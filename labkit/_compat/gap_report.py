@@ -1,0 +1,23 @@
+"""The verdict on a chapter's gap as a Report, as in earlier releases."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from labkit._compat.requirements import UNMET, Finding, Report
+from labkit.tutor.attempt import Attempt
+from labkit.tutor.gaps import judge_gap
+from labkit.tutor.lesson import Gap
+
+
+def check_gap(shell: Any, gap: Gap, evidence: Mapping[str, Any]) -> Report:
+    """Return the result of `judge_gap` in the form of earlier releases."""
+    known = {key: evidence[key] for key in ("typed", "output", "statuses") if key in evidence}
+    problems = {"met": "", "not checked": None}
+    return Report(
+        tuple(
+            Finding(result.check.title, " ".join(result.hints), problems.get(result.outcome, UNMET))
+            for result in judge_gap(gap, Attempt(shell, **known)).results
+        )
+    )
