@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import os
 import re
+import subprocess
+import sys
 import time
 import urllib.request
 from collections import Counter
 from collections.abc import Iterator
+from socket import create_server
 
 import pytest
 
@@ -338,6 +341,30 @@ def test_a_published_port_answers_on_every_node_and_on_this_machine(cluster: Clu
     until(lambda: {response_text() for _ in range(20)} == places())
     cluster.at("manager-1", "service", "rm", "mesh")
     until(lambda: holder not in port_holder("tcp", int(port)))
+
+
+def test_a_port_that_the_machine_refuses_is_reported_at_once(cluster: Cluster, tmp_path) -> None:
+    def docker(*args: str) -> str:
+        return cluster.at("manager-2", *args)
+
+    with create_server(("127.0.0.1", 0)) as other_program:
+        port = other_program.getsockname()[1]
+        warning = f"port {port}/tcp on this machine is in use"
+        options = ("-d", "--name=busy", "--replicas=0", f"--publish={port}:80")
+        assert warning in docker("service", "create", *options, "busybox")
+        assert warning not in docker("service", "update", "-d", "--publish-rm=80", "busy")
+        assert warning in docker("service", "rollback", "-d", "busy")
+        docker("service", "rm", "busy")
+        stack = tmp_path / "stack.yml"
+        service = f"image: busybox, ports: ['{port}:80'], deploy: {{replicas: 0}}"
+        stack.write_text(f"services: {{web: {{{service}}}}}")
+        # Docker's own `stack deploy` drops the warnings about a new service.
+        host = f"--host=unix://{cluster.lab.paths.run}/nodes/manager-2/docker.sock"
+        deploy = ["docker", host, "stack", "deploy", "-d", "-c", str(stack), "busy"]
+        argv = [sys.executable, "-m", "labkit.cli", *deploy]
+        result = subprocess.run(argv, env=cluster.lab.env, capture_output=True, check=True)
+        assert warning in result.stderr.decode()
+        docker("stack", "rm", "busy")
 
 
 @pytest.mark.skipif(not os.path.exists("/dev/net/tun"), reason="no /dev/net/tun here")
