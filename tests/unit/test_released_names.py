@@ -116,6 +116,8 @@ print(Reference("docker.io", "library/nginx", "1").with_digest("sha256:" + "0" *
 def test_the_imports_of_files_that_earlier_releases_generated_work() -> None:
     script = """
 from labkit.notebook.drills.assignment import judge_assignment
+from labkit.notebook.drills.drill import choose_drill
+from labkit.notebook.drills.runner import Runner
 from labkit.notebook.grading.papermill_engine import LabkitEngine
 from labkit.notebook.jupyter import _jupyter_server_extension_points
 from labkit.notebook.magics.shim import main
