@@ -24,7 +24,7 @@ from labkit.grading.reports.marks import (
     read_marks,
     write_marks,
 )
-from labkit.grading.reports.page import page, text
+from labkit.grading.reports.page import render_message
 from labkit.grading.reports.resemblance import similar_pairs
 from labkit.grading.reports.result import Result
 from labkit.grading.reports.review_page import case_key, render_review
@@ -160,9 +160,9 @@ class _Handler(BaseHTTPRequestHandler):
             elif "/" not in name and name.endswith(suffix) and file.is_file():
                 self._respond(200, file.read_bytes(), kind)
             else:
-                self._respond(404, page("Not found", []))
+                self._respond(404, render_message("Not found"))
         except (LabkitError, OSError) as error:
-            self._respond(500, page("The grades cannot be read", [f"<p>{text(error)}</p>"]))
+            self._respond(500, render_message("The grades cannot be read", error))
 
     def do_POST(self) -> None:
         if (path := self._authorized_path()) is None:
@@ -170,7 +170,7 @@ class _Handler(BaseHTTPRequestHandler):
         length = self.headers.get("Content-Length", "")
         is_form = path == "decide" or path.startswith("answers/")
         if not is_form or not length.isdecimal() or int(length) > _MAX_FORM_BYTES:
-            self._respond(400, page("Bad request", []))
+            self._respond(400, render_message("Bad request"))
             return
         try:
             form = parse_qs(self.rfile.read(int(length)).decode(errors="replace"))
@@ -181,12 +181,8 @@ class _Handler(BaseHTTPRequestHandler):
                 location = self.server.mark_answer(path.removeprefix("answers/"), form)
         except (LabkitError, OSError) as error:
             lines = (getattr(error, "message", error), getattr(error, "hint", None) or "")
-            parts = [
-                *(f"<p>{text(line)}</p>" for line in lines),
-                "<p>Your browser's Back button returns to the form.</p>",
-                f'<a href="/{self.server.token}/">Back to the review</a>',
-            ]
-            self._respond(409, page("The decision was not completed", parts))
+            title, review_url = "The decision was not completed", f"/{self.server.token}/"
+            self._respond(409, render_message(title, *lines, review_url=review_url))
         else:
             self._respond(303, "", Location=location)
 
@@ -202,7 +198,7 @@ class _Handler(BaseHTTPRequestHandler):
         )
         if is_local and is_same_site and has_token:
             return path
-        self._respond(403, page("Open the address that labkit gradebook review printed", []))
+        self._respond(403, render_message("Open the address that labkit gradebook review printed"))
         return None
 
     def _respond(self, status: int, body: str | bytes, kind: str = _HTML, **headers: str) -> None:

@@ -7,9 +7,10 @@ import io
 import textwrap
 import warnings
 from collections.abc import Sequence
+from html import escape
 from typing import TYPE_CHECKING, NamedTuple
 
-from labkit.grading.reports.page import text
+from labkit.base.sanitize import for_terminal
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -77,4 +78,4 @@ def as_image(axes: Axes, description: str) -> str:
         warnings.filterwarnings("ignore", "Glyph .* missing")
         axes.figure.savefig(svg, format="svg", metadata={"Date": None})
     data = base64.b64encode(svg.getvalue()).decode()
-    return f'<img alt="{text(description)}" src="data:image/svg+xml;base64,{data}">'
+    return f'<img alt="{escape(for_terminal(description))}" src="data:image/svg+xml;base64,{data}">'

@@ -5,14 +5,14 @@ from __future__ import annotations
 import math
 import statistics
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from labkit.grading.reports.charts import BLUE, VERMILION, as_image, new_axes
 from labkit.grading.reports.merging import MARKED
-from labkit.grading.reports.page import page, shortened, table, text
-from labkit.grading.reports.progress_report import progress_report
+from labkit.grading.reports.page import render_page, shortened
+from labkit.grading.reports.progress_report import class_progress
 from labkit.grading.reports.report import format_points
 from labkit.grading.reports.result import Result
 from labkit.grading.reports.term import GradedExercise, term_table
@@ -23,7 +23,6 @@ if TYPE_CHECKING:
 __all__ = ["render_class_report"]
 
 _HARDEST = 8
-_WRONG_RESULTS = 3
 _BINS = 10
 
 
@@ -40,63 +39,52 @@ class _CheckStatistics:
         return 1 - statistics.fmean(self.shares)
 
 
+@dataclass
+class _ExerciseSection:
+    """What the report says about one exercise. `waiting` counts the scores that are not final."""
+
+    title: str
+    statuses: str
+    waiting: int
+    hardest: list[_CheckStatistics]
+    summary: str = ""
+    charts: list[str] = field(default_factory=list)
+
+
 def render_class_report(exercises: Sequence[GradedExercise], *, is_anonymous: bool = False) -> str:
     """Return the report as one HTML file with its charts."""
-    parts = list(progress_report(exercises, is_anonymous=is_anonymous))
-    for exercise in exercises:
-        parts += _exercise(exercise, is_anonymous=is_anonymous)
-    if is_anonymous:
-        return page("Class report", parts)
-    headings, rows = term_table(exercises)
-    parts += [
-        '<h2 id="term">The term</h2>',
-        (
-            "<p>– means that nothing was handed in, and ? that the mark is not decided yet. "
-            "The total counts neither.</p>"
-        ),
-        table(headings, [[text(cell) for cell in row] for row in rows]),
-    ]
-    return page("Class report", [f'<p><a href="#term">{len(rows)} students</a></p>', *parts])
+    headings, rows = ([], []) if is_anonymous else term_table(exercises)
+    return render_page(
+        "class.html",
+        title="Class report",
+        is_anonymous=is_anonymous,
+        progress=class_progress(exercises, is_anonymous=is_anonymous),
+        exercises=[_section(exercise) for exercise in exercises],
+        term_headings=headings,
+        term_rows=rows,
+    )
 
 
-def _exercise(exercise: GradedExercise, *, is_anonymous: bool) -> Iterator[str]:
+def _section(exercise: GradedExercise) -> _ExerciseSection:
     grades = exercise.grades
     scores = [row.score or 0 for row in grades if _is_final(row)]
-    yield f"<h2>{text(exercise.title)}</h2>"
     counts = Counter(row.status for row in grades)
-    statuses = ", ".join(f"{count} {text(status)}" for status, count in counts.most_common())
-    if waiting := sum(row.score is not None for row in grades) - len(scores):
-        yield f"<p>Scores not counted until you have reviewed or marked them: {waiting}.</p>"
+    section = _ExerciseSection(
+        exercise.title,
+        statuses=", ".join(f"{count} {status}" for status, count in counts.most_common()),
+        waiting=sum(row.score is not None for row in grades) - len(scores),
+        hardest=_hardest_checks(grades),  # known before the written answers are marked
+    )
     if scores:
-        summary = (
+        section.summary = (
             f"{len(scores)} marks, median {format_points(statistics.median(scores))} and mean "
             f"{format_points(statistics.fmean(scores))} of {format_points(exercise.maximum)}"
         )
-        yield f"<p>{summary} ({statuses}).</p>"
-        yield f'<div class="columns">{as_image(_histogram(scores, exercise.maximum), summary)}'
-    else:
-        yield f'<p>No marks yet: {statuses}.</p><div class="columns">'
-    hardest = _hardest_checks(grades)  # known before the written answers are marked
-    if hardest:
-        yield as_image(_loss_chart(hardest), "The share of points lost in each check listed below")
-    yield "</div>"
-    if not hardest:
-        return
-    yield table(
-        ("Hardest checks", "Points lost", "Most common wrong results"),
-        [
-            (
-                text(check.title),
-                f"{check.lost:.0%}",
-                "<br>".join(
-                    f"{count} × <code>{text(shortened(result, 160))}</code>"
-                    for result, count in check.wrong.most_common(_WRONG_RESULTS)
-                    if count > 1 or not is_anonymous  # one student's result may hold their name
-                ),
-            )
-            for check in hardest
-        ],
-    )
+        section.charts.append(as_image(_histogram(scores, exercise.maximum), section.summary))
+    if section.hardest:
+        description = "The share of points lost in each check listed below"
+        section.charts.append(as_image(_loss_chart(section.hardest), description))
+    return section
 
 
 def _is_final(row: Result) -> bool:

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from labkit.base.errors import InvalidParameter
 from labkit.grading.reports.charts import BLUE, VERMILION, Bar, bar_chart
-from labkit.grading.reports.page import table, text
 from labkit.grading.reports.term import GradedExercise, grades_by_student
 from labkit.tutor.progress_file import (
     Prediction,
@@ -17,7 +16,7 @@ from labkit.tutor.progress_file import (
     parse_progress,
 )
 
-__all__ = ["progress_report"]
+__all__ = ["ClassProgress", "class_progress"]
 
 _NOT_STARTED = "no part finished"
 _MAX_CHAPTERS = 40
@@ -26,29 +25,41 @@ _MAX_REQUIREMENTS = 10
 _MAX_FAILURES = 10  # of one student, who must not decide the ranking alone
 
 
-def progress_report(exercises: Sequence[GradedExercise], *, is_anonymous: bool) -> Iterator[str]:
-    """Yield the HTML, or nothing if no student has sent their progress."""
+@dataclass
+class ClassProgress:
+    """What `templates/progress.html` shows. A chart is an HTML image, or "" if it has no bars."""
+
+    senders: int
+    students: list[tuple[str, str, str]]
+    """Each student's name, furthest chapter and number of finished parts."""
+    position_chart: str
+    question_charts: list[str]
+    requirement_chart: str
+
+
+def class_progress(
+    exercises: Sequence[GradedExercise], *, is_anonymous: bool
+) -> ClassProgress | None:
+    """Return the class's progress, or None if no student has sent theirs."""
     if not any(exercise.progress for exercise in exercises):
-        return
+        return None
     students = _students(exercises)
     files = [progress for _, progress in students if isinstance(progress, Progress)]
     # Every text comes from the students' files. One student alone cannot put theirs on a slide.
     quorum = 2 if is_anonymous else 1
-    yield '<h2 id="progress">Where the class is</h2>'
-    yield f"<p>{len(files)} of {len(students)} sent their progress. No mark depends on it.</p>"
-    yield from _positions(files, quorum)
-    if not is_anonymous:
-        rows = []
-        for name, progress in students:
-            if isinstance(progress, Progress):
-                rows.append((text(name), text(_position(progress)), str(_finished(progress))))
-            else:
-                rows.append((text(name), text(progress), "?"))
-        yield "<details><summary>Who is where</summary>"
-        yield table(("Student", "Furthest chapter", "Parts finished in the course"), rows)
-        yield "</details>"
-    yield from _questions(files, quorum)
-    yield from _requirements(files, quorum)
+    rows = []
+    for name, progress in students:
+        if isinstance(progress, Progress):
+            rows.append((name, _position(progress), str(_finished(progress))))
+        else:
+            rows.append((name, progress, "?"))
+    return ClassProgress(
+        senders=len(files),
+        students=rows,
+        position_chart=_positions(files, quorum),
+        question_charts=list(_questions(files, quorum)),
+        requirement_chart=_requirements(files, quorum),
+    )
 
 
 def _students(exercises: Sequence[GradedExercise]) -> list[tuple[str, Progress | str]]:
@@ -93,7 +104,7 @@ def _position(progress: Progress) -> str:
     return titles[-1] if titles else _NOT_STARTED
 
 
-def _positions(files: Sequence[Progress], quorum: int) -> Iterator[str]:
+def _positions(files: Sequence[Progress], quorum: int) -> str:
     counts = Counter(map(_position, files))
     senders: Counter[str] = Counter()
     order = {}
@@ -104,9 +115,10 @@ def _positions(files: Sequence[Progress], quorum: int) -> Iterator[str]:
     titles = [title for title in counts if title == _NOT_STARTED or senders[title] >= quorum]
     titles.sort(key=lambda title: order.get(title, -1))
     bars = [Bar(title, counts[title], BLUE) for title in titles]
-    if bars:
-        title = "The furthest chapter in which a part is finished"
-        yield bar_chart(title, bars[:_MAX_CHAPTERS], "students", is_wide=True)
+    if not bars:
+        return ""
+    title = "The furthest chapter in which a part is finished"
+    return bar_chart(title, bars[:_MAX_CHAPTERS], "students", is_wide=True)
 
 
 def _questions(files: Sequence[Progress], quorum: int) -> Iterator[str]:
@@ -123,9 +135,6 @@ def _questions(files: Sequence[Progress], quorum: int) -> Iterator[str]:
         senders = max(wordings[question].values())
         if senders >= quorum and counts.total() > counts[question.expected]:
             wrong[question] = counts.total() - counts[question.expected]
-    if not wrong:
-        return
-    yield '<h2>The questions that most got wrong</h2><div class="columns">'
     for question, count in wrong.most_common(_MAX_QUESTIONS):
         bars = []
         for index, choice in enumerate(question.choices):
@@ -136,10 +145,9 @@ def _questions(files: Sequence[Progress], quorum: int) -> Iterator[str]:
         [(wording, _)] = wordings[question].most_common(1)
         title = f"{question.part} · {wording}"
         yield bar_chart(title, bars, f"{count} of {votes[question].total()} students were wrong")
-    yield "</div>"
 
 
-def _requirements(files: Sequence[Progress], quorum: int) -> Iterator[str]:
+def _requirements(files: Sequence[Progress], quorum: int) -> str:
     failures: dict[Requirement, list[int]] = defaultdict(list)
     for progress in files:
         own = {replace(entry, failures=0): entry.failures for entry in progress.requirements}
@@ -151,9 +159,9 @@ def _requirements(files: Sequence[Progress], quorum: int) -> Iterator[str]:
             note = f", by {sum(map(bool, counts))} of {len(counts)} students"
             label = f"{requirement.part} · {requirement.title}"
             bars.append(Bar(label, sum(counts), VERMILION, note))
-    if bars:
-        bars.sort(key=lambda bar: -bar.value)
-        yield "<h2>The requirements that took most attempts</h2>"
-        unit = f"failed attempts, at most {_MAX_FAILURES} for each student"
-        title = "Failed attempts before a task was solved"
-        yield bar_chart(title, bars[:_MAX_REQUIREMENTS], unit, is_wide=True)
+    if not bars:
+        return ""
+    bars.sort(key=lambda bar: -bar.value)
+    unit = f"failed attempts, at most {_MAX_FAILURES} for each student"
+    title = "Failed attempts before a task was solved"
+    return bar_chart(title, bars[:_MAX_REQUIREMENTS], unit, is_wide=True)

@@ -143,7 +143,7 @@ def test_reports_show_lost_points_but_no_hidden_checks_or_paths(
     assert len(list(reports.glob("*.html"))) == 6
     page = (reports / "ben.html").read_text()
     assert "both words are there" in page
-    assert "record(&#x27;words&#x27;, [&#x27;cat&#x27;])" in page
+    assert "record(&#39;words&#39;, [&#39;cat&#39;])" in page
     everything = "".join(path.read_text() for path in reports.iterdir())
     for private in ("HIDDEN", "secret thing", str(tmp_path), str(Path.home()), sys.prefix):
         assert private not in everything
