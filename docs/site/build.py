@@ -28,8 +28,8 @@ from traitlets.config import Config
 
 from labkit.coursefiles.course_config import load_course
 from labkit.coursefiles.markup import read_marks
-from labkit.grading.nbgrader import temporary_lab
 from labkit.kubeapi.programs import installed_programs
+from labkit.sandbox.temporary_lab import temporary_lab
 from labkit.tutor.index import Chapter, chapters
 from labkit.tutor.lesson import read_lesson
 from labkit.tutor.navigation import Navigation

@@ -23,9 +23,9 @@ from pathlib import Path
 from typing import Any
 
 from labkit.grading.cell_runner import CellRunner, Journal, session_engine
-from labkit.grading.nbgrader import temporary_lab
 from labkit.sandbox.launcher import Zygote
 from labkit.sandbox.session import ShellSession
+from labkit.sandbox.temporary_lab import temporary_lab
 
 __all__ = ["Journal", "LabkitEngine", "register"]
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from labkit.grading.nbgrader import temporary_lab
+from labkit.sandbox.temporary_lab import temporary_lab
 
 from .conftest import ROOT, remove_everything
 from .kernel import Kernel

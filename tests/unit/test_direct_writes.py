@@ -22,9 +22,9 @@ ALLOWED = {
     "it writes in a temporary directory, or one that it has just created": """
         assignment.assign assignment.write_exercise dask_cluster._grade_on_worker
         data._download_volume files.create_directory image_checks._build_variant
-        kubeconfig._pipe_path nbgrader._tidy_up original._without_answers publish._copy_page
+        kubeconfig._pipe_path original._without_answers publish._copy_page
         publish._write_source rehearsal.grade_archive release._write_handout release._write_notebook
-        release.release_exercise sandbox._judge_in_own_kernel second_lab._delete
+        release.release_exercise sandbox._judge_in_own_kernel
         seeds.write_deliveries template.create_exercise
     """,
     "the path is the lab's (base/lab_files.py), or in another directory of labkit's own": """

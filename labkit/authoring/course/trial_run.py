@@ -15,9 +15,9 @@ from labkit.authoring.course.walkthrough import Walkthrough
 from labkit.authoring.exercise.validation import Finding, validate_exercise
 from labkit.base.errors import CommandError, InvalidParameter, LabkitError
 from labkit.coursefiles.course_config import BUILTIN, Course, number_of
-from labkit.grading.nbgrader import temporary_lab
 from labkit.grading.runner import open_grader
 from labkit.judging.exercise import Exercise
+from labkit.sandbox.temporary_lab import temporary_lab
 from labkit.tutor.chapter_checks import load_lesson
 
 __all__ = ["run_course"]

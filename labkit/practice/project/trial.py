@@ -22,8 +22,9 @@ from labkit.judging.state.images import image_ids
 from labkit.judging.state.world import Container, ExecResult, World
 from labkit.practice.drills.model import Shell
 from labkit.practice.project.builds import base_images, download_failure
-from labkit.practice.project.second_lab import SecondLab, lab_environment
+from labkit.practice.project.second_lab import SecondLab
 from labkit.sandbox.plan import LAB_HOME
+from labkit.sandbox.temporary_lab import lab_environment
 
 __all__ = ["PORT", "START_S", "TIMED_OUT", "Trial", "Unmet", "is_lab_disposable", "require", "tail"]
 

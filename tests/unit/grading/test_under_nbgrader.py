@@ -16,10 +16,11 @@ import pytest
 
 from labkit.base.errors import CommandError
 from labkit.coursefiles.files import course_files
-from labkit.grading import instant, nbgrader
+from labkit.grading import instant
 from labkit.grading.reports.report import Report
 from labkit.judging.checks import Check, CheckResult
 from labkit.notebook.magics.exercise import run_check
+from labkit.sandbox.temporary_lab import wait_for_abandoned_labs
 
 
 class Notebook:
@@ -80,14 +81,14 @@ def test_each_notebook_has_a_lab_that_goes_with_it() -> None:
 def test_a_lab_waits_until_the_one_before_is_gone(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(nbgrader.tempfile, "gettempdir", lambda: str(tmp_path))
+    monkeypatch.setattr("tempfile.gettempdir", lambda: str(tmp_path))
     ended = subprocess.Popen(["true"])
     ended.wait()
     before = tmp_path / f"labkit-nb-{ended.pid}-x"
     before.mkdir()
     (tmp_path / f"labkit-nb-{os.getpid()}-y").mkdir()  # of a notebook that still runs
     monkeypatch.setattr("labkit.base.polling.time.sleep", lambda _: before.rmdir())
-    nbgrader._wait_for_previous_labs()
+    wait_for_abandoned_labs()
     assert not before.exists()
 
 
