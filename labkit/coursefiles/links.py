@@ -11,8 +11,8 @@ from urllib.parse import unquote
 from labkit.base.course_directory import builtin_course
 from labkit.base.text_files import read_text
 from labkit.coursefiles.course_config import Course
-from labkit.coursefiles.files import read_document
 from labkit.coursefiles.markup import source_of
+from labkit.coursefiles.notebook_file import read_document
 
 __all__ = ["GLOSSARY", "links_in", "notebooks_of", "supporting_files", "without_links_outside"]
 

@@ -1,4 +1,7 @@
-"""Reading and writing .ipynb files as plain JSON. The reader is defensive: students send them.
+"""Reading and writing .ipynb files as plain JSON.
+
+A `Notebook` is for grading, and tolerates whatever students send. A document is the JSON itself,
+for code that changes a notebook and writes it back.
 
 nbformat costs most of a second to import and is not needed to look at cells.
 """
@@ -9,26 +12,35 @@ import json
 import os
 import re
 import stat
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import InvalidParameter
 from labkit.base.sanitize import replace_surrogates
+from labkit.coursefiles.markup import source_of
 
 __all__ = [
     "MAX_NOTEBOOK_BYTES",
     "Attachment",
     "Cell",
     "Notebook",
+    "clear_outputs",
+    "document_text",
     "notebook_cell",
     "notebook_text",
+    "parse_document",
     "parse_notebook",
+    "read_document",
     "read_file",
     "read_notebook",
+    "serialize",
 ]
 
 MAX_NOTEBOOK_BYTES = 64 << 20
+_NO_CELLS = "the file is not a notebook: it has no list of cells"
+_TOO_DEEP = "the file is nested too deeply to be a notebook"
 _COMMENT_OR_BLANK = re.compile(r"\s*(#.*)?\Z")
 
 
@@ -106,28 +118,69 @@ def read_notebook(path: Path) -> Notebook:
 
 def parse_notebook(data: bytes) -> Notebook:
     """Parse a notebook file's content (format 4, or format 3 with worksheets)."""
-    if not data.strip():
-        raise InvalidParameter("the file is empty")
     try:
-        document = replace_surrogates(json.loads(data))
+        document = replace_surrogates(_decode(data))
     except RecursionError:
-        raise InvalidParameter("the file is nested too deeply to be a notebook") from None
-    except UnicodeDecodeError:
-        raise InvalidParameter("the file is not text, so it cannot be a notebook") from None
-    except ValueError as error:
-        raise InvalidParameter(f"the file is not a notebook: not JSON ({error})") from None
-    if not isinstance(document, dict):
-        raise InvalidParameter("the file is not a notebook: JSON without an object at its top")
+        raise InvalidParameter(_TOO_DEEP) from None
     raw = document.get("cells")
     if raw is None and isinstance(sheets := document.get("worksheets"), list):
         parts = [sheet.get("cells") for sheet in sheets if isinstance(sheet, dict)]
         lists = [part for part in parts if isinstance(part, list)]
         raw = [cell for part in lists for cell in part] if lists else None
     if not isinstance(raw, list):
-        raise InvalidParameter("the file is not a notebook: it has no list of cells")
+        raise InvalidParameter(_NO_CELLS)
     return Notebook(
         tuple(_cell(raw_cell) for raw_cell in raw if isinstance(raw_cell, dict)), document
     )
+
+
+def read_document(path: Path) -> dict[str, Any]:
+    """Return a notebook of the course without its author's outputs. Raises InvalidParameter."""
+    try:
+        document = parse_document(path.read_bytes())
+    except (OSError, InvalidParameter) as error:
+        raise InvalidParameter(f"cannot read the notebook {path}: {error}") from None
+    clear_outputs(document)
+    return document
+
+
+def parse_document(data: bytes) -> dict[str, Any]:
+    """Return a notebook of format 4 as it was saved. Raises InvalidParameter."""
+    document = _decode(data)
+    if not isinstance(document.get("cells"), list):
+        raise InvalidParameter(_NO_CELLS)
+    if not isinstance(document.get("metadata", {}), dict):
+        raise InvalidParameter("the notebook's metadata is not an object")
+    for number, cell in enumerate(document["cells"], 1):
+        if not isinstance(cell, dict) or "cell_type" not in cell:
+            raise InvalidParameter(f"cell {number} has no cell_type")
+        if not isinstance(cell.get("source", ""), str | list):
+            raise InvalidParameter(f"the source of cell {number} is not text")
+    return document
+
+
+def clear_outputs(document: dict[str, Any]) -> None:
+    """Remove what running a notebook has stored in it."""
+    document.get("metadata", {}).pop("widgets", None)
+    for cell in document["cells"]:
+        if cell.get("cell_type") == "code":
+            cell.update(outputs=[], execution_count=None)
+
+
+def _decode(data: bytes) -> dict[str, Any]:
+    if not data.strip():
+        raise InvalidParameter("the file is empty")
+    try:
+        document = json.loads(data)
+    except RecursionError:
+        raise InvalidParameter(_TOO_DEEP) from None
+    except UnicodeDecodeError:
+        raise InvalidParameter("the file is not text, so it cannot be a notebook") from None
+    except ValueError as error:
+        raise InvalidParameter(f"the file is not a notebook: not JSON ({error})") from None
+    if not isinstance(document, dict):
+        raise InvalidParameter("the file is not a notebook: JSON without an object at its top")
+    return document
 
 
 def _cell(raw: dict[str, Any]) -> Cell:
@@ -158,6 +211,17 @@ def _cell(raw: dict[str, Any]) -> Cell:
     )
 
 
+def serialize(document: Mapping[str, Any], *, sort_keys: bool = False) -> str:
+    """Return a notebook's file, with its sources in the form that they have."""
+    return json.dumps(document, indent=1, ensure_ascii=False, sort_keys=sort_keys) + "\n"
+
+
+def document_text(document: Mapping[str, Any]) -> str:
+    """Return a notebook's file as Jupyter saves it, so that git can merge it line by line."""
+    cells = [{**c, "source": source_of(c).splitlines(keepends=True)} for c in document["cells"]]
+    return serialize({**document, "cells": cells}, sort_keys=True)
+
+
 def notebook_text(cells: list[dict[str, Any]]) -> str:
     """Return the file of a notebook with these cells."""
     kernel = {"name": "python3", "language": "python", "display_name": "Python 3"}
@@ -167,7 +231,7 @@ def notebook_text(cells: list[dict[str, Any]]) -> str:
         "nbformat": 4,
         "nbformat_minor": 5,
     }
-    return json.dumps(document, indent=1, ensure_ascii=False) + "\n"
+    return serialize(document)
 
 
 def notebook_cell(

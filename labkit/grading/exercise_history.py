@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import os
 import time
 from contextlib import suppress
@@ -10,10 +9,12 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from labkit.base.errors import LabkitError
+from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.paths import LabPaths
 from labkit.client.ownership import files, history, record
 from labkit.coursefiles.answers import answers_for
+from labkit.coursefiles.markup import source_of
+from labkit.coursefiles.notebook_file import parse_document
 from labkit.grading.replay.recorded_ids import describe_pasted
 from labkit.judging.state.bounded_http import BoundedHttpClient, connect_unix
 from labkit.judging.state.inventory import Inventory, Item, take_inventory
@@ -88,10 +89,10 @@ class ExerciseHistory:
         from labkit.grading.unsaved_work import SavedNotebook
 
         saved = SavedNotebook(self.path.name)
-        with suppress(OSError, ValueError, LookupError, TypeError, AttributeError):
-            stored = json.loads(self.path.read_bytes())["cells"]
+        with suppress(OSError, InvalidParameter, LookupError, AttributeError):
+            stored = parse_document(self.path.read_bytes())["cells"]
             cells = {
-                str(cell.get("id", number)): "".join(cell["source"])
+                str(cell.get("id", number)): source_of(cell)
                 for number, cell in enumerate(stored)
                 if cell["cell_type"] == "code"
                 or cell["metadata"].get("nbgrader", {}).get("solution")  # it is graded as code

@@ -11,7 +11,8 @@ from pathlib import Path
 from typing import Any, TypeVar, Unpack
 
 from labkit.base.errors import InvalidParameter
-from labkit.coursefiles.files import chapter_path, read_document
+from labkit.coursefiles.files import chapter_path
+from labkit.coursefiles.notebook_file import read_document
 from labkit.judging.checks import Check, CheckOptions, Verdict, check, check_of
 from labkit.judging.expectations import expect_command, expect_image, expect_running
 from labkit.tutor.attempt import Attempt

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import json
 import re
 from collections.abc import Sequence
 from pathlib import Path
 
 from labkit.commands.grammar.tree import Tree
+from labkit.coursefiles.notebook_file import read_document
 from labkit.tutor.index import chapters
 from labkit.tutor.lesson import read_lesson
 
@@ -43,7 +43,7 @@ def cheat_sheet(course: Path, route: Sequence[str] = ()) -> str:
     by_number = {chapter.number: chapter for chapter in chapters(course)}
     for number in route or by_number:
         chapter = by_number[number]
-        document = json.loads(chapter.notebook.read_text(encoding="utf-8"))
+        document = read_document(chapter.notebook)
         link = f"[{chapter.number}](notebooks/{chapter.notebook.name})"
         steps = [step for step in read_lesson(chapter.number, document).steps if step.gap is None]
         sources = re.sub(r" *\\\n *", " ", "\n".join(step.source for step in steps))

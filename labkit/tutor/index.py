@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-import json
 from dataclasses import dataclass
 from pathlib import Path
 
+from labkit.base.errors import InvalidParameter
 from labkit.coursefiles.course_config import Course, load_course
+from labkit.coursefiles.markup import source_of
+from labkit.coursefiles.notebook_file import read_document
 
 __all__ = ["Chapter", "chapters", "chapters_of", "exercise_title"]
 
@@ -45,8 +47,8 @@ def exercise_title(folder: Path) -> str:
 def _opening(path: Path) -> tuple[str, str] | None:
     """Return a notebook's title and the line below it, or None if it cannot be read."""
     try:
-        source = "".join(json.loads(path.read_bytes())["cells"][0]["source"])
-    except (OSError, ValueError, KeyError, IndexError, TypeError):
+        source = source_of(read_document(path)["cells"][0])
+    except (InvalidParameter, IndexError):
         return None
     lines = [line.strip() for line in source.splitlines() if line.strip()]
     title = lines[0].lstrip("# ") if lines else path.stem

@@ -29,9 +29,9 @@ from labkit.client.trash.displaced import trash_unrecorded
 from labkit.client.trash.files import FileTrash
 from labkit.coursefiles.answers_directory import answers_of_copy, prepare_copy
 from labkit.coursefiles.course_config import Course, load_course, number_of
-from labkit.coursefiles.files import document_text, read_document
 from labkit.coursefiles.given_files import given_files
 from labkit.coursefiles.links import GLOSSARY, notebooks_of, supporting_files
+from labkit.coursefiles.notebook_file import document_text, parse_document, read_document
 from labkit.tutor.cell_merge import (
     code_hashes,
     digest,
@@ -326,11 +326,9 @@ def _merged(
 
 def _read_notebook(path: Path) -> dict[str, Any] | None:
     try:
-        document: dict[str, Any] = json.loads(path.read_bytes())
-        hashes(document["cells"])
-    except (ValueError, KeyError, TypeError, AttributeError):
+        return parse_document(path.read_bytes())
+    except InvalidParameter:
         return None
-    return document
 
 
 def _keep_earlier(path: Path, document: Mapping[str, Any]) -> Path:

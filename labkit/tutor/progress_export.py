@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterable
 from contextlib import chdir
 from pathlib import Path
 
 from labkit.base.course_copy import copy_around
 from labkit.coursefiles.course_location import current_course
+from labkit.coursefiles.notebook_file import read_document
 from labkit.tutor.lesson import Lesson, read_lesson
 from labkit.tutor.predictions import stored_predictions
 from labkit.tutor.progress import failed_attempts, finished, steps_done
@@ -32,8 +32,7 @@ def progress_to_send(directory: Path) -> tuple[bytes, str] | None:
         if not course.share_progress:
             return None
         progress = _collect(
-            read_lesson(number, json.loads(path.read_bytes()))
-            for number, path in course.chapters.items()
+            read_lesson(number, read_document(path)) for number, path in course.chapters.items()
         )
     return progress.to_bytes(), _describe(progress)
 

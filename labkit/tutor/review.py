@@ -6,7 +6,6 @@ until it is reviewed: the stored answer is compared with the outcome that its ch
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -14,6 +13,7 @@ from pathlib import Path
 from labkit.coursefiles.answers import answers_file, read_answers, update
 from labkit.coursefiles.course_config import load_course
 from labkit.coursefiles.files import course_files
+from labkit.coursefiles.notebook_file import read_document
 from labkit.tutor.index import chapters
 from labkit.tutor.lesson import Step, read_lesson
 from labkit.tutor.predictions import stored_predictions
@@ -88,7 +88,7 @@ def _stored_cards() -> dict[str, Card]:
 def _prediction_cards(course: Path) -> Iterator[Card]:
     predictions, topics = stored_predictions(), load_course(course).topics
     for chapter in chapters(course) if predictions else ():
-        document = json.loads(chapter.notebook.read_text(encoding="utf-8"))
+        document = read_document(chapter.notebook)
         lesson = read_lesson(chapter.number, document)
         for step in lesson.steps:
             if step.question and step.expected:

@@ -11,8 +11,8 @@ from urllib.parse import quote
 from labkit.base.course_directory import SOURCE
 from labkit.base.text_files import read_text
 from labkit.coursefiles.course_config import Section, load_course, number_of
-from labkit.coursefiles.files import read_document
 from labkit.coursefiles.links import GLOSSARY
+from labkit.coursefiles.notebook_file import read_document
 from labkit.tutor.index import Chapter, exercise_title
 from labkit.tutor.lesson import Lesson, read_lesson
 from labkit.tutor.navigation import Navigation

@@ -21,10 +21,9 @@ from labkit.base.course_directory import COURSE_FILE, builtin_course
 from labkit.base.errors import LabkitError
 from labkit.base.image_lock import lock_key
 from labkit.coursefiles.course_config import Course, available, load_course
-from labkit.coursefiles.files import read_document
 from labkit.coursefiles.links import links_in, notebooks_of, supporting_files
 from labkit.coursefiles.markup import without_marks
-from labkit.coursefiles.notebook_file import read_notebook
+from labkit.coursefiles.notebook_file import read_document, read_notebook
 from labkit.grading.submissions.written import written_questions, written_solutions
 from labkit.judging.exercise import Exercise
 from labkit.tutor.chapter_checks import load_lesson

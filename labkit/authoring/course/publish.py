@@ -24,9 +24,9 @@ from labkit.base.stored_file import locked, replace_file
 from labkit.base.text_files import read_settings, read_text
 from labkit.base.written_files import WrittenFiles
 from labkit.coursefiles.course_config import Course, load_course
-from labkit.coursefiles.files import document_text, read_document
 from labkit.coursefiles.links import notebooks_of, supporting_files, without_links_outside
 from labkit.coursefiles.markup import source_of
+from labkit.coursefiles.notebook_file import document_text, read_document
 from labkit.judging.exercise import EDITIONS_FILE, Exercise
 from labkit.tutor.cell_merge import digest
 from labkit.tutor.learner_copy import CopyResult, copy_course

@@ -7,7 +7,7 @@ import json
 from labkit.base.stored_file import replace_file
 from labkit.base.text_files import read_settings
 from labkit.coursefiles.course_config import Course
-from labkit.coursefiles.files import read_document
+from labkit.coursefiles.notebook_file import read_document
 from labkit.tutor.lesson import Lesson, read_lesson
 
 __all__ = ["lost_ids", "record_ids"]

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from labkit.authoring.course.check import describe_step
 from labkit.authoring.course.kernel import Kernel, Shown
-from labkit.coursefiles.files import read_document
+from labkit.coursefiles.notebook_file import read_document
 from labkit.tutor.lesson import BLANK, Gap, Lesson, Part, Step, WrongAnswer, source_of
 
 __all__ = ["CORRECT", "NOT_YET", "RESULT", "SKIPPED", "Walkthrough"]

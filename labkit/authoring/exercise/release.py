@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import shutil
 import tempfile
 from collections.abc import Sequence
@@ -12,7 +11,7 @@ from pathlib import Path
 from labkit.authoring.exercise.hidden_checks import without_checks
 from labkit.base.errors import Conflict, InvalidParameter
 from labkit.coursefiles.given_files import given_entries, is_leftover
-from labkit.coursefiles.notebook_file import Cell, read_notebook
+from labkit.coursefiles.notebook_file import Cell, clear_outputs, read_notebook, serialize
 from labkit.grading.lms.roster import Person
 from labkit.grading.reports.result import slug
 from labkit.grading.seeds import seeds_of, write_deliveries
@@ -159,14 +158,12 @@ def _write_handout(exercise: Exercise, folder: Path) -> None:
 def _write_notebook(exercise: Exercise, folder: Path, seed: int | None) -> None:
     """Write the notebook without saved outputs, which may show the author's results."""
     document = deepcopy(exercise.notebook.document)
-    document.get("metadata", {}).pop("widgets", None)
+    clear_outputs(document)
     for raw, cell in zip(document["cells"], exercise.notebook.cells, strict=True):
-        if cell.is_code:
-            raw.update(outputs=[], execution_count=None)
         if cell.grade_id:  # also unlocks an answer that its author copied from a given cell
             is_editable = bool(cell.solution or cell.points or "parameters" in cell.tags)
             raw["metadata"].update(deletable=False, editable=is_editable)
         if seed is not None and "parameters" in cell.tags:
             raw["source"] = with_seed(cell.source, seed)
-    text = json.dumps(document, indent=1, ensure_ascii=False) + "\n"
+    text = serialize(document)
     (folder / exercise.notebook_path.name).write_text(text, encoding="utf-8")

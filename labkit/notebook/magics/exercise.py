@@ -15,6 +15,7 @@ from typing import Any
 
 from labkit.base.errors import CommandError, InvalidParameter
 from labkit.base.polling import wait_until
+from labkit.coursefiles.notebook_file import parse_document
 from labkit.grading.nbgrader import is_running
 from labkit.notebook.jupyter import SERVER_VARIABLE
 from labkit.notebook.magics.line import Notebook
@@ -182,8 +183,8 @@ def _save_notebook(
 
     def saved_file() -> Path | None:
         for path in directory.glob("[!.]*.ipynb"):
-            with suppress(OSError, ValueError):  # the server may be in the middle of writing it
-                if output.encode() in (data := path.read_bytes()) and json.loads(data):
+            with suppress(OSError, InvalidParameter):  # the server may still be writing it
+                if output.encode() in (data := path.read_bytes()) and parse_document(data):
                     return path
         return None
 

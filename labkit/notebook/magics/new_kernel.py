@@ -17,7 +17,8 @@ from IPython.core.error import InputRejected
 from labkit.base.errors import LabkitError
 from labkit.client.ownership import files
 from labkit.client.ownership.actor import CHAPTER_VARIABLE
-from labkit.coursefiles.files import chapter_document, read_document
+from labkit.coursefiles.files import chapter_document
+from labkit.coursefiles.notebook_file import read_document
 from labkit.tutor.lesson import Lesson, read_lesson, source_of
 from labkit.tutor.lesson_entry import LessonEntry, current_directory
 

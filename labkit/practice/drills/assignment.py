@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import json
 from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import Conflict, InvalidParameter, SystemFailure
 from labkit.commands.grammar.tree import Call
+from labkit.coursefiles.notebook_file import serialize
 from labkit.judging.checks import Verdict, expect
 from labkit.judging.state.world import World
 from labkit.practice.drills.drill import MAX_FAULTS, choose_drill, verdict_of
@@ -107,7 +107,7 @@ def _notebook(topic: str, count: int, answer: str) -> str:
     ]
     kernel = {"display_name": "Python 3 (ipykernel)", "language": "python", "name": "python3"}
     document = {"cells": cells, "metadata": {"kernelspec": kernel}}
-    return json.dumps({**document, "nbformat": 4, "nbformat_minor": 5}, indent=1) + "\n"
+    return serialize({**document, "nbformat": 4, "nbformat_minor": 5})
 
 
 def exercise_files(name: str, topic: str, count: int) -> dict[str, str]:
