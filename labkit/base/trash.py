@@ -16,6 +16,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
+from labkit.base.listing import abbreviate
 from labkit.base.paths import LabPaths
 from labkit.base.stored_file import replace_file
 
@@ -24,7 +25,6 @@ __all__ = [
     "MAX_BYTES",
     "TrashDirectory",
     "TrashItem",
-    "abbreviate",
     "files_in",
     "lab_trash_path",
 ]
@@ -32,7 +32,6 @@ __all__ = [
 MAX_AGE_DAYS = 90
 MAX_BYTES = 10**9
 """The size of one trash directory above which its largest files are deleted."""
-_NAMES_MAX = 3
 _DAY_S = 86400
 _ID = re.compile(r"[0-9a-f]{8}")
 
@@ -51,14 +50,6 @@ class TrashItem(NamedTuple):
 def lab_trash_path(paths: LabPaths) -> Path:
     """Return labkitd's trash directory. Below hosts/, it moves and is reset with the volumes."""
     return paths.host_data().with_name("course-trash")
-
-
-def abbreviate(names: list[str]) -> str:
-    """Return the first names of a list, and the number of the others."""
-    text = ", ".join(names[:_NAMES_MAX])
-    if len(names) > _NAMES_MAX:
-        text += f" and {len(names) - _NAMES_MAX} more"
-    return text
 
 
 def files_in(directory: Path) -> dict[str, os.stat_result]:

@@ -16,8 +16,6 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from IPython.core.error import InputRejected
-
 from labkit.base.disk_space import require_free_space
 from labkit.base.errors import CommandError, InvalidParameter, LabkitError
 from labkit.base.paths import LabPaths
@@ -45,6 +43,7 @@ from labkit.tutor.lesson_entry import entry_of
 from labkit.tutor.needs import missing_need
 from labkit.tutor.progress import complete_step, record_attempt, steps_done
 from labkit.tutor.questions import outcome_of, question_of
+from labkit.tutor.rejection import NotRunError
 from labkit.tutor.waits import WaitTimeoutError, run_wait, run_waits, with_waits
 from labkit.views.common.display import has_frontend
 
@@ -65,11 +64,6 @@ _UNSOLVED = (
 class _WaitInterrupted(KeyboardInterrupt):
     def _render_traceback_(self) -> list[str]:
         return ["The cell was stopped while it waited."]
-
-
-class _NotRunError(InputRejected):
-    def _render_traceback_(self) -> list[str]:
-        return [f"This cell was not run: {self}."]
 
 
 @dataclass
@@ -224,7 +218,7 @@ class Guide:
     def visit(self, tree: ast.Module) -> ast.Module:
         """Hold back the cell's code if `before` decided so. IPython calls this after `before`."""
         if self._run is not None and self._run.failure:
-            raise _NotRunError(self._run.failure)
+            raise NotRunError(self._run.failure)
         return ast.Module([], []) if self._run is not None and self._run.instead else tree
 
     def wait_in_cell(self, step_id: str, index: int) -> None:
@@ -525,7 +519,7 @@ def start_part(place: str, *, tells: bool) -> None:
         omit_traceback(error)
         raise
     except KeyboardInterrupt:
-        raise _NotRunError("it was interrupted. Run it again before you continue") from None
+        raise NotRunError("it was interrupted. Run it again before you continue") from None
     _show(part_banner(lesson, part, steps_done(number), restored=bool(restored)))
     if need:
         _show(notice(f"Skipped: this part needs {need}."))

@@ -21,6 +21,7 @@ from typing import Any
 from labkit.base.course_copy import MARK, STATE, current_copy
 from labkit.base.course_directory import course_of, is_course
 from labkit.base.errors import Conflict, InvalidParameter, SystemFailure
+from labkit.base.listing import abbreviate
 from labkit.base.sanitize import for_terminal
 from labkit.base.stored_file import locked, replace_file
 from labkit.base.text_files import read_text
@@ -110,8 +111,7 @@ class CopyResult:
 
 
 def _listed(names: list[str]) -> str:
-    more = f" and {len(names) - _MAX_NAMED} more" if len(names) > _MAX_NAMED else ""
-    return for_terminal(", ".join(names[:_MAX_NAMED])) + more
+    return for_terminal(abbreviate(names, _MAX_NAMED))
 
 
 @dataclass

@@ -3,11 +3,25 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from pathlib import Path
 
+from labkit.base.trash import TrashItem
 from labkit.base.written_files import WrittenFiles
 from labkit.client.trash.files import FileTrash, move
 
-__all__ = ["trash_unrecorded"]
+__all__ = ["trash_files", "trash_unrecorded"]
+
+
+def trash_files(
+    directory: Path, names: Iterable[str], trash: FileTrash, title: str, owner: str = ""
+) -> list[TrashItem]:
+    """Move files of `directory` into one item, and return it unless it is empty. Raises OSError."""
+    item = trash.create_for(directory, title, owner)
+    for name in names:
+        target = trash.data(item) / name
+        target.parent.mkdir(parents=True, exist_ok=True)
+        move(directory / name, target)
+    return trash.close(item)
 
 
 def trash_unrecorded(
@@ -19,10 +33,5 @@ def trash_unrecorded(
     """
     unrecorded = [name for name in names if not files.is_replaceable(name)]
     if unrecorded:
-        item = trash.create_for(files.root.absolute(), title, "")
-        for name in unrecorded:
-            target = trash.data(item) / name
-            target.parent.mkdir(parents=True, exist_ok=True)
-            move(files.root / name, target)
-        trash.close(item)
+        trash_files(files.root.absolute(), unrecorded, trash, title)
     return unrecorded

@@ -9,8 +9,9 @@ import atexit
 import sys
 from typing import TextIO
 
+from labkit.base.listing import abbreviate
 from labkit.base.sanitize import for_terminal
-from labkit.base.trash import TrashItem, abbreviate
+from labkit.base.trash import TrashItem
 
 __all__ = ["abbreviate", "add", "add_dropped", "flush"]
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from labkit.base.lab_state import LEARNERS_FILES
+from labkit.base.listing import abbreviate
 from labkit.base.paths import LabPaths
 from labkit.base.sanitize import for_terminal
 from labkit.client.shutdown import remove_lab, take_down
@@ -60,7 +61,5 @@ def _describe_others(directory: Path, mentioned: list[str]) -> str:
     names = sorted(path.name for path in directory.glob("*") if path.name not in mentioned)
     if not names:
         return ""
-    listed = for_terminal(", ".join(names[:_MAX_NAMED]))
-    if len(names) > _MAX_NAMED:
-        listed += f" and {len(names) - _MAX_NAMED} more"
+    listed = for_terminal(abbreviate(names, _MAX_NAMED))
     return f"Kept what labkit does not know as its own in {directory}: {listed}.\n"

@@ -13,11 +13,10 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from IPython.core.error import InputRejected
-
 from labkit.base.errors import LabkitError
 from labkit.client import ownership
 from labkit.coursefiles.course_location import exercise_files
+from labkit.tutor.rejection import CellRejectedError
 
 if TYPE_CHECKING:
     from labkit.grading.exercise_history import ExerciseHistory
@@ -25,11 +24,6 @@ if TYPE_CHECKING:
 __all__ = ["ExerciseSetup"]
 
 _JUDGING = ("%check", "%handin", "%rehearse")
-
-
-class _RefusedError(InputRejected):
-    def _render_traceback_(self) -> list[str]:
-        return [str(self)]
 
 
 def _exercise_here() -> Path | None:
@@ -118,7 +112,7 @@ class ExerciseSetup:
     def _raise_refusal(self) -> None:
         refusal, self._refusal = self._refusal, ""
         if refusal:
-            raise _RefusedError(refusal)
+            raise CellRejectedError(refusal)
 
     def _begin(self, source: str, cell_id: str | None) -> None:
         step = self._steps.get(cell_id or "") or self._steps.get(source.strip())

@@ -12,8 +12,6 @@ from contextlib import ExitStack, chdir, suppress
 from pathlib import Path
 from typing import Any
 
-from IPython.core.error import InputRejected
-
 from labkit.base.errors import LabkitError
 from labkit.client.ownership import files
 from labkit.client.ownership.actor import CHAPTER_VARIABLE
@@ -21,13 +19,9 @@ from labkit.coursefiles.files import chapter_document
 from labkit.coursefiles.notebook_file import read_document
 from labkit.tutor.lesson import Lesson, read_lesson, source_of
 from labkit.tutor.lesson_entry import LessonEntry, current_directory
+from labkit.tutor.rejection import NotRunError
 
 __all__ = ["watch_first_cells"]
-
-
-class _NotRunError(InputRejected):
-    def _render_traceback_(self) -> list[str]:
-        return [f"This cell was not run: {self}."]
 
 
 def watch_first_cells(shell: Any) -> None:
@@ -64,7 +58,7 @@ class _FirstCells:
     def visit(self, tree: ast.Module) -> ast.Module:
         """Hold back a cell that has no directory. An error in `pre_run_cell` would not stop it."""
         if self._failure:
-            raise _NotRunError(self._failure)
+            raise NotRunError(self._failure)
         return tree
 
     def after_cell(self, _result: Any = None) -> None:

@@ -23,7 +23,8 @@ from labkit.client.ownership.kube_objects import LAB, lab_cluster, title
 from labkit.client.ownership.lab_objects import node_engine
 from labkit.client.ownership.record import Entry
 from labkit.client.trash import notice
-from labkit.client.trash.files import FileTrash, move
+from labkit.client.trash.displaced import trash_files
+from labkit.client.trash.files import FileTrash
 from labkit.practice.drills.drill import Drill
 
 __all__ = ["file_entry", "owner_of", "remove_drill", "trash_edited"]
@@ -57,11 +58,7 @@ def trash_edited(owner: str, directory: Path, names: Iterable[str]) -> None:
             return
         trash = FileTrash.of(directory)
         paths = notice.abbreviate([f"{directory.name}/{name}" for name in edited])
-        item = trash.create_for(directory, f"your version of {paths}", owner)
-        for name in edited:
-            (trash.data(item) / name).parent.mkdir(parents=True, exist_ok=True)
-            move(directory / name, trash.data(item) / name)
-        notice.add(*trash.close(item))
+        notice.add(*trash_files(directory, edited, trash, f"your version of {paths}", owner))
     except OSError as error:
         raise SystemFailure(
             f"cannot move the files that you edited in {directory} to the trash: {error.strerror}",
