@@ -21,6 +21,7 @@ from labkit.base.errors import LabkitError, SystemFailure, Unavailable
 from labkit.base.extraction import extracting_to
 from labkit.base.image_reference import parse
 from labkit.base.package_index import RELAY_VARIABLE
+from labkit.base.polling import wait_until
 from labkit.client import Client
 from labkit.client.engine_api import EngineApi
 from labkit.client.packages import cache_packages
@@ -182,11 +183,12 @@ class Lab:
         """Shut the daemon down gracefully, so that its data on disk is consistent."""
         api = BoundedHttpClient(partial(connect_unix, f"/proc/self/fd/{self._pinned[1]}"))
         api.post("/v1/shutdown", {"stop_containers": True})
-        end = time.monotonic() + timeout_s
-        while self._request("state")[0]["daemon"] is None:
-            if time.monotonic() > end:
-                raise SystemFailure("the lab's daemon did not exit when requested")
-            time.sleep(0.02)
+
+        def has_exited() -> bool:
+            return self._request("state")[0]["daemon"] is not None
+
+        if not wait_until(has_exited, timeout_s, every_s=0.02):
+            raise SystemFailure("the lab's daemon did not exit when requested")
 
     def answers(self) -> dict[str, Any]:
         reply, _ = self._request("answers")

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import IO, TYPE_CHECKING, Any, NamedTuple, cast
 
 from labkit.base.errors import LabkitError
+from labkit.base.polling import wait_until
 from labkit.base.types import Json
 from labkit.commands.advice import OUTPUT_CHARACTERS_MAX
 from labkit.commands.surface import BufferSurface
@@ -83,11 +84,9 @@ class EngineEvidence:
         return (buffer.stdout + buffer.stderr)[-OUTPUT_CHARACTERS_MAX:]
 
     def wait_for_exit(self, container: str, timeout_s: float) -> None:
-        deadline = time.monotonic() + timeout_s
-        while (
-            self.inspect(container)["State"]["Status"] == "running" and time.monotonic() < deadline
-        ):
-            time.sleep(0.02)
+        wait_until(
+            lambda: self.inspect(container)["State"]["Status"] != "running", timeout_s, every_s=0.02
+        )
 
     def find_file(self, image: str, name: str) -> FoundFile | None:
         """Return a file of this base name outside the libraries of one of the lab's images."""

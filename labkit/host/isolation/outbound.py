@@ -19,6 +19,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from labkit.base.paths import LabPaths
+from labkit.base.polling import wait_until
 from labkit.base.syscalls import pidfd_open, pidfd_send_signal
 from labkit.host.isolation.findings import SETUP_FIX, Finding
 from labkit.host.isolation.process_record import read_process_record, write_process_record
@@ -169,9 +170,11 @@ def stop_outbound(paths: LabPaths, node: str) -> None:
                 select.select([pidfd], [], [], _EXIT_TIMEOUT_S)
                 # The tap device may briefly outlive the process: pasta's helpers share its
                 # descriptors.
-                deadline = time.monotonic() + _ROUTE_REMOVAL_TIMEOUT_S
-                while _has_route(int(record["anchor"])) and time.monotonic() < deadline:
-                    time.sleep(0.002)
+                wait_until(
+                    lambda: not _has_route(int(record["anchor"])),
+                    _ROUTE_REMOVAL_TIMEOUT_S,
+                    every_s=0.002,
+                )
         finally:
             os.close(pidfd)
         with contextlib.suppress(OSError):

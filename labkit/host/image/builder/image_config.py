@@ -141,23 +141,11 @@ def healthcheck_config(found: Healthcheck) -> tuple[dict[str, Any], str]:
     value |= {name: time for name, time in times.items() if time}
     if found.retries:
         value["Retries"] = found.retries
-    durations = " ".join(f'"{go_duration(time)}"' for time in times.values())
+    durations = " ".join(f'"{format_duration(time)}"' for time in times.values())
     history_text = (
         f"HEALTHCHECK &{{{go_list(found.test, quoted=True)} {durations} {_rune(found.retries)}}}"
     )
     return value, history_text
-
-
-def go_duration(nanoseconds: int) -> str:
-    """Format a duration as Go does: `30s`, `1m30s`, `1h0m0s`."""
-    seconds, rest = divmod(nanoseconds, 1_000_000_000)
-    if rest or not seconds:
-        return format_duration(nanoseconds) if rest else "0s"
-    hours, seconds = divmod(seconds, 3600)
-    minutes, seconds = divmod(seconds, 60)
-    if hours:
-        return f"{hours}h{minutes}m{seconds}s"
-    return f"{minutes}m{seconds}s" if minutes else f"{seconds}s"
 
 
 def _rune(value: int) -> str:
