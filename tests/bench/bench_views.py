@@ -7,11 +7,13 @@ Both run in one JupyterLab, in Chromium without a GPU, and show the same swarm o
 
 import argparse
 import json
+import shutil
 import subprocess
 import tempfile
 import time
 from collections import Counter
 from contextlib import suppress
+from pathlib import Path
 
 import nbformat
 import psutil
@@ -21,11 +23,16 @@ from tests.browser.conftest import ROOT, Page, running_browser, running_lab
 
 SETUP = """%docker run -d --name web busybox sleep 1d
 %swarm up --managers 3"""
-# The finder of an editable installation ignores `__path__`, so Python's own goes first.
-USE_OLD = """import importlib.machinery, sys, labkit.notebook
-labkit.notebook.__path__.insert(0, {old!r})
-sys.meta_path.insert(0, importlib.machinery.PathFinder)
-import labkit.notebook.widgets.common.base as base
+# The finders of an editable installation and of released names would both load today's files.
+USE_OLD = """import sys
+from importlib.machinery import PathFinder
+class OldViews:
+    def find_spec(name, path, target=None):
+        if name.startswith("labkit.views"):
+            return PathFinder.find_spec(name, [{old!r}] if name == "labkit.views" else path)
+import labkit
+sys.meta_path.insert(0, OldViews)
+import labkit.views.common.base as base
 assert base.__file__.startswith({old!r})"""
 VIEWS = {"namespaces": ".lkn-map", "cluster": ".lkfr svg", "raft": ".lkr-node"}
 SETTLE_S = 22
@@ -81,15 +88,24 @@ def run(lab, browser, name, setup, seconds):
     return costs
 
 
+def extract_views(commit, target):
+    """Write the views of `commit` over a copy of today's, which has all that the magics import."""
+    shutil.copytree(ROOT / "labkit/views", target, ignore=shutil.ignore_patterns("*.pyc", "*.js"))
+    locate = ["git", "ls-tree", "--name-only", commit, "labkit/views", "labkit/notebook/widgets"]
+    package = subprocess.check_output(locate, cwd=ROOT, text=True).strip()
+    archive = subprocess.check_output(["git", "archive", f"{commit}:{package}"], cwd=ROOT)
+    subprocess.run(["tar", "-x", "-C", target], input=archive, check=True)
+    for path in target.rglob("*.py"):
+        path.write_text(path.read_text().replace("labkit.notebook.widgets", "labkit.views"))
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--against", default="3f2cb6b0")
     parser.add_argument("--seconds", type=float, default=60)
     options = parser.parse_args()
-    archive = ["git", "archive", f"{options.against}:labkit/notebook", "widgets"]
     with tempfile.TemporaryDirectory() as old, running_lab() as lab, running_browser() as browser:
-        widgets = subprocess.check_output(archive, cwd=ROOT)
-        subprocess.run(["tar", "-x", "-C", old], input=widgets, check=True)
+        extract_views(options.against, Path(old, "views"))
         use_old = USE_OLD.format(old=old)
         load = "%load_ext labkit"
         now = run(lab, browser, "now.ipynb", f"{load}\n{SETUP}", options.seconds)
