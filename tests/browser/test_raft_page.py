@@ -34,6 +34,10 @@ def test_a_raft_scenario_can_be_stepped_forward_and_back(notebook: Callable[...,
     servers.nth(0).press("ArrowRight")
     assert int(at.input_value()) == position
     assert [server.get_attribute("aria-label") for server in servers.all()] == before
+    # At the first event most servers have no state yet; they must reappear afterwards.
+    at.fill("0")
+    at.fill(str(position))
+    assert servers.locator(".ring").count() == 5
     assert view.locator("[data-act=propose]").is_hidden()
     assert "recorded" in view.locator(".why").inner_text()
 

@@ -1,22 +1,22 @@
 // Helpers shared by all views: theme colours, element construction, drawings made in Python, and the visibility
-// heartbeat. `view_module` (base.py) prepends this file to the view's module.
+// heartbeat.
 
-const SVG = "http://www.w3.org/2000/svg";
+export const SVG = "http://www.w3.org/2000/svg";
 const BEAT_MS = 10_000;
 
 // Declarations for a view's own first rule: the colours of VS Code, of JupyterLab, or light ones. VS Code's come first,
 // because its widget support defines JupyterLab's too, with light colours in every theme.
-const THEME = `--fg:var(--vscode-foreground,var(--jp-ui-font-color1,#1f2328));--soft:var(--vscode-descriptionForeground,var(--jp-ui-font-color2,#656d76));
+export const THEME = `--fg:var(--vscode-foreground,var(--jp-ui-font-color1,#1f2328));--soft:var(--vscode-descriptionForeground,var(--jp-ui-font-color2,#656d76));
 --line:var(--vscode-editorWidget-border,var(--jp-border-color2,#d0d7de));--back:var(--vscode-editor-background,var(--jp-layout-color1,#fff));
 --panel:color-mix(in srgb,var(--vscode-sideBar-background,var(--jp-layout-color2,#f0f2f5)) 55%,var(--back));--focus:var(--vscode-focusBorder,var(--jp-brand-color1,#0072B2));
 --mono:var(--jp-code-font-family,ui-monospace,Menlo,monospace);color:var(--fg);font:13px/1.45 var(--jp-ui-font-family,system-ui,sans-serif)`;
-const STRONG_LINE = "--line:var(--vscode-charts-lines,var(--jp-border-color1,#c4cad1))"; // after THEME
-const WARNING = "border:1px solid #D55E00;border-radius:7px;padding:5px 10px;margin-bottom:8px";
-const UNSEEN =
+export const STRONG_LINE = "--line:var(--vscode-charts-lines,var(--jp-border-color1,#c4cad1))"; // after THEME
+export const WARNING = "border:1px solid #D55E00;border-radius:7px;padding:5px 10px;margin-bottom:8px";
+export const UNSEEN =
   "position:absolute;margin-top:-1px;width:1px;height:1px;overflow:hidden;clip-path:inset(50%);white-space:nowrap"; // hidden, but read by screen readers
 const DRAWN_WITH = ["fg", "soft", "line", "back", "panel"];
 
-function populateElement(node, attributes, children) {
+export function populateElement(node, attributes, children) {
   const isGiven = (value) => value !== undefined && value !== null && value !== false;
   for (const [key, value] of Object.entries(attributes)) {
     if (!isGiven(value)) continue;
@@ -31,18 +31,19 @@ function populateElement(node, attributes, children) {
 
 // These functions create an HTML or SVG element. `on…` is a listener and `style` a string or an object; null and false
 // values are skipped.
-const h = (tag, attributes = {}, ...children) => populateElement(document.createElement(tag), attributes, children);
-const s = (tag, attributes = {}, ...children) =>
+export const h = (tag, attributes = {}, ...children) =>
+  populateElement(document.createElement(tag), attributes, children);
+export const s = (tag, attributes = {}, ...children) =>
   populateElement(document.createElementNS(SVG, tag), attributes, children);
 
 // Returns a view's style sheet. It also removes the white that VS Code puts behind every widget.
-function styleElement(css) {
+export function styleElement(css) {
   const backdrop = ".cell-output-ipywidget-background:has(style.lk-view){background:transparent!important}";
   return h("style", { class: "lk-view" }, css, backdrop);
 }
 
 // Parses a drawing made in Python and applies the colours of `root`. Returns null if it is not a drawing.
-function themed(text, root) {
+export function themed(text, root) {
   const drawn = new DOMParser().parseFromString(text, "image/svg+xml").documentElement;
   if (drawn.nodeName !== "svg") return null;
   // Use the page's theme, not the system preference that the static fallback follows.
@@ -55,7 +56,7 @@ function themed(text, root) {
 
 // Makes `svg` show `placements`, each [key, part, x, y] (frames.py). A group keeps its element while its key stays, so
 // that CSS transitions move it; a new group fades in.
-function placeParts(svg, parts, placements) {
+export function placeParts(svg, parts, placements) {
   const keys = new Set(placements.map(([key]) => key));
   for (const group of [...svg.children]) if (!keys.has(group.dataset.key)) group.remove();
   const groups = new Map([...svg.children].map((group) => [group.dataset.key, group]));
@@ -74,7 +75,7 @@ function placeParts(svg, parts, placements) {
 }
 
 // Calls `act` after each change of the page's theme. Returns a function that unsubscribes.
-function onTheme(act) {
+export function onTheme(act) {
   const themes = new MutationObserver(() => setTimeout(act, 60));
   themes.observe(document.body, {
     attributes: true,
@@ -83,7 +84,7 @@ function onTheme(act) {
   return () => themes.disconnect();
 }
 
-const newId = () => Math.random().toString(36).slice(2);
+export const newId = () => Math.random().toString(36).slice(2);
 
 // anywidget gives a model's module two seconds to load. If a busy page takes longer, the model never handles another
 // message and its live view freezes. The module has loaded by now, so this function routes messages directly to the
@@ -110,7 +111,7 @@ function restoreMessageHandler(model) {
 
 // Keeps a view live only while `el` is on the screen. Out of sight, Python gets no heartbeat and stops polling, CSS
 // animations pause, and the functions in `redraws`, by the trait that they show, wait. Returns a function that ends it.
-function whileVisible(model, el, redraws, onVisibility = () => {}) {
+export function whileVisible(model, el, redraws, onVisibility = () => {}) {
   restoreMessageHandler(model);
   const view = newId();
   const pending = new Set();

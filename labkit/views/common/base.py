@@ -15,6 +15,7 @@ import anywidget
 import traitlets
 
 from labkit.base.errors import LabkitError, NotFound
+from labkit.views.common.linker import link
 from labkit.views.common.still import picture_data
 
 __all__ = ["LiveView", "View", "end_views", "module_file", "view_module"]
@@ -31,11 +32,11 @@ def module_file(name: str) -> Path:
 
 
 def view_module(*names: str) -> str:
-    """Return a view's ES module: base.js followed by the files `names`.
+    """Return a view's ES module: the files `names`, linked with all that they import.
 
-    A widget is one module, and an import would need an address that every front end can reach.
+    Code that is appended to it can use the exports of these files and of base.js.
     """
-    return "\n".join(module_file(name).read_text("utf-8") for name in ("base.js", *names))
+    return link(module_file(name) for name in ("base.js", *names))
 
 
 class View(anywidget.AnyWidget):

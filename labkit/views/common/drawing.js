@@ -6,6 +6,9 @@
 // opens below, keyed by data-id; and a trait `live`, with texts for data-live elements (and animated data-flow lines)
 // that change too often to redraw. All three are optional.
 
+import { h, onTheme, STRONG_LINE, styleElement, THEME, themed, UNSEEN, WARNING, whileVisible } from "./base.js";
+import { focusedIn } from "./controls.js";
+
 const CSS = `
 .lkd{${THEME};${STRONG_LINE}}
 .lkd-scroll{max-width:956px;max-height:600px;overflow:auto}
@@ -36,82 +39,80 @@ const CSS = `
 `;
 const NARROW_PX = 640;
 
-function render({ model, el }) {
-  const root = h("section", { class: "lkd" });
-  el.replaceChildren(styleElement(CSS), root);
-  let last = "";
-  let picked = null; // the hovered or focused group
-  let selected = null; // the group whose details are open
-  const more = h("div");
-  const scroll = h("div", { class: "lkd-scroll", tabindex: 0 });
+function detailPart({ name, head, rows }) {
+  const row = (cells, tag) => h("tr", {}, ...cells.map((cell) => h(tag, {}, cell)));
+  const body = rows.map((cells) => row(cells, "td"));
+  return [name ? h("h5", {}, name) : null, h("div", {}, h("table", {}, head ? row(head, "th") : null, body))];
+}
 
-  function pick(id) {
-    picked = id;
-    root.classList.toggle("pick", Boolean(id));
+class DrawingView {
+  constructor(model, el) {
+    this.model = model;
+    this.el = el;
+    this.last = "";
+    this.picked = null; // the hovered or focused group
+    this.selected = null; // the group whose details are open
+    this.more = h("div");
+    this.scroll = h("div", { class: "lkd-scroll", tabindex: 0 });
+    this.root = h("section", { class: "lkd" });
+    this.root.addEventListener("keydown", (event) => {
+      if (event.key === "Escape" && this.selected) this.leave();
+    });
+  }
+
+  pick(id) {
+    this.picked = id;
+    this.root.classList.toggle("pick", Boolean(id));
     const same = new Set(id ? [id] : []);
-    for (const line of root.querySelectorAll("[data-from]")) {
+    for (const line of this.root.querySelectorAll("[data-from]")) {
       const isConnected = id && (line.dataset.from === id || line.dataset.to === id);
       line.classList.toggle("same", Boolean(isConnected));
       if (isConnected) same.add(line.dataset.from).add(line.dataset.to);
     }
-    for (const group of root.querySelectorAll("[data-id]")) group.classList.toggle("same", same.has(group.dataset.id));
+    for (const group of this.root.querySelectorAll("[data-id]"))
+      group.classList.toggle("same", same.has(group.dataset.id));
   }
 
-  function choose(id) {
-    selected = id;
-    for (const group of root.querySelectorAll("[data-id][role=button]"))
+  choose(id) {
+    this.selected = id;
+    for (const group of this.root.querySelectorAll("[data-id][role=button]"))
       group.setAttribute("aria-expanded", String(group.dataset.id === id));
-    unfold();
+    this.unfold();
   }
 
-  function unfold() {
-    const detail = model.get("state").details?.[selected];
+  unfold() {
+    const detail = this.model.get("state").details?.[this.selected];
     const key = JSON.stringify(detail) || "";
-    if (more.dataset.key === key) return;
-    more.dataset.key = key;
-    if (!detail) return more.replaceChildren();
-    const close = h("button", { type: "button", "aria-label": "close", onclick: () => leave() }, "×");
-    const panel = h("div", { class: "lkd-more" }, h("h2", {}, h("span", {}, detail.title), close));
-    for (const part of detail.parts) {
-      const row = (cells, tag) =>
-        h(
-          "tr",
-          {},
-          cells.map((cell) => h(tag, {}, cell)),
-        );
-      const table = h(
-        "table",
-        {},
-        part.head ? row(part.head, "th") : null,
-        part.rows.map((cells) => row(cells, "td")),
-      );
-      panel.append(...(part.name ? [h("h5", {}, part.name)] : []), h("div", {}, table));
-    }
-    more.replaceChildren(panel);
+    if (this.more.dataset.key === key) return;
+    this.more.dataset.key = key;
+    if (!detail) return this.more.replaceChildren();
+    const close = h("button", { type: "button", "aria-label": "close", onclick: () => this.leave() }, "×");
+    const heading = h("h2", {}, h("span", {}, detail.title), close);
+    this.more.replaceChildren(h("div", { class: "lkd-more" }, heading, detail.parts.map(detailPart)));
   }
 
-  function leave() {
-    const before = [...root.querySelectorAll("[data-id]")].find((group) => group.dataset.id === selected);
-    choose(null);
+  leave() {
+    const before = [...this.root.querySelectorAll("[data-id]")].find((group) => group.dataset.id === this.selected);
+    this.choose(null);
     before?.focus();
   }
 
-  function flow() {
-    const live = model.get("live") || {};
-    for (const place of root.querySelectorAll("[data-live]")) place.textContent = live[place.dataset.live] || "";
-    for (const line of root.querySelectorAll("[data-flow]"))
+  flow() {
+    const live = this.model.get("live") || {};
+    for (const place of this.root.querySelectorAll("[data-live]")) place.textContent = live[place.dataset.live] || "";
+    for (const line of this.root.querySelectorAll("[data-flow]"))
       line.classList.toggle("flows", Boolean(live[line.dataset.flow]));
   }
 
-  function draw() {
-    const state = model.get("state");
+  draw() {
+    const { root, el, scroll } = this;
+    const state = this.model.get("state");
     const svg = state.narrow && el.clientWidth && el.clientWidth < NARROW_PX ? state.narrow : state.svg;
-    unfold();
+    this.unfold();
     const key = `${svg}|${state.error}`;
-    if (key === last) return;
-    last = key;
-    const active = root.getRootNode().activeElement;
-    const focused = active && root.contains(active) ? active.dataset.id : null;
+    if (key === this.last) return;
+    this.last = key;
+    const focused = focusedIn(root)?.dataset.id;
     root.setAttribute("aria-label", `${state.name} view`);
     const { scrollTop } = scroll;
     root.replaceChildren();
@@ -122,41 +123,43 @@ function render({ model, el }) {
       root.append(scroll);
       scroll.scrollTop = scrollTop;
     }
-    root.append(more, h("div", { class: "lkd-sr" }, state.text || ""));
-    for (const group of root.querySelectorAll("[data-id]")) {
-      group.setAttribute("tabindex", "0");
-      group.addEventListener("mouseenter", () => pick(group.dataset.id));
-      group.addEventListener("mouseleave", () => pick(null));
-      group.addEventListener("focus", () => pick(group.dataset.id));
-      group.addEventListener("blur", () => pick(null));
-      if (!state.details?.[group.dataset.id]) continue;
-      const toggle = () => choose(selected === group.dataset.id ? null : group.dataset.id);
-      group.setAttribute("role", "button");
-      group.setAttribute("aria-expanded", String(selected === group.dataset.id));
-      group.addEventListener("click", toggle);
-      group.addEventListener("keydown", (event) => {
-        if (event.key !== "Enter" && event.key !== " ") return;
-        event.preventDefault();
-        toggle();
-      });
-    }
-    if (picked) pick(picked);
-    flow();
+    root.append(this.more, h("div", { class: "lkd-sr" }, state.text || ""));
+    for (const group of root.querySelectorAll("[data-id]")) this.makeInteractive(group, state);
+    if (this.picked) this.pick(this.picked);
+    this.flow();
     if (focused) [...root.querySelectorAll("[data-id]")].find((group) => group.dataset.id === focused)?.focus();
   }
 
+  makeInteractive(group, state) {
+    group.setAttribute("tabindex", "0");
+    group.addEventListener("mouseenter", () => this.pick(group.dataset.id));
+    group.addEventListener("mouseleave", () => this.pick(null));
+    group.addEventListener("focus", () => this.pick(group.dataset.id));
+    group.addEventListener("blur", () => this.pick(null));
+    if (!state.details?.[group.dataset.id]) return;
+    const toggle = () => this.choose(this.selected === group.dataset.id ? null : group.dataset.id);
+    group.setAttribute("role", "button");
+    group.setAttribute("aria-expanded", String(this.selected === group.dataset.id));
+    group.addEventListener("click", toggle);
+    group.addEventListener("keydown", (event) => {
+      if (event.key !== "Enter" && event.key !== " ") return;
+      event.preventDefault();
+      toggle();
+    });
+  }
+}
+
+function render({ model, el }) {
+  const view = new DrawingView(model, el);
+  el.replaceChildren(styleElement(CSS), view.root);
   const unthemed = onTheme(() => {
-    last = "";
-    draw();
+    view.last = "";
+    view.draw();
   });
-  const leaveOnEscape = (event) => {
-    if (event.key === "Escape" && selected) leave();
-  };
-  root.addEventListener("keydown", leaveOnEscape);
-  const sizes = new ResizeObserver(() => draw());
+  const sizes = new ResizeObserver(() => view.draw());
   sizes.observe(el);
-  draw();
-  const gone = whileVisible(model, el, { state: draw, live: flow });
+  view.draw();
+  const gone = whileVisible(model, el, { state: () => view.draw(), live: () => view.flow() });
   return () => {
     unthemed();
     sizes.disconnect();

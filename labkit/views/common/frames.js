@@ -1,6 +1,10 @@
 // Shows multi-frame pictures with the controls of steps.js. Python draws everything (frames.py): `parts` are drawings,
 // and a frame lists its parts and their positions.
 
+import { h, placeParts, s, STRONG_LINE, styleElement, THEME, WARNING, whileVisible } from "./base.js";
+import { showWarning } from "./controls.js";
+import { stepFrame, STEPS_CSS } from "./steps.js";
+
 const CSS = `
 .lkfr{${THEME};${STRONG_LINE};padding:4px 2px 8px;max-width:940px}
 .lkfr-head{display:flex;flex-wrap:wrap;align-items:center;gap:4px 12px;margin:2px 0 8px}
@@ -26,6 +30,72 @@ const CSS = `
 ${STEPS_CSS}`;
 const WIDTH = 940;
 
+class FramePlayer {
+  constructor(model) {
+    this.model = model;
+    this.svg = s("svg", { tabindex: 0, role: "img" });
+    this.slider = h("input", { type: "range", min: 0, "aria-label": "moment" });
+    this.at = -1;
+    this.clock = null;
+    this.previousNames = null;
+    this.steps = stepFrame({
+      label: "moments",
+      at: () => this.at,
+      last: () => this.frames().length - 1,
+      go: (to) => this.go(to),
+      run: (on) => this.run(on),
+      place: () => this.frames()[this.at][1] && `${this.frames()[this.at][1]} · `,
+      arrange: ({ back, play, next }, say) => [back, play, next, this.slider, say],
+    });
+    this.slider.addEventListener("input", () => {
+      this.steps.play(false);
+      this.go(Number(this.slider.value));
+    });
+    this.svg.addEventListener("keydown", this.steps.keys);
+  }
+
+  // [name, time, say, height, placements], where a placement is [key, part, x, y]
+  frames() {
+    return this.model.get("state").frames;
+  }
+
+  go(to) {
+    this.at = Math.max(0, Math.min(this.frames().length - 1, to));
+    const [, time, say, , placements] = this.frames()[this.at];
+    const height = Math.max(...this.frames().map((entry) => entry[3])); // the buttons stay where they are
+    const parts = this.model.get("state").parts;
+    this.svg.setAttribute("viewBox", `0 0 ${WIDTH} ${height}`);
+    this.svg.setAttribute("aria-label", say);
+    placeParts(this.svg, parts, placements);
+    this.slider.max = this.frames().length - 1;
+    this.slider.value = this.at;
+    this.slider.setAttribute("aria-valuetext", `${time} ${say}`);
+    this.steps.tell(say);
+  }
+
+  run(on) {
+    clearInterval(this.clock);
+    if (on)
+      this.clock = setInterval(() => {
+        this.go(this.at + 1);
+        if (this.at >= this.frames().length - 1) this.steps.play(false);
+      }, this.model.get("state").step_ms);
+  }
+
+  draw(state) {
+    const { at, previousNames } = this;
+    const isStory = state.frames.length > 1; // a single frame needs no controls
+    for (const control of [...this.steps.bar.querySelectorAll("button"), this.slider])
+      control.style.display = isStory ? "" : "none";
+    const names = state.frames.map((entry) => entry[0]);
+    const follows = previousNames && at === previousNames.length - 1; // a view on the last frame follows new frames
+    const same = previousNames ? names.indexOf(previousNames[at]) : -1;
+    const first = !previousNames || (previousNames[0] !== names[0] && same < 0);
+    this.previousNames = names;
+    this.go(first ? state.start : follows && state.follows ? names.length - 1 : Math.max(0, same));
+  }
+}
+
 function render({ model, el }) {
   const root = h("section", { class: "lkfr" });
   const head = h("div", { class: "lkfr-head" });
@@ -43,79 +113,23 @@ function render({ model, el }) {
   document.addEventListener("fullscreenchange", rename);
   rename();
   head.append(title, facts, full);
-  const svg = s("svg", { tabindex: 0, role: "img" });
-  const slider = h("input", { type: "range", min: 0, "aria-label": "moment" });
-  let at = -1;
-  let clock = null;
-  const frames = () => model.get("state").frames;
+  const player = new FramePlayer(model);
 
-  // [name, time, say, height, placements], where a placement is [key, part, x, y]
-  function go(to) {
-    at = Math.max(0, Math.min(frames().length - 1, to));
-    const [, time, say, , placements] = frames()[at];
-    const height = Math.max(...frames().map((entry) => entry[3])); // the buttons stay where they are
-    const parts = model.get("state").parts;
-    svg.setAttribute("viewBox", `0 0 ${WIDTH} ${height}`);
-    svg.setAttribute("aria-label", say);
-    placeParts(svg, parts, placements);
-    slider.max = frames().length - 1;
-    slider.value = at;
-    slider.setAttribute("aria-valuetext", `${time} ${say}`);
-    frame.tell(say);
-  }
-
-  function run(on) {
-    clearInterval(clock);
-    if (on)
-      clock = setInterval(() => {
-        go(at + 1);
-        if (at >= frames().length - 1) frame.play(false);
-      }, model.get("state").step_ms);
-  }
-
-  const frame = stepFrame({
-    label: "moments",
-    at: () => at,
-    last: () => frames().length - 1,
-    go,
-    run,
-    place: () => frames()[at][1] && `${frames()[at][1]} · `,
-    arrange: ({ back, play, next }, say) => [back, play, next, slider, say],
-  });
-  slider.addEventListener("input", () => {
-    frame.play(false);
-    go(Number(slider.value));
-  });
-  svg.addEventListener("keydown", frame.keys);
-
-  let previousNames = null;
   function draw() {
     const state = model.get("state");
-    const isStory = state.frames.length > 1; // a single frame needs no controls
-    for (const control of [...frame.bar.querySelectorAll("button"), slider])
-      control.style.display = isStory ? "" : "none";
     title.textContent = state.title;
     facts.textContent = state.facts.join(" · ");
-    warning.textContent = state.error ? `Not live: ${state.error}` : "";
-    warning.hidden = !state.error;
+    showWarning(warning, state.error);
     root.setAttribute("aria-label", `${state.name} view`);
-    const names = state.frames.map((entry) => entry[0]);
-    const follows = previousNames && at === previousNames.length - 1; // a view on the last frame follows new frames
-    const same = previousNames ? names.indexOf(previousNames[at]) : -1;
-    const first = !previousNames || (previousNames[0] !== names[0] && same < 0);
-    previousNames = names;
-    go(first ? state.start : follows && state.follows ? names.length - 1 : Math.max(0, same));
+    player.draw(state);
   }
 
-  const scroll = h("div", { class: "lkfr-scroll" });
-  scroll.append(svg);
-  root.append(head, warning, scroll, frame.bar);
+  root.append(head, warning, h("div", { class: "lkfr-scroll" }, player.svg), player.steps.bar);
   el.replaceChildren(styleElement(CSS), root);
   draw();
   const gone = whileVisible(model, el, { state: draw });
   return () => {
-    run(false);
-    frame.play(false);
+    player.steps.play(false);
     document.removeEventListener("fullscreenchange", rename);
     gone();
   };

@@ -69,7 +69,7 @@ class FramesView(LiveView):
     `state` is {name, title, facts, parts, frames, start, step_ms, error}.
     """
 
-    _esm = view_module("steps.js", "frames.js")
+    _esm = view_module("frames.js")
 
     def static(self) -> tuple[str, str]:
         """Return the SVG and text of the initial frame."""
@@ -79,7 +79,7 @@ class FramesView(LiveView):
 class FramesStory(View):
     """A view with a fixed sequence of frames."""
 
-    _esm = view_module("steps.js", "frames.js")
+    _esm = view_module("frames.js")
 
     def static(self) -> tuple[str, str]:
         """Return the SVG and text of the whole sequence."""

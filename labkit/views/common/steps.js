@@ -1,6 +1,8 @@
 // The controls of every step-by-step picture: back, play, next, their keyboard shortcuts, and a caption for screen
-// readers. The view owns its position and picture. `view_module` (base.py) prepends this file to the view's module,
-// because a widget is a single module.
+// readers. The view owns its position and picture.
+
+import { h } from "./base.js";
+import { button, consume } from "./controls.js";
 
 export const STEPS_CSS = `
 .lks-bar{display:flex;flex-wrap:wrap;align-items:center;gap:6px;margin:6px 0}
@@ -35,7 +37,7 @@ export function stepFrame({
   place = () => `${at() + 1} of ${last() + 1} · `,
   looks = {},
   name = "lks-bar",
-  say = Object.assign(document.createElement("div"), { className: "lks-say" }),
+  say = h("div", { class: "lks-say" }),
   arrange = ({ back, play, next: on }) => [back, play, on, say],
 }) {
   const calm = matchMedia("(prefers-reduced-motion: reduce)");
@@ -68,45 +70,11 @@ export function stepFrame({
     move(next(at(), by));
   }
 
-  function keys(event) {
-    if (event.altKey || event.ctrlKey || event.metaKey || event.target.matches("input,select,textarea")) return;
-    if (event.target.matches("button") && [" ", "Enter"].includes(event.key)) return; // the key activates the button
-    const act = {
-      " ": () => play(!playing),
-      ArrowRight: () => step(1),
-      ArrowLeft: () => step(-1),
-      Home: () => jump(0),
-      End: () => (end ? end() : jump(last())),
-    }[event.key];
-    if (!act) return;
-    act();
-    event.preventDefault();
-    event.stopPropagation(); // suppress the notebook's shortcuts
-  }
-
-  function button(key, text, act) {
-    const element = document.createElement("button");
-    const { text: content = text, ...attributes } = { type: "button", "data-key": key, ...looks[key] };
-    element.textContent = content;
-    for (const [attribute, value] of Object.entries(attributes)) element.setAttribute(attribute, value);
-    element.addEventListener("click", act);
-    return element;
-  }
-
-  const buttons = {
-    back: button("back", "◀", () => step(-1)),
-    play: button("play", "▶ Play", () => play(!playing)),
-    next: button("next", "▶", () => step(1)),
-  };
-  if (!looks.back?.text) buttons.back.setAttribute("aria-label", "one step back");
-  if (!looks.next?.text) buttons.next.setAttribute("aria-label", "one step on");
+  const toggle = () => play(!playing);
+  const keys = keyHandler({ toggle, step, start: () => jump(0), end: end ?? (() => jump(last())) });
+  const buttons = stepButtons(looks, { toggle, step });
   say.setAttribute("aria-live", "polite");
-  const bar = document.createElement("div");
-  bar.className = name;
-  bar.setAttribute("role", "group");
-  bar.setAttribute("aria-label", label);
-  bar.append(...arrange(buttons, say));
-  bar.addEventListener("keydown", keys);
+  const bar = h("div", { class: name, role: "group", "aria-label": label, onkeydown: keys }, arrange(buttons, say));
 
   // A button at the end of its range stays focusable; `disabled` would remove the focus from it.
   function update() {
@@ -133,5 +101,28 @@ export function stepFrame({
     get isPlaying() {
       return playing;
     },
+  };
+}
+
+function keyHandler({ toggle, step, start, end }) {
+  const actions = { " ": toggle, ArrowRight: () => step(1), ArrowLeft: () => step(-1), Home: start, End: end };
+  return (event) => {
+    if (event.altKey || event.ctrlKey || event.metaKey || event.target.matches("input,select,textarea")) return;
+    if (event.target.matches("button") && [" ", "Enter"].includes(event.key)) return; // the key activates the button
+    if (!actions[event.key]) return;
+    actions[event.key]();
+    consume(event);
+  };
+}
+
+function stepButtons(looks, { toggle, step }) {
+  const make = (key, symbol, label, act) => {
+    const { text, ...attributes } = looks[key] ?? {};
+    return button(text ?? symbol, act, { "data-key": key, "aria-label": text ? null : label, ...attributes });
+  };
+  return {
+    back: make("back", "◀", "one step back", () => step(-1)),
+    play: make("play", "▶ Play", null, toggle),
+    next: make("next", "▶", "one step on", () => step(1)),
   };
 }

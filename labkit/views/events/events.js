@@ -1,6 +1,8 @@
 // Draws the events view: a lane per object with a dot per event, and the same events as a list. Selecting a dot or a
 // row shows the full event. New events appear as they happen.
 
+import { h, s, styleElement, THEME, WARNING, whileVisible } from "../common/base.js";
+
 const CSS = `
 .lke{${THEME};padding:4px 2px 8px}
 .lke-head{display:flex;flex-wrap:wrap;align-items:center;gap:4px 14px;margin:2px 0 6px}
@@ -34,105 +36,109 @@ const keyOf = (row) => `${row.at} ${row.lane} ${row.action}`;
 const describeEvent = (row) =>
   `${row.time}  ${row.kind} ${row.name}: ${row.action}${row.details ? ` (${row.details})` : ""}`;
 
+function dot(row, x, y, { selected, select }) {
+  const choose = () => select(keyOf(row));
+  const ink = row.colour === "#0072B2" ? "#fff" : "#111";
+  return s(
+    "g",
+    {
+      role: "button",
+      tabindex: "0",
+      class: keyOf(row) === selected ? "chosen" : "",
+      "aria-label": describeEvent(row),
+      onclick: choose,
+      onkeydown: (event) => {
+        if (event.key === "Enter" || event.key === " ") {
+          event.preventDefault();
+          choose();
+        }
+      },
+    },
+    s("title", {}, describeEvent(row)),
+    s("circle", { cx: x, cy: y, r: 8, fill: row.colour }),
+    s(
+      "text",
+      { x, y: y + 3.5, "text-anchor": "middle", "font-size": 10.5, "font-weight": 650, style: `fill:${ink}` },
+      row.action.slice(0, 1),
+    ),
+  );
+}
+
+function lanes(state, selection) {
+  const width = WIDTH - LEFT - RIGHT;
+  const span = Math.max(1, state.until - state.since);
+  const height = TOP + state.lanes.length * LANE + 8;
+  const parts = state.lanes.map((lane, number) => {
+    const y = TOP + number * LANE;
+    const rows = state.rows.filter((row) => row.lane === lane.key);
+    const apart = Math.min(17, width / Math.max(1, rows.length - 1));
+    let last = -Infinity;
+    const dots = rows.map((row, index) => {
+      last = Math.max(LEFT + ((row.at - state.since) / span) * width, last + apart);
+      // The most recent events are spread out before the end of the lane so that they do not overlap.
+      return dot(row, Math.min(last, WIDTH - RIGHT - (rows.length - 1 - index) * apart), y, selection);
+    });
+    return [
+      s("text", { x: 0, y: y + 2, "font-size": 13, "font-weight": 600 }, short(lane.name, 21)),
+      s("text", { x: 0, y: y + 16, "font-size": 11, class: "soft" }, lane.kind),
+      s("line", { x1: LEFT, x2: WIDTH - RIGHT, y1: y, y2: y }),
+      ...dots,
+    ];
+  });
+  const marks = [0, 0.5, 1].map((share) =>
+    s(
+      "text",
+      {
+        x: LEFT + share * width,
+        y: height - 2,
+        "font-size": 11,
+        class: "soft",
+        "text-anchor": ["start", "middle", "end"][share * 2],
+      },
+      clock(state.since + share * span),
+    ),
+  );
+  return s(
+    "svg",
+    { viewBox: `0 0 ${WIDTH} ${height}`, role: "group", "aria-label": "Events by object and time" },
+    ...parts,
+    ...marks,
+  );
+}
+
+function list(state, isOpen, ontoggle) {
+  const rows = [...state.rows]
+    .reverse()
+    .map((row) =>
+      h("tr", {}, ...[row.time, row.kind, row.name, row.action, row.details].map((cell) => h("td", {}, cell))),
+    );
+  const head = h(
+    "tr",
+    {},
+    ...["TIME", "TYPE", "OBJECT", "ACTION", "DETAILS"].map((title) => h("th", { scope: "col" }, title)),
+  );
+  return h(
+    "details",
+    { open: isOpen, ontoggle },
+    h("summary", {}, `All ${state.rows.length} events as a list`),
+    h("div", { class: "lke-rows" }, h("table", {}, h("thead", {}, head), h("tbody", {}, ...rows))),
+  );
+}
+
 function render({ model, el }) {
   const root = h("section", { class: "lke", "aria-label": "Events view" });
   el.replaceChildren(styleElement(CSS), root);
   let selected = null;
   let isOpen = false;
 
-  function dot(row, x, y) {
-    const choose = () => {
-      selected = keyOf(row);
-      draw();
-      root.querySelector("g.chosen")?.focus();
-    };
-    const ink = row.colour === "#0072B2" ? "#fff" : "#111";
-    return s(
-      "g",
-      {
-        role: "button",
-        tabindex: "0",
-        class: keyOf(row) === selected ? "chosen" : "",
-        "aria-label": describeEvent(row),
-        onclick: choose,
-        onkeydown: (event) => {
-          if (event.key === "Enter" || event.key === " ") {
-            event.preventDefault();
-            choose();
-          }
-        },
-      },
-      s("title", {}, describeEvent(row)),
-      s("circle", { cx: x, cy: y, r: 8, fill: row.colour }),
-      s(
-        "text",
-        { x, y: y + 3.5, "text-anchor": "middle", "font-size": 10.5, "font-weight": 650, style: `fill:${ink}` },
-        row.action.slice(0, 1),
-      ),
-    );
+  function select(key) {
+    selected = key;
+    draw();
+    root.querySelector("g.chosen")?.focus();
   }
 
-  function lanes(state) {
-    const width = WIDTH - LEFT - RIGHT;
-    const span = Math.max(1, state.until - state.since);
-    const height = TOP + state.lanes.length * LANE + 8;
-    const parts = state.lanes.map((lane, number) => {
-      const y = TOP + number * LANE;
-      const rows = state.rows.filter((row) => row.lane === lane.key);
-      const apart = Math.min(17, width / Math.max(1, rows.length - 1));
-      let last = -Infinity;
-      const dots = rows.map((row, index) => {
-        last = Math.max(LEFT + ((row.at - state.since) / span) * width, last + apart);
-        // The most recent events are spread out before the end of the lane so that they do not overlap.
-        return dot(row, Math.min(last, WIDTH - RIGHT - (rows.length - 1 - index) * apart), y);
-      });
-      return [
-        s("text", { x: 0, y: y + 2, "font-size": 13, "font-weight": 600 }, short(lane.name, 21)),
-        s("text", { x: 0, y: y + 16, "font-size": 11, class: "soft" }, lane.kind),
-        s("line", { x1: LEFT, x2: WIDTH - RIGHT, y1: y, y2: y }),
-        ...dots,
-      ];
-    });
-    const marks = [0, 0.5, 1].map((share) =>
-      s(
-        "text",
-        {
-          x: LEFT + share * width,
-          y: height - 2,
-          "font-size": 11,
-          class: "soft",
-          "text-anchor": ["start", "middle", "end"][share * 2],
-        },
-        clock(state.since + share * span),
-      ),
-    );
-    return s(
-      "svg",
-      { viewBox: `0 0 ${WIDTH} ${height}`, role: "group", "aria-label": "Events by object and time" },
-      ...parts,
-      ...marks,
-    );
-  }
-
-  function list(state) {
-    const rows = [...state.rows]
-      .reverse()
-      .map((row) =>
-        h("tr", {}, ...[row.time, row.kind, row.name, row.action, row.details].map((cell) => h("td", {}, cell))),
-      );
-    const head = h(
-      "tr",
-      {},
-      ...["TIME", "TYPE", "OBJECT", "ACTION", "DETAILS"].map((title) => h("th", { scope: "col" }, title)),
-    );
-    const details = h(
-      "details",
-      { open: isOpen ? "" : null },
-      h("summary", {}, `All ${state.rows.length} events as a list`),
-      h("div", { class: "lke-rows" }, h("table", {}, h("thead", {}, head), h("tbody", {}, ...rows))),
-    );
-    details.addEventListener("toggle", () => (isOpen = details.open));
-    return details;
+  function onToggle(event) {
+    isOpen = event.target.open;
   }
 
   function draw() {
@@ -149,9 +155,11 @@ function render({ model, el }) {
         ),
       ),
       state.error ? h("div", { class: "lke-warn", role: "alert" }, `Not live: ${state.error}`) : "",
-      state.rows.length ? lanes(state) : h("p", {}, "Nothing has happened yet: run a container and watch."),
+      state.rows.length
+        ? lanes(state, { selected, select })
+        : h("p", {}, "Nothing has happened yet: run a container and watch."),
       h("div", { class: "lke-say", role: "status" }, picked ? h("code", {}, describeEvent(picked)) : ""),
-      state.rows.length ? list(state) : "",
+      state.rows.length ? list(state, isOpen, onToggle) : "",
     );
   }
 

@@ -23,7 +23,7 @@ class LayersView(LiveView):
     One file's lookup is traced through the layers.
     """
 
-    _esm = view_module("steps.js", "layers.js")
+    _esm = view_module("layers.js")
 
     def __init__(self, client: LabClient, words: list[str], **kwargs: Any) -> None:
         self._open: set[str] = {"/"}

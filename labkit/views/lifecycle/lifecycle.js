@@ -1,6 +1,9 @@
 // Draws the lifecycle view: a state diagram (laid out by picture.py), the containers in each state, and the
 // selected container's history. A state change highlights its arrow.
 
+import { h, newId, s, STRONG_LINE, styleElement, THEME, UNSEEN, WARNING, whileVisible } from "../common/base.js";
+import { focusedIn } from "../common/controls.js";
+
 const CSS = `
 .lkl{${THEME};${STRONG_LINE};padding:4px 4px 8px;max-height:630px;overflow:auto}
 .lkl *{box-sizing:border-box}
@@ -41,6 +44,105 @@ padding:6px 10px;border-radius:8px;border:1px solid var(--vscode-editorWidget-bo
 
 const short = (text, room) => (text.length <= room ? text : `${text.slice(0, room - 1)}…`);
 
+function stateDiagram(state, { selected, moved, marker }) {
+  const way = state.containers.find((container) => container.id === selected)?.steps ?? [];
+  const visited = new Set(way.map((step) => step.state));
+  const taken = new Set(way.map((step, i) => `${i ? way[i - 1].state : ""}>${step.state}`));
+  const arrows = state.arrows.map((a) => {
+    const key = `${a.from}>${a.to}`;
+    return s(
+      "g",
+      { class: `arrow${taken.has(key) ? " way" : ""}${moved.has(key) ? " go" : ""}` },
+      s("path", { d: a.path, "marker-end": `url(#${marker})` }),
+      s("text", { x: a.x, y: a.y, "text-anchor": a.anchor }, a.label),
+    );
+  });
+  const nodes = state.nodes.map((node) => stateBox(node, visited));
+  return s(
+    "svg",
+    {
+      viewBox: `0 0 ${state.width} ${state.height}`,
+      role: "img",
+      "aria-label": "States of containers and the changes that are allowed",
+    },
+    s("defs", {}, arrowhead(marker)),
+    arrows,
+    s("circle", { cx: state.start.x, cy: state.start.y, r: 6, style: "fill:var(--fg)" }),
+    nodes,
+  );
+}
+
+function stateBox(n, visited) {
+  const full = n.containers.length > 0;
+  const middle = n.x + n.w / 2;
+  const more = n.containers.length > 1 ? ` +${n.containers.length - 1}` : "";
+  return s(
+    "g",
+    { class: `node${full ? " full" : ""}${visited.has(n.id) ? " way" : ""}` },
+    s("title", {}, `${n.id}: ${n.meaning}${full ? ` — ${n.containers.join(", ")}` : ""}`),
+    s("rect", { x: n.x, y: n.y, width: n.w, height: n.h, rx: 10, style: full ? `fill:${n.colour}` : null }),
+    s("text", { class: "n", x: middle, y: n.y + (full ? 23 : 33), style: full ? `fill:${n.ink}` : null }, n.id),
+    full
+      ? s(
+          "text",
+          { class: "c", x: middle, y: n.y + 42, style: `fill:${n.ink}` },
+          short(n.containers[0], 18 - more.length) + more,
+        )
+      : null,
+  );
+}
+
+function arrowhead(marker) {
+  return s(
+    "marker",
+    {
+      id: marker,
+      viewBox: "0 0 8 8",
+      refX: 7,
+      refY: 4,
+      markerWidth: 8,
+      markerHeight: 8,
+      markerUnits: "userSpaceOnUse",
+      orient: "auto-start-reverse",
+    },
+    s("path", { d: "M0,0.6 L7.4,4 L0,7.4 z", fill: "context-stroke" }),
+  );
+}
+
+function containerList(state, selected, toggle) {
+  const colours = Object.fromEntries(state.nodes.map((n) => [n.id, n.colour]));
+  if (!state.containers.length) return h("p", { style: "color:var(--soft);margin:4px 0" }, "No container yet.");
+  const rows = state.containers.map((container) =>
+    h(
+      "button",
+      {
+        class: "lkl-row",
+        "data-id": container.id,
+        "aria-pressed": String(container.id === selected),
+        onclick: () => toggle(container.id),
+      },
+      h("b", {}, container.name),
+      h("span", { class: "s" }, container.status || container.state),
+      h(
+        "span",
+        { class: "lkl-way" },
+        container.steps.slice(-8).map((step) => historyStep(step, colours)),
+      ),
+    ),
+  );
+  return h("div", { class: "lkl-list" }, rows);
+}
+
+function historyStep(step, colours) {
+  return h(
+    "span",
+    { class: "lkl-step", title: `${step.time} ${step.action}` },
+    h("i", { style: `background:${colours[step.state] ?? "#8a8a8a"}` }),
+    `${step.state}`,
+    h("span", {}, step.stayed || `since ${step.time}`),
+  );
+}
+
 function render({ model, el }) {
   const view = newId();
   const marker = `lkl-${view}`;
@@ -50,107 +152,9 @@ function render({ model, el }) {
   let before = new Map();
   el.replaceChildren(styleElement(CSS), root);
 
-  function map(state, moved) {
-    const way = state.containers.find((container) => container.id === selected)?.steps ?? [];
-    const visited = new Set(way.map((step) => step.state));
-    const taken = new Set(way.map((step, i) => `${i ? way[i - 1].state : ""}>${step.state}`));
-    const arrows = state.arrows.map((a) => {
-      const key = `${a.from}>${a.to}`;
-      return s(
-        "g",
-        { class: `arrow${taken.has(key) ? " way" : ""}${moved.has(key) ? " go" : ""}` },
-        s("path", { d: a.path, "marker-end": `url(#${marker})` }),
-        s("text", { x: a.x, y: a.y, "text-anchor": a.anchor }, a.label),
-      );
-    });
-    const nodes = state.nodes.map((n) => {
-      const full = n.containers.length > 0;
-      const middle = n.x + n.w / 2;
-      const more = n.containers.length > 1 ? ` +${n.containers.length - 1}` : "";
-      return s(
-        "g",
-        { class: `node${full ? " full" : ""}${visited.has(n.id) ? " way" : ""}` },
-        s("title", {}, `${n.id}: ${n.meaning}${full ? ` — ${n.containers.join(", ")}` : ""}`),
-        s("rect", { x: n.x, y: n.y, width: n.w, height: n.h, rx: 10, style: full ? `fill:${n.colour}` : null }),
-        s("text", { class: "n", x: middle, y: n.y + (full ? 23 : 33), style: full ? `fill:${n.ink}` : null }, n.id),
-        full
-          ? s(
-              "text",
-              { class: "c", x: middle, y: n.y + 42, style: `fill:${n.ink}` },
-              short(n.containers[0], 18 - more.length) + more,
-            )
-          : null,
-      );
-    });
-    return s(
-      "svg",
-      {
-        viewBox: `0 0 ${state.width} ${state.height}`,
-        role: "img",
-        "aria-label": "States of containers and the changes that are allowed",
-      },
-      s(
-        "defs",
-        {},
-        s(
-          "marker",
-          {
-            id: marker,
-            viewBox: "0 0 8 8",
-            refX: 7,
-            refY: 4,
-            markerWidth: 8,
-            markerHeight: 8,
-            markerUnits: "userSpaceOnUse",
-            orient: "auto-start-reverse",
-          },
-          s("path", { d: "M0,0.6 L7.4,4 L0,7.4 z", fill: "context-stroke" }),
-        ),
-      ),
-      arrows,
-      s("circle", { cx: state.start.x, cy: state.start.y, r: 6, style: "fill:var(--fg)" }),
-      nodes,
-    );
-  }
-
-  function list(state) {
-    const colours = Object.fromEntries(state.nodes.map((n) => [n.id, n.colour]));
-    if (!state.containers.length) return h("p", { style: "color:var(--soft);margin:4px 0" }, "No container yet.");
-    return h(
-      "div",
-      { class: "lkl-list" },
-      state.containers.map((container) =>
-        h(
-          "button",
-          {
-            class: "lkl-row",
-            "data-id": container.id,
-            "aria-pressed": String(container.id === selected),
-            onclick: () => {
-              selected = selected === container.id ? null : container.id;
-              draw();
-            },
-          },
-          h("b", {}, container.name),
-          h("span", { class: "s" }, container.status || container.state),
-          h(
-            "span",
-            { class: "lkl-way" },
-            container.steps
-              .slice(-8)
-              .map((step) =>
-                h(
-                  "span",
-                  { class: "lkl-step", title: `${step.time} ${step.action}` },
-                  h("i", { style: `background:${colours[step.state] ?? "#8a8a8a"}` }),
-                  `${step.state}`,
-                  h("span", {}, step.stayed || `since ${step.time}`),
-                ),
-              ),
-          ),
-        ),
-      ),
-    );
+  function toggle(id) {
+    selected = selected === id ? null : id;
+    draw();
   }
 
   function draw() {
@@ -170,8 +174,7 @@ function render({ model, el }) {
     before = now;
     if (announcements.length) spoken.textContent = announcements.join(". ");
     if (!now.has(selected)) selected = null;
-    const active = root.getRootNode().activeElement;
-    const focused = active && root.contains(active) ? active.dataset.id : null;
+    const focused = focusedIn(root)?.dataset.id;
     root.classList.toggle("pick", selected !== null);
     root.replaceChildren(
       h(
@@ -181,8 +184,8 @@ function render({ model, el }) {
         "Life of a container",
       ),
       ...(state.error ? [h("div", { class: "lkl-warn", role: "status" }, `Not live: ${state.error}`)] : []),
-      map(state, moved),
-      list(state),
+      stateDiagram(state, { selected, moved, marker }),
+      containerList(state, selected, toggle),
       spoken,
     );
     if (focused) root.querySelector(`[data-id="${focused}"]`)?.focus();

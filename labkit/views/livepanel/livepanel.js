@@ -1,5 +1,7 @@
 // Draws the panel of a background job: title, state, a stop button, and the end of its output.
 
+import { h, styleElement, THEME, whileVisible } from "../common/base.js";
+
 const CSS = `
 .lkp{${THEME};border:1px solid var(--line);border-radius:10px;overflow:hidden;margin:4px 2px;background:var(--back)}
 .lkp-head{display:flex;align-items:center;gap:12px;padding:7px 12px;background:var(--panel);border-bottom:1px solid var(--line)}

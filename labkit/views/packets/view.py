@@ -24,7 +24,7 @@ _SECONDS = 600
 class PacketsView(LiveView):
     """A widget for one capture, which can start another of the same target."""
 
-    _esm = view_module("steps.js", "packets.js")
+    _esm = view_module("packets.js")
     wishes: ClassVar[JsonDict] = {}
     """Extra parameters for a new capture."""
 

@@ -1,5 +1,7 @@
 // Draws a multiple-choice question. Python holds the state.
 
+import { styleElement, THEME } from "../common/base.js";
+
 const STYLE = `
 .lk-predict { ${THEME}; border-left: 4px solid var(--focus); padding: .6em 1em; margin: .3em 0;
   background: rgba(127,127,127,.13);

@@ -3,7 +3,7 @@
 const BY_NAME = new Intl.Collator("en", { numeric: true });
 
 // Returns the last index in an ascending list whose value is at most `target`, or -1.
-function upTo(list, target, of = (x) => x) {
+export function upTo(list, target, of = (x) => x) {
   let low = 0,
     high = list.length;
   while (low < high) {
@@ -15,7 +15,7 @@ function upTo(list, target, of = (x) => x) {
 }
 
 // An index of accumulated states (shared where unchanged), messages and partitions, so that stepping back is a lookup.
-class Trace {
+export class Trace {
   constructor(piece) {
     this.meta = piece.meta;
     this.first = piece.events.length ? piece.events[0].step : piece.next + 1;
@@ -139,7 +139,7 @@ class Trace {
 }
 
 // The same names as in messages.py.
-function messageName(message) {
+export function messageName(message) {
   const [kind, , , isAccepted, , field] = message;
   if (kind === "Vote") return field ? "PreVote" : "RequestVote";
   if (kind === "Append") return field.length ? "AppendEntries" : "heartbeat";
@@ -147,3 +147,5 @@ function messageName(message) {
     return !isAccepted ? "rejected" : kind === "VoteReply" ? "vote granted" : "success";
   return kind;
 }
+
+export const isRoutine = (message) => ["heartbeat", "success"].includes(messageName(message));

@@ -56,7 +56,7 @@ def _is_routine(event: Mapping[str, Any]) -> bool:
 class RaftView(LiveView):
     """The view of a Raft cluster: a guided tour, and an explorer of every event."""
 
-    _esm = view_module("steps.js", "rafttrace.js", "raftdrawing.js", "rafttour.js", "raft.js")
+    _esm = view_module("raft.js")
 
     piece = traitlets.Dict().tag(sync=True)
     """A complete recorded run. Empty for a live view, whose events are sent as messages."""

@@ -1,5 +1,8 @@
 // Draws the timeline of %explain: one row per step with its actor and time, and the reason for the selected step.
 
+import { h, styleElement, THEME } from "../common/base.js";
+import { button } from "../common/controls.js";
+
 const CSS = `
 .lkt{${THEME};padding:4px 2px 8px}
 .lkt *{box-sizing:border-box}
@@ -40,103 +43,72 @@ align-items:center;width:100%;padding:2px 12px;cursor:pointer;font-size:12.5px;b
 @media (max-width:640px){.lkt-row{grid-template-columns:minmax(9em,1fr) minmax(6em,1fr) 5.2em}.lkt-row>.call{display:none}}
 `;
 
-function render({ model, el }) {
-  const state = model.get("state");
-  const root = h("section", { class: "lkt", "aria-label": `Timeline of ${state.title}` });
-  const why = h("div", { class: "lkt-why", "aria-live": "polite" });
-  const colour = (by) => state.colours[by] ?? "#888888";
-  let selected = -1;
+function stepRow(step, colour, onclick) {
+  return h(
+    "button",
+    {
+      class: `lkt-row${step.error ? " bad" : ""}`,
+      role: "option",
+      "aria-label": `${step.by}: ${step.name}, ${step.took}. ${step.why}`,
+      onclick,
+    },
+    h("span", { class: "n" }, h("i", { style: `background:${colour(step.by)}` }), step.name),
+    h("span", { class: "call", title: step.call }, step.call || step.detail),
+    h("span", { class: "lkt-track" }, h("i", { style: `background:${colour(step.by)}` })),
+    h("span", { class: "t" }, step.took),
+  );
+}
 
-  function choose(index, focus) {
-    selected = Math.max(0, Math.min(state.steps.length - 1, index));
-    const step = state.steps[selected];
-    rows.forEach((row, i) => {
-      row.setAttribute("aria-selected", String(i === selected));
-      row.tabIndex = i === selected ? 0 : -1;
-    });
-    if (focus) rows[selected].focus();
-    why.style.setProperty("--c", colour(step.by));
-    why.replaceChildren(
-      ...[
-        h(
-          "p",
-          {},
-          h("b", {}, step.name),
-          h("span", { class: "s" }, ` · ${state.who[step.by] ?? step.by} · ${step.ns.toLocaleString("en")} ns`),
-        ),
-        h("p", {}, step.why),
-        h(
-          "p",
-          {},
-          step.call ? h("span", { class: "call" }, step.call) : null,
-          step.detail ? h("span", { class: "s" }, `  ${step.detail}`) : null,
-        ),
-        step.error ? h("p", {}, h("b", {}, `failed: ${step.error}`)) : null,
-      ].filter(Boolean),
-    );
-  }
-
-  let isFullRange = false;
-  const range = () => (isFullRange ? [0, state.total_us] : [state.focus_us[0], state.focus_us[1]]);
-  function place() {
-    const [from, to] = range();
-    const percent = (at) => (100 * (Math.max(from, Math.min(to, at)) - from)) / (to - from);
-    state.steps.forEach((step, index) => {
-      const [left, right] = [percent(step.start_us), percent(step.start_us + step.length_us)];
-      const out = step.start_us > to || step.start_us + step.length_us < from;
-      const bar = rows[index].querySelector(".lkt-track i");
-      bar.style.left = `min(${left}%, calc(100% - 3px))`;
-      bar.style.width = `${right - left}%`;
-      bar.style.opacity = out ? "0.3" : "1";
-      bar.classList.toggle("on", step.start_us < from || step.start_us + step.length_us > to);
-    });
-    for (const button of scale.querySelectorAll("button"))
-      button.setAttribute("aria-checked", String((button.dataset.scale === "whole") === isFullRange));
-  }
-  const button = (name, text) =>
+function explanation(state, step) {
+  return [
     h(
-      "button",
-      {
-        role: "radio",
-        "data-scale": name,
-        type: "button",
-        onclick: () => {
-          isFullRange = name === "whole";
-          place();
-        },
-      },
-      text,
-    );
+      "p",
+      {},
+      h("b", {}, step.name),
+      h("span", { class: "s" }, ` · ${state.who[step.by] ?? step.by} · ${step.ns.toLocaleString("en")} ns`),
+    ),
+    h("p", {}, step.why),
+    h(
+      "p",
+      {},
+      step.call ? h("span", { class: "call" }, step.call) : null,
+      step.detail ? h("span", { class: "s" }, `  ${step.detail}`) : null,
+    ),
+    step.error ? h("p", {}, h("b", {}, `failed: ${step.error}`)) : null,
+  ].filter(Boolean);
+}
+
+function placeBars(state, rows, [from, to]) {
+  const percent = (at) => (100 * (Math.max(from, Math.min(to, at)) - from)) / (to - from);
+  state.steps.forEach((step, index) => {
+    const [left, right] = [percent(step.start_us), percent(step.start_us + step.length_us)];
+    const out = step.start_us > to || step.start_us + step.length_us < from;
+    const bar = rows[index].querySelector(".lkt-track i");
+    bar.style.left = `min(${left}%, calc(100% - 3px))`;
+    bar.style.width = `${right - left}%`;
+    bar.style.opacity = out ? "0.3" : "1";
+    bar.classList.toggle("on", step.start_us < from || step.start_us + step.length_us > to);
+  });
+}
+
+// Returns the switch between the scale of the container's start and that of the whole command.
+function scaleSwitch(state, rows) {
+  function setScale(name) {
+    placeBars(state, rows, name === "whole" ? [0, state.total_us] : state.focus_us);
+    for (const radio of scale.children) radio.setAttribute("aria-checked", String(radio.dataset.scale === name));
+  }
+  const choice = (name, text) => button(text, () => setScale(name), { role: "radio", "data-scale": name });
   const scale = h(
     "div",
     { class: "lkt-seg", role: "radiogroup", "aria-label": "Scale of the bars" },
-    button("focus", `the start, ${state.focus_text}`),
-    button("whole", `whole command, ${state.total_text}`),
+    choice("focus", `the start, ${state.focus_text}`),
+    choice("whole", `whole command, ${state.total_text}`),
   );
+  if (rows.length) setScale("focus");
+  return scale;
+}
 
-  const rows = state.steps.map((step, index) => {
-    return h(
-      "button",
-      {
-        class: `lkt-row${step.error ? " bad" : ""}`,
-        role: "option",
-        "aria-selected": "false",
-        tabindex: index ? "-1" : "0",
-        "aria-label": `${step.by}: ${step.name}, ${step.took}. ${step.why}`,
-        onclick: () => choose(index, true),
-      },
-      h("span", { class: "n" }, h("i", { style: `background:${colour(step.by)}` }), step.name),
-      h("span", { class: "call", title: step.call }, step.call || step.detail),
-      h("span", { class: "lkt-track" }, h("i", { style: `background:${colour(step.by)}` })),
-      h("span", { class: "t" }, step.took),
-    );
-  });
-  const keys = { ArrowDown: 1, ArrowUp: -1, PageDown: 10, PageUp: -10, Home: -1e6, End: 1e6 };
-  const onkeydown = (event) => {
-    if (!(event.key in keys)) return;
-    event.preventDefault();
-    choose(selected + keys[event.key], true);
-  };
+function processChain(state, colour) {
   const chain = state.processes.map((proc, i) => [
     i ? h("span", { class: "lkt-to", "aria-hidden": "true" }, "→") : null,
     h(
@@ -153,6 +125,39 @@ function render({ model, el }) {
       ),
     ),
   ]);
+  return h(
+    "div",
+    { class: "lkt-chain", role: "group", "aria-label": "Processes, each started by the one before it" },
+    chain,
+  );
+}
+
+function render({ model, el }) {
+  const state = model.get("state");
+  const root = h("section", { class: "lkt", "aria-label": `Timeline of ${state.title}` });
+  const why = h("div", { class: "lkt-why", "aria-live": "polite" });
+  const colour = (by) => state.colours[by] ?? "#888888";
+  let selected = -1;
+
+  function choose(index, focus) {
+    selected = Math.max(0, Math.min(state.steps.length - 1, index));
+    const step = state.steps[selected];
+    rows.forEach((row, i) => {
+      row.setAttribute("aria-selected", String(i === selected));
+      row.tabIndex = i === selected ? 0 : -1;
+    });
+    if (focus) rows[selected].focus();
+    why.style.setProperty("--c", colour(step.by));
+    why.replaceChildren(...explanation(state, step));
+  }
+
+  const rows = state.steps.map((step, index) => stepRow(step, colour, () => choose(index, true)));
+  const keys = { ArrowDown: 1, ArrowUp: -1, PageDown: 10, PageUp: -10, Home: -1e6, End: 1e6 };
+  const onkeydown = (event) => {
+    if (!(event.key in keys)) return;
+    event.preventDefault();
+    choose(selected + keys[event.key], true);
+  };
   const actors = Object.keys(state.who).filter((by) => state.steps.some((step) => step.by === by));
   root.append(
     h(
@@ -161,30 +166,20 @@ function render({ model, el }) {
       h("div", { class: "what" }, state.title),
       h("span", { class: "sum" }, `${state.total_text} in all`),
     ),
-    ...(chain.length
-      ? [
-          h(
-            "div",
-            { class: "lkt-chain", role: "group", "aria-label": "Processes, each started by the one before it" },
-            chain,
-          ),
-        ]
-      : []),
+    ...(state.processes.length ? [processChain(state, colour)] : []),
     h(
       "div",
       { class: "lkt-legend" },
       actors.map((by) => h("span", {}, h("i", { style: `background:${colour(by)}` }), state.who[by])),
-      scale,
+      scaleSwitch(state, rows),
     ),
     h("div", { class: "lkt-rows", role: "listbox", "aria-label": "Steps in order of time", onkeydown }, rows),
     why,
   );
   if (state.problem) root.append(h("p", {}, `The kernel’s steps are not known here: ${state.problem}`));
   el.replaceChildren(styleElement(CSS), root);
-  if (rows.length) {
-    place();
-    choose(0, false);
-  } else why.textContent = "Nothing was measured.";
+  if (rows.length) choose(0, false);
+  else why.textContent = "Nothing was measured.";
 }
 
 export default { render };

@@ -9,7 +9,7 @@ from pathlib import Path
 from labkit import views
 from labkit.views.common.style import CSS
 
-_FIRST_RULE = re.compile(r"^const CSS = `\n\.(\w+)\{", re.MULTILINE)
+_FIRST_RULE = re.compile(r"^(?:export )?const CSS = `\n\.(\w+)\{", re.MULTILINE)
 
 
 def test_every_widget_has_class_names_of_its_own() -> None:
@@ -32,22 +32,3 @@ def test_a_colour_of_jupyterlab_is_only_the_fallback_for_one_of_vs_code() -> Non
     for text in (CSS, *modules):
         preferred = re.sub(r"--vscode-[\w-]+,\s*var\(--jp-", "", text)
         assert re.findall(r"var\(--jp-[\w-]*color\d", preferred) == []
-
-
-def test_no_view_declares_a_name_of_the_shared_module_again() -> None:
-    """A view is one module of several files: a second declaration would leave the page empty."""
-    folder = Path(views.__file__).parent
-    names = {path.name: _names(path.read_text()) for path in folder.rglob("*.js")}
-    shared = names.pop("base.js")
-    assert {"THEME", "h", "s", "whileVisible", "themed"} <= shared
-    frame = names.pop("steps.js")
-    assert {
-        name: modules & (shared | frame)
-        for name, modules in names.items()
-        if modules & (shared | frame)
-    } == {}
-
-
-def _names(module: str) -> set[str]:
-    """What the module declares at its top."""
-    return set(re.findall(r"^(?:export )?(?:const|let|function|class) (\w+)", module, re.MULTILINE))

@@ -42,6 +42,7 @@ function readableOutput(text) {
     .replace(/^\n+|\s+$/g, "");
 }
 
+// biome-ignore lint/complexity/noExcessiveLinesPerFunction: it holds a class whose base class is loaded at run time
 export async function makePlugin(loadShared) {
   const [{ IRenderMimeRegistry, MimeModel }, { Panel, Widget }, { ServerConnection }] = await Promise.all(
     ["@jupyterlab/rendermime", "@lumino/widgets", "@jupyterlab/services"].map(loadShared),

@@ -1,0 +1,56 @@
+// Steps through the frames that Python has drawn (story.py), with a button for each topic.
+
+import { h, placeParts, s } from "../common/base.js";
+import { button } from "../common/controls.js";
+import { stepFrame } from "../common/steps.js";
+
+export class Story {
+  constructor(model) {
+    this.model = model;
+    this.current = ""; // the name of the frame that is shown
+    this.topics = h("div", { class: "lky-topics", role: "group", "aria-label": "topics" });
+    this.steps = stepFrame({
+      label: "steps",
+      at: () => this.position(),
+      last: () => this.frames().length - 1,
+      place: () => "",
+      stepMs: 2600,
+      go: (to) => {
+        this.current = this.frames()[to][0];
+        this.draw();
+      },
+      arrange: ({ back, play, next }, say) => [back, play, next, this.topics, say],
+    });
+    this.svg = s("svg", { "aria-hidden": "true" });
+    this.scene = h("div", { class: "lky-scene", role: "img", tabindex: "0", onkeydown: this.steps.keys }, this.svg);
+  }
+
+  // Each frame is [name, topic, caption, height, placements].
+  frames() {
+    return this.model.get("state").frames;
+  }
+
+  position() {
+    const index = this.frames().findIndex(([name]) => name === this.current);
+    return Math.max(0, index);
+  }
+
+  showTopic(name) {
+    this.steps.jump(this.frames().findIndex(([, topic]) => topic === name));
+  }
+
+  draw() {
+    const [, topic, caption, , placements] = this.frames()[this.position()];
+    const height = Math.max(...this.frames().map((frame) => frame[3])); // the buttons stay in place
+    this.svg.setAttribute("viewBox", `0 0 940 ${height}`);
+    this.scene.setAttribute("aria-label", caption);
+    placeParts(this.svg, this.model.get("state").parts, placements);
+    const names = [...new Set(this.frames().map((frame) => frame[1]))];
+    if (this.topics.textContent !== names.join("")) {
+      this.topics.replaceChildren(...names.map((name) => button(name, () => this.showTopic(name))));
+    }
+    for (const control of this.topics.children)
+      control.setAttribute("aria-pressed", String(control.textContent === topic));
+    this.steps.tell(caption);
+  }
+}

@@ -1,0 +1,90 @@
+// The map of namespaces, and below it what the chosen process sees.
+
+import { h, placeParts, populateElement, s } from "../common/base.js";
+import { button, consume } from "../common/controls.js";
+
+export class NamespaceMap {
+  constructor(model, announce) {
+    this.model = model;
+    this.announce = announce;
+    this.chosen = ""; // the key of the process that the reader chose
+    this.shownCase = ""; // the key of the container, pod or task on the map, or "all"
+    this.map = s("svg", { role: "group", "aria-label": "Namespaces and their processes" });
+    this.sees = s("svg", { role: "img" });
+    this.hosts = h("select", {
+      class: "lk-needs-kernel",
+      "aria-label": "Host",
+      onchange: () => this.model.send({ type: "host", name: this.hosts.value }),
+    });
+    this.cases = h("select", { "aria-label": "Shown on the map", onchange: () => this.showCase(this.cases.value) });
+    this.showAll = button("", () => this.showCase("all"));
+    for (const type of ["click", "keydown"]) this.map.addEventListener(type, (event) => this.choose(event));
+    this.controls = [this.hosts, this.cases, this.showAll];
+    this.pictures = [h("div", { class: "lkn-map" }, this.map), h("div", { class: "lkn-sees" }, this.sees)];
+  }
+
+  choose(event) {
+    const key = event.target.closest("[role=button]")?.dataset.key;
+    if (!key || (event.type === "keydown" && ![" ", "Enter"].includes(event.key))) return;
+    consume(event);
+    this.chosen = key;
+    this.draw();
+    this.announce(this.sees.getAttribute("aria-label"));
+  }
+
+  showCase(key) {
+    this.shownCase = key;
+    this.draw();
+    this.cases.focus();
+  }
+
+  draw() {
+    const state = this.model.get("state");
+    const { scene } = state;
+    if (this.shownCase !== "all" && !scene.cases.some(({ key }) => key === this.shownCase))
+      this.shownCase = scene.cases.length ? scene.opening : "";
+    const { map: placements, height, first } = scene.cases.find(({ key }) => key === this.shownCase) ?? scene;
+    const current = placements.some(([key]) => key === this.chosen) ? this.chosen : first;
+    this.drawControls(state);
+    this.map.setAttribute("viewBox", `0 0 940 ${height}`);
+    placeParts(this.map, scene.parts, placements);
+    for (const group of this.map.children) {
+      const { key } = group.dataset;
+      if (key in scene.comparisons)
+        populateElement(group, { role: "button", tabindex: 0, "aria-pressed": String(key === current) }, []);
+    }
+    this.drawComparison(scene, current);
+  }
+
+  drawControls({ scene, groups, host, hosts: summaries }) {
+    const { hosts, cases, showAll, shownCase } = this;
+    offer(
+      hosts,
+      summaries.map(([name, summary]) => [name, summary ? `${name}: ${summary}` : name]),
+      host.name,
+    );
+    offer(cases, [...scene.cases.map(({ key, title }) => [key, title]), ["all", "Everything"]], shownCase);
+    hosts.hidden = summaries.length < 2;
+    cases.hidden = scene.cases.length < 2;
+    const showsEverything = scene.cases.some(({ key, names }) => key === shownCase && names.length === groups.length);
+    showAll.hidden = cases.hidden || shownCase === "all" || showsEverything;
+    showAll.textContent = `Show all ${scene.cases.filter(({ key }) => key !== "recent").length}`;
+  }
+
+  drawComparison({ parts, comparisons }, current) {
+    const comparison = comparisons[current];
+    this.sees.parentNode.hidden = !comparison;
+    if (!comparison) return;
+    populateElement(this.sees, { viewBox: `0 0 940 ${comparison.height}`, "aria-label": comparison.label }, []);
+    placeParts(this.sees, parts, [[current, comparison.part, 0, 0]]);
+  }
+}
+
+// Replacing the options would close an open list, so it happens only when they change.
+function offer(select, options, value) {
+  const signature = JSON.stringify(options);
+  if (select.signature !== signature)
+    select.replaceChildren(...options.map(([key, text]) => h("option", { value: key }, text)));
+  select.signature = signature;
+  if (select.value !== value) select.value = value;
+}

@@ -1,0 +1,193 @@
+// Draws a Raft trace at any event: servers on a ring, their logs, messages in flight and a Lamport diagram.
+
+import { h } from "../common/base.js";
+import { consume, showWarning } from "../common/controls.js";
+import { ActionBar } from "./actions.js";
+import { PlaybackControls } from "./controls.js";
+import { Header } from "./header.js";
+import { LamportDiagram } from "./lamport.js";
+import { logsAt } from "./logs.js";
+import { Playback, REST_AFTER_MS } from "./playback.js";
+import { emptyPicture, paletteOf } from "./raftdrawing.js";
+import { Trace } from "./rafttrace.js";
+import { Ring } from "./ring.js";
+
+const RESTING = "No server has changed for a while. Point at the view to watch the messages.";
+const LAMPORT_INTERVAL_MS = 80;
+
+export class Explorer {
+  constructor({ model, send, onTour }) {
+    this.model = model;
+    this.picked = new Set();
+    this.drawnEvent = -1;
+    this.lamportDrawnAt = 0;
+    this.reportedAt = 0;
+    this.logsWidth = 400;
+    this.playback = new Playback(this);
+    this.controls = new PlaybackControls(this.playback, () => this.isLive);
+    this.actions = new ActionBar(send);
+    this.header = new Header({
+      seed: () => this.trace?.meta.seed ?? 1,
+      onLoad: (scenario) => {
+        this.actions.report("");
+        send({ type: "load", ...scenario });
+      },
+      onTour,
+    });
+    this.ring = new Ring({
+      onPick: (node, keepsOthers) => this.pick(node, keepsOthers),
+      onPower: (action, node) => this.inject(action, node),
+    });
+    this.lamport = new LamportDiagram((time) => this.controls.goToTime(time));
+    this.element = this.build();
+  }
+
+  build() {
+    this.warning = h("div", { class: "lkr-warn", role: "status" });
+    this.note = h("div", { class: "lkr-note" });
+    this.logs = emptyPicture("0 0 460 240", "Logs");
+    this.legend = h("div", { class: "lkr-legend", "aria-hidden": "true" });
+    this.history = h(
+      "details",
+      { ontoggle: () => this.draw() },
+      h("summary", {}, "Messages over time"),
+      h("div", { class: "lkr-history" }, this.lamport.element),
+    );
+    return h(
+      "div",
+      { onkeydown: (event) => this.onKey(event) },
+      this.header.element,
+      this.warning,
+      this.note,
+      h("div", { class: "lkr-main" }, this.ring.element, h("div", {}, this.logs, this.legend)),
+      this.controls.caption,
+      this.controls.steps.bar,
+      this.actions.element,
+      this.history,
+      this.controls.spoken,
+    );
+  }
+
+  get state() {
+    return this.model.get("state");
+  }
+
+  get trace() {
+    return this.playback.trace;
+  }
+
+  get isLive() {
+    return this.state.mode === "live";
+  }
+
+  get isHovered() {
+    return this.element.parentNode.matches(":hover");
+  }
+
+  // Everything that the pictures are drawn from.
+  get moment() {
+    const { trace, at, time, speed, isPlaying, isFollowing } = this.playback;
+    return { trace, at, time, speed, isPlaying, isFollowing, isLive: this.isLive, palette: paletteOf(this.state) };
+  }
+
+  load(piece) {
+    const isSameSwarm = piece.meta.swarm && piece.meta.swarm === this.trace?.meta.swarm;
+    if (!isSameSwarm) {
+      this.ring.clearServers();
+      this.picked.clear();
+    }
+    this.playback.trace = new Trace(piece);
+    this.drawActions();
+  }
+
+  pick(node, keepsOthers) {
+    if (!keepsOthers) this.picked = new Set(this.picked.has(node) && this.picked.size === 1 ? [] : [node]);
+    else if (this.picked.has(node)) this.picked.delete(node);
+    else this.picked.add(node);
+    this.drawActions();
+    this.draw();
+  }
+
+  inject(action, node) {
+    this.actions.inject(action, [this.trace.name(node)]);
+  }
+
+  onKey(event) {
+    if (event.target.matches("input,select,summary")) return;
+    const { key, shiftKey } = event;
+    const node = Number(event.target.closest(".lkr-node")?.dataset.node);
+    if (node && ["Enter", " "].includes(key)) this.pick(node, shiftKey || key === " ");
+    else if (node && this.isLive && ["s", "r"].includes(key)) this.inject(key === "s" ? "kill" : "restart", node);
+    else if (key === "e") this.controls.goToElection(1);
+    else if (key === "E") this.controls.goToElection(-1);
+    else if (key === "l") this.controls.goToEnd();
+    else return this.controls.steps.keys(event);
+    consume(event);
+  }
+
+  // Keeps Python polling at its full rate, so that the animation does not run out of events.
+  reportPlaying(now) {
+    if (!this.isLive || this.state.error || now - this.reportedAt <= REST_AFTER_MS / 2) return;
+    this.reportedAt = now;
+    try {
+      this.model.send({ type: "playing" });
+    } catch {
+      // the kernel has exited, which the next heartbeat reports
+    }
+  }
+
+  showResting() {
+    this.ring.clearFlights();
+    if (!this.state.error) this.controls.caption.textContent = RESTING;
+  }
+
+  // The pictures are drawn for the available width, not scaled to it, so their text keeps its size in a docked panel.
+  resize(width) {
+    const isStacked = width < 570;
+    const ringWidth = isStacked ? Math.max(width, 320) : Math.min(500, width - 250, Math.round(width * 0.6));
+    this.ring.resize(ringWidth);
+    this.logsWidth = isStacked ? ringWidth : width - ringWidth - 10;
+    this.logs.parentNode.style.width = `${this.logsWidth}px`;
+    this.draw();
+  }
+
+  draw({ onlyChanges = false } = {}) {
+    if (!this.trace?.events.length) return;
+    const { moment } = this;
+    const now = performance.now();
+    this.ring.drawFlights(moment);
+    if (!onlyChanges || moment.at !== this.drawnEvent) this.drawEvent(moment);
+    if (this.history.open && (!onlyChanges || now - this.lamportDrawnAt > LAMPORT_INTERVAL_MS)) {
+      this.lamport.draw(moment);
+      this.lamportDrawnAt = now;
+    }
+    this.controls.drawTime(moment);
+  }
+
+  drawEvent(moment) {
+    this.ring.drawServers(moment, this.picked);
+    const { box, markup } = logsAt(moment, this.logsWidth);
+    this.logs.setAttribute("viewBox", box);
+    this.logs.innerHTML = markup;
+    this.note.textContent = this.trace.caption(moment.at);
+    this.controls.drawEvent(moment);
+    this.drawnEvent = moment.at;
+  }
+
+  drawControls() {
+    this.header.draw(this.state);
+    showWarning(this.warning, this.state.error);
+    this.controls.nowButton.hidden = !this.isLive;
+    this.legend.replaceChildren(
+      ...Object.entries(this.state.message_colours).map(([name, background]) =>
+        h("span", {}, h("i", { style: { background } }), name),
+      ),
+    );
+    this.drawActions();
+  }
+
+  drawActions() {
+    const nodes = [...this.picked].sort((a, b) => a - b);
+    this.actions.draw(this.state, this.trace ? nodes.map((node) => this.trace.name(node)) : []);
+  }
+}

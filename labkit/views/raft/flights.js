@@ -1,0 +1,84 @@
+// The SVG markup of the messages in flight on the ring. `places` maps each server to its position.
+
+import { esc, inkOn, n1 } from "./raftdrawing.js";
+import { isRoutine, messageName, upTo } from "./rafttrace.js";
+import { serverRadius } from "./server.js";
+
+const FLIGHTS_MAX = 400;
+
+export function flightsMarkup(moment, places) {
+  const { trace, at, isPlaying } = moment;
+  const parts = [];
+  const labelled = [];
+  const newest = upTo(trace.flights, at, (flight) => flight.start);
+  for (let i = newest; i >= 0 && i > newest - FLIGHTS_MAX; i--) {
+    const flight = trace.flights[i];
+    const arrow = arrowOf(moment, flight, places);
+    if (!arrow) continue;
+    parts.push(arrowhead(arrow));
+    if (isRoutine(flight.message) && (isPlaying || places.size > 5)) continue;
+    if (labelled.every(({ x, y }) => Math.abs(x - arrow.x) > 108 || Math.abs(y - arrow.y) > 24)) {
+      labelled.push(arrow);
+      parts.push(label(arrow, places));
+    }
+  }
+  return parts.join("");
+}
+
+const isLostAtOnce = (flight) => flight.lost && flight.end === flight.start;
+
+// During playback every message is drawn long enough to be seen, however fast it was.
+function minVisibleNs({ trace, isPlaying, isLive, speed }) {
+  if (!isPlaying) return 0;
+  const seconds = isLive ? Math.max(0.12, Math.min(0.3, trace.tick / 1e9)) : 0.3;
+  return seconds * 1e9 * speed;
+}
+
+// Returns how far a message has come, from 0 to 1, or null if it is not in flight. A message that was never delivered
+// (its receiver is down) is drawn for two ticks.
+function progressOf(moment, flight) {
+  const { trace, at, time, isPlaying } = moment;
+  const took = trace.unanswered(flight, time) ? 2 * trace.tick : flight.ended - flight.sent;
+  const duration = Math.max(took, minVisibleNs(moment));
+  const isFlying = isPlaying || duration === 2 * trace.tick ? time < flight.sent + duration : flight.end > at;
+  if (!isFlying && !(isLostAtOnce(flight) && flight.start === at)) return null;
+  const age = time - flight.sent;
+  const share = duration === Infinity ? 1 - 1 / (1 + age / 2e8) : age / duration;
+  if (isLostAtOnce(flight)) return share > 0 ? Math.min(share, 0.5) : 0.3;
+  return share > 0 ? Math.min(share, 1) : 0;
+}
+
+function arrowOf(moment, flight, places) {
+  const from = places.get(flight.from);
+  const to = places.get(flight.to);
+  const progress = progressOf(moment, flight);
+  if (!from || !to || progress === null) return null;
+  const [dx, dy] = [to[0] - from[0], to[1] - from[1]];
+  const margin = Math.min(0.5, (serverRadius(places.size) + 16) / Math.hypot(dx, dy));
+  const share = margin + (1 - 2 * margin) * progress;
+  const isLost = isLostAtOnce(flight) || (flight.lost && share > 0.8);
+  return {
+    x: from[0] + share * dx,
+    y: from[1] + share * dy,
+    degrees: (Math.atan2(dy, dx) * 180) / Math.PI,
+    fill: isLost ? "#888888" : moment.palette.messageColour(flight.message),
+    name: isLost ? "lost" : messageName(flight.message),
+  };
+}
+
+function arrowhead({ x, y, degrees, fill }) {
+  const transform = `translate(${n1(x)} ${n1(y)}) rotate(${n1(degrees)})`;
+  return `<path d="M9 0L-7 8V-8z" fill="${fill}" stroke="var(--back)" transform="${transform}"/>`;
+}
+
+// A label lies above its arrowhead, or below it where a server is in the way.
+function label({ x, y, fill, name }, places) {
+  const half = 4 * name.length + 7;
+  const clearance = (dy) =>
+    Math.min(...[...places.values()].map(([sx, sy]) => Math.hypot(Math.max(0, Math.abs(sx - x) - half), sy - y - dy)));
+  const top = y + (clearance(-20) >= clearance(20) ? -30 : 10);
+  return (
+    `<rect x="${n1(x - half)}" y="${n1(top)}" width="${2 * half}" height="20" rx="7" fill="${fill}"/>` +
+    `<text x="${n1(x)}" y="${n1(top + 14)}" font-size="12" text-anchor="middle" class="b" style="fill:${inkOn(fill)}">${esc(name)}</text>`
+  );
+}

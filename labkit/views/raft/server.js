@@ -1,0 +1,84 @@
+// The SVG markup of one server on the ring. `server` is its state in the trace.
+
+import { esc, n1, RING_HEIGHT } from "./raftdrawing.js";
+
+export const serverRadius = (count) => (count <= 5 ? 46 : count <= 7 ? 38 : 33);
+
+const isLeader = (server) => server.up && server.role === "leader";
+const isCandidate = (server) => server.up && server.role.endsWith("candidate");
+const quorum = (server) => Math.floor(server.config[0].length / 2) + 1;
+const circle = ([x, y], radius, attributes) => `<circle cx="${n1(x)}" cy="${n1(y)}" r="${radius}" ${attributes}/>`;
+
+function roleName(server) {
+  if (!server.up) return "down";
+  return server.paused ? "paused" : server.role.replace("_", "-");
+}
+
+export function describeServer(trace, node, server) {
+  const vote = server.vote ? `voted for ${trace.name(server.vote)}` : "no vote";
+  const log = `committed ${server.commit}, log of ${server.first + server.log.length - 1}`;
+  return `${trace.name(node)}: ${roleName(server)}, term ${server.term}, ${vote}, ${log}`;
+}
+
+export function serverMarkup({ trace, at, palette, isLive }, node, place, radius) {
+  const server = trace.state(node, at);
+  return (
+    disc(server, place, radius, palette) +
+    electionTimer(server, place, radius + 5) +
+    labels(trace, node, server, place, radius) +
+    (isLive ? powerButton(trace.name(node), server, place, radius) : "")
+  );
+}
+
+function disc(server, place, radius, palette) {
+  const tint = palette.roleColour(!server.up ? "down" : isCandidate(server) ? "candidate" : server.role);
+  const fill = server.up ? `fill="${tint}33"` : 'fill="none" stroke-dasharray="5 5"';
+  const [size, border] = isLeader(server) ? [radius + 5, 4] : [radius, 1.5];
+  return (
+    circle(place, radius + 10, 'class="ring"') +
+    circle(place, radius + 7, 'fill="var(--back)"') +
+    circle(place, size, `${fill} stroke="${tint}" stroke-width="${border}"`)
+  );
+}
+
+function electionTimer(server, place, radius) {
+  if (!server.up || isLeader(server) || !server.timeout) return "";
+  const remaining = 2 * Math.PI * radius * Math.max(0, 1 - server.elapsed / server.timeout);
+  const arc = `stroke-dasharray="${n1(remaining)} 999" transform="rotate(-90 ${place.map(n1).join(" ")})"`;
+  return (
+    circle(place, radius, 'fill="none" stroke="var(--line)" stroke-width="4"') +
+    circle(place, radius, `fill="none" stroke="var(--fg)" stroke-opacity=".75" stroke-width="4" ${arc}`)
+  );
+}
+
+function labels(trace, node, server, [x, y], radius) {
+  const text = (dy, size, content, classes = "") =>
+    `<text x="${n1(x)}" y="${n1(y + dy)}" font-size="${size}" text-anchor="middle" class="${classes}">${esc(content)}</text>`;
+  const isLarge = radius > 40;
+  const name = isLarge ? trace.name(node) : trace.name(node).replace("manager-", "m");
+  const sign = !server.up ? "✕ " : isLeader(server) && !server.paused ? "★ " : "";
+  const role = roleName(server).replace("pre-candidate", "pre-vote");
+  const vote = voteLabel(trace, server, isLarge);
+  return (
+    text(-10, name.length < 4 ? 17 : 13, name, "b") +
+    text(7, isLarge ? 13 : 12, sign + role[0].toUpperCase() + role.slice(1), isLarge ? "b" : "") +
+    text(isLarge ? 24 : 21, isLarge ? 13 : 12, `term ${server.term}`) +
+    (vote ? text(isLarge && y < RING_HEIGHT / 4 ? -radius - 13 : radius + 21, 12, vote, "h") : "")
+  );
+}
+
+function voteLabel(trace, server, isLarge) {
+  if (isCandidate(server)) return `${server.votes.length} of ${quorum(server)} votes`;
+  return server.up && !isLeader(server) && server.vote && isLarge ? `voted for ${trace.name(server.vote)}` : "";
+}
+
+function powerButton(name, server, place, radius) {
+  const [x, y] = [place[0] + radius * 0.86, place[1] - radius * 0.86];
+  const [action, verb] = server.up ? ["kill", "stop"] : ["restart", "restart"];
+  const symbol = `M${n1(x)} ${n1(y - 6)}v5m3 -3.6a4.6 4.6 0 1 1 -6 0`;
+  return (
+    `<g class="lkr-off" data-off="${action}"><title>${verb} ${esc(name)}</title>` +
+    circle([x, y], 11, 'fill="var(--back)" stroke="var(--fg)"') +
+    `<path d="${symbol}" fill="none" stroke="var(--fg)" stroke-width="1.6" stroke-linecap="round"/></g>`
+  );
+}

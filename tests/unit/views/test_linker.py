@@ -1,0 +1,63 @@
+"""Linking of the views' ES modules, and the one check of them that Biome lacks."""
+
+from __future__ import annotations
+
+import re
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from labkit import views
+from labkit.views.common.base import view_module
+from labkit.views.common.linker import link
+
+MODULES = sorted(Path(views.__file__).parent.rglob("*.js"))
+
+
+def output_of(module: str) -> str:
+    if shutil.which("node") is None:
+        pytest.skip("Node.js is not installed")
+    return subprocess.check_output(["node", "--input-type=module"], input=module, text=True)
+
+
+def test_each_file_runs_once_after_its_imports_and_keeps_its_own_names(tmp_path: Path) -> None:
+    files = {
+        "a.js": 'const own = "a";\nconsole.log("once");\nexport const a = own;',
+        "b.js": 'import {\n  a,\n} from "./a.js";\nconst own = "b";\nexport const b = a + own;',
+        "c.js": 'import { b } from "./b.js";\nimport { a } from "./a.js";\nconsole.log(a, b);',
+    }
+    for name, source in files.items():
+        (tmp_path / name).write_text(source)
+    assert output_of(link([tmp_path / "c.js"])) == "once\na ab\n"
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        'import * as a from "./a.js";',
+        'import { a as b } from "./a.js";',
+        'import { a } from "package";',
+        "export let a = 1;",
+        "export { a };",
+    ],
+)
+def test_an_unsupported_form_is_refused(tmp_path: Path, line: str) -> None:
+    (tmp_path / "view.js").write_text(line)
+    with pytest.raises(ValueError, match=re.escape(f"view.js: {line}")):
+        link([tmp_path / "view.js"])
+
+
+def test_a_released_list_of_files_still_serves_appended_code() -> None:
+    module = view_module("steps.js", "rafttrace.js", "raftdrawing.js", "rafttour.js", "raft.js")
+    assert module.count("export default") == 1
+    assert output_of(module + "console.log(h.name, stepFrame.name);") == "h stepFrame\n"
+
+
+def test_a_class_uses_only_members_that_it_declares() -> None:
+    for path in MODULES:
+        for body in re.findall(r"(?ms)^(?:export )?class \w+ \{$.*?^\}", path.read_text()):
+            methods = re.findall(r"(?m)^  (?:get |async )?(\w+)(?:\(| =)", body)
+            fields = re.findall(r"this\.(\w+) = ", body)
+            assert set(re.findall(r"this\.(\w+)", body)) - {*methods, *fields} == set(), path
