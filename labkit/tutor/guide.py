@@ -47,7 +47,7 @@ from labkit.tutor.rejection import NotRunError
 from labkit.tutor.waits import WaitTimeoutError, run_wait, run_waits, with_waits
 from labkit.views.common.display import has_frontend
 
-__all__ = ["Guide", "enter_chapter", "guide_of", "start_part", "track_progress"]
+__all__ = ["Guide", "UnfilledGap", "enter_chapter", "guide_of", "start_part", "track_progress"]
 
 _MISSES = 3
 _ATTRIBUTE = "_labkit_guide"
@@ -59,6 +59,13 @@ _STAYS = (
 _UNSOLVED = (
     "This cell was not run: your last answer above was wrong. Correct it, then run this cell again."
 )
+
+
+class UnfilledGap(Exception):
+    """The error that stops Run All at a gap which the learner has not filled in."""
+
+    def _render_traceback_(self) -> list[str]:
+        return [f"This cell was not run: it still contains {BLANK}."]
 
 
 class _WaitInterrupted(KeyboardInterrupt):
