@@ -13,7 +13,12 @@ from pathlib import Path
 from packages import provide
 
 from labkit.base.errors import LabkitError
-from labkit.base.uml_installation import BUILT_KERNEL, KERNEL_PACKAGES, installed_kernel
+from labkit.base.uml_installation import (
+    BUILD_PROGRESS,
+    BUILT_KERNEL,
+    KERNEL_PACKAGES,
+    installed_kernel,
+)
 from labkit.daemon.uml.needed import selection_reason
 
 ANSWER = Path("build/kernel-answer")
@@ -56,6 +61,9 @@ def main():
         print("labkit: no packaged kernel could be installed, so containers need labkit's kernel.")
     if has_consent():
         print("labkit: building it meanwhile. Ctrl+C stops the build, and `make lab` continues it.")
+        # The start page is written while the source is still being downloaded.
+        BUILD_PROGRESS.parent.mkdir(exist_ok=True)
+        BUILD_PROGRESS.write_text("0\n")
         subprocess.Popen(["nice", "make", "--silent", "kernel"], stdin=subprocess.DEVNULL)
     else:
         print("labkit: `make kernel` builds it in about 15 minutes, also while the lab runs.")

@@ -17,6 +17,7 @@ from labkit.base.syscalls import unshare
 from labkit.base.unpacked_packages import LAUNCHERS, UNPACKED
 
 __all__ = [
+    "BUILD_PROGRESS",
     "BUILT_KERNEL",
     "KERNEL_PACKAGES",
     "build_advice",
@@ -26,6 +27,8 @@ __all__ = [
 ]
 
 BUILT_KERNEL = Path(sys.prefix, "lib", "labkit", "linux")
+BUILD_PROGRESS = BUILT_KERNEL.with_suffix(".progress")
+"""The file in which a running native/kernel/build stores its percentage."""
 KERNEL_PACKAGES = ("user-mode-linux", "kmod", "e2fsprogs", "slirp4netns")
 """Debian's kernel, and the programs for its modules, its disk and its network."""
 _PACKAGED_KERNELS = (Path("/usr/bin/linux.uml"), UNPACKED / LAUNCHERS / "linux.uml")
@@ -67,11 +70,11 @@ def build_advice() -> str:
     restart = "`labkit down && labkit up`"
     if installed_kernel() == BUILT_KERNEL:
         return f"labkit's kernel is built, so run {restart}"
-    progress = BUILT_KERNEL.with_suffix(".progress")
     with contextlib.suppress(OSError, ValueError):
-        if time.time() - progress.stat().st_mtime < _PROGRESS_MAX_AGE_S:
-            percent = int(progress.read_text())
-            return f"wait for the build of labkit's kernel ({percent}% done), then run {restart}"
+        if time.time() - BUILD_PROGRESS.stat().st_mtime < _PROGRESS_MAX_AGE_S:
+            percent = int(BUILD_PROGRESS.read_text())
+            state = f"{percent}% done" if percent else "about 15 minutes"
+            return f"wait for the build of labkit's kernel ({state}), then run {restart}"
     if _is_clones_environment():
         return f"run `make kernel` in {_CLONE} (about 15 minutes), then {restart}"
     return f"install the wheel that `make kernel-wheel` builds in a clone, then run {restart}"

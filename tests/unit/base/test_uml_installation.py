@@ -8,6 +8,7 @@ from labkit.base import uml_installation
 def test_the_advice_follows_the_build(tmp_path, monkeypatch):
     monkeypatch.delenv("LABKIT_LINUX", raising=False)
     monkeypatch.setattr(uml_installation, "BUILT_KERNEL", tmp_path / "linux")
+    monkeypatch.setattr(uml_installation, "BUILD_PROGRESS", tmp_path / "linux.progress")
     assert "`make kernel" in uml_installation.build_advice()
     (tmp_path / "linux.progress").write_text("42\n")
     assert "42% done" in uml_installation.build_advice()
