@@ -84,7 +84,11 @@ _NODE = (
     ("package.json", "", node_poll.PACKAGE),
     ("Dockerfile", "", node_poll.DOCKERFILE),
 )
+_STACK_PROBE = (
+    "import urllib.request as r; r.urlopen(r.Request('http://127.0.0.1:5000', method='OPTIONS'))"
+)
 _NODE_PROBE = (f'"python", "-c", "{_PROBE}"', f'"node", "-e", "{node_poll.PROBE}"')
+_NODE_STACK_PROBE = (f'"python", "-c", "{_STACK_PROBE}"', _NODE_PROBE[1])
 _SITE = """FROM busybox
 RUN mkdir /www && echo '<h1>My list</h1>' > /www/index.html
 CMD ["sh", "-c", "trap 'exit 0' TERM; httpd -f -p 5000 -h /www & wait"]
@@ -110,7 +114,7 @@ _TOKEN = "{name: token, projected: {sources: [{serviceAccountToken: {path: token
 RIGHT = (
     *(Answer(number, "node", _NODE) for number in (1, 2, 3, 4, 7, 8, 9, 10, 11, 12)),
     Answer(5, "node", (*_NODE, ("compose.yaml", *_NODE_PROBE))),
-    Answer(6, "node", (*_NODE, ("stack.yaml", *_NODE_PROBE))),
+    Answer(6, "node", (*_NODE, ("stack.yaml", *_NODE_STACK_PROBE))),
     Answer(2, "gunicorn-on-a-pinned-python", (
         ("requirements.txt", "flask", "gunicorn\nflask"),
         ("Dockerfile", "python:slim", "python:3.12-slim"),

@@ -5,7 +5,8 @@ services:
     environment:
       REDIS_HOST: redis
     healthcheck:
-      test: ["CMD", "python", "-c", "import urllib.request as r; r.urlopen('http://127.0.0.1:5000/healthz')"]
+      # Swarm replaces unhealthy tasks, so send a request that Flask answers without Redis.
+      test: ["CMD", "python", "-c", "import urllib.request as r; r.urlopen(r.Request('http://127.0.0.1:5000', method='OPTIONS'))"]
       interval: 5s
       start_period: 30s
     deploy:
