@@ -239,7 +239,7 @@ step = chapter.step(
         "^env$": "The dot is part of the file's name.",
         "^!": "A pattern that begins with `!` is an exception: it includes the file.",
     },
-    right=["**/.env*", "*.env"],
+    right=[".env", "**/.env*", "*.env"],
 )
 
 
