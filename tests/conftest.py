@@ -41,6 +41,8 @@ if "MOCK_INTERNET" not in os.environ:
 
 # Tests compare file modes, and Debian 13 and Ubuntu give users the umask 002.
 os.umask(0o022)
+# From util-linux 2.39 on, mount(8) uses fsconfig(2), which limits `lowerdir` to 255 bytes.
+os.environ["LIBMOUNT_FORCE_MOUNT2"] = "always"
 
 # A shell without job control starts `make test &` with SIGINT ignored, for all its descendants
 # too; the tests of the stop button would then wait for ever.

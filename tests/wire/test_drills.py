@@ -46,6 +46,8 @@ from .drill_fakes import (
     wrong_answers,
 )
 
+pytestmark = [pytest.mark.namespaces, pytest.mark.busybox]
+
 QUICK = ("volume-name", "loopback-bind")
 
 

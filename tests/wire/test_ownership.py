@@ -24,6 +24,8 @@ from tests.notebooks.writes import Writes, restore_all, trash
 
 from .conftest import Lab, private_lab
 
+pytestmark = pytest.mark.namespaces
+
 CHAPTER = "chapter:07"
 SLEEP = "--stop-timeout 0 busybox sleep 1d"
 

@@ -83,6 +83,10 @@ def test_pypis_own_names_lead_to_the_labs_index_where_its_stand_ins_run(
     offline.ok("rm", "by-name")
 
 
+@pytest.mark.skipif(
+    not Path("/usr/lib/node_modules/npm").exists(),
+    reason="this machine's nodejs has no npm, and an offline lab cannot download it",
+)
 def test_an_unknown_package_gets_npms_own_error(offline: Lab) -> None:
     pull(offline, "node")
     result = offline.docker(

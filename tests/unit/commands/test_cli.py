@@ -241,7 +241,7 @@ def test_a_lab_that_ends_after_it_has_listened_says_why(
     assert "labkit doctor" in stderr
 
 
-@pytest.mark.skipif(not is_administrator(), reason="needs root")
+@pytest.mark.skipif(not is_administrator(), reason="needs root with CAP_SYS_ADMIN")
 def test_root_asking_for_rootless_mode_gets_an_explanation(
     own_lab: LabPaths, capsys: pytest.CaptureFixture[str]
 ) -> None:

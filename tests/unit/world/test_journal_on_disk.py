@@ -24,8 +24,10 @@ ENTRIES = [
 ]
 
 
-def test_records_come_back_in_order(tmp_path: Path) -> None:
-    disk = CodedDisk(SqliteDisk(tmp_path / "j"))
+def test_records_come_back_in_order(tmp_path: Path, request: pytest.FixtureRequest) -> None:
+    journal = SqliteDisk(tmp_path / "j")
+    request.addfinalizer(journal.close)
+    disk = CodedDisk(journal)
     disk.write(HardState(2, 1))
     disk.write(tuple(ENTRIES[:2]))
     disk.write((ENTRIES[2],))

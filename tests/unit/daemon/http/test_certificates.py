@@ -39,7 +39,8 @@ def shake(server: ssl.SSLContext, client: ssl.SSLContext, name: str) -> tuple[di
         try:
             with server.wrap_socket(remote, server_side=True) as wire:
                 observed[0] = wire.getpeercert() or {}
-                wire.sendall(wire.recv(1))
+                wire.sendall(b"x")
+                wire.recv(1)
         except OSError as error:
             observed[1] = str(error)
 
@@ -47,8 +48,8 @@ def shake(server: ssl.SSLContext, client: ssl.SSLContext, name: str) -> tuple[di
     thread.start()
     try:
         with client.wrap_socket(here, server_hostname=name) as wire:
-            wire.sendall(b"x")
-            wire.recv(1)
+            # Read first: a write could fail with EPIPE and hide the server's alert.
+            wire.sendall(wire.recv(1))
     finally:
         here.close()
         thread.join()

@@ -60,6 +60,8 @@ def test_a_stand_in_is_identified_by_its_labels_and_history(store: ImageStore, n
     try:
         built = catalog.build(entry, store)
     except Unsupported as error:
+        if not error.hint:  # nothing to install, so the recipe is wrong
+            raise
         pytest.skip(error.message)
     image = store.get(built.image_id)
     assert image.labels[STAND_IN_LABEL] == "true"
