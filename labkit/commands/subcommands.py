@@ -102,6 +102,11 @@ GROUPS = {
             terminal="grading.gradebook_cli:main",
             operands="COMMAND",
         ),
+        "images": Entry(
+            "List the course's images, or bundle them for an offline class",
+            terminal="commands.lab.images:main",
+            operands="COMMAND",
+        ),
     },
     "Run": {
         "docker": Entry(
@@ -252,11 +257,6 @@ MORE = {
         "Time the leader elections of a simulated Raft cluster",
         magic="lab:run_elections",
         operands="[TIMEOUT_MS…]",
-    ),
-    "images": Entry(
-        "Verify, transfer and list the course's images",
-        terminal="commands.lab.images:main",
-        operands="COMMAND",
     ),
     "judge": Entry(
         "Test a controller against crashes and stale reads",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import textwrap
 from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, cast
@@ -12,6 +13,7 @@ from labkit.commands.grammar.dispatch import dispatch
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.output_file import write_output
 from labkit.commands.terminal import TerminalSurface
+from labkit.views import VIEWS, render_page, render_static
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
@@ -26,7 +28,8 @@ TABLE = Tree(
             "view",
             "[OPTIONS] VIEW [WORD...]",
             "Render a view of the lab's current state as SVG, text or HTML\n\nSome views take "
-            "the name of an object: labkit view layers busybox",
+            "the name of an object: labkit view layers busybox\n\n"
+            + textwrap.fill(f"Views: {', '.join(VIEWS)}"),
             "terminal:view",
             operands=(1, None),
             flags="""
@@ -69,7 +72,6 @@ def lab(argv: Sequence[str]) -> int:
 def view(call: Call) -> None:
     """Run `labkit view`: print a view or write it to a file."""
     from labkit.targets.views import view_source
-    from labkit.views import VIEWS, render_page, render_static
 
     name, *view_args = call.args
     if call.flags["namespace"]:

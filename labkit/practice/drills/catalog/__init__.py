@@ -1,4 +1,4 @@
-"""The scenarios and their faults. To add a fault, add one declaration to a scenario's module."""
+"""The scenarios and their faults. docs/practice.md has the steps for adding a fault."""
 
 from __future__ import annotations
 
