@@ -76,7 +76,8 @@ def test_large_stdin_reaches_the_container_with_its_eof(lab):
 
 def test_images_made_of_packages_find_a_place_for_temporary_files(lab):
     """The machine's /tmp is read-only for root's lab. Without a network the packages may miss."""
-    pulled = lab.docker("pull", "-q", "redis")
+    # apt runs inside User-Mode Linux, where it takes minutes on a busy machine.
+    pulled = lab.docker("pull", "-q", "redis", timeout_s=300)
     assert pulled.returncode == 0 or "no such file" not in pulled.stderr
 
 
