@@ -330,8 +330,8 @@ def replaced_checks(folder: Path) -> list[Check]:
     finally:
         _DECLARED.reset(token)
     kept = [getattr(value, _MARK, None) for value in vars(module).values()]
-    own = (one for one in declared if one.function.__module__ == module.__name__)
-    return [one for one in own if one.name in vars(module) and one not in kept]
+    own = (entry for entry in declared if entry.function.__module__ == module.__name__)
+    return [entry for entry in own if entry.name in vars(module) and entry not in kept]
 
 
 def hidden_points(folder: Path) -> float:

@@ -1,4 +1,4 @@
-"""Making room for files that must be replaced, whoever wrote what is there."""
+"""Making room for files that must be replaced, by moving unrecorded ones to the trash."""
 
 from __future__ import annotations
 

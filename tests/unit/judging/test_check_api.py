@@ -150,7 +150,7 @@ def test_values_that_only_print_alike_are_shown_with_their_types():
 def test_a_check_whose_name_is_used_again_is_reported(tmp_path, rest, lost):
     first = "from labkit.checks import check\n@check(title='first')\ndef runs(world): ...\n"
     (tmp_path / "checks.py").write_text(first + rest)
-    assert [one.title for one in replaced_checks(tmp_path)] == lost
+    assert [entry.title for entry in replaced_checks(tmp_path)] == lost
 
 
 @pytest.mark.parametrize("pattern", ["notebooks/*.checks.py", "exercises/*/checks.py"])
