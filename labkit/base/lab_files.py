@@ -124,7 +124,8 @@ HOME = Layout(
         catalog/mirror/ catalog/npm/ catalog/packed/ catalog/pypi/ catalog/sets/ catalog/trees/
         bytecode/*/ damaged/{"[0-9]" * 8}-*/ docker-config:config.json drills/drill-*/
         etc/daemon.json grading/images/ owners/*.jsonl owners/*.new project.lock
-        labkitd.start labkitd.log.[0-9] labkitd.log labkitd.lock
+        lessons/.trash/ last-used
+        labkitd.start labkitd.log.[0-9] labkitd.log labkitd.lock lesson.json
     """,
     unmistakable=f"""
         advice-paused-until client-errors.log commands*:command.lock drills.lock

@@ -6,6 +6,7 @@ directory would control the Docker socket.
 
 from __future__ import annotations
 
+import json
 import os
 import stat
 from contextlib import suppress
@@ -17,6 +18,8 @@ from labkit.base.errors import SystemFailure
 __all__ = ["MAX_SOCKET_PATH", "LabPaths"]
 
 MAX_SOCKET_PATH = 107  # sun_path holds 108 bytes with its final NUL (unix(7))
+LESSON_RECORD = "lesson.json"
+"""The file that makes a home the lab of a lesson (`lesson_labs.py`)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,6 +58,32 @@ class LabPaths:
         import hashlib  # loads OpenSSL, which most commands do not need
 
         return hashlib.sha256(os.fsencode(self.home)).hexdigest()[:8]
+
+    @property
+    def own(self) -> LabPaths:
+        """The learner's lab, which holds what belongs to the person: this, unless a lesson's."""
+        record = self.home / LESSON_RECORD
+        if self.home.parent.name != "lessons" or not os.path.exists(record):
+            return self
+        try:
+            run = Path(json.loads(record.read_bytes())["own_run"])
+        except (OSError, ValueError, KeyError, TypeError):
+            run = self.run.parent
+        return LabPaths(self.home.parents[1], run)
+
+    @property
+    def lessons(self) -> Path:
+        """The directory with the homes of the lessons' labs."""
+        return self.home / "lessons"
+
+    def lesson(self, name: str) -> LabPaths:
+        """Return the directories of a lesson's lab below this one."""
+        home = self.lessons / name
+        instance = LabPaths(home, self.run).instance
+        run = self.run / instance
+        if not _has_room_for_sockets(run):
+            run = Path(f"/tmp/labkit-{os.geteuid()}-{instance}")  # noqa: S108 - see prepare()
+        return LabPaths(home, run)
 
     @property
     def separate(self) -> LabPaths:
@@ -102,11 +131,13 @@ class LabPaths:
         """
         from labkit.base.lab_files import HOME, RUN  # most commands find the lab running
 
-        if len(os.fsencode(self.run / "nodes" / ("n" * 32) / "docker.sock")) > MAX_SOCKET_PATH:
+        if not _has_room_for_sockets(self.run):
             raise SystemFailure(
                 f"cannot use {self.run} for sockets: the path is too long for a unix socket",
                 hint="set LABKIT_RUN to a shorter path, for example /tmp/lab",
             )
+        if self.own != self:  # a restart of the machine removes both run directories
+            self.own.prepare()
         for directory, layout in ((self.home, HOME), (self.run, RUN)):
             try:
                 directory.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -125,3 +156,7 @@ class LabPaths:
                 layout.claim(directory)
             if stat.S_IMODE(status.st_mode) & 0o077:
                 directory.chmod(0o700)
+
+
+def _has_room_for_sockets(run: Path) -> bool:
+    return len(os.fsencode(run / "nodes" / ("n" * 32) / "docker.sock")) <= MAX_SOCKET_PATH

@@ -24,7 +24,7 @@ class FileTrash(TrashDirectory):
 
     def __init__(self, copy: Path | None) -> None:
         parent = copy / STATE if copy else LabPaths.from_environment().home
-        super().__init__(parent / "trash", _remove_tree)
+        super().__init__(parent / "trash", remove_tree)
         self._copy = copy
         self.snapshots = self.path / "snapshots"
 
@@ -59,7 +59,7 @@ class FileTrash(TrashDirectory):
         super().expire(now)
         for index in list(self.snapshots.glob("*/index.json")):
             if now - index.stat().st_mtime > MAX_AGE_DAYS * 86400:
-                _remove_tree(index.parent)
+                remove_tree(index.parent)
 
     def destination(self, item: TrashItem) -> Path:
         """Return the directory that an item is restored to."""
@@ -92,10 +92,10 @@ def move(source: Path, target: Path) -> None:
     command = ["cp", "-a", "--", str(source), str(partial)]
     copied = subprocess.run(command, capture_output=True, text=True, errors="replace", check=False)
     if copied.returncode:
-        _remove_tree(partial)
+        remove_tree(partial)
         raise OSError(errno.EIO, copied.stderr.strip().rpartition(": ")[2])
     os.rename(partial, target)
-    _remove_tree(source)
+    remove_tree(source)
 
 
 def _merge(source: Path, target: Path) -> list[Path]:
@@ -138,7 +138,8 @@ def _is_directory(path: Path) -> bool:
     return path.is_dir() and not path.is_symlink()
 
 
-def _remove_tree(path: Path) -> None:
+def remove_tree(path: Path) -> None:
+    """Delete a file or a directory, also one that a container wrote. Raises OSError."""
     try:
         if _is_directory(path):
             shutil.rmtree(path)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from labkit.base.lab_state import LEARNERS_FILES
+from labkit.base.lesson_labs import all_labs
 from labkit.base.listing import abbreviate
 from labkit.base.paths import LabPaths
 from labkit.base.sanitize import for_terminal
@@ -17,7 +18,9 @@ _MAX_NAMED = 8
 
 def _labs(paths: LabPaths) -> list[LabPaths]:
     """Return a lab, after the one that `%lab separate` has created beside it, if any."""
-    return [paths.separate, paths] if paths.separate.home.is_dir() else [paths]
+    own = paths.own
+    lessons = [lab.paths for lab in all_labs(own)]
+    return [*lessons, own.separate, own] if own.separate.home.is_dir() else [*lessons, own]
 
 
 def stop_labs(paths: LabPaths) -> str:
