@@ -7,14 +7,18 @@ then call `LessonEntry.enter`.
 from __future__ import annotations
 
 import os
+import sys
 import weakref
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from labkit.base.errors import SystemFailure
+from labkit.base.errors import LabkitError, SystemFailure
+from labkit.base.lesson_labs import LessonLab, current_lab, is_enabled, lab_of
 from labkit.base.sanitize import for_terminal
-from labkit.client.ownership import files
+from labkit.client import lesson_labs, ownership
+from labkit.client.ownership import files, record
+from labkit.client.trash import notice
 
 __all__ = ["LessonEntry", "current_directory", "entry_of"]
 
@@ -43,6 +47,10 @@ class LessonEntry:
         """Where the lesson's last cell ended, relative to the notebook if it is below it."""
         self._is_in_workdir = False
         self._is_past_workdir_call = False
+        self.lab: LessonLab | None = None
+        """The lesson's own lab, or None while it shares the learner's."""
+        self._owner = ""
+        """The lesson for which `lab` was chosen."""
 
     def attach(self, shell: Any) -> None:
         """Use this entry for every lesson that `shell` runs."""
@@ -60,10 +68,15 @@ class LessonEntry:
                     os.chdir(previous)
         return self._path
 
-    def enter(self, owner: str, *, needs_workdir: bool = False) -> None:
-        """Prepare the kernel for a cell of `owner`, such as `chapter:05`. Raises SystemFailure."""
+    def enter(self, owner: str, *, needs_workdir: bool = False, own_lab: bool = False) -> None:
+        """Prepare the kernel for a cell of `owner`, such as `chapter:05`. Raises LabkitError.
+
+        After one call with `own_lab`, all of the kernel's cells use the lesson's own lab.
+        """
         previous = current_directory()
         try:
+            if own_lab or owner == self._owner:
+                self._select_lab(owner)
             directory = self._directory_for(owner, needs_workdir)
             os.chdir(directory)
         except OSError as error:
@@ -73,6 +86,51 @@ class LessonEntry:
             ) from error
         if previous not in (None, directory, self._path):
             print(for_terminal(f"back in the lesson's directory: {directory}"))
+
+    def _select_lab(self, owner: str) -> None:
+        if not is_enabled():
+            return
+        if owner != self._owner or self.lab is not None:  # the copy may have been renamed
+            lab = lab_of(owner, self.notebook_directory())
+            self.lab = None if _is_unfinished_in_shared_lab(lab) else lab
+        is_new = owner != self._owner or self.lab != current_lab()
+        self._owner = owner
+        if is_new:
+            lesson_labs.select(self.lab)
+            self._follow_cells()
+            _use_selected_lab()
+
+    def _follow_cells(self) -> None:
+        from IPython import get_ipython
+
+        if (shell := get_ipython()) is not None:
+            self.attach(shell)
+            hooks = shell.events.callbacks["pre_run_cell"]
+            if _use_selected_lab not in hooks:
+                # The other hooks need a running lab. IPython may be iterating over the old list.
+                shell.events.callbacks["pre_run_cell"] = [_use_selected_lab, *hooks]
+
+    def start_again(self, owner: str) -> None:
+        """Move the lesson's lab and its work directory's files to the trash. Raises LabkitError.
+
+        From an engine that the lesson shares, only what it recorded is removed.
+        """
+        self.enter(owner)
+        if self.lab is not None:
+            _report(ownership.remove(owner, only=lambda entry: "://" in entry.place))
+            lesson_labs.discard(self.lab)
+            for directory in files.directories(owner):
+                files.clear_directory(directory, remove=False)
+            _use_selected_lab()
+        else:
+            _report(ownership.remove(owner, restoring=owner != self._owner))
+            if owner == self._owner:  # it stayed in the shared lab only until now
+                record.forget(owner, record.entries(owner))
+                self._owner = ""
+                self._select_lab(owner)
+        notice.flush()
+        self._last, self._is_in_workdir, self._is_past_workdir_call = Path(), False, False
+        os.chdir(self.notebook_directory())
 
     def _directory_for(self, owner: str, needs_workdir: bool) -> Path:
         parent = self.notebook_directory()
@@ -99,6 +157,33 @@ class LessonEntry:
                 self._last = current.relative_to(self._path)
             if is_past_workdir_call is not None:
                 self._is_past_workdir_call = is_past_workdir_call
+
+
+def _is_unfinished_in_shared_lab(lab: LessonLab) -> bool:
+    """Return whether the lesson was begun in the learner's lab, as before an upgrade."""
+    if lab.is_temporary or record.entries(lab.owner, lab.paths):
+        return False
+    recorded = record.entries(lab.owner, lab.own)
+    return any(not entry.detail.get("is_cache") for entry in recorded)
+
+
+def _use_selected_lab(_info: object = None) -> None:
+    """Resume the lab for a cell. The cell runs even if that fails: it may be `%lab repair`."""
+    from labkit.targets.selection import selected_engine
+
+    try:
+        if lab := current_lab():
+            lesson_labs.use(lab)
+    except LabkitError as error:
+        with suppress(LabkitError):  # the cell's command explains a missing context
+            if selected_engine().node:
+                hint = error.hint or "%lab doctor"
+                print(f"{error.message}\ntry next: {hint}", file=sys.stderr)
+
+
+def _report(removal: ownership.Removal) -> None:
+    for sentence in (*removal.kept, *removal.failed):
+        print(for_terminal(sentence))
 
 
 def entry_of(shell: Any) -> LessonEntry:

@@ -1,8 +1,8 @@
 """The ownership rule: labkit's own cleanup removes only what it recorded as its own.
 
 An *owner* is a chapter, an exercise or a drill, such as `chapter:08`. While a process acts for one,
-its clients record each object that they create, and refuse to change an object that no record gives
-to the course. Otherwise they do exactly what they are asked. See docs/chapters.md.
+its clients record each object that they create, so that a step can be undone. Outside a lesson's
+lab, they also refuse to change an object that no record gives to the course. See docs/ownership.md.
 """
 
 from __future__ import annotations

@@ -61,7 +61,7 @@ class EngineGuard(Guard):
         self, method: str, request: Request, send: Callable[[Request], Response]
     ) -> Response:
         """Check a request, send it and record what it created. Raises ApiError."""
-        if method == "POST" and (match := _PRUNE.fullmatch(request.path)):
+        if self.is_shared and method == "POST" and (match := _PRUNE.fullmatch(request.path)):
             from labkit.client.ownership.prune import prune
 
             return prune(self.engine, self.permitted, match[1], request.query, self.actor.owner)
@@ -85,7 +85,7 @@ class EngineGuard(Guard):
             return request
         if not self._is_lab and (_SWARM.fullmatch(path) or path == "/build/prune"):
             raise self._unsupported(method, path)
-        if self.actor.is_confined:
+        if self.is_shared and self.actor.is_confined:
             self._require_all(method, request)
         if method != "POST":
             return request

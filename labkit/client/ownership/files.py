@@ -22,6 +22,7 @@ __all__ = [
     "changed_files",
     "clear_directory",
     "create_directory",
+    "directories",
     "follow_move",
     "is_in_workdir",
     "outside_work_directories",
@@ -56,7 +57,8 @@ def _exists(directory: Entry) -> bool:
         return False
 
 
-def _directories(owner: str) -> list[Entry]:
+def directories(owner: str) -> list[Entry]:
+    """Return the owner's work directories."""
     return [e for e in record.entries(owner) if e.kind == "directory" and _exists(e)]
 
 
@@ -89,7 +91,7 @@ def outside_work_directories() -> Path:
 
 def create_directory(owner: str, step: str, parent: Path, name: str) -> Path:  # noqa: ARG001 - released
     """Return the owner's directory in `parent`, creating it under a free name the first time."""
-    for directory in _directories(owner):
+    for directory in directories(owner):
         if Path(directory.name).parent == parent:
             return Path(directory.name)
     names = itertools.chain([name], (f"{name}-{number}" for number in itertools.count(2)))
@@ -125,10 +127,10 @@ def _begin(directory: Entry) -> None:
 
 def watch(owner: str, step: str) -> None:  # noqa: ARG001 - released
     """Back up the owner's work directories, as a step begins. Raises SystemFailure."""
-    directories = _directories(owner)
-    for directory in directories:
+    owned = directories(owner)
+    for directory in owned:
         _begin(directory)
-    _watched[:] = directories
+    _watched[:] = owned
 
 
 def record_written(*, keep_watching: bool = False) -> None:
@@ -145,7 +147,7 @@ def record_written(*, keep_watching: bool = False) -> None:
 
 def changed_files(owner: str) -> list[dict[str, str]]:
     """Return the stamps of the files that were changed or deleted since the owner's last step."""
-    return [_snapshot(directory).changes() for directory in _directories(owner)]
+    return [_snapshot(directory).changes() for directory in directories(owner)]
 
 
 def clear_directory(directory: Entry, *, remove: bool, keep: Collection[Path] = ()) -> None:

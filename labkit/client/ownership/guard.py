@@ -11,13 +11,19 @@ from types import FrameType
 from typing import Any
 
 from labkit.base.errors import LabkitError
+from labkit.base.lesson_labs import current_lab
 from labkit.base.sanitize import for_terminal
 from labkit.client.errors import api_error
 from labkit.client.ownership import record
 from labkit.client.ownership.actor import Actor
 from labkit.client.ownership.record import Entry
 
-__all__ = ["Guard", "interrupt_deferred"]
+__all__ = ["Guard", "interrupt_deferred", "is_shared"]
+
+
+def is_shared(place: str = "") -> bool:
+    """Return whether a place may hold the user's objects. In a lesson's lab, none does."""
+    return "://" in place or current_lab() is None
 
 
 @contextmanager
@@ -54,6 +60,7 @@ class Guard:
     def __init__(self, actor: Actor, place: str) -> None:
         self.actor = actor
         self.place = place
+        self.is_shared = is_shared(place)
 
     @cached_property
     def permitted(self) -> list[Entry]:
@@ -72,6 +79,6 @@ class Guard:
         """Return the error for a request that would change `subject`, which is the learner's."""
         reason = reason or f"{self.actor.title} did not create it"
         hint = "rename or remove it yourself, in a cell of your own or in a terminal"
-        if self.actor.chapter:
+        if self.actor.chapter and current_lab() is None:
             hint += "; or run the chapter in a separate lab: %lab separate"
         return api_error(403, for_terminal(f"labkit left {subject} unchanged: {reason}"), hint=hint)

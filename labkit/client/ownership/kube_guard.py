@@ -99,7 +99,7 @@ class KubeGuard(Guard):
     def require(self, value: Object, *, is_deleted: bool = False) -> None:
         """Raise CommandError unless the owner may change `value`."""
         if self.cluster.owns(self.permitted, value):
-            contents = self.cluster.contents(value) if is_deleted else []
+            contents = self.cluster.contents(value) if is_deleted and self.is_shared else []
             if foreign := self.cluster.foreign(self.permitted, contents):
                 reason = f"it holds {foreign[0]}, which {self.actor.title} did not create"
                 raise self._refused(title(value), reason)
@@ -108,6 +108,8 @@ class KubeGuard(Guard):
             elif value["metadata"]["uid"] not in self.ids("object"):  # its owner may release it
                 collection = self.cluster.path_of(value).rpartition("/")[0]
                 record.add(self.entry_for(value, collection)._replace(step=""))
+            return
+        if not self.is_shared:
             return
         namespace = value["metadata"].get("namespace")
         if namespace and is_system(value):

@@ -42,8 +42,11 @@ class LabGuard(Guard):
             return send()
         if path.startswith("/v1/boxes"):
             return self._box_request(method, path, body, send)
-        before = self._lab.inventory()
-        self._check(method, path, body, before)
+        if self.is_shared:
+            self._check(method, path, body, self._lab.inventory())
+        if (method, path) == ("POST", "/v1/swarm") and self._lab.swarm():
+            with self._saving(path, {}):  # an earlier run's, or another chapter's
+                self._lab.send("DELETE", "/v1/swarm")
         if method == "DELETE":
             return data.send_deletion(self._saving(path, body), send)
         if method != "POST" or path not in _CREATE:
@@ -68,7 +71,7 @@ class LabGuard(Guard):
     ) -> Response:
         for box in self._lab.send("GET", "/v1/boxes") if method == "DELETE" else ():
             is_named = path.rpartition("/")[2] in (box["id"], box["name"])
-            if is_named and box["id"] not in self.ids("box"):
+            if self.is_shared and is_named and box["id"] not in self.ids("box"):
                 raise self.refusal(f"box {box['name']}")
         response = send()
         if method == "POST" and response.status < 300:
@@ -79,7 +82,7 @@ class LabGuard(Guard):
         self, method: str, path: str, body: Mapping[str, Any], inventory: Mapping[str, Any]
     ) -> None:
         if path.startswith("/v1/swarm"):
-            self._check_swarm(method, path, body)
+            self._check_swarm(path, body)
         elif path.startswith("/v1/kube"):
             self._check_cluster(method, path, body, inventory)
         elif path == "/v1/chaos":
@@ -111,7 +114,7 @@ class LabGuard(Guard):
         for name in names:
             self._require_node(name, inventory)
 
-    def _check_swarm(self, method: str, path: str, body: Mapping[str, Any]) -> None:
+    def _check_swarm(self, path: str, body: Mapping[str, Any]) -> None:
         swarm = self._lab.swarm()
         if not swarm or (path == "/v1/swarm/clock" and not body.get("clock")):
             return
@@ -119,9 +122,6 @@ class LabGuard(Guard):
             raise self.refusal("the swarm")
         if path == "/v1/swarm":
             self._require_empty("the swarm", self._lab.foreign_in_swarm(self.permitted, swarm))
-            if method == "POST":  # an earlier run's, or another chapter's
-                with self._saving(path, {}):
-                    self._lab.send("DELETE", "/v1/swarm")
 
     def _check_cluster(
         self, method: str, path: str, body: Mapping[str, Any], inventory: Mapping[str, Any]

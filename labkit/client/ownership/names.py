@@ -16,6 +16,7 @@ from labkit.client.engine_api import EngineApi
 from labkit.client.ownership import record
 from labkit.client.ownership.engine_guard import full_tag
 from labkit.client.ownership.engine_objects import Engine, labels_of
+from labkit.client.ownership.guard import is_shared
 from labkit.client.ownership.lab_guard import finish_creations
 from labkit.client.ownership.lab_objects import Lab
 from labkit.client.ownership.record import Entry
@@ -66,7 +67,8 @@ def conflicts(owner: str, names: Mapping[str, Any]) -> dict[str, str | None]:
         if other.startswith("exercise:") and other not in by_owner:
             by_owner[other] = record.entries(other)
     holders = {}
-    for subject, is_among in chain(_on_engine(names), _in_lab(names), _in_cluster(names)):
+    in_lab = chain(_in_lab(names), _in_cluster(names)) if is_shared() else ()
+    for subject, is_among in chain(_on_engine(names), in_lab):
         holder = next((name for name, recorded in by_owner.items() if is_among(recorded)), None)
         if holder != owner:
             holders[subject] = holder
@@ -103,6 +105,8 @@ def _on_engine(names: Mapping[str, Any]) -> Candidates:
     if not any(names.get(kind) for kind in (*_ENGINE, "projects")):
         return
     engine = Engine(EngineApi.from_environment())
+    if not is_shared(engine.place):
+        return
     if engine.client.is_local_lab:
         ensure_daemon()
     with closing(engine.client):

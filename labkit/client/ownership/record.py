@@ -36,12 +36,12 @@ class Entry(NamedTuple):
     detail: Mapping[str, Any] = {}
 
 
-def _directory() -> Path:
-    return LabPaths.from_environment().home / "owners"
+def _directory(lab: LabPaths | None = None) -> Path:
+    return (lab or LabPaths.from_environment()).home / "owners"
 
 
-def _file(owner: str) -> Path:
-    return _directory() / f"{quote(owner, safe=':')}{_SUFFIX}"
+def _file(owner: str, lab: LabPaths | None = None) -> Path:
+    return _directory(lab) / f"{quote(owner, safe=':')}{_SUFFIX}"
 
 
 @contextmanager
@@ -74,10 +74,10 @@ def add(*added: Entry) -> None:
         ) from error
 
 
-def entries(owner: str) -> list[Entry]:
-    """Return what `owner` has recorded, oldest first."""
+def entries(owner: str, lab: LabPaths | None = None) -> list[Entry]:
+    """Return what `owner` has recorded in a lab, by default the selected one, oldest first."""
     try:
-        lines = _file(owner).read_bytes().split(b"\n")
+        lines = _file(owner, lab).read_bytes().split(b"\n")
     except OSError:
         return []
     recorded = []
