@@ -93,7 +93,7 @@ def _create(path: Path, text: str) -> None:
 
 
 def _pointer() -> Path:
-    return LabPaths.from_environment().home / "course-copy"
+    return LabPaths.from_environment().own.home / "course-copy"
 
 
 def _is_copy(directory: Path) -> bool:

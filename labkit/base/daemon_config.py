@@ -33,7 +33,7 @@ class DaemonFile:
     """
 
     def __init__(self, path: Path | None = None) -> None:
-        self.path = path or LabPaths.from_environment().home / "etc" / "daemon.json"
+        self.path = path or LabPaths.from_environment().own.home / "etc" / "daemon.json"
         try:
             self.values: dict[str, Any] = text_files.read_settings(
                 self.path.read_bytes(), self.path.name

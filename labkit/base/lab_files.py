@@ -142,7 +142,7 @@ RUN = Layout(
     claimed=f"""
         nodes/*/ */.presence kube/*.sock kube/.*.raft managers/*.sock managers/.*.raft
         swarm*/*.sock swarm*/.*.raft */.*.sock.new */..presence.new
-        kernel/pid kernel/mconsole cable.sock docker.sock .*.sock.new
+        start-options.json kernel/pid kernel/mconsole cable.sock docker.sock .*.sock.new
         kubeconfig .kubeconfig.new features.json refusal.json copying .writing-{_HEX * 12}
         records.key labkit.sock .labkitd.pid.new labkitd.pid starting.lock
     """,

@@ -16,6 +16,7 @@ from labkit.base.lab_files import HOME, RUN
 from labkit.base.lab_state import AS_OWNER, ASKED
 from labkit.base.paths import LabPaths
 from labkit.base.polling import wait_until
+from labkit.base.start_options import START_OPTIONS
 from labkit.client.client import LabClient
 from labkit.client.spawn import daemon_environment, ensure_daemon, is_daemon_running
 
@@ -33,6 +34,7 @@ def take_down(paths: LabPaths, *, remove_data: bool = False) -> bool:
     """
     running = is_daemon_running(paths)
     with contextlib.suppress(OSError):
+        (paths.run / START_OPTIONS).unlink(missing_ok=True)
         (paths.home / ASKED).unlink()
     if not running and not _has_leftover_processes(paths):
         return False

@@ -32,7 +32,7 @@ def report_unexpected(error: Exception) -> CommandError:
     reason = f"internal error ({type(error).__name__})"
     if isinstance(error, OSError) and error.errno:
         reason = describe_os_error(error)
-    path = LabPaths.from_environment().home / _LOG_NAME
+    path = LabPaths.from_environment().own.home / _LOG_NAME
     try:
         _append(path, f"{time.strftime('%FT%T%z')} labkit {__version__}\n{_stack_trace(error)}\n")
     except OSError as log_error:

@@ -80,7 +80,7 @@ def _own_course() -> Path | None:
 
 
 def _in_home() -> Path:
-    return LabPaths.from_environment().home / "answers"
+    return LabPaths.from_environment().own.home / "answers"
 
 
 def _in_copy(folder: Path) -> Path:

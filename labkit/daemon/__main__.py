@@ -14,6 +14,7 @@ import os
 import signal
 import sys
 from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -22,6 +23,7 @@ from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.lab_state import REFUSAL, REPAIR_LOG
 from labkit.base.paths import LabPaths
 from labkit.base.privileges import is_administrator
+from labkit.base.start_options import inherit_start_options
 from labkit.daemon.common import daemonize, sockets
 from labkit.daemon.http.aiohttp_import import import_aiohttp
 from labkit.daemon.uml import kernel_selection, migration_commit
@@ -75,7 +77,9 @@ def _run_daemon(options: Options, paths: LabPaths, report: daemonize.StartupRepo
             hint="start the lab as an ordinary user, or omit --mode to run in rootful mode",
         )
     paths.prepare()
-    enable_bytecode_cache(paths.home)
+    if not kernel_selection.inside():
+        options = replace(options, mode=inherit_start_options(paths, options.mode))
+    enable_bytecode_cache(paths.own.home)
     lock = daemonize.take_lock(paths)
     migration_commit.finish(paths.home)
     if gid is not None:
@@ -123,12 +127,16 @@ def _serve(
     # root the lab host is set up before the ping thread starts. So is the lab's own kernel.
     machine = None
     own_kernel_requested = kernel_selection.manual_selection_reason(paths.home, options.mode)
+    if not own_kernel_requested:
+        own_kernel_requested = kernel_selection.manual_selection_reason(
+            paths.own.home, options.mode
+        )
     if not own_kernel_requested and not is_administrator():
         from labkit.daemon.common.machine import prepare_machine
 
         machine = prepare_machine(paths, options.mode)
 
-    settings = paths.home / "etc" / "daemon.json"
+    settings = paths.own.home / "etc" / "daemon.json"
     if settings.exists():  # report invalid settings to the parent before any client connects
         from labkit.host.engine.core.settings import read_settings
 

@@ -58,7 +58,7 @@ def download_packages(
 
     A command runs once for each image, so that a regrade sees the same versions.
     """
-    catalog = LabPaths.from_environment().home / "catalog"
+    catalog = LabPaths.from_environment().own.home / "catalog"
     for image, command in commands.items():
         key = f"{lab.world().image(image)['Id']} {command}"
         receipt = store / f"packages-{hashlib.sha256(key.encode()).hexdigest()[:16]}"

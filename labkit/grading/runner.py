@@ -393,7 +393,7 @@ def open_grader(exercise: Exercise) -> Iterator[Grader]:
             "grading runs notebooks with papermill, which is not installed",
             hint="in labkit's source directory: pip install '.[grading]'",
         )
-    images = LabPaths.from_environment().home / "grading" / "images"
+    images = LabPaths.from_environment().own.home / "grading" / "images"
     with (
         Zygote(labs=True) as zygote,
         contextlib.closing(LabFactory(zygote, images=images)) as factory,

@@ -107,7 +107,7 @@ def _require_same_course(course: Course, folder: Path) -> None:
 def _confirm(folder: Path, origin: str, surface: Surface, trust: bool) -> None:
     """Ask once for each copy and origin. The consent is kept where no course can bring it along."""
     digest = hashlib.sha256(os.fsencode(f"{folder.resolve()}\0{origin}")).hexdigest()
-    home = LabPaths.from_environment().home
+    home = LabPaths.from_environment().own.home
     consent = home / "trusted-courses" / digest
     if consent.exists():
         return

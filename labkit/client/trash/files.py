@@ -23,7 +23,7 @@ class FileTrash(TrashDirectory):
     """The trashed files of a course copy, or with None those of notebooks outside any copy."""
 
     def __init__(self, copy: Path | None) -> None:
-        parent = copy / STATE if copy else LabPaths.from_environment().home
+        parent = copy / STATE if copy else LabPaths.from_environment().own.home
         super().__init__(parent / "trash", remove_tree)
         self._copy = copy
         self.snapshots = self.path / "snapshots"

@@ -12,7 +12,7 @@ __all__ = ["is_advice_paused", "pause_advice", "resume_advice"]
 
 
 def _file() -> Path:
-    return LabPaths.from_environment().home / "advice-paused-until"
+    return LabPaths.from_environment().own.home / "advice-paused-until"
 
 
 def pause_advice(until: int) -> None:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import CommandError, Unavailable
 from labkit.base.paths import LabPaths
+from labkit.base.start_options import record_start_options
 from labkit.commands.grammar.dispatch import dispatch, one_of
 from labkit.commands.grammar.flags import Validators
 from labkit.commands.grammar.tree import Call, Command, Tree
@@ -180,6 +181,7 @@ def up(call: Call) -> None:
     if flags["offline"]:
         os.environ["LABKIT_OFFLINE"] = "1"
     options = [f"--{name}={flags[name]}" for name in ("group", "mode") if flags[name]]
+    was_running = is_daemon_running(LabPaths.from_environment())
     paths = ensure_daemon(LabPaths.from_environment(), options=options)
     try:
         lab_status = call.client.json("GET", "/v1/status")
@@ -199,6 +201,8 @@ def up(call: Call) -> None:
             f"it is already running ({_mode(lab_status)})",
             hint=f"labkit down && labkit up --kernel {shlex.quote(flags['kernel'])}",
         )
+    if not was_running:
+        record_start_options(paths, flags["mode"])
     lines = [f"labkit is up ({_mode(lab_status)}, pid {lab_status['pid']})."]
     lines += [f"  note: {warning}" for warning in lab_status.get("warnings", ())]
     lines.append('To use it from this shell:  eval "$(labkit env)"')

@@ -219,7 +219,7 @@ def main(argv: Sequence[str], paths: LabPaths | None = None) -> int:
         argv = [
             "serve",
             "--root",
-            str(paths.home / "registry"),
+            str(paths.own.home / "registry"),
             *argv[1:],
         ]  # a later --root overrides this one
     client = LabClient(f"unix://{paths.lab_socket}", timeout_s=None)

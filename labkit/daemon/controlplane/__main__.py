@@ -41,7 +41,7 @@ def main() -> int:
     """Run the cluster until SIGTERM and return the exit code."""
     name, pipe = sys.argv[1], int(sys.argv[2])
     paths = LabPaths.from_environment()
-    enable_bytecode_cache(paths.home)
+    enable_bytecode_cache(paths.own.home)
     import_aiohttp()
     folder = ClusterDirectory(paths, name)
     if sys.argv[3:]:

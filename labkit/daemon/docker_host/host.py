@@ -73,6 +73,7 @@ async def open_host(
     from labkit.host.isolation.findings import explain_hollow_mode
     from labkit.host.isolation.foreign import Runtimes
     from labkit.host.isolation.runtime import Runtime
+    from labkit.host.offline.host_files.apt_packages import catalog_directory
 
     data = paths.host_data(node)
     data.mkdir(mode=0o711, parents=True, exist_ok=True)
@@ -104,7 +105,7 @@ async def open_host(
             offline=is_fully_offline(),
         )
         for store in images.shared:
-            await asyncio.to_thread(link_shared_packages, store, paths.home / "catalog")
+            await asyncio.to_thread(link_shared_packages, store, catalog_directory())
     packages = PackageIndex()
     if namespaces is not None:
         await packages.start(namespaces.net, engine.plumbing)

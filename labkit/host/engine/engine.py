@@ -85,7 +85,7 @@ class Engine:
         self.ports = ports
         self.records = records
         self._id = records.get_or_create("engine-id", new_id())
-        self._settings = read_settings(lab.home / "etc" / "daemon.json")
+        self._settings = read_settings(lab.own.home / "etc" / "daemon.json")
 
         # Shared state and its paths.
         self.tasks = Tasks()

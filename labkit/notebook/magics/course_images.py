@@ -54,7 +54,7 @@ def _fetch_packages_once(
     """Cache an image's packages for a day without a network: online, cells bypass the cache."""
     image_id = lab_host.json("GET", f"/images/{image.name}/json")["Id"]
     key = hashlib.sha256(f"{image_id} {image.install}".encode()).hexdigest()
-    record = paths.home / "fetched-packages" / key
+    record = paths.own.home / "fetched-packages" / key
     if record.exists():
         return
     try:

@@ -59,7 +59,7 @@ def _judge_in_sandbox(milestone: Milestone, folder: Path, notify: _Notify) -> Fi
         limits=LIMITS,
         checks=(),
     )
-    store = LabPaths.from_environment().home / "grading" / "images"
+    store = LabPaths.from_environment().own.home / "grading" / "images"
     try:
         with Zygote(labs=True) as zygote, closing(LabFactory(zygote, images=store)) as factory:
             if problems := prepare_images(exercise, factory, notify):

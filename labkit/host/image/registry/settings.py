@@ -33,7 +33,7 @@ class RegistrySettings:
 
 
 def _etc_dir() -> Path:
-    return LabPaths.from_environment().home / "etc"
+    return LabPaths.from_environment().own.home / "etc"
 
 
 def certificate_dirs() -> tuple[Path, ...]:

@@ -17,14 +17,15 @@ import re
 import shutil
 import subprocess
 import tempfile
-import threading
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import unquote
 
 from labkit.base.errors import Unsupported
+from labkit.base.host_socket import HOST_SOCKET_ENV
 from labkit.base.paths import LabPaths
+from labkit.base.stored_file import locked, replace_file
 from labkit.base.syscalls import sync_file_system
 from labkit.host.offline.host_files.programs import (
     PackageSource,
@@ -100,7 +101,9 @@ class DebianPackage:
 
 def catalog_directory() -> Path:
     """Return the directory that caches downloaded packages and bundled images."""
-    return LabPaths.from_environment().home / "catalog"
+    paths = LabPaths.from_environment()
+    # User-Mode Linux can neither lock the machine's files nor set their owners.
+    return (paths if HOST_SOCKET_ENV in os.environ else paths.own).home / "catalog"
 
 
 def obtain_packages(image: str, names: Sequence[str]) -> list[DebianPackage]:
@@ -163,9 +166,7 @@ def _write_package_set(
         }
         for package in packages
     ]
-    temporary = record.with_suffix(".new")
-    temporary.write_text(json.dumps({"asked": list(names), "packages": entries}, indent=1) + "\n")
-    temporary.rename(record)
+    replace_file(record, json.dumps({"asked": list(names), "packages": entries}, indent=1) + "\n")
 
 
 def _run(argv: Sequence[str], cwd: Path) -> subprocess.CompletedProcess[str]:
@@ -223,14 +224,11 @@ def _resolve(image: str, names: Sequence[str]) -> list[tuple[str, str]]:
     return resolved
 
 
-# Concurrent builds share packages and the download directory.
-_download_lock = threading.Lock()
-
-
 def _download(
     image: str, catalog: Path, resolved: Sequence[tuple[str, str]], requested: set[str]
 ) -> list[DebianPackage]:
-    with _download_lock:
+    # Concurrent builds, also of different labs, share packages and the download directory.
+    with locked(catalog / "trees" / "download"):
         return _download_locked(image, catalog, resolved, requested)
 
 

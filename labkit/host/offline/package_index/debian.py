@@ -25,6 +25,7 @@ from functools import lru_cache
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter, NotFound, SystemFailure, Unavailable
+from labkit.base.stored_file import locked
 from labkit.host.image.registry.availability import has_route, is_fully_offline
 from labkit.host.offline.host_files.apt_packages import catalog_directory
 from labkit.host.offline.host_files.dpkg import (
@@ -86,7 +87,7 @@ class DebianIndex:
         """Return the repository's Release file, refreshed from the host's sources if it
         is stale.
         """
-        with self._lock:
+        with self._lock, locked(self._served):  # the learner's other labs use the same lists
             now = time.time()
             if now < self._release_until:
                 return self._release

@@ -10,7 +10,6 @@ import logging
 import os
 import shutil
 import subprocess
-import threading
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -18,6 +17,7 @@ from pathlib import Path
 from typing import IO
 
 from labkit.base.errors import NotFound, Unavailable
+from labkit.base.stored_file import locked
 from labkit.host.offline.host_files.dpkg import debian_architecture
 
 __all__ = ["HostApt", "IndexFile"]
@@ -68,10 +68,9 @@ class HostApt:
     def __init__(self, folder: Path) -> None:
         self._folder = folder
         self._settings = folder / "apt.conf"
-        self._setup_lock = threading.Lock()
 
     def _run(self, *argv: str, timeout_s: float) -> subprocess.CompletedProcess[str]:
-        with self._setup_lock:
+        with locked(self._settings):
             self._prepare()
         try:
             return subprocess.run(

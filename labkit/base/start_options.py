@@ -1,0 +1,48 @@
+"""The options of `labkit up`, which apply to the lessons' labs too until `labkit down`."""
+
+from __future__ import annotations
+
+import json
+import os
+from contextlib import suppress
+
+from labkit.base.paths import LabPaths
+from labkit.base.stored_file import replace_file
+
+START_OPTIONS = "start-options.json"
+_VARIABLES = (
+    "LABKIT_KERNEL",
+    "LABKIT_OFFLINE",
+    "LABKIT_PUBLISH_ON",
+    "LABKIT_REGISTRY_MIRRORS",
+    "LABKIT_SHARED_IMAGES",
+    "LABKIT_USERNS_REMAP",
+)
+
+
+def record_start_options(paths: LabPaths, mode: str) -> None:
+    """Record the mode and the environment with which this process has started a lab."""
+    options = {} if paths.own == paths else _read(paths)
+    options |= {name: os.environ[name] for name in _VARIABLES if os.environ.get(name)}
+    if mode:
+        options["mode"] = mode
+    with suppress(OSError):  # a lab on a full disk must still start
+        replace_file(paths.own.run / START_OPTIONS, json.dumps(options))
+
+
+def inherit_start_options(paths: LabPaths, mode: str) -> str:
+    """Complete the environment of a lesson's daemon from the record, and return its mode."""
+    if paths.own == paths:
+        return mode
+    options = _read(paths)
+    for name in options.keys() & _VARIABLES:
+        os.environ.setdefault(name, options[name])
+    return options.get("mode", mode) if mode == "auto" else mode
+
+
+def _read(paths: LabPaths) -> dict[str, str]:
+    try:
+        options = json.loads((paths.own.run / START_OPTIONS).read_bytes())
+        return {name: str(value) for name, value in options.items()}
+    except (OSError, ValueError, AttributeError):
+        return {}
