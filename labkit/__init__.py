@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from labkit.tutor.ports import free_port as free_port
     from labkit.tutor.predictions import outcome as outcome
     from labkit.tutor.predictions import predict as predict
+    from labkit.tutor.samples import sample as sample
     from labkit.tutor.workdir import workdir as workdir
     from labkit.views.transfer import transfer as transfer
 
@@ -33,6 +34,7 @@ __all__ = [
     "outcome",
     "part",
     "predict",
+    "sample",
     "transfer",
     "unload_ipython_extension",
     "workdir",
@@ -64,6 +66,7 @@ _LAZY_EXPORTS = {
     "part": ("labkit.tutor.parts", "part"),
     "outcome": ("labkit.tutor.predictions", "outcome"),
     "predict": ("labkit.tutor.predictions", "predict"),
+    "sample": ("labkit.tutor.samples", "sample"),
     "transfer": ("labkit.views.transfer", "transfer"),
     "workdir": ("labkit.tutor.workdir", "workdir"),
 }

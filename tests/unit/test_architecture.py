@@ -144,6 +144,8 @@ NONDETERMINISTIC_MODULES = frozenset(
 def modules() -> dict[str, Path]:
     paths = {}
     for path in sorted(PACKAGE.rglob("*.py")):
+        if "sample-apps" in path.parts:  # programs for containers, which labkit never imports
+            continue
         parts = path.relative_to(PACKAGE.parent).with_suffix("").parts
         paths[".".join(parts[:-1] if parts[-1] == "__init__" else parts)] = path
     return paths
