@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import tomllib
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -13,7 +13,15 @@ from labkit.base.errors import CommandError, InvalidParameter
 from labkit.base.image_reference import Reference, parse
 from labkit.base.text_files import read_text
 
-__all__ = ["LOCK_NAME", "LockedImage", "course_lock", "format_lock", "lock_key", "read_lock"]
+__all__ = [
+    "LOCK_NAME",
+    "LockedImage",
+    "course_lock",
+    "find_locked",
+    "format_lock",
+    "lock_key",
+    "read_lock",
+]
 
 LOCK_NAME = "images.lock"
 _FIELDS = {"version": str, "digest": str, "size": int, "install": str}
@@ -45,6 +53,13 @@ class LockedImage:
     def by_version(self) -> Reference:
         return parse(self.name).with_tag(self.version)
 
+    @property
+    def version_tags(self) -> list[str]:
+        """The tags that name this release: `3-slim`, `3.15-slim` and `3.15.0-slim`."""
+        number, dash, variant = self.version.partition("-")
+        fields = number.split(".")
+        return [".".join(fields[: count + 1]) + dash + variant for count in range(len(fields))]
+
 
 def course_lock() -> Path:
     """Return the lock that the course names, or else labkit's. Raises CommandError."""
@@ -59,6 +74,17 @@ def course_lock() -> Path:
 def lock_key(name: str) -> str:
     """Return the spelling of an image name in a lock: `redis:latest` for `docker.io/redis`."""
     return parse(name).with_default_tag().familiar
+
+
+def find_locked(lock: Mapping[str, LockedImage], name: str) -> LockedImage | None:
+    """Return the entry of that name, or else one of that version: `redis:latest` for `redis:8`."""
+    if lock_key(name) in lock:
+        return lock[lock_key(name)]
+    reference = parse(name)
+    for image in lock.values():
+        if reference in map(parse(image.name).with_tag, image.version_tags):
+            return image
+    return None
 
 
 def read_lock(path: Path) -> dict[str, LockedImage]:

@@ -157,7 +157,9 @@ def _publish(internet, cache, images):
     for name in images:
         digest, size = build_image(cache, name, os.environ.get("ONLINE_ROOTFS"))
         lock[name] = replace(lock[name], digest=digest, size=size)
-        internet.hub.tags |= {name: digest, lock[name].by_version.familiar: digest}
+        internet.hub.tags[name] = digest
+        for tag in lock[name].version_tags:
+            internet.hub.tags[lock[name].by_version.with_tag(tag).familiar] = digest
     internet.hub.files = build_packages(cache, images)
     files = {
         LOCK_NAME: format_lock(lock.values()),

@@ -19,7 +19,7 @@ from labkit.authoring.exercise.release import release_exercise
 from labkit.authoring.exercise.validation import structural_mistakes
 from labkit.base.course_directory import COURSE_FILE, builtin_course
 from labkit.base.errors import LabkitError
-from labkit.base.image_lock import lock_key
+from labkit.base.image_lock import find_locked, lock_key
 from labkit.coursefiles.course_config import Course, available, load_course
 from labkit.coursefiles.links import links_in, notebooks_of, supporting_files
 from labkit.coursefiles.markup import without_marks
@@ -189,8 +189,10 @@ def _check_exercise(course: Course, folder: Path) -> Iterator[str]:
 
 
 def _check_lock(course: Course, images: Iterable[str]) -> Iterator[str]:
-    for name in sorted(set(map(lock_key, images)) - locked_images(course).keys()):
-        yield f"{_WARNING}the image {name} is not locked: run `labkit images lock {name}`"
+    lock = locked_images(course)
+    for name in sorted(set(map(lock_key, images))):
+        if not find_locked(lock, name):
+            yield f"{_WARNING}the image {name} is not locked: run `labkit images lock {name}`"
 
 
 def _check_links(course: Course) -> Iterator[Problem]:

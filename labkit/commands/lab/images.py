@@ -55,7 +55,8 @@ packages. The pull, `docker history` and the label `org.labkit.stand-in` all ide
 
 `notebooks/images.lock` gives each image name that the course uses an exact version and a digest.
 The first cell of a part or an exercise fetches the images that it needs at those digests, and tags
-them with the names in the cells.
+them with the names in the cells. A shorter form of a locked version, such as `redis:8`, uses that
+entry too.
 
 | if | the course |
 |---|---|

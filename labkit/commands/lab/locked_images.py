@@ -8,7 +8,14 @@ from pathlib import Path
 from shlex import quote
 
 from labkit.base.errors import CommandError, LabkitError, NotFound, Unavailable
-from labkit.base.image_lock import LockedImage, course_lock, format_lock, lock_key, read_lock
+from labkit.base.image_lock import (
+    LockedImage,
+    course_lock,
+    find_locked,
+    format_lock,
+    lock_key,
+    read_lock,
+)
 from labkit.base.image_reference import Reference, parse
 from labkit.base.quantities import format_size
 from labkit.base.stored_file import replace_file
@@ -35,7 +42,7 @@ def fetch_image(
         return False
     if lock is None:
         lock = read_lock(course_lock())
-    reference, image = parse(name).with_default_tag(), lock.get(lock_key(name))
+    reference, image = parse(name).with_default_tag(), find_locked(lock, name)
     if image is None:
         surface.out(f"Fetching the image {name}.\n")
         pull_image(client, surface, reference)
@@ -51,12 +58,27 @@ def fetch_image(
                 f"cannot fetch {name}: {error.message}",
                 hint=f"try again after that, or accept a stand-in: docker pull {quote(name)}",
             ) from error
-        pull_image(client, surface, reference)
+        _pull_offline(client, image, reference, surface)
         return True
-    if not _has_image(client, name):  # the learner may have taken it during the download
-        query = {"repo": reference.familiar_name, "tag": reference.tag}
-        client.request("POST", f"/images/{source.familiar}/tag", query=query)
+    _tag(client, source, reference)
     return True
+
+
+def _pull_offline(client: Client, image: LockedImage, target: Reference, surface: Surface) -> None:
+    """Provide `target` through the entry's own name, under which a bundle has the image."""
+    source = parse(image.name)
+    was_present = _has_image(client, image.name)
+    if not was_present:
+        pull_image(client, surface, source)
+    _tag(client, source, target)
+    if not was_present and source != target:
+        client.request("DELETE", f"/images/{image.name}")
+
+
+def _tag(client: Client, source: Reference, target: Reference) -> None:
+    if not _has_image(client, target.familiar):  # the learner may have taken it during the download
+        query = {"repo": target.familiar_name, "tag": target.tag}
+        client.request("POST", f"/images/{source.familiar}/tag", query=query)
 
 
 def _has_image(client: Client, name: str) -> bool:

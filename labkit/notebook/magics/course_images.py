@@ -5,9 +5,10 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Iterable
 from contextlib import closing
+from dataclasses import replace
 
 from labkit.base.errors import LabkitError
-from labkit.base.image_lock import LockedImage, course_lock, lock_key, read_lock
+from labkit.base.image_lock import LockedImage, course_lock, find_locked, read_lock
 from labkit.base.paths import LabPaths
 from labkit.client import Client, LabClient, ensure_daemon, ownership
 from labkit.commands.lab.locked_images import fetch_image, fetch_packages
@@ -43,9 +44,9 @@ def _fetch_into_lab(paths: LabPaths, name: str, surface: Surface) -> None:
     lock = read_lock(course_lock())
     with closing(Client(f"unix://{paths.docker_socket}")) as lab_host:
         fetch_image(lab_host, name, surface, lock)
-        image = lock.get(lock_key(name))
+        image = find_locked(lock, name)
         if image and image.install and not _is_offline(paths):
-            _fetch_packages_once(paths, lab_host, image, surface)
+            _fetch_packages_once(paths, lab_host, replace(image, name=name), surface)
 
 
 def _fetch_packages_once(

@@ -7,7 +7,7 @@ import pytest
 
 from labkit.base.course_directory import course_files
 from labkit.base.errors import CommandError
-from labkit.base.image_lock import course_lock, format_lock, lock_key, read_lock
+from labkit.base.image_lock import LockedImage, course_lock, find_locked, format_lock, read_lock
 from labkit.coursefiles.markup import read_marks
 from labkit.host.image.registry.releases import version_candidates
 from tests.online.images import PUBLISHED
@@ -62,7 +62,8 @@ def test_every_image_that_the_course_declares_is_locked():
     for path in course_files().glob("exercises/*/exercise.toml"):
         declared += tomllib.loads(path.read_text()).get("images", [])
     lock = read_lock(course_lock())
-    assert {lock_key(name) for name in declared} | {"redis:7"} == lock.keys()  # the project's
+    declared.append("redis:7")  # the project's
+    assert {find_locked(lock, name) for name in declared} == set(lock.values())
     assert format_lock(lock.values()) == course_lock().read_text()
 
 
@@ -70,3 +71,12 @@ def test_the_mock_has_the_published_configuration_of_each_locked_version():
     for name, image in read_lock(course_lock()).items():
         if "Env" in PUBLISHED[name]:
             assert f"_VERSION={image.version.partition('-')[0]}" in " ".join(PUBLISHED[name]["Env"])
+
+
+def test_a_shorter_version_finds_its_entry():
+    image = LockedImage("python:slim", "3.15.0-slim", "sha256:" + "0" * 64)
+    lock = {image.name: image}
+    for name in ("python:slim", "python:3-slim", "library/python:3.15-slim"):
+        assert find_locked(lock, name) == image
+    for name in ("python", "python:3.15", "python:3.1-slim", "mine/python:3-slim"):
+        assert find_locked(lock, name) is None

@@ -64,7 +64,7 @@ async def _mirror_image(storage: Storage, image: LockedImage, options: RegistryO
                 outcome = "copied by version, because docker.io lacks the locked digest"
             await _copy_index(client, storage, index)
         digest = index.digest
-    for tag in dict.fromkeys((image.version, reference.tag)):
+    for tag in dict.fromkeys((*image.version_tags, reference.tag)):
         if not _move_tag(storage, reference.path, tag, digest):
             outcome += f"; the tag {tag} stays with the image that was pushed here"
     return outcome
