@@ -109,7 +109,7 @@ HOME = Layout(
     signs="labkitd.lock labkitd.log hosts/default/docker/ *:control.lock disk.moved disk.copied",
     reserved="""
         hosts/ kube/ managers/ swarm/ nodes.json swarm-up.json chaos.jsonl disk disk/ disk.new
-        kernel.log repair.log
+        kernel.log repair.log image-cache/
     """,
     claimed=f"""
         hosts/*/ *:control.lock kube:control.json kube:nodes.json kube:ca.json
@@ -118,6 +118,7 @@ HOME = Layout(
         swarm/control.log swarm-[0-9]*/control.log kube/ports.json swarm:swarm.json
         nodes.json .nodes.json.new swarm-up.json .swarm-up.json.new chaos.jsonl
         disk disk.new disk.asked disk.copied disk.moved kernel.log kept-back repair.log
+        image-cache/ cached-blobs/
         move.arriving/ move.arrived/ move.settling/ move.replaced/
         catalog/apk/ catalog/apt/ catalog/blobs/ catalog/control/ catalog/deb/ catalog/fetched/
         catalog/images/*%3A*.json catalog/images/.{_HEX * 12}*

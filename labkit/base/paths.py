@@ -76,6 +76,11 @@ class LabPaths:
         """The directory with the homes of the lessons' labs."""
         return self.home / "lessons"
 
+    @property
+    def image_cache(self) -> Path:
+        """The directory with the images that all of the learner's labs share."""
+        return self.own.home / "image-cache"
+
     def lesson(self, name: str) -> LabPaths:
         """Return the directories of a lesson's lab below this one."""
         home = self.lessons / name

@@ -103,6 +103,8 @@ _MFD_CLOEXEC: Final = 1
 _AT_FDCWD, _AT_EMPTY_PATH, _AT_RECURSIVE = -100, 0x1000, 0x8000
 _OPEN_TREE_CLONE, _MOVE_MOUNT_F_EMPTY_PATH, _MOUNT_ATTR_RDONLY = 1, 4, 1
 _SYS_PIVOT_ROOT: Final = {"x86_64": 155, "aarch64": 41}
+_SYS_RENAMEAT2: Final = {"x86_64": 316, "aarch64": 276}
+_RENAME_EXCHANGE: Final = 2
 
 _libc = ctypes.CDLL(None, use_errno=True)
 
@@ -142,6 +144,13 @@ def copy_file_range(source: int, target: int, count: int) -> int:
         with contextlib.suppress(InterruptedError):
             copied = _libc.copy_file_range(source, None, target, None, ctypes.c_size_t(count), 0)
             return _checked(copied, "copy_file_range")
+
+
+def exchange_paths(first: os.PathLike[str], second: os.PathLike[str]) -> None:
+    """Swap two files of any type atomically (renameat2(2))."""
+    paths = (_AT_FDCWD, os.fsencode(first), _AT_FDCWD, os.fsencode(second))
+    result = _libc.syscall(_SYS_RENAMEAT2[os.uname().machine], *paths, _RENAME_EXCHANGE)
+    _checked(result, f"exchange {first} and {second}")
 
 
 def unshare(flags: int) -> None:

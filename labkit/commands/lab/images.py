@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 from labkit.base.errors import CommandError, LabkitError
 from labkit.base.image_lock import course_lock, read_lock
 from labkit.base.paths import LabPaths
+from labkit.base.quantities import format_size
 from labkit.commands.grammar.dispatch import dispatch
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.output_file import output_file, validate_output_path
@@ -159,6 +160,14 @@ TABLE = Tree(
             flags="""
 --lock string | Lock file to write; by default, the course's images.lock
 """,
+        ),
+        Command(
+            "prune",
+            "",
+            "Free the space of cached images that no lab has\n\nThis includes those that were "
+            "fetched for work without a network and then removed from your lab.",
+            "images:prune",
+            operands=(0, 0),
         ),
         Command(
             "verify",
@@ -309,6 +318,15 @@ def catalog(call: Call) -> None:
     for image in table["images"]:
         kind = "bundle" if image["name"].removesuffix(":latest") in bundled else image["kind"]
         call.surface.out(f"{image['name']:<{width}}  {kind:<8}  {image['what']}\n")
+
+
+def prune(call: Call) -> None:
+    """Run `images prune`: remove the cached images that no lab has."""
+    freed_bytes = call.client.json("POST", "/v1/images/cache/prune")["freed_bytes"]
+    call.surface.out(
+        f"Total reclaimed space: {format_size(freed_bytes)}\n"
+        "Images stay while a lab has them, also one in the trash.\n"
+    )
 
 
 def verify(call: Call) -> int:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import closing, suppress
 from dataclasses import replace
 from pathlib import Path
 from shlex import quote
@@ -17,9 +18,11 @@ from labkit.base.image_lock import (
     read_lock,
 )
 from labkit.base.image_reference import Reference, parse
+from labkit.base.lesson_labs import current_lab
 from labkit.base.quantities import format_size
 from labkit.base.stored_file import replace_file
-from labkit.client import Client
+from labkit.base.types import JsonDict
+from labkit.client import Client, LabClient
 from labkit.client.packages import cache_packages
 from labkit.commands.docker.image.manage import pull_image
 from labkit.commands.docker.registry.credentials import auth_header
@@ -42,11 +45,35 @@ def fetch_image(
         return False
     if lock is None:
         lock = read_lock(course_lock())
-    reference, image = parse(name).with_default_tag(), find_locked(lock, name)
+    image = find_locked(lock, name)
+    if current_lab() is None:
+        _download(client, name, image, surface)
+    elif not _restore(client, name, image):
+        _download(client, name, image, surface)
+        _ask_cache(client, "add", name)
+    return True
+
+
+def _restore(client: Client, name: str, image: LockedImage | None) -> bool:
+    """Take the locked image from the cache, or else the one that the learner has by that name."""
+    names = [f"{lock_key(name)}@{image.digest}", name] if image else [name]
+    return any(_ask_cache(client, "restore", candidate).get("restored") for candidate in names)
+
+
+def _ask_cache(client: Client, operation: str, name: str) -> JsonDict:
+    if client.is_local_lab:
+        # A daemon of an earlier release has no cache.
+        with closing(LabClient(timeout_s=None)) as lab, suppress(NotFound):
+            return dict(lab.json("POST", f"/v1/images/cache/{operation}", query={"name": name}))
+    return {}
+
+
+def _download(client: Client, name: str, image: LockedImage | None, surface: Surface) -> None:
+    reference = parse(name).with_default_tag()
     if image is None:
         surface.out(f"Fetching the image {name}.\n")
         pull_image(client, surface, reference)
-        return True
+        return
     size = f", about {format_size(image.size, digits=3)}" if image.size else ""
     surface.out(f"Fetching the image {name} (version {image.version}{size}).\n")
     try:
@@ -59,9 +86,8 @@ def fetch_image(
                 hint=f"try again after that, or accept a stand-in: docker pull {quote(name)}",
             ) from error
         _pull_offline(client, image, reference, surface)
-        return True
+        return
     _tag(client, source, reference)
-    return True
 
 
 def _pull_offline(client: Client, image: LockedImage, target: Reference, surface: Surface) -> None:
@@ -120,7 +146,9 @@ def fetch_course(client: Client, lock: Mapping[str, LockedImage], surface: Surfa
     failed, summary = [], []
     for image in lock.values():
         try:
-            fetch_image(client, image.name, surface, lock)
+            if not _has_image(client, image.name):
+                _download(client, image.name, image, surface)
+            _ask_cache(client, "add", image.name)
             if image.install:
                 fetch_packages(client, image, surface)
             summary.append(f"{image.name}: {_describe_local(client, image)}\n")

@@ -16,6 +16,7 @@ from labkit.base.publish_on import publish_addresses
 from labkit.base.shared_packages import link_shared_packages
 from labkit.daemon.api.packages.server import PackageIndex, authority_certificate
 from labkit.daemon.docker_host.hollow_runtime import HollowRuntime
+from labkit.daemon.docker_host.image_cache import blob_link_stores, open_cache
 from labkit.host.engine.engine import Engine
 from labkit.host.engine.model.ports import Ports
 from labkit.host.image.registry.availability import is_fully_offline
@@ -44,6 +45,11 @@ class Host:
     images: ImageStore
     groups: CgroupDriver
     packages: PackageIndex
+
+    def shrink(self) -> None:
+        """Free the space that the image cache makes unnecessary. No container may be running."""
+        if self.images.cache:
+            self.images.cache.shrink(self.images)
 
     async def close(self) -> None:
         """Release the host's resources. Containers keep running."""
@@ -79,7 +85,12 @@ async def open_host(
     data.mkdir(mode=0o711, parents=True, exist_ok=True)
     if namespaces is not None:
         await asyncio.to_thread(restore_owners, data)
-    images = await asyncio.to_thread(ImageStore, data, shared=shared_images(), lender=lender)
+    cache = open_cache(paths)
+    images = await asyncio.to_thread(
+        ImageStore, data, shared=shared_images(), lender=lender, cache=cache
+    )
+    if node == _DEFAULT and cache.pool is None and paths.own == paths:
+        await asyncio.to_thread(cache.add_missing, images)
     instance = paths.instance if node == _DEFAULT else f"{paths.instance}.{node}"
     if groups is None:
         groups = CgroupDriver(instance, probe)
@@ -104,7 +115,7 @@ async def open_host(
             instance=paths.instance if probe.mode == "rootful" else "",
             offline=is_fully_offline(),
         )
-        for store in images.shared:
+        for store in (*images.shared, cache.root):
             await asyncio.to_thread(link_shared_packages, store, catalog_directory())
     packages = PackageIndex()
     if namespaces is not None:
@@ -114,4 +125,5 @@ async def open_host(
 
 def shared_images() -> list[Path]:
     """Return the additional read-only image stores (LABKIT_SHARED_IMAGES, separated like PATH)."""
-    return [Path(path) for path in os.environ.get("LABKIT_SHARED_IMAGES", "").split(":") if path]
+    stores = [Path(path) for path in os.environ.get("LABKIT_SHARED_IMAGES", "").split(":") if path]
+    return stores + blob_link_stores(LabPaths.from_environment())

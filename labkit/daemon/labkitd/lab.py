@@ -234,6 +234,7 @@ class Lab:
             await self._fleet.take_down()
         await self.engine.containers.stop_all()
         await self.engine.way_out.teardown()
+        await asyncio.to_thread(self.opened.shrink)
         await self._close_host()
         await asyncio.to_thread(self.boxes.groups.clean)
         await asyncio.to_thread(self.boxes.groups.close)

@@ -23,6 +23,7 @@ from labkit.base.errors import Conflict, InvalidParameter, SystemFailure
 from labkit.base.paths import LabPaths
 from labkit.base.types import JsonDict
 from labkit.daemon.controlplane.json_file import write_json
+from labkit.host.image.store.layer_pool import LayerPool
 from labkit.host.isolation import anchor, node_root
 from labkit.host.isolation.node_root import SYSTEM_PATHS, NodeMount
 from labkit.host.isolation.shim_file import shim_path
@@ -208,6 +209,12 @@ class NodeFileSystem:
         layer_stores = [self._paths.host_data(), *_shared_image_stores()]
         read_only = [self._socket.parent, shim_path().parent]
         read_only += [store / "overlay2" for store in layer_stores]
+        # A layer may be a link into the learner's cache, or into that of a shared store's lab.
+        pools = {LayerPool(self._paths.image_cache).directory}
+        for store in _shared_image_stores():
+            links = filter(Path.is_symlink, store.glob("overlay2/*"))
+            pools.update(link.readlink().parent for link in links)
+        read_only += sorted(pools)
         return [
             NodeMount(str(self._data), str(self._data)),
             *(NodeMount(str(path), str(path), True) for path in read_only if path.exists()),

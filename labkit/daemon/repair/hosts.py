@@ -14,8 +14,10 @@ from contextlib import closing, suppress
 from pathlib import Path
 
 from labkit.base.ids import short_id
+from labkit.base.paths import LabPaths
 from labkit.base.stored_file import replace_file
 from labkit.daemon.docker_host.host import shared_images
+from labkit.daemon.docker_host.image_cache import open_cache
 from labkit.daemon.repair.damage import Damage, host_directories
 from labkit.daemon.repair.integrity import open_read_only
 from labkit.daemon.repair.lost_and_found import LostAndFound, keep_as_volume
@@ -106,13 +108,16 @@ def _restore_loans(home: Path, root: Path, index: ImageIndex) -> None:
 
 def repair_layers(host: Path) -> Iterator[str]:
     """Compare all layers of a host with their blobs, and unpack the damaged ones again."""
-    with closing(ImageStore(host / "docker", shared=shared_images())) as store:
+    cache = open_cache(LabPaths.from_environment())
+    with closing(ImageStore(host / "docker", shared=shared_images(), cache=cache)) as store:
         local_layers = [layer.diff_id for layer in store.index.layers() if not layer.root]
         for diff_id in store.repair_layers(local_layers):
             yield f"Layer {short_id(diff_id)} of host {host.name} was damaged. Unpacked it again."
         damaged_blobs = {
             digest for digest in store.blobs.all() if not store.blobs.is_intact(digest)
         }
+        for digest in damaged_blobs:
+            cache.remove_blob(digest)
         for image in store.images():
             blobs = {digest for digest, _, _ in store.index.image_blobs(image.id)}
             if blobs & damaged_blobs or store.blobs.find(image.id) is None:

@@ -24,6 +24,7 @@ from typing import Any
 
 from labkit.base.host_socket import HOST_SOCKET_ENV
 from labkit.base.hostfs import mount_hostfs
+from labkit.base.paths import LabPaths
 from labkit.daemon.uml import host_sync, kernel_selection, mounts, slirp
 from labkit.daemon.uml.multiplexer import FRAME_BYTES_MAX
 from labkit.daemon.uml.relay import Relay
@@ -108,6 +109,7 @@ def _boot_and_run() -> None:
         # A command's ports are not published on the host.
         os.environ[HOST_SOCKET_ENV] = str(socket_path)
         mounts.allow_writable_binds()
+        mounts.mount_caches(LabPaths(home, run))
         if not mounts.sees_changes(run):
             kernel_selection.add_missing(_STALE_FILES)
         log = home / mounts.MACHINE / "labkitd.log"

@@ -33,6 +33,8 @@ MISSING = "LABKIT_MACHINE_LACKS"
 """The environment variable that holds `HostInfo.missing` as JSON."""
 MACHINE = "machine"
 """The directory in the home and run directories where the host's counterpart is mounted."""
+OWN_HOME = "own"
+"""The directory in a lesson's home where the learner's home on the host is mounted."""
 
 Missing = tuple[str, str, str, str]
 """A feature that the host lacks: its name, the finding, the consequence and the fix."""

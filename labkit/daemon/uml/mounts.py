@@ -9,6 +9,9 @@ import shutil
 from pathlib import Path
 
 from labkit.base.hostfs import mount_hostfs
+from labkit.base.package_index import KINDS
+from labkit.base.paths import LESSON_RECORD, LabPaths
+from labkit.base.stored_file import replace_file
 from labkit.base.syscalls import (
     MS_BIND,
     MS_NODEV,
@@ -22,7 +25,7 @@ from labkit.base.syscalls import (
 )
 from labkit.base.unpacked_packages import UNPACKED, find_system_program
 from labkit.daemon.uml.kernel import MODULES
-from labkit.daemon.uml.kernel_selection import MACHINE
+from labkit.daemon.uml.kernel_selection import MACHINE, OWN_HOME
 
 __all__ = [
     "MACHINE",
@@ -81,6 +84,39 @@ def mount_lab(home: Path, run: Path) -> Path:
         (home / name).mkdir(exist_ok=True)
         mount(str(home / MACHINE / name), str(home / name), flags=MS_BIND)
     return run / MACHINE
+
+
+def mount_caches(paths: LabPaths) -> None:
+    """Give a mounted lab the caches in the learner's home on the host."""
+    own_home, record = paths.home / MACHINE, paths.home / MACHINE / LESSON_RECORD
+    if record.exists():
+        with contextlib.suppress(FileExistsError):
+            (paths.home / LESSON_RECORD).symlink_to(record)
+        own_home = paths.home / OWN_HOME
+        own_home.mkdir(exist_ok=True)
+        mount_hostfs(str(paths.own.home), str(own_home))
+        _share_directory(own_home / "bytecode", paths.own.home / "bytecode")
+    for kind in KINDS:
+        shared = own_home / paths.image_cache.name / "packages" / kind
+        private = paths.home / "catalog" / kind
+        with contextlib.suppress(OSError):  # on a full disk, the lab keeps its packages to itself
+            _move_files(private, shared)
+            _share_directory(shared, private)
+
+
+def _share_directory(source: Path, target: Path) -> None:
+    for directory in (source, target):
+        directory.mkdir(parents=True, exist_ok=True)
+    mount(str(source), str(target), flags=MS_BIND)
+
+
+def _move_files(source: Path, target: Path) -> None:
+    for path in list(source.rglob("*")):
+        if path.is_file() and not path.is_symlink():
+            moved = target / path.relative_to(source)
+            moved.parent.mkdir(parents=True, exist_ok=True)
+            replace_file(moved, path.read_bytes())
+            path.unlink()
 
 
 def allow_writable_binds() -> None:

@@ -344,10 +344,12 @@ def _store_layer(
     if (names := lookup_layer(content)) is not None:
         # Take the lease first, or a prune could remove the layer right after the checks.
         leases.enter_context(store.lease(*names))
-        blob = store.index.layer_by_blob(names[1])
-        is_unpacked = store.index.layer(names[0]) is not None
-        if blob is not None and is_unpacked and store.blobs.find(names[1]) is not None:
-            return BuiltLayer(blob.diff_id, blob.digest, blob.size)
+        if store.cache:
+            store.cache.lend_layers(store, [names])
+        diff_id, digest = names
+        blob = store.blobs.find(digest)
+        if blob is not None and store.index.layer(diff_id) is not None:
+            return BuiltLayer(diff_id, digest, blob.stat().st_size)
     layer = _pack_layer(store, stand_in, progress)
     leases.enter_context(store.lease(layer.diff_id, layer.digest))
     record_layer(content, layer.diff_id, layer.digest)

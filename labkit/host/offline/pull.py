@@ -8,7 +8,8 @@ The source of an image is chosen in this order, and reported in the output:
    the pull gives the reason. The next pull tries again and replaces the stand-in, with a warning
    about the volumes that it wrote.
 
-A node's first pull of an official image takes the lab host's, which pulls it if necessary.
+A node's first pull of an official image takes the lab host's, which pulls it if necessary. What
+another of the learner's labs has pulled or built comes from their cache (store/cache.py).
 """
 
 from __future__ import annotations
@@ -24,6 +25,7 @@ from labkit.base.ids import short_id
 from labkit.base.image_reference import DEFAULT_DOMAIN, DEFAULT_TAG, Reference, parse
 from labkit.host.image.platforms import architecture
 from labkit.host.image.registry import availability
+from labkit.host.image.registry.cached_pull import restore_cached
 from labkit.host.image.registry.errors import Blocked, RateLimited, RegistryTimeout
 from labkit.host.image.registry.pull_options import PullOptions
 from labkit.host.image.store.image_store import ImageStore
@@ -37,6 +39,7 @@ __all__ = ["PullOptions", "pull"]
 
 
 _CATALOG = Catalog()
+_BUNDLE_NOTICE = "Bundle: {reason}; this image comes from the bundle that was loaded here"
 
 
 async def pull(
@@ -200,7 +203,13 @@ async def _pull_stand_in(
     catalog: Catalog,
     reason: str,
 ) -> AsyncIterator[dict[str, Any]]:
-    """Provide the image from a bundle or as a stand-in, yielding the messages of a pull."""
+    """Provide the image from the cache, a bundle or as a stand-in, yielding a pull's messages."""
+    if not options.platform and (
+        lines := await asyncio.to_thread(_pull_cached, store, reference, reason)
+    ):
+        for line in lines:
+            yield line
+        return
     if reference.digest:
         # Only a service's NAME:TAG@DIGEST is likely to be a stand-in's, and worth building.
         if not reference.tag and store.find_id(str(reference)) is None:
@@ -245,10 +254,37 @@ async def _pull_stand_in(
         for line in _layer_lines(built):
             yield line
     await asyncio.to_thread(_register_names, store, reference, built)
-    yield {"status": _stand_in_notice(reference, built, reason)}
+    yield {"status": _stand_in_notice(reference, built.summary, reason)}
     yield {"status": f"Digest: {built.manifest_digest}"}
     outcome = "Downloaded newer image" if fresh else "Image is up to date"
     yield {"status": f"Status: {outcome} for {reference.familiar}"}
+
+
+def _pull_cached(store: ImageStore, reference: Reference, reason: str) -> list[dict[str, Any]]:
+    """Take a missing image from the cache, and return a pull's messages, or none."""
+    if store.cache is None or store.find_id(str(reference)) is not None:
+        return []
+    image = store.cache.find(reference)
+    if image is None:
+        return []
+    if not reference.digest and (record := bundles.find(reference)):
+        if record["config"] != image.id:
+            return []
+        notice = _BUNDLE_NOTICE.format(reason=reason)
+    elif image.origin == "stand-in":
+        notice = _stand_in_notice(reference, image.summary or "see docker history", reason)
+    else:
+        notice = f"Cache: {reason}; this is the image that was pulled earlier"
+    layer_lines = restore_cached(store.cache, store, reference)
+    if layer_lines is None:
+        return []
+    return [
+        {"status": f"Pulling from {reference.path}", "id": reference.digest or reference.tag},
+        *layer_lines,
+        {"status": notice},
+        {"status": f"Digest: {image.digest}"},
+        {"status": f"Status: Downloaded newer image for {reference.familiar}"},
+    ]
 
 
 async def _from_bundle(
@@ -262,13 +298,13 @@ async def _from_bundle(
         for line in _layer_lines(built):
             yield line
     await asyncio.to_thread(_register_names, store, reference, built)
-    yield {"status": f"Bundle: {reason}; this image comes from the bundle that was loaded here"}
+    yield {"status": _BUNDLE_NOTICE.format(reason=reason)}
     yield {"status": f"Digest: {built.manifest_digest}"}
     outcome = "Downloaded newer image" if fresh else "Image is up to date"
     yield {"status": f"Status: {outcome} for {reference.familiar}"}
 
 
-def _stand_in_notice(reference: Reference, built: BuiltImage, reason: str) -> str:
+def _stand_in_notice(reference: Reference, summary: str, reason: str) -> str:
     tag = (
         ""
         if reference.tag == DEFAULT_TAG
@@ -276,7 +312,7 @@ def _stand_in_notice(reference: Reference, built: BuiltImage, reason: str) -> st
     )
     return (
         f"Stand-in: {reason}, so this is not the image of that name from {reference.domain} but "
-        f"one built on this machine{tag}: {built.summary}"
+        f"one built on this machine{tag}: {summary}"
     )
 
 
@@ -301,6 +337,8 @@ def _register_names(store: ImageStore, reference: Reference, built: BuiltImage) 
     with store.lock, store.index.transaction():
         store.index.set_digest(reference.name, built.manifest_digest, built.image_id)
         store.tag_pulled(reference, built.image_id)
+    if store.cache:
+        store.cache.add_pulled(store, reference, built.summary)
 
 
 def _check_platform(platform: str) -> None:

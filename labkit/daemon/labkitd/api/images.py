@@ -13,8 +13,10 @@ from labkit.base.errors import InvalidParameter, Unavailable
 from labkit.base.image_reference import parse
 from labkit.daemon.api.docker.pipes import RequestBody, prefetch_first_chunk, stream_from_thread
 from labkit.daemon.api.docker.streams import send_bytes, send_json_lines
+from labkit.daemon.docker_host.image_cache import open_cache
 from labkit.daemon.http.call import Call, json_response
 from labkit.daemon.http.routing import Route, get, post
+from labkit.host.image.registry.cached_pull import restore_cached
 
 if TYPE_CHECKING:
     from labkit.daemon.labkitd.lab import Lab
@@ -115,9 +117,31 @@ async def load_bundle(call: Call[Lab]) -> web.StreamResponse:
                 }
                 continue
             digest = await asyncio.to_thread(cache_image, store, name)
+            await asyncio.to_thread(open_cache(call.state.paths).add, store, parse(name))
             yield {"image": name, "digest": digest}
 
     return await send_json_lines(call.request, results(), in_band_errors=True)
+
+
+async def add_to_cache(call: Call[Lab]) -> web.Response:
+    """POST /v1/images/cache/add?name=X: keep a pulled image for the learner's other labs."""
+    name = parse(call.text("name") or "")
+    await asyncio.to_thread(open_cache(call.state.paths).add, call.state.images, name)
+    return json_response({})
+
+
+async def restore_from_cache(call: Call[Lab]) -> web.Response:
+    """POST /v1/images/cache/restore?name=X: take an image from the cache, without a request."""
+    name = parse(call.text("name") or "").with_default_tag()
+    store = call.state.images
+    lines = await asyncio.to_thread(restore_cached, store.cache, store, name)
+    return json_response({"restored": lines is not None})
+
+
+async def prune_cache(call: Call[Lab]) -> web.Response:
+    """POST /v1/images/cache/prune: remove the cached images that no lab has."""
+    freed_bytes = await asyncio.to_thread(open_cache(call.state.paths).prune)
+    return json_response({"freed_bytes": freed_bytes})
 
 
 async def manifest(call: Call[Lab]) -> web.Response:
@@ -161,6 +185,9 @@ ROUTES: tuple[Route, ...] = (
     get("/v1/images/bundle", bundle),
     get("/v1/images/manifest", manifest),
     get("/v1/images/release", release),
+    post("/v1/images/cache/add", add_to_cache),
+    post("/v1/images/cache/prune", prune_cache),
+    post("/v1/images/cache/restore", restore_from_cache),
     post("/v1/images/verify", verify),
     post("/v1/images/load-bundle", load_bundle),
 )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import json
 from collections.abc import AsyncIterator, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
@@ -15,6 +16,7 @@ from labkit.host.engine.images.images import disk_errors
 from labkit.host.engine.model.filters import Filters
 from labkit.host.image.registry import availability
 from labkit.host.image.registry.credentials import options_from_auth
+from labkit.host.image.store.blobs import BlobStore
 
 if TYPE_CHECKING:
     from labkit.host.engine.core.events import EventLog
@@ -102,7 +104,13 @@ class Distribution:
         from labkit.host.image.registry.client import Manifest
         from labkit.host.image.registry.manifests import describe_manifest
 
-        store = self._holder(parsed)
+        store, cache = self._holder(parsed), self._store.cache
+        if cache and store.find_id(str(parsed)) is None and (image := cache.find(parsed)):
+            blobs = BlobStore(cache.root)
+            for digest, _, media_type in image.blobs:
+                if digest == image.digest:
+                    top = Manifest(digest, media_type, blobs.read(digest))
+                    return describe_manifest(top, json.loads(blobs.read(image.id)))
         image_id, digest, media_type = _stored_manifest(store, parsed, ("index", "manifest"))
         top = Manifest(digest, media_type, store.blobs.read(digest))
         return describe_manifest(top, store.config_of(image_id))

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import errno
+import itertools
 import os
 import time
 from collections.abc import AsyncIterator, Mapping
@@ -15,6 +17,7 @@ import aiohttp
 
 from labkit.base.errors import LabkitError, NotFound, SystemFailure, Unavailable
 from labkit.base.image_reference import Reference
+from labkit.host.image.registry.cached_pull import restore_cached
 from labkit.host.image.registry.client import Manifest, RegistryClient
 from labkit.host.image.registry.endpoints import is_loopback
 from labkit.host.image.registry.errors import Blocked
@@ -126,6 +129,7 @@ async def _download_from(
     digest = resolved if isinstance(resolved, str) else resolved.digest
     pinned = replace(reference, tag="", digest=digest)
     previous_id = store.find_id(str(reference))
+    cache = None if platform else store.cache
     holder: ImageStoreCore = store
     image_id = store.index.digest(reference.name, digest)
     if image_id is None and store.lender is not None and not is_loopback(reference.domain):
@@ -135,27 +139,38 @@ async def _download_from(
     if image_id is not None and _matches_platform(holder, image_id, platform):
         yield heading
     else:
-        top = await client.manifest(resolved) if isinstance(resolved, str) else resolved
-        # Docker prints the heading first. Until it is sent, a caller can turn to another source.
-        try:
-            manifest = await platform_manifest(client, top, platform)
-        except NotFound:
-            yield heading
-            raise
-        config, layers = await fetch_config_and_layers(client, manifest)
-        yield heading
-        leased = [top.digest, manifest.digest]
-        for layer in layers:
-            leased += [layer.digest, layer.diff_id]
-        with holder.lease(*leased):
-            async for line in _LayerDownloader(holder, client, options).run(layers):
-                yield line
-            image_id = await asyncio.to_thread(
-                _register, holder, reference, top, manifest, config, layers
-            )
+        async with cache.downloading(pinned) if cache else contextlib.nullcontext():
+            lines = await asyncio.to_thread(restore_cached, cache, holder, pinned)
+            if lines is not None:
+                for line in (heading, *lines):
+                    yield line
+            else:
+                top = await client.manifest(resolved) if isinstance(resolved, str) else resolved
+                # Docker prints the heading first. Until then, a caller can turn to another source.
+                try:
+                    manifest = await platform_manifest(client, top, platform)
+                except NotFound:
+                    yield heading
+                    raise
+                config, layers = await fetch_config_and_layers(client, manifest)
+                yield heading
+                pairs = [(layer.diff_id, layer.digest) for layer in layers]
+                with holder.lease(top.digest, manifest.digest, *itertools.chain(*pairs)):
+                    if cache:
+                        await asyncio.to_thread(cache.lend_layers, holder, pairs)
+                    async for line in _LayerDownloader(holder, client, options).run(layers):
+                        yield line
+                    await asyncio.to_thread(
+                        _register, holder, reference, top, manifest, config, layers
+                    )
+                if cache:
+                    await asyncio.to_thread(cache.add_pulled, holder, pinned)
+        image_id = holder.get(str(pinned)).id
     if holder is not store:
         await asyncio.to_thread(borrow, store, image_id, pinned)
     await asyncio.to_thread(store.tag_pulled, reference, image_id)
+    if cache and not reference.digest:
+        await asyncio.to_thread(cache.add_pulled, store, reference)
     yield {"status": f"Digest: {digest}"}
     outcome = "Image is up to date" if previous_id == image_id else "Downloaded newer image"
     yield {"status": f"Status: {outcome} for {reference.familiar}"}
@@ -187,7 +202,7 @@ def _register(
     manifest: Manifest,
     config: bytes,
     layers: list[LayerDescriptor],
-) -> str:
+) -> None:
     blobs = [(manifest.digest, "manifest", manifest.media_type)]
     store.blobs.put(manifest.data)
     if top.digest != manifest.digest:
@@ -197,7 +212,6 @@ def _register(
     with store.lock, store.index.transaction():
         image_id = store.add_image(config, blobs=blobs, origin=reference.domain)
         store.index.set_digest(reference.name, top.digest, image_id)
-    return image_id
 
 
 # -- layers --------------------------------------------------------------------------------

@@ -22,6 +22,7 @@ from labkit.base.errors import LabkitError
 from labkit.dockerapi.digests import chain_ids
 from labkit.host.image.model import Image
 from labkit.host.image.store import cached_steps, lending, presentation, removal
+from labkit.host.image.store.cache import ImageCache
 from labkit.host.image.store.core import ImageStoreCore
 from labkit.host.image.store.shared import import_shared
 
@@ -46,10 +47,14 @@ class ImageStore(ImageStoreCore):
         shared: Sequence[Path] = (),
         shown_root: str = "/var/lib/docker",
         lender: ImageStoreCore | None = None,
+        cache: ImageCache | None = None,
         now_ns: Callable[[], int] = time.time_ns,
     ) -> None:
         """Open the store. `lender` is another open store whose layers may be used in place."""
         super().__init__(root, shared=shared, shown_root=shown_root, lender=lender, now_ns=now_ns)
+        self.cache = cache
+        if cache:
+            cache.reconcile(self)
         lending.reconcile_loans(self)
         self._sweep()
         self.repair_layers(self.index.unsynced_layers())
@@ -163,6 +168,8 @@ class ImageStore(ImageStoreCore):
                 problems.append(f"{role} {digest} is missing")
             elif not self.blobs.is_intact(digest):
                 problems.append(f"{role} {digest} is damaged")
+                if self.cache:
+                    self.cache.remove_blob(digest)
         for diff_id in image.diff_ids:
             problem = self._layer_problem(diff_id)
             if problem:

@@ -24,7 +24,7 @@ from typing import IO, TYPE_CHECKING, Any
 
 from labkit.base.errors import SystemFailure
 from labkit.base.ids import new_id
-from labkit.base.syscalls import sync_file_system
+from labkit.base.syscalls import exchange_paths, sync_file_system
 from labkit.dockerapi.digests import hex_of
 from labkit.host.image.confined_fs import open_directory, remove_tree
 from labkit.host.image.store.index import ImageIndex, LayerRow
@@ -37,6 +37,8 @@ __all__ = ["LayerStore", "stack_size"]
 
 
 REMOVING = "-removing"
+SYNCED = "synced"
+"""The file that tells other labs that a pooled layer (layer_pool.py) is safe on disk."""
 _TEMPORARY = ".tmp-"
 _CHUNK = 1 << 20
 _SYNC_DELAY_S = 15.0
@@ -158,14 +160,19 @@ class LayerStore:
                 )
             if applied.refused:
                 _write_json(temporary / "refused.json", applied.refused)
-            if replace:
+            target = self.folder / hex_of(hashing.digest)
+            if replace and target.is_symlink() and (target / "diff").is_dir():
+                _replace_pooled_content(target, temporary)
+            elif replace:
                 self._discard(hex_of(hashing.digest))
             return self.publish(temporary, LayerRow(hashing.digest, applied.size, ""), again=again)
         except BaseException:
             self._discard(name)
             raise
 
-    def publish(self, temporary: Path, row: LayerRow, *, again: bool = False) -> LayerRow:
+    def publish(
+        self, temporary: Path, row: LayerRow, *, again: bool = False, is_synced: bool = False
+    ) -> LayerRow:
         """Move a finished temporary directory into place and index it; see `unpack_locally`."""
         target = self.folder / hex_of(row.diff_id)
         with self._lock:
@@ -173,7 +180,7 @@ class LayerStore:
             if present is not None and (not again or (not present.root and target.exists())):
                 self._discard(temporary.name)
                 return present
-            if target.exists():  # a leftover without a row may be incomplete
+            if os.path.lexists(target):  # a leftover without a row may be incomplete
                 self._discard(target.name)
             os.rename(temporary, target)
             with self._index.transaction():
@@ -181,6 +188,8 @@ class LayerStore:
                     self._index.add_layer(row)
                 else:
                     self._index.mark_layer_local(row.diff_id)
+                if is_synced:
+                    return row
                 self._index.mark_unsynced(row.diff_id)
             self.sync_later(row.diff_id)
         return row
@@ -206,6 +215,9 @@ class LayerStore:
             sync_file_system(str(self.folder))
             with self._lock:  # a layer may have been removed and unpacked again meanwhile
                 self._index.mark_synced(diff_ids - self._unsynced)
+                for diff_id in diff_ids - self._unsynced:
+                    if (self.folder / hex_of(diff_id)).is_symlink():
+                        (self.folder / hex_of(diff_id) / SYNCED).touch()
 
     def remove(self, diff_id: str) -> int:
         """Remove a layer from the index and the disk, and return the bytes of content freed."""
@@ -291,6 +303,13 @@ class LayerStore:
         path = self.folder / (_TEMPORARY + new_id())
         path.mkdir(mode=0o710)
         return path
+
+
+def _replace_pooled_content(layer: Path, fresh: Path) -> None:
+    """Repair a layer for all labs. The old files stay, because other labs may have mounted them."""
+    sync_file_system(str(fresh))
+    exchange_paths(fresh / "diff", layer / "diff")
+    (fresh / "diff").rename(layer / f"damaged-{new_id()}")
 
 
 def _ignore_release(_: LayerRow) -> None:
