@@ -125,7 +125,7 @@ HOME = Layout(
         catalog/mirror/ catalog/npm/ catalog/packed/ catalog/pypi/ catalog/sets/ catalog/trees/
         bytecode/*/ damaged/{"[0-9]" * 8}-*/ docker-config:config.json drills/drill-*/
         etc/daemon.json grading/images/ owners/*.jsonl owners/*.new project.lock
-        lessons/.trash/ last-used
+        lessons/.trash/ lessons/.names.flock last-used
         labkitd.start labkitd.log.[0-9] labkitd.log labkitd.lock lesson.json
     """,
     unmistakable=f"""
@@ -145,6 +145,7 @@ RUN = Layout(
         swarm*/*.sock swarm*/.*.raft */.*.sock.new */..presence.new
         start-options.json kernel/pid kernel/mconsole cable.sock docker.sock .*.sock.new
         kubeconfig .kubeconfig.new features.json refusal.json copying .writing-{_HEX * 12}
+        .lesson-{_HEX * 8}.flock
         records.key labkit.sock .labkitd.pid.new labkitd.pid starting.lock
     """,
     unmistakable=f"bin/{_HEX * 8}/ compose/{_HEX * 16} open-exercise",

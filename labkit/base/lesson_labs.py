@@ -9,7 +9,9 @@ from __future__ import annotations
 import itertools
 import json
 import os
-from contextlib import suppress
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -56,8 +58,10 @@ class LessonLab:
 
     def mark_used(self) -> None:
         """Make this the lesson in use."""
+        mark, now = self.paths.home / "last-used", time.time()
         with suppress(OSError):  # a lab on a full disk must still start
-            (self.paths.home / "last-used").touch()
+            mark.touch()
+            os.utime(mark, (now, now))  # the file system's clock is too coarse to order two uses
 
     def save(self) -> None:
         """Create the lab's directories, and write its record. Raises OSError, LabkitError."""
@@ -72,6 +76,20 @@ class LessonLab:
             "is_temporary": self.is_temporary,
         }
         replace_file(self.paths.home / LESSON_RECORD, json.dumps(record))
+
+
+@contextmanager
+def exclusive(lab: LessonLab) -> Iterator[None]:
+    """Keep other processes from resuming or replacing a lab. Turns OSError into SystemFailure."""
+    lab.own.prepare()
+    try:
+        with locked(lab.own.run / f"lesson-{lab.paths.instance}"):
+            yield
+    except OSError as error:
+        raise SystemFailure(
+            f"cannot change the lab {lab.name}: {error.strerror or error}",
+            hint=f"check the free space and the permissions in {lab.own.lessons}",
+        ) from error
 
 
 def is_enabled() -> bool:

@@ -5,12 +5,19 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
+from typing import Any
 
-from labkit.base.lesson_labs import LessonLab, lab_name
+from labkit.base.errors import LabkitError, Unavailable
+from labkit.base.lesson_labs import LessonLab, all_labs, current_lab, exclusive, lab_name
 from labkit.base.paths import LabPaths
+from labkit.client.engine_api import LabApi
 from labkit.client.spawn import daemon_environment, ensure_daemon
+
+_RESUME_TIMEOUT_S = 120.0
+_QUERY_TIMEOUT_S = 2.0
+_holds = ExitStack()
 
 
 def select(lab: LessonLab | None) -> None:
@@ -33,8 +40,62 @@ def select(lab: LessonLab | None) -> None:
 
 def use(lab: LessonLab) -> None:
     """Make `lab` the lesson in use, and resume it if it has stopped. Raises LabkitError."""
-    lab.mark_used()
-    ensure_daemon(lab.paths)
+    with exclusive(lab):
+        if lab.paths.own == lab.paths:  # a reset has removed it
+            lab.save()
+        others = [other for other in all_labs(lab.own) if other.name != lab.name]
+        is_switch = any(other.used_at() >= lab.used_at() for other in others)
+        lab.mark_used()
+        if is_switch:
+            _rank_behind(lab, others)
+        ensure_daemon(lab.paths)
+        try:
+            _request(lab, "POST", "/v1/lesson", {"rank": 0}, _RESUME_TIMEOUT_S)
+        except Unavailable:  # it had begun to stop
+            from labkit.client.shutdown import wait_for_exit
+
+            wait_for_exit(lab.paths)
+            ensure_daemon(lab.paths)
+            _request(lab, "POST", "/v1/lesson", {"rank": 0}, _RESUME_TIMEOUT_S)
+
+
+def _rank_behind(lab: LessonLab, others: list[LessonLab]) -> None:
+    """Tell the other labs how long ago they were used. An automated run makes none of them stop."""
+    rank = 0 if lab.is_temporary else 1
+    for other in sorted(others, key=LessonLab.used_at, reverse=True):
+        if other.paths.lab_socket.exists():
+            body = {"rank": 1 if other.is_temporary else max(rank, 1)}
+            with suppress(LabkitError):  # another lesson's trouble must not stop this one
+                _request(other, "POST", "/v1/lesson", body)
+        rank += not other.is_temporary
+
+
+def _request(
+    lab: LessonLab, method: str, path: str, body: Any = None, timeout_s: float = _QUERY_TIMEOUT_S
+) -> Any:
+    with closing(LabApi(f"unix://{lab.paths.lab_socket}", timeout_s=timeout_s)) as client:
+        return client.json(method, path, body)
+
+
+def hold(lab: LessonLab) -> None:
+    """Do what `use` does, and keep the lab running until `release` or the end of this process."""
+    use(lab)
+    release()
+    _holds.enter_context(LabApi(f"unix://{lab.paths.lab_socket}").open("POST", "/v1/lesson/hold"))
+
+
+def release() -> None:
+    """Let the lab of `hold` stop once it is idle."""
+    _holds.close()
+
+
+def spare_ports() -> dict[int, int]:
+    """Map the selected lesson's TCP ports that were in use to those that replace them."""
+    spares = {}
+    if lab := current_lab():
+        with suppress(LabkitError):  # a lab that does not run publishes nothing
+            spares = _request(lab, "GET", "/v1/ports")
+    return {int(port[:-4]): spare for port, spare in spares.items() if port.endswith("/tcp")}
 
 
 def discard(lab: LessonLab) -> None:

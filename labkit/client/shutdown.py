@@ -73,6 +73,15 @@ def _shut_down_daemon(paths: LabPaths, *, remove_data: bool) -> None:
         )
     finally:
         client.close()
+    _wait_for_process(pid, paths)
+
+
+def wait_for_exit(paths: LabPaths) -> None:
+    """Wait for a daemon that is stopping. Raises SystemFailure."""
+    _wait_for_process(_daemon_pid(paths), paths)
+
+
+def _wait_for_process(pid: int | None, paths: LabPaths) -> None:
     if not wait_until(lambda: pid is None or not _is_alive(pid), SHUTDOWN_WAIT_S, every_s=0.02):
         raise SystemFailure(
             f"the daemon (pid {pid}) has not ended after {SHUTDOWN_WAIT_S:.0f} s",

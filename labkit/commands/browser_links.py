@@ -1,4 +1,4 @@
-"""Links to published ports, for a browser outside the lab's container."""
+"""Links to published ports, where the browser needs another number than the published one."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
+from labkit.base.paths import LabPaths
 from labkit.base.relayed_ports import has_relays, relayed_port
 
 if TYPE_CHECKING:
@@ -20,17 +21,24 @@ _PORTS_MAX = 5
 
 def link_urls(surface: Surface, urls: Iterable[str]) -> None:
     """Add a note for each loopback URL that has another port in the user's browser."""
+    from labkit.client.lesson_labs import spare_ports
+
+    spares = spare_ports()
     for url in map(urlsplit, urls):
         if url.port and url.scheme in ("http", "https"):
-            outside = relayed_port(url.port)
-            if outside not in (None, url.port):
-                link = f"{url.scheme}://localhost:{outside}/"
+            local = spares.get(url.port, url.port)
+            outside = relayed_port(local) or local
+            link = f"{url.scheme}://localhost:{outside}/"
+            if local != url.port:
+                surface.note(f"port {url.port} is in use outside this lesson: open {link} instead")
+            elif outside != url.port:
                 surface.note(f"in your browser, {link} leads to port {url.port}")
 
 
 def link_containers(surface: Surface, client: Client, **filters: list[str]) -> None:
     """Add such notes for the TCP ports of the running containers that match `filters`."""
-    if not has_relays() or not client.is_local_lab:
+    paths = LabPaths.from_environment()
+    if not (has_relays() or paths.own != paths) or not client.is_local_lab:
         return
     ports = set()
     for container in client.json("GET", "/containers/json", query={"filters": filters}):

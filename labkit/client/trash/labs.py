@@ -2,28 +2,88 @@
 
 from __future__ import annotations
 
-from labkit.base.lesson_labs import LessonLab
-from labkit.base.paths import LabPaths
-from labkit.base.trash import TrashDirectory
-from labkit.client.shutdown import take_down
+import shutil
+from contextlib import suppress
+from pathlib import Path
+
+from labkit.base.errors import NotFound
+from labkit.base.lab_files import CLAIM, RUN
+from labkit.base.lab_state import DISK, has_state
+from labkit.base.lesson_labs import LessonLab, all_labs, exclusive
+from labkit.base.paths import LESSON_RECORD, LabPaths
+from labkit.base.trash import MAX_BYTES, TrashDirectory, TrashItem, files_in
+from labkit.client.ownership.record import copy_directories
+from labkit.client.shutdown import remove_files, take_down
 from labkit.client.trash import notice
 from labkit.client.trash.files import remove_tree
 
 
 class LabTrash(TrashDirectory):
-    """The trashed labs of a learner's lessons."""
+    """The trashed labs of a learner's lessons. An item's data is a whole home."""
 
     def __init__(self, own: LabPaths) -> None:
         super().__init__(own.lessons / ".trash", remove_tree)
+        self._own = own
 
     def take(self, lab: LessonLab) -> None:
-        """Stop a lab and move it here."""
+        """Replace a lab with an empty one. Raises LabkitError."""
+        with exclusive(lab):
+            item = self._replace(lab, None)
+            self._close(item)
+
+    def restore(self, item: TrashItem) -> TrashItem:
+        """Put a lab back, and return the item that now holds its successor. Raises LabkitError."""
+        lab = next((lab for lab in all_labs(self._own) if lab.name == item.origin), None)
+        if lab is None or not (self.data(item) / LESSON_RECORD).exists():
+            raise NotFound(
+                f"cannot restore {item.title}: its lesson or its files are gone",
+                hint=f"open the lesson first, or look at {self.data(item)}",
+            )
+        with exclusive(lab):
+            successor = self._replace(lab, self.data(item))
+            self.delete(item)
+            return self.finish(successor, self._measure(successor))
+
+    def _replace(self, lab: LessonLab, replacement: Path | None) -> TrashItem:
+        """Stop a lab and move its home into a new item. A kill at any point loses neither home."""
+        home = lab.paths.home
+        lab.paths.prepare()
         take_down(lab.paths)
+        remove_files(lab.paths.run, RUN)
         item = self.create(f"the lab {lab.name}", lab.owner, lab.name)
-        lab.paths.home.rename(self.data(item))
-        lab.save()
-        (lab.paths.home / "owners").mkdir()
-        for path in self.data(item).glob("owners/*.jsonl"):
-            lines = [line for line in path.read_text().splitlines(True) if '"directory"' in line]
-            (lab.paths.home / "owners" / path.name).write_text("".join(lines))
-        notice.add(self.finish(item, self._measure(item)))
+        try:
+            if replacement is None:
+                replacement = self.data(item).with_name("empty")
+                replacement.mkdir(mode=0o700)
+                (replacement / CLAIM).touch()
+                copy_directories(home, replacement)
+            for name in (LESSON_RECORD, "last-used"):
+                with suppress(FileNotFoundError):
+                    shutil.copy2(home / name, replacement / name)
+            home.rename(self.data(item))
+        except OSError:
+            self.delete(item)
+            raise
+        replacement.rename(home)
+        return item
+
+    def _close(self, item: TrashItem) -> None:
+        item = self.finish(item, self._measure(item))
+        if has_state(self.data(item)) or (self.data(item) / DISK).exists():
+            notice.add(item)
+
+    def _measure(self, item: TrashItem) -> int:
+        """Return what deleting a lab would free. Its images are links into the cache."""
+        statuses = files_in(self.data(item)).values()
+        return sum(status.st_blocks * 512 for status in statuses if status.st_nlink == 1)
+
+    def _shrink(self, items: list[TrashItem]) -> None:
+        """Delete the largest labs whole, because one that lacks a file could not be restored."""
+        items = sorted(items, key=lambda item: item.size)
+        while sum(item.size for item in items) > MAX_BYTES:
+            largest = items.pop()
+            self.delete(largest)
+            self._report_dropped(f"{largest.title} (too large to keep)")
+
+    def _report_dropped(self, description: str) -> None:
+        notice.add_dropped(description)

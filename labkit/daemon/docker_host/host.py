@@ -67,6 +67,7 @@ async def open_host(
     node: str = _DEFAULT,
     groups: CgroupDriver | None = None,
     lender: ImageStore | None = None,
+    resumes: bool = False,
 ) -> Host:
     """Open the host `node` and restore the containers that a previous daemon started on it.
 
@@ -109,7 +110,7 @@ async def open_host(
         publish_on=publish_addresses() if node == _DEFAULT else (),
         index_certificate=authority_certificate if namespaces is not None else None,
     )
-    engine = await Engine.open(paths, ports, node=node)
+    engine = await Engine.open(paths, ports, node=node, resumes=resumes)
     if node == _DEFAULT:
         await engine.way_out.open(
             instance=paths.instance if probe.mode == "rootful" else "",

@@ -121,7 +121,10 @@ class BoxRegistry:
         matches = [box for box in self._boxes.values() if box.name == reference]
         matches = matches or [box for box in self._boxes.values() if box.id.startswith(reference)]
         if len(matches) != 1 or not reference:
-            raise NotFound(f"No such box: {reference[:80]}", hint="create one with box = Box()")
+            raise NotFound(
+                f"No such box: {reference[:80]}",
+                hint="a box ends when its lab stops; create one with box = Box()",
+            )
         return matches[0]
 
     def folder(self, box_id: str) -> Path:

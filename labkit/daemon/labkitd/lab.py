@@ -7,6 +7,7 @@ import logging
 import os
 import time
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -23,9 +24,11 @@ from labkit.daemon.controlplane.supervisor import ControlProcesses
 from labkit.daemon.docker_host.host import Host, open_host
 from labkit.daemon.labkitd.anchor_watch import AnchorWatch
 from labkit.daemon.labkitd.boxes import BoxRegistry
+from labkit.daemon.labkitd.lesson import Lesson, ask_lessons_for_ports, is_lesson_lab
 from labkit.daemon.swarm.agent.membership import Membership
 from labkit.daemon.swarm.agent.shared_state import SharedAgentState
 from labkit.host.isolation.cgroups import CgroupDriver
+from labkit.host.network.machine_ports import MACHINE_PORTS
 from labkit.host.network.overlay.underlay import GATEWAY
 
 if TYPE_CHECKING:
@@ -72,6 +75,17 @@ class Lab:
         self.commons = SharedAgentState(paths, self.controls, opened)
         self.membership = Membership(self.commons, opened, str(GATEWAY))
         """The default host's swarm membership."""
+        self.lesson = Lesson(self) if is_lesson_lab(paths) else None
+
+    @property
+    def is_stopping(self) -> bool:
+        """Whether the lab is being taken down."""
+        return self._shutdown_task is not None
+
+    @property
+    def is_sending_load(self) -> bool:
+        """Whether a load generator runs."""
+        return self._loads is not None and not all(load.ended_at for load in self._loads.every())
 
     @property
     def loads(self) -> Loads:
@@ -115,7 +129,11 @@ class Lab:
         boxes = BoxRegistry(machine.host, groups, data, data.parent / "boxes.json")
         for name in await asyncio.to_thread(boxes.sweep):
             _LOG.info("removed box %s of a previous daemon", name)
-        host = await open_host(paths, machine.probe, machine.host, node=machine.node, groups=groups)
+        is_lesson = MACHINE_PORTS.uses_spares = is_lesson_lab(paths)
+        MACHINE_PORTS.ask_other_labs = partial(ask_lessons_for_ports, paths)
+        host = await open_host(
+            paths, machine.probe, machine.host, node=machine.node, groups=groups, resumes=is_lesson
+        )
         lab = cls(paths, machine, host, boxes, stop)
         if machine.host is not None:
             lab._anchor_watch = AnchorWatch(paths, machine.node, machine.host)
@@ -136,6 +154,8 @@ class Lab:
             except LabkitError as error:
                 _LOG.error("cannot start the Kubernetes cluster of this lab: %s", error)
         lab.controls.settle()
+        if lab.lesson is not None:
+            await lab.lesson.open()
         return lab
 
     async def kubernetes(self) -> KubernetesManager:
@@ -158,7 +178,7 @@ class Lab:
 
                 fleet = Fleet(self.paths, self.machine, self.controls, self.commons)
                 try:
-                    await fleet.open()
+                    await fleet.open(resumes=self.lesson is not None)
                 except BaseException:
                     await fleet.close()
                     raise
@@ -221,6 +241,8 @@ class Lab:
     async def _take_down(self, *, remove_data: bool) -> int:
         from labkit.host.isolation import anchor
 
+        if self.lesson is not None:
+            await self.lesson.suspend()
         running = len(await self.engine.containers.list())
         if self._loads is not None:
             await self._loads.close()
@@ -231,7 +253,7 @@ class Lab:
         await self.membership.close()
         await self.controls.stop()
         if self._fleet is not None:
-            await self._fleet.take_down()
+            await self._fleet.take_down(suspends=self.lesson is not None)
         await self.engine.containers.stop_all()
         await self.engine.way_out.teardown()
         await asyncio.to_thread(self.opened.shrink)
@@ -283,6 +305,8 @@ class Lab:
     def _network_warnings(self) -> list[str]:
         way_out, plumbing = self.engine.way_out, self.engine.plumbing
         messages = [problem for problem in (way_out.problem, way_out.machine_problem) if problem]
+        for (protocol, number), spare in sorted(MACHINE_PORTS.spares.items()):
+            messages.append(f"port {number}/{protocol} was in use, and is at localhost:{spare}")
         if way_out.outside is not None:
             messages.append("the internet (8.8.8.8, google.com, example.com) is simulated here")
         if plumbing is not None and plumbing.rules_error:

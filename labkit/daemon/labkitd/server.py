@@ -1,7 +1,8 @@
 """The daemon's main loop: open the lab, serve its sockets and shut down in order.
 
 SIGTERM and SIGINT stop only the daemon: containers keep running in their shims and the next daemon
-restores them. Stopping the whole lab is a request (`POST /v1/shutdown`).
+restores them. Stopping the whole lab is a request (`POST /v1/shutdown`). A lesson's lab stops as
+a whole, because nothing else would stop its containers.
 """
 
 from __future__ import annotations
@@ -20,6 +21,7 @@ from aiohttp import web
 from labkit.base.paths import LabPaths
 from labkit.daemon.api.docker import build_docker_app
 from labkit.daemon.common.machine import Machine
+from labkit.daemon.common.request_usage import count_usage
 from labkit.daemon.http.routing import make_runner
 from labkit.daemon.labkitd.api import build_lab_app
 from labkit.daemon.labkitd.early_ping import EarlyPing
@@ -80,6 +82,7 @@ async def _run(
     try:
         early_connections = early_ping.hand_over()
         for name, app in apps.items():
+            count_usage(app, lab.engine)
             runner = make_runner(app, farewell_s=_SHUTDOWN_TIMEOUT_S)
             runners.append(runner)
             await runner.setup()
@@ -93,6 +96,8 @@ async def _run(
         loop.call_later(_IDLE_AFTER_S, _trim_heap)
         await stopping.wait()
         _LOG.info("shutting down")
+        if lab.lesson is not None:
+            await lab.shut_down(stop_containers=True, remove_data=False)
     finally:
         # Clients must not find a socket that no longer responds.
         for path in (paths.docker_socket, paths.lab_socket):

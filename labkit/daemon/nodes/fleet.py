@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import ipaddress
+import json
 import logging
 import random
 from collections.abc import Sequence
@@ -17,6 +18,7 @@ from typing import TYPE_CHECKING
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, NotFound
 from labkit.base.paths import LabPaths
 from labkit.daemon.controlplane.directory import CONTROL
+from labkit.daemon.controlplane.json_file import write_json
 from labkit.daemon.controlplane.members.admin import MemberAdmin, RemoteMemberAdmin
 from labkit.daemon.controlplane.members.group import MEMBERS_MAX
 from labkit.daemon.controlplane.members.link_faults import LinkFaults
@@ -64,12 +66,13 @@ class Fleet:
         self.nodes = Nodes(paths, machine.probe, machine.host, commons)
         self._swarm: HollowSwarm | NodesSwarm | None = None
         self.chaos = Chaos(self, paths.home / "chaos.jsonl")
+        self._faults_file = paths.host_data().with_name("faults.json")
 
     # -- lifecycle ---------------------------------------------------------------------------------
 
-    async def open(self) -> None:
+    async def open(self, *, resumes: bool = False) -> None:
         """Restore the nodes and swarm of a previous daemon. Failures are logged and displayed."""
-        await self.nodes.open()
+        await self.nodes.open(resumes=resumes, dead=self._load_faults())
         try:
             hollow = await HollowSwarm.restore(self._paths, self._controls)
         except LabkitError as error:
@@ -80,6 +83,25 @@ class Fleet:
             await self._restore_managers(hollow)
         if self.nodes.underlay is not None:
             await self._remove_stand_ins()
+        if self.link_faults.bad():
+            await self.apply_link_faults([])
+
+    def _load_faults(self) -> list[str]:
+        """Restore the link faults that a lesson's lab stopped with, and return its dead nodes."""
+        try:
+            faults = json.loads(self._faults_file.read_bytes())
+            self._faults_file.unlink()
+            self.link_faults.replace(faults["links"])
+            return list(faults["dead"])
+        except (OSError, ValueError, KeyError, TypeError):
+            return []
+
+    def _save_faults(self) -> None:
+        dead = [name for name, node in self.nodes.all.items() if node.status == "dead"]
+        try:
+            write_json(self._faults_file, {"links": self.link_faults.bad(), "dead": dead})
+        except LabkitError as error:
+            _LOG.warning("the lab will resume without its injected faults: %s", error)
 
     async def _remove_stand_ins(self) -> None:
         """Remove the hollow nodes, and their swarm, that a lab made for want of real ones.
@@ -109,10 +131,12 @@ class Fleet:
         await self.chaos.close()
         await self.nodes.close()
 
-    async def take_down(self) -> None:
+    async def take_down(self, *, suspends: bool = False) -> None:
         """Stop all nodes. Called at lab shutdown, after the control processes have stopped."""
         await self.chaos.close()
-        await self.nodes.take_down()
+        if suspends:
+            self._save_faults()
+        await self.nodes.take_down(keeps_context=suspends)
 
     # -- the swarm ---------------------------------------------------------------------------------
 

@@ -134,13 +134,13 @@ class Node:
 
     # -- lifecycle ---------------------------------------------------------------------------------
 
-    async def start(self) -> None:
+    async def start(self, *, resumes: bool = False) -> None:
         """Start the namespaces, underlay link, engine and socket. On LabkitError it stays down."""
         if self.alive:
             return
         if not self.record.hollow:
             try:
-                await self._start_host()
+                await self._start_host(resumes)
             except BaseException:
                 await self._release()
                 raise
@@ -161,8 +161,9 @@ class Node:
             self.agents.remove(agent)
             await agent.down()
 
-    async def _start_host(self) -> None:
+    async def _start_host(self, resumes: bool) -> None:
         from labkit.daemon.api.docker import build_docker_app
+        from labkit.daemon.common.request_usage import count_usage
         from labkit.daemon.common.sockets import listen_unix
         from labkit.daemon.docker_host.host import open_host
         from labkit.daemon.http.routing import make_runner
@@ -176,13 +177,14 @@ class Node:
         commons = self._commons
         lender = commons.shelf.store if commons is not None else None
         host = self.host = await open_host(
-            self._paths, self._probe, namespaces, node=self.name, lender=lender
+            self._paths, self._probe, namespaces, node=self.name, lender=lender, resumes=resumes
         )
         if commons is not None:
             await host.engine.way_out.follow(commons.default.engine.way_out)
             self.membership = Membership(commons, host, self.address)
             await self.membership.open()
         app = build_docker_app(host.engine, self.membership)
+        count_usage(app, host.engine)
         app.middlewares.append(self._wait_while_paused)
         listener = listen_unix(self.socket_path)
         self._runner = make_runner(app, farewell_s=0.5)

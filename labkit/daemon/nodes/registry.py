@@ -69,7 +69,7 @@ class Nodes:
 
     # -- lifecycle ---------------------------------------------------------------------------------
 
-    async def open(self) -> None:
+    async def open(self, *, resumes: bool = False, dead: Sequence[str] = ()) -> None:
         """Restore the nodes of a previous daemon, and start those that should be running."""
         try:
             stored = json.loads(await asyncio.to_thread(self._file.read_text))
@@ -79,14 +79,18 @@ class Nodes:
         except (OSError, ValueError, TypeError, KeyError) as error:
             raise Conflict(f"cannot read {self._file}: {error}") from None
         self.all = {record.name: self._make(record) for record in records}
-        await _gather_all(self._restore(node) for node in self.all.values())
+        await _gather_all(
+            self._restore(node, resumes) for node in self.all.values() if node.name not in dead
+        )
 
-    async def _restore(self, node: Node) -> None:
+    async def _restore(self, node: Node, resumes: bool) -> None:
         if node.record.state == "stopped":
             return
         try:
-            await node.start()
+            await node.start(resumes=resumes)
             if node.record.state == "paused":
+                if node.host is not None:  # nothing can start once the node is frozen
+                    await node.host.engine.suspension.resume()
                 await node.pause()
         except LabkitError as error:
             _LOG.error("cannot start node %s: %s", node.name, error)
@@ -101,13 +105,14 @@ class Nodes:
         if self.underlay is not None:
             self.underlay.close()
 
-    async def take_down(self) -> None:
+    async def take_down(self, *, keeps_context: bool = False) -> None:
         """Stop every node at lab shutdown, keeping their desired states."""
         await asyncio.gather(*(node.stop() for node in self.all.values() if node.alive))
         if self.underlay is not None:
             await self.underlay.remove()
             self.underlay.close()
-        await asyncio.to_thread(shutil.rmtree, self._paths.run / "nodes", ignore_errors=True)
+        if not keeps_context:  # `docker context use` leaves its mark beside a node's socket
+            await asyncio.to_thread(shutil.rmtree, self._paths.run / "nodes", ignore_errors=True)
 
     def _save(self) -> None:
         records = [asdict(node.record) for node in self.all.values()]

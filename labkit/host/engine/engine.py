@@ -28,6 +28,7 @@ from labkit.host.engine.containers.recovery import ContainerRecovery
 from labkit.host.engine.containers.remove import ContainerRemover
 from labkit.host.engine.containers.start import ContainerStarter
 from labkit.host.engine.containers.stop import ContainerStopper
+from labkit.host.engine.containers.suspension import Suspension
 from labkit.host.engine.core.container_table import ContainerTable
 from labkit.host.engine.core.definition_cipher import DefinitionCipher
 from labkit.host.engine.core.directory_watcher import DirectoryWatcher
@@ -190,6 +191,7 @@ class Engine:
             inspection=inspection, listing=self._listing, processes=processes,
             sampler=StatsSampler(table, tasks, processes),
         )  # fmt: skip
+        self.suspension = Suspension(table, self.containers, deleter)
         self._recovery = ContainerRecovery(
             containers=table, events=events, records=records, tasks=tasks, paths=paths,
             snapshots=snapshots, runtimes=runtimes, joining=sandboxes, starter=starter,
@@ -225,11 +227,14 @@ class Engine:
         )  # fmt: skip
 
     @classmethod
-    async def open(cls, lab: LabPaths, ports: Ports, *, node: str = "default") -> Engine:
+    async def open(
+        cls, lab: LabPaths, ports: Ports, *, node: str = "default", resumes: bool = False
+    ) -> Engine:
         """Open or create the host's database and restore the state of the previous engine.
 
         Running shims are re-attached, exit codes recorded in the meantime are collected,
         half-created and half-removed containers are cleaned up, and restart policies are applied.
+        With `resumes`, the caller must call `suspension.resume` once the host is complete.
         """
         data = lab.host_data(node)
         try:
@@ -248,7 +253,8 @@ class Engine:
         engine = cls(lab, ports, node, records)
         # Networks first: recovery reconnects the running containers to their bridges.
         await engine.networks.open()
-        await engine._recovery.recover()
+        await engine._recovery.recover(resumes=resumes)
+        await engine.suspension.hand_over_workloads()
         return engine
 
     async def close(self) -> None:

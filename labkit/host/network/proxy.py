@@ -16,8 +16,9 @@ import time
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Protocol
 
-from labkit.base.host_socket import MachineSocket
 from labkit.base.publish_on import publish_addresses
+from labkit.base.usage import USAGE, Usage
+from labkit.host.network.machine_ports import MACHINE_PORTS, Port, open_listener
 
 if TYPE_CHECKING:
     from labkit.host.network.bridge_driver import BridgeDriver
@@ -61,15 +62,36 @@ def _family(address: str) -> int:
 
 
 async def open_proxy(
-    protocol: str, listen: tuple[str, int], target: tuple[str, int], plumbing: BridgeDriver
+    protocol: str,
+    listen: tuple[str, int],
+    target: tuple[str, int],
+    plumbing: BridgeDriver,
+    *,
+    is_choice: bool = False,
 ) -> Proxy:
     """Listen at `listen` on the machine and forward to `target` inside the lab host.
 
-    Raises OSError when the address is taken or may not be used.
+    With `is_choice`, the caller can use another port. Raises OSError when the address is taken or
+    may not be used.
     """
-    if protocol == "udp":
-        return UdpProxy(_open_listener(socket.SOCK_DGRAM, listen), target, plumbing)
-    return open_tcp_proxy(listen, target, plumbing)
+    address, number = listen
+    handle = await MACHINE_PORTS.listen((protocol, number), address, is_choice=is_choice)
+    proxy = (UdpProxy if protocol == "udp" else TcpProxy)(handle, target, plumbing)
+    return _PublishedProxy(proxy, (protocol, number or proxy.port), address)
+
+
+class _PublishedProxy:
+    """A proxy that keeps its `port` when it moves to a spare port of the machine."""
+
+    def __init__(self, proxy: TcpProxy | UdpProxy, port: Port, address: str) -> None:
+        self.port = port[1]
+        self._proxy = proxy
+        self._place = port, address
+        MACHINE_PORTS.add(port, address, proxy.rebind)
+
+    async def close(self) -> None:
+        MACHINE_PORTS.remove(*self._place)
+        await self._proxy.close()
 
 
 class _ProxyGroup:
@@ -103,11 +125,10 @@ async def publish_port(
 
 
 def check_port(protocol: str, port: int) -> None:
-    """Raise the OSError that `publish_port` would raise now."""
-    kind = socket.SOCK_DGRAM if protocol == "udp" else socket.SOCK_STREAM
+    """Raise OSError if this port of the machine cannot be opened now."""
     for address in publish_addresses():
         try:
-            _open_listener(kind, (address, port)).close()
+            open_listener(protocol, address, port).close()
         except OSError as error:
             if error.errno not in (errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT):
                 raise
@@ -117,23 +138,7 @@ def open_tcp_proxy(
     listen: tuple[str, int], target: tuple[str, int] | TargetResolver, plumbing: BridgeDriver
 ) -> TcpProxy:
     """Open a TCP proxy whose target may be looked up for each connection."""
-    return TcpProxy(_open_listener(socket.SOCK_STREAM, listen), target, plumbing)
-
-
-def _open_listener(kind: int, listen: tuple[str, int]) -> socket.socket:
-    handle = MachineSocket(_family(listen[0]), kind | socket.SOCK_NONBLOCK)
-    try:
-        if ":" in listen[0]:
-            handle.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
-        if kind == socket.SOCK_STREAM:
-            handle.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        handle.bind(listen)
-        if kind == socket.SOCK_STREAM:
-            handle.listen(128)
-    except BaseException:
-        handle.close()
-        raise
-    return handle
+    return TcpProxy(open_listener("tcp", *listen), target, plumbing)
 
 
 async def _pump(source: socket.socket, sink: socket.socket) -> None:
@@ -173,6 +178,8 @@ def _reset_on_close(connection: socket.socket) -> None:
 class TcpProxy:
     """A proxy for one TCP port."""
 
+    _usage = USAGE
+
     def __init__(
         self,
         handle: socket.socket,
@@ -187,6 +194,13 @@ class TcpProxy:
         self._tasks: set[asyncio.Task[None]] = set()
         self._loop.add_reader(handle.fileno(), self._accept_connections)
 
+    def rebind(self, handle: socket.socket) -> None:
+        """Listen on another socket instead."""
+        self._loop.remove_reader(self._handle.fileno())
+        self._handle.close()
+        self._handle = handle
+        self._loop.add_reader(handle.fileno(), self._accept_connections)
+
     def _accept_connections(self) -> None:
         for _ in range(64):
             try:
@@ -199,7 +213,7 @@ class TcpProxy:
             task.add_done_callback(self._tasks.discard)
 
     async def _serve(self, connection: socket.socket) -> None:
-        with connection:
+        with connection, self._usage.busy():
             try:
                 upstream = await self._open_upstream(connection)
             except OSError:
@@ -246,6 +260,8 @@ class MachineListener(TcpProxy):
     same port on the machine.
     """
 
+    _usage = Usage()  # a container's own traffic is no use of the lab
+
     @classmethod
     async def open(cls, here: str, machine: str, plumbing: BridgeDriver) -> MachineListener:
         """Listen at `here`, an address of the lab host. Raises OSError."""
@@ -288,7 +304,15 @@ class UdpProxy:
         self._tasks: set[asyncio.Task[None]] = set()
         self._loop.add_reader(handle.fileno(), self._readable)
 
+    def rebind(self, handle: socket.socket) -> None:
+        """Listen on another socket instead."""
+        self._loop.remove_reader(self._handle.fileno())
+        self._handle.close()
+        self._handle = handle
+        self._loop.add_reader(handle.fileno(), self._readable)
+
     def _readable(self) -> None:
+        USAGE.touch()
         for _ in range(64):
             try:
                 data, client = self._handle.recvfrom(65535)

@@ -18,6 +18,7 @@ import ipaddress
 import socket
 import struct
 from dataclasses import dataclass
+from functools import partial
 
 from labkit.base.errors import LabkitError
 from labkit.host.network.bridge_driver import BridgeDriver
@@ -175,6 +176,7 @@ class Uplink:
         self.table = f"labkit_{instance}"
         self.machine_address: ipaddress.IPv4Address | None = None
         """The address of the machine's end of the veth pair, once it exists."""
+        self._node_routes: set[ipaddress.IPv4Address] = set()
         self.problem = ""
         """The reason why outbound traffic is blocked despite a default route, or ""."""
 
@@ -245,7 +247,21 @@ class Uplink:
         All labs give their nodes the same addresses, so the first lab to ask keeps an address until
         it stops. An address in one of the machine's own networks is left alone.
         """
+        self._node_routes.add(address)
         return await self._plumbing.worker.run(None, lambda: self._route_into_lab(address))
+
+    async def enable_node_routes(self, *, is_enabled: bool) -> None:
+        """Leave the addresses of `route_into_lab` to another lab, or take them back."""
+        change = self._route_into_lab if is_enabled else self._remove_route
+        for address in tuple(self._node_routes):
+            with contextlib.suppress(LabkitError):
+                await self._plumbing.worker.run(None, partial(change, address))
+
+    def _remove_route(self, address: ipaddress.IPv4Address) -> None:
+        if self.machine_address is not None:
+            route = rtnetlink.delete_route(f"{address}/32", gateway=self.machine_address + 1)
+            with NetlinkSocket() as machine:
+                machine.send([route])
 
     def _route_into_lab(self, address: ipaddress.IPv4Address) -> str:
         index = rtnetlink.index_of(self.interface)

@@ -21,6 +21,7 @@ from urllib.parse import urlsplit
 from labkit.base.errors import CommandError, InvalidParameter, LabkitError, NotFound
 from labkit.base.polling import wait_until
 from labkit.base.relayed_ports import relayed_port
+from labkit.client.lesson_labs import spare_ports
 from labkit.notebook.magics.exited import exit_error
 from labkit.notebook.magics.kube_forward import forward_port
 from labkit.notebook.magics.line import Notebook
@@ -73,6 +74,7 @@ def open_port(notebook: Notebook, words: list[str]) -> int:
         host_port = published_port(container, port) or _forwarded(
             notebook, client, str(container["Id"]), port
         )
+        host_port = spare_ports().get(host_port, host_port)
         url, warning = _for_browser(host_port, host_name(str(container["Name"])))
         notes = [warning] if warning else []
         if not _answers(host_port):
@@ -135,6 +137,7 @@ def _open_swarm_service(name: str, text: str, ports: dict[int, int]) -> int:
 
 def _show_port(port: int, host: str, title: str, notes: list[str]) -> int:
     """Show the URL of a port on the machine's loopback."""
+    port = spare_ports().get(port, port)
     url, warning = _for_browser(port, host)
     if warning:
         notes.append(warning)

@@ -18,6 +18,7 @@ from labkit.base.errors import SystemFailure
 from labkit.base.publish_on import publish_addresses
 from labkit.daemon.controlplane.json_file import write_json
 from labkit.daemon.kube.proxy.services import PublishedPort
+from labkit.host.network.machine_ports import MACHINE_PORTS
 from labkit.host.network.proxy import Proxy, publish_port
 
 if TYPE_CHECKING:
@@ -120,7 +121,7 @@ class PortPublisher:
                 "service_port": entrance.service_port or entrance.port,
                 "balancer": entrance.address,
                 "address": _LOOPBACK,
-                "local_port": proxy.port,
+                "local_port": MACHINE_PORTS.local((entrance.protocol, proxy.port)),
             }
             for entrance, (_, proxy) in sorted(self._open.items())
         ]

@@ -46,15 +46,21 @@ async def activity(call: Call[Lab]) -> web.Response:
     )
 
 
-def _summary(container: Container) -> JsonDict:
+def is_starting(container: Container) -> bool:
+    """Return whether a container has just started, and does not yet wait for anything."""
     state, shim = container.state, container.shim
     is_new = state.status == "running" and time.time_ns() - state.started_at_ns < _STARTUP_NS
+    return is_new and shim is not None and any(map(_is_runnable, shim.pids()))
+
+
+def _summary(container: Container) -> JsonDict:
+    state = container.state
     return {
         "id": container.id,
         "name": container.name,
         "status": state.status,
         "health": (state.health or {}).get("Status", ""),
-        "is_starting": is_new and shim is not None and any(map(_is_runnable, shim.pids())),
+        "is_starting": is_starting(container),
     }
 
 

@@ -10,7 +10,8 @@ import asyncio
 import contextlib
 import json
 import logging
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Collection, Mapping
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -57,8 +58,13 @@ class Tasks:
         files: TaskFiles | None = None,
         overlays: Overlays | None = None,
         local_networks: LocalNetworks | None = None,
+        interrupted: Collection[str] = (),
     ) -> None:
-        """Create the task manager; `folder` is the node's swarm directory."""
+        """Create the task manager; `folder` is the node's swarm directory.
+
+        The tasks in `interrupted` lost their containers when the lab stopped, and get new ones.
+        """
+        self._interrupted = interrupted
         self._files = files or TaskFiles(None)
         self._overlays = overlays
         self._local_networks = local_networks
@@ -112,7 +118,12 @@ class Tasks:
     def assign(self, version: SetVersion, tasks: Mapping[str, Assignment]) -> None:
         """Set the complete list of tasks. A set older than the last one is ignored."""
         self._assigned = tasks
-        self._workloads.assign(version, tasks)
+        self._workloads.assign(version, {name: self._resumed(name, tasks[name]) for name in tasks})
+
+    def _resumed(self, name: str, task: Assignment) -> Assignment:
+        if name not in self._interrupted or task.status.state.is_over:
+            return task
+        return replace(task, status=replace(task.status, state=TaskState.ASSIGNED))
 
     def reports(self) -> AsyncIterator[Mapping[str, TaskStatus]]:
         """Return a stream of the latest status of each changed task."""

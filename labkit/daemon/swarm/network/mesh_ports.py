@@ -8,6 +8,7 @@ import logging
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
+from labkit.host.network.machine_ports import MACHINE_PORTS
 from labkit.host.network.proxy import check_port, publish_port
 
 if TYPE_CHECKING:
@@ -56,7 +57,9 @@ class MeshPorts:
         """Return a warning for each of a new service's ports that the machine refuses."""
         warnings = []
         async with self._lock:
-            for port in sorted(set(ports) - set(self._open)):
+            new_ports = sorted(set(ports) - set(self._open))
+            await MACHINE_PORTS.request(new_ports)
+            for port in new_ports:
                 try:
                     check_port(*port)
                 except OSError as error:
@@ -84,6 +87,12 @@ class MeshPorts:
 
 def _warning(port: Port, error: OSError) -> str:
     protocol, number = port
+    gets_spare = MACHINE_PORTS.uses_spares and port not in MACHINE_PORTS.published
+    if error.errno == errno.EADDRINUSE and gets_spare:
+        return (
+            f"port {number}/{protocol} on this machine is in use outside this lesson, so the "
+            "service gets another there: `%lab open SERVICE` prints the link"
+        )
     if error.errno == errno.EACCES:
         cause = "is privileged, and a lab without root cannot listen on it"
         advice = f"publish a port from 1024 up, such as {8000 + number}"

@@ -46,6 +46,8 @@ if TYPE_CHECKING:
 __all__ = ["ContainerRecovery"]
 
 _CONTAINER_ID = re.compile(r"[0-9a-f]{64}")
+_KILLED = (137, 143)
+"""The exit codes after SIGKILL and SIGTERM."""
 _LOG = logging.getLogger("labkit.engine")
 
 
@@ -83,9 +85,15 @@ class ContainerRecovery:
         self._snapshots = snapshots
         self._starter = starter
         self._tasks = tasks
+        self._resumes = False
 
-    async def recover(self) -> None:
-        """Reconcile the in-memory state with the database, the files and the running processes."""
+    async def recover(self, *, resumes: bool = False) -> None:
+        """Reconcile the in-memory state with the database, the files and the running processes.
+
+        With `resumes`, what was killed with the lab is marked for `Suspension`, and no restart
+        policy starts what the user has stopped.
+        """
+        self._resumes = resumes
         stored = self._records.load_containers()
         for row in stored:
             container = self._load_container(row)
@@ -109,6 +117,9 @@ class ContainerRecovery:
             await self._remove_orphan_execs(identifier, names)
         self._tasks.spawn(asyncio.to_thread(specs.warm_up), "warm up")
         for container in tuple(self._containers.by_id.values()):
+            state = container.state
+            if resumes and (state.resume_as or state.manually_stopped):
+                continue
             if _should_start(container):
                 self._tasks.spawn(self._start(container), f"start {container.name}")
 
@@ -175,7 +186,7 @@ class ContainerRecovery:
                     # The engine may have died between recording the exit and removing the
                     # container.
                     needs_removal = (
-                        container.host.auto_remove and container.state.status == "exited"
+                        container.is_removed_on_exit and container.state.status == "exited"
                     )
                     if needs_removal and container.id in self._containers.by_id:
                         await self._deleter.delete(container, volumes=True)
@@ -186,12 +197,12 @@ class ContainerRecovery:
         directory = self._paths.shim_dir(container.id)
         if not has_shim:
             if container.state.is_live:
-                await self._starter.handle_exit(container, None, _LostExitStatus())
+                await self._handle_missed_exit(container, _LostExitStatus())
             return
         recovered = await self._runtimes.get(container.host.runtime).recover(directory)
         if isinstance(recovered, ExitLike):
             if container.state.is_live:
-                await self._starter.handle_exit(container, None, recovered)
+                await self._handle_missed_exit(container, recovered)
             else:
                 # The start was never recorded, so it was never confirmed to a client.
                 await self._sandboxes.leave(container)
@@ -221,6 +232,11 @@ class ContainerRecovery:
         )
         self._health.start(container)
         self._log_forwarder.start(container)
+
+    async def _handle_missed_exit(self, container: Container, status: ExitLike) -> None:
+        if self._resumes and status.code in _KILLED and not status.oom_killed:
+            container.mark_interrupted()
+        await self._starter.handle_exit(container, None, status)
 
     def _remove_shim_directory(self, container: Container) -> None:
         shutil.rmtree(self._paths.shim_dir(container.id), ignore_errors=True)

@@ -103,6 +103,7 @@ class ContainerStarter:
             started_at_ns=shim.started_at_ns or time.time_ns(),
             finished_at_ns=container.state.finished_at_ns,
             manually_stopped=False,
+            resume_as="",
             restart_count=container.state.restart_count + 1 if again else 0,
             backoff_ms=container.state.backoff_ms if again else 0,
             health=initial_health(container),
@@ -204,7 +205,7 @@ class ContainerStarter:
         container.pending.clear()
         steps = getattr(error, "steps", ())
         self._timelines.add(container.id, timeline(container, lambda: steps, 0))
-        if container.host.auto_remove and not container.keep:
+        if container.is_removed_on_exit:
             await self._deleter.delete(container)
 
     async def _reap(self, container: Container, shim: ShimPort) -> None:
@@ -231,7 +232,7 @@ class ContainerStarter:
         decision = restart_policy.after_exit(
             container.host.restart_policy, before, code=status.code, ran_ns=ran_ns
         )
-        restart = decision.restart and not container.removing
+        restart = decision.restart and not container.removing and not before.resume_as
         state = before.changed(
             pid=0,
             exit_code=status.code,
@@ -263,12 +264,7 @@ class ContainerStarter:
             self._containers.unmount(container, shim)
         container.shim = None
         await self._mounts.release_volumes(container)
-        should_remove = (
-            container.host.auto_remove
-            and not container.keep
-            and not container.removing
-            and not restart
-        )
+        should_remove = container.is_removed_on_exit and not container.removing and not restart
         if not should_remove and is_recorded:  # otherwise its exit.json is the only record there is
             self._trash.discard(self._paths.shim_dir(container.id))
         container.exited.set()

@@ -19,6 +19,8 @@ if TYPE_CHECKING:
 __all__ = ["ContainerStopper"]
 
 DEFAULT_GRACE_S = 10
+_SUSPEND_GRACE_S = 2.0
+"""A learner who returns to a lesson while its lab stops must wait this long."""
 _KILL_TIMEOUT_S = 10
 
 
@@ -184,7 +186,8 @@ class ContainerStopper:
 
         async def stop_container(container: Container) -> None:
             with contextlib.suppress(LabkitError):
-                await self._stop(container, None, _stop_signal(container, None))
+                grace_s = _SUSPEND_GRACE_S if container.state.resume_as else None
+                await self._stop(container, grace_s, _stop_signal(container, None))
                 if container.id in self._containers.by_id:
                     await self._containers.save_state(
                         container, container.state.changed(manually_stopped=False)

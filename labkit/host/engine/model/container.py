@@ -124,6 +124,8 @@ class State:
     """The last restart back-off, or 0 if the next one starts from the initial delay."""
     manually_stopped: bool = False
     health: dict[str, Any] | None = None
+    resume_as: str = ""
+    """The status that the stop of a lesson's lab has interrupted, until the next start."""
 
     @property
     def is_running(self) -> bool:
@@ -136,7 +138,10 @@ class State:
         return self.status in ("running", "paused")
 
     def to_json(self) -> dict[str, Any]:
-        return {name: getattr(self, name) for name in State.__slots__}
+        fields = {name: getattr(self, name) for name in State.__slots__}
+        if not self.resume_as:  # earlier releases reject a field that they do not know
+            del fields["resume_as"]
+        return fields
 
     def changed(self, **values: Any) -> State:
         """Return a copy with `values` replaced."""
@@ -213,6 +218,15 @@ class Container:
 
         future.add_done_callback(remove_waiter)
         return future
+
+    def mark_interrupted(self) -> None:
+        """Make the coming exit one that the lab undoes when it resumes."""
+        self.state = self.state.changed(resume_as=self.state.resume_as or self.state.status)
+
+    @property
+    def is_removed_on_exit(self) -> bool:
+        """Whether `--rm` applies now: not during a restart, nor while the lab is stopped."""
+        return self.host.auto_remove and not self.keep and not self.state.resume_as
 
     def notify_waiters(self, *conditions: Condition, error: str = "") -> None:
         """Send the exit code to all waiters for any of `conditions`."""

@@ -246,7 +246,7 @@ class Publisher:
                     for host in hosts
                 ]  # fmt: skip
                 try:
-                    await self._listen(container.id, endpoint, rows)
+                    await self._listen(container.id, endpoint, rows, is_choice=is_choice)
                 except SystemFailure as error:
                     last_error = error
                 else:
@@ -309,7 +309,9 @@ class Publisher:
             and (requested.is_unspecified or address.is_unspecified or requested == address)
         ]
 
-    async def _listen(self, identifier: str, endpoint: Endpoint, rows: list[JsonDict]) -> None:
+    async def _listen(
+        self, identifier: str, endpoint: Endpoint, rows: list[JsonDict], *, is_choice: bool = False
+    ) -> None:
         from labkit.host.network.proxy import open_proxy, port_holder
 
         live = endpoint.live
@@ -324,7 +326,11 @@ class Publisher:
                     try:
                         opened.append(
                             await open_proxy(
-                                row["protocol"], (text, row["host_port"]), target, self._plumbing
+                                row["protocol"],
+                                (text, row["host_port"]),
+                                target,
+                                self._plumbing,
+                                is_choice=is_choice,
                             )
                         )
                     except OSError as error:

@@ -1,0 +1,40 @@
+"""The list of a learner's labs in `labkit status` and `%lab status`."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from labkit.base.lesson_labs import all_labs
+from labkit.base.paths import LabPaths
+from labkit.base.sanitize import for_terminal
+from labkit.client.spawn import is_daemon_running
+
+
+def list_labs(paths: LabPaths) -> list[dict[str, Any]]:
+    """Describe the learner's own lab and those of the lessons, without starting any."""
+    labs = {"own": paths.own} | {lab.name: lab.paths for lab in all_labs(paths)}
+    return [
+        {
+            "name": name,
+            "home": str(lab.home),
+            "running": is_daemon_running(lab),
+            "selected": lab.home == paths.home,
+        }
+        for name, lab in labs.items()
+    ]
+
+
+def format_labs(labs: list[dict[str, Any]]) -> str:
+    """Return the lines that say which labs run, or "" if no lesson has a lab."""
+    if len(labs) == 1:
+        return ""
+    text = "Labs (a stopped lesson resumes with its next cell):\n"
+    for title, is_running in (("running", True), ("stopped", False)):
+        names = [
+            for_terminal(lab["name"]) + (" (selected)" if lab["selected"] else "")
+            for lab in labs
+            if lab["running"] == is_running
+        ]
+        if names:
+            text += f"  {title}  {', '.join(names)}\n"
+    return text

@@ -1,0 +1,68 @@
+"""The endpoints with which a learner's labs take turns."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import TYPE_CHECKING
+
+from aiohttp import web
+
+from labkit.base.errors import Conflict, InvalidParameter
+from labkit.base.usage import USAGE
+from labkit.daemon.http.call import Call, json_response
+from labkit.daemon.http.routing import Route, get, post
+from labkit.host.network.machine_ports import MACHINE_PORTS
+
+if TYPE_CHECKING:
+    from labkit.daemon.labkitd.lab import Lab
+    from labkit.daemon.labkitd.lesson import Lesson
+
+
+def _lesson(call: Call[Lab]) -> Lesson:
+    if call.state.lesson is None:
+        raise Conflict("this lab belongs to no lesson", hint="`labkit status` lists those that do")
+    return call.state.lesson
+
+
+async def set_rank(call: Call[Lab]) -> web.Response:
+    """POST /v1/lesson {"rank": N}: say how many lessons were used after this one."""
+    rank = (await call.body()).get("rank")
+    if not isinstance(rank, int) or rank < 0:
+        raise InvalidParameter("rank must be a whole number")
+    await _lesson(call).set_rank(rank)
+    return json_response({})
+
+
+async def hold(call: Call[Lab]) -> web.StreamResponse:
+    """POST /v1/lesson/hold: keep the lab running until the client disconnects."""
+    _lesson(call)
+    response = web.StreamResponse()
+    with USAGE.busy():
+        await response.prepare(call.request)
+        await asyncio.Event().wait()
+    return response
+
+
+async def spare_ports(_: Call[Lab]) -> web.Response:
+    """GET /v1/ports: map each `PORT/PROTOCOL` that was in use to the port that replaces it."""
+    spares = MACHINE_PORTS.spares.items()
+    return json_response({f"{number}/{protocol}": spare for (protocol, number), spare in spares})
+
+
+async def give_up_ports(call: Call[Lab]) -> web.Response:
+    """POST /v1/ports/give-up {"ports": [["tcp", 8080]]}: move a lesson's ports to spare ones."""
+    body = await call.body()
+    try:
+        ports = [(str(protocol), int(number)) for protocol, number in body["ports"]]
+    except (KeyError, TypeError, ValueError, OverflowError):
+        raise InvalidParameter("ports must be a list of [PROTOCOL, NUMBER]") from None
+    MACHINE_PORTS.give_up(ports)
+    return json_response({})
+
+
+ROUTES: tuple[Route, ...] = (
+    post("/v1/lesson", set_rank),
+    post("/v1/lesson/hold", hold),
+    get("/v1/ports", spare_ports),
+    post("/v1/ports/give-up", give_up_ports),
+)
