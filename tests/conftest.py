@@ -16,6 +16,7 @@ from pathlib import Path
 import hypothesis
 import pytest
 
+from labkit.base.lesson_labs import all_labs
 from labkit.base.paths import LabPaths
 from labkit.base.privileges import is_administrator
 from labkit.client.shutdown import take_down
@@ -59,8 +60,9 @@ def _private_default_lab() -> Iterator[None]:
         patch.setenv("LABKIT_HOME", str(paths.home))
         patch.setenv("LABKIT_RUN", str(paths.run))
         yield
-    if paths.lab_socket.exists():
-        take_down(paths)
+    for lab in [*(lesson.paths for lesson in all_labs(paths)), paths]:
+        if lab.lab_socket.exists():
+            take_down(lab)
     shutil.rmtree(folder, ignore_errors=True)
 
 

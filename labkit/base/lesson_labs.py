@@ -65,7 +65,7 @@ class LessonLab:
 
     def save(self) -> None:
         """Create the lab's directories, and write its record. Raises OSError, LabkitError."""
-        self.own.prepare()
+        self.own.prepare_for_lessons()
         self.paths.prepare()
         record = {
             "owner": self.owner,
@@ -81,7 +81,7 @@ class LessonLab:
 @contextmanager
 def exclusive(lab: LessonLab) -> Iterator[None]:
     """Keep other processes from resuming or replacing a lab. Turns OSError into SystemFailure."""
-    lab.own.prepare()
+    lab.own.prepare_for_lessons()
     try:
         with locked(lab.own.run / f"lesson-{lab.paths.instance}"):
             yield
@@ -111,7 +111,7 @@ def lab_at(paths: LabPaths) -> LessonLab | None:
         directory = Path(record["directory"])
         return LessonLab(owner, paths, own, directory, copy, copy_id, bool(record["is_temporary"]))
     except (OSError, ValueError, KeyError, TypeError):
-        # No lesson enters it again, but `down` and `reset` must still find it.
+        # The lesson of that name adopts it.
         return LessonLab("", paths, own, paths.home)
 
 
@@ -149,7 +149,7 @@ def lab_of(owner: str, notebook_directory: Path) -> LessonLab:
         return selected
     own = LabPaths.from_environment().own
     try:
-        own.prepare()
+        own.prepare_for_lessons()
         with locked(own.lessons / "names"):
             return _find_or_create(own, owner, notebook_directory.resolve())
     except OSError as error:
@@ -176,9 +176,9 @@ def _find_or_create(own: LabPaths, owner: str, directory: Path) -> LessonLab:
     if matches:
         lab = replace(matches[0], own=own, directory=directory, copy=location)
     else:
-        base = lab_name(owner)
+        base, taken = lab_name(owner), {lab.name for lab in all_labs(own) if lab.owner}
         names = itertools.chain([base], (f"{base}.{number}" for number in itertools.count(2)))
-        name = next(name for name in names if not os.path.lexists(own.lessons / name))
+        name = next(name for name in names if name not in taken)
         lab = LessonLab(owner, own.lesson(name), own, directory, location, copy_id)
     if lab not in matches:
         lab.save()

@@ -62,8 +62,12 @@ class LabPaths:
     @property
     def own(self) -> LabPaths:
         """The learner's lab, which holds what belongs to the person: this, unless a lesson's."""
+        if self.home.parent.name != "lessons":
+            return self
+        if self.run.name == self.instance:  # also after a reset under an open notebook
+            return LabPaths(self.home.parents[1], self.run.parent)
         record = self.home / LESSON_RECORD
-        if self.home.parent.name != "lessons" or not os.path.exists(record):
+        if not os.path.exists(record):
             return self
         try:
             run = Path(json.loads(record.read_bytes())["own_run"])
@@ -141,8 +145,9 @@ class LabPaths:
                 f"cannot use {self.run} for sockets: the path is too long for a unix socket",
                 hint="set LABKIT_RUN to a shorter path, for example /tmp/lab",
             )
-        if self.own != self:  # a restart of the machine removes both run directories
-            self.own.prepare()
+        own = self.own
+        if own != self:
+            own.prepare_for_lessons()
         for directory, layout in ((self.home, HOME), (self.run, RUN)):
             try:
                 directory.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -161,6 +166,16 @@ class LabPaths:
                 layout.claim(directory)
             if stat.S_IMODE(status.st_mode) & 0o077:
                 directory.chmod(0o700)
+        if own != self:
+            with suppress(OSError):  # `down` finds a lesson's lab by this file
+                (self.home / LESSON_RECORD).touch(mode=0o600, exist_ok=False)
+
+    def prepare_for_lessons(self) -> None:
+        """Do what `prepare` does, unless the daemon has: it may share `run` with a group."""
+        with suppress(OSError):
+            if self.run.lstat().st_uid == os.geteuid() and self.pid_file.exists():
+                return
+        self.prepare()
 
 
 def _has_room_for_sockets(run: Path) -> bool:

@@ -123,8 +123,11 @@ class TrashDirectory:
             elif age_days > 1 and not self.data(item).is_symlink():
                 older.append(item)
         if sum(item.size for item in older) > MAX_BYTES:
-            for item, names in self._excess_files(older).items():
-                self._drop_files(item, names)
+            self._shrink(older)
+
+    def _shrink(self, items: list[TrashItem]) -> None:
+        for item, names in self._excess_files(items).items():
+            self._drop_files(item, names)
 
     def _excess_files(self, items: list[TrashItem]) -> dict[TrashItem, list[str]]:
         """Return the largest files, as many as must go for the others to fit."""

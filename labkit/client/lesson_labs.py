@@ -41,7 +41,7 @@ def select(lab: LessonLab | None) -> None:
 def use(lab: LessonLab) -> None:
     """Make `lab` the lesson in use, and resume it if it has stopped. Raises LabkitError."""
     with exclusive(lab):
-        if lab.paths.own == lab.paths:  # a reset has removed it
+        if not lab.paths.home.exists():  # a reset has removed it
             lab.save()
         others = [other for other in all_labs(lab.own) if other.name != lab.name]
         is_switch = any(other.used_at() >= lab.used_at() for other in others)

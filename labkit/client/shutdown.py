@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import SystemFailure, Unavailable
-from labkit.base.lab_files import HOME, RUN
+from labkit.base.lab_files import HOME, RUN, Layout
 from labkit.base.lab_state import AS_OWNER, ASKED
 from labkit.base.paths import LabPaths
 from labkit.base.polling import wait_until
@@ -128,15 +128,20 @@ def remove_lab(paths: LabPaths) -> None:
 
     Raises SystemFailure naming the first path that could not be removed.
     """
-    for directory, layout in ((paths.run, RUN), (paths.home, HOME)):
-        if directory.is_symlink():
-            continue
-        for path in layout.owned(directory):
-            if path.is_symlink() or not path.is_dir():
-                path.unlink(missing_ok=True)
-            else:
-                _remove_directory(path)
-        layout.remove_empty_directories(directory)
+    remove_files(paths.run, RUN)
+    remove_files(paths.home, HOME)
+
+
+def remove_files(directory: Path, layout: Layout) -> None:
+    """Do what `remove_lab` does in one of the two directories."""
+    if directory.is_symlink():
+        return
+    for path in layout.owned(directory):
+        if path.is_symlink() or not path.is_dir():
+            path.unlink(missing_ok=True)
+        else:
+            _remove_directory(path)
+    layout.remove_empty_directories(directory)
 
 
 def _remove_directory(directory: Path) -> None:

@@ -31,9 +31,9 @@ ALLOWED = {
         downloads.download_packages exam_mode.pause_advice exam_mode.resume_advice
         history.open_exercise loads.stop node_contexts.select_node record.forget reset.reset_labs
         self_check._fill_store shell.wrappers_without shutdown._chmod_and_retry
-        shutdown._remove_directory shutdown.remove_lab shutdown.take_down spawn._spawn
+        shutdown._remove_directory shutdown.remove_files shutdown.take_down spawn._spawn
         spawn.ensure_daemon terminal_clients.write_scripts tools._extract tools._verify
-        tools.install_package unexpected._append
+        move._choose_kernel tools.install_package unexpected._append
     """,
     "the file is one of labkit's records": """
         answers._write answers_directory._migrate grade_directory.save_policy

@@ -26,7 +26,9 @@ from typing import Any
 import pytest
 
 from labkit.base.errors import LabkitError
+from labkit.base.lesson_labs import all_labs
 from labkit.base.paths import LabPaths
+from labkit.client.shutdown import take_down
 from labkit.host.isolation.anchor import stop_anchor
 from labkit.host.isolation.cgroups import CgroupDriver
 
@@ -147,8 +149,13 @@ class Lab:
         self.process.send_signal(signal.SIGKILL)
         self.process.wait()
 
+    def stop_lessons(self) -> None:
+        for lesson in all_labs(self.paths):
+            take_down(lesson.paths)
+
     def down(self) -> None:
         """`labkit down`, as its API does it."""
+        self.stop_lessons()
         assert self.process is not None
         if self.process.poll() is not None:
             self.start()
@@ -218,6 +225,8 @@ def private_lab(patience_s: float = START_S, **settings: str) -> Iterator[Lab]:
         lab.down()
         assert not lab.leftovers()
     finally:
+        with contextlib.suppress(LabkitError):
+            lab.stop_lessons()
         if lab.process is not None and lab.process.poll() is None:
             lab.process.kill()
             lab.process.wait()

@@ -76,8 +76,21 @@ def add(*added: Entry) -> None:
 
 def entries(owner: str, lab: LabPaths | None = None) -> list[Entry]:
     """Return what `owner` has recorded in a lab, by default the selected one, oldest first."""
+    return _read(_file(owner, lab), owner)
+
+
+def copy_directories(home: Path, new_home: Path) -> None:
+    """Give a lab that replaces another its work directories. Raises OSError."""
+    (new_home / "owners").mkdir()
+    for path in home.glob(f"owners/*{_SUFFIX}"):
+        if directories := [entry for entry in _read(path, "") if entry.kind == "directory"]:
+            with open(new_home / "owners" / path.name, "x", encoding="utf-8") as file:
+                file.writelines(map(_line, directories))
+
+
+def _read(path: Path, owner: str) -> list[Entry]:
     try:
-        lines = _file(owner, lab).read_bytes().split(b"\n")
+        lines = path.read_bytes().split(b"\n")
     except OSError:
         return []
     recorded = []

@@ -43,7 +43,7 @@ TABLE = Tree(
             "down",
             "",
             "Stop every container and the daemon\n\nContainers, images and volumes are kept. The "
-            "lab of `%lab separate` stops too.",
+            "labs of all lessons stop too, and resume with their next cell.",
             "daemon:down",
             operands=(0, 0),
         ),
@@ -62,7 +62,7 @@ TABLE = Tree(
             "reset",
             "[OPTIONS]",
             "Stop the lab and delete everything it has created\n\nThis deletes containers, "
-            "images, volumes, nodes, clusters and settings, also those of `%lab separate`. Your "
+            "images, volumes, nodes, clusters and settings, also those of all lessons. Your "
             "notebooks and your progress in the course are kept.",
             "daemon:reset",
             operands=(0, 0),
@@ -250,11 +250,13 @@ def status(call: Call) -> int:
     """Run `labkit status`. Return 1 if the lab is not running."""
     from labkit.client import is_daemon_running
     from labkit.client.version_skew import daemon_version
+    from labkit.commands.lab.lab_list import format_labs, list_labs
 
     paths = LabPaths.from_environment()
     # A busy lab is slow to answer; a stopped one refuses the connection at once.
     running = is_daemon_running(paths, timeout_s=20)
     lab_status: dict[str, Any] = {"running": running, "home": str(paths.home)}
+    lab_status["labs"] = list_labs(paths)
     if running:
         lab_status |= call.client.json("GET", "/v1/status")
     if call.flags["json"]:
@@ -263,6 +265,8 @@ def status(call: Call) -> int:
         call.surface.out(_format_status(lab_status, daemon_version(paths)))
     else:
         call.surface.out(f"labkit is not running (home {paths.home}). Start it with: labkit up\n")
+    if not call.flags["json"]:
+        call.surface.out(format_labs(lab_status["labs"]))
     return 0 if running else 1
 
 

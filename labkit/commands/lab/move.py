@@ -12,10 +12,12 @@ from signal import SIGTERM
 from labkit.base import move_error
 from labkit.base.errors import CommandError
 from labkit.base.lab_files import HOME
-from labkit.base.lab_state import DISK, has_state, is_state
+from labkit.base.lab_state import DISK, MOVED, has_state, is_state
+from labkit.base.lesson_labs import all_labs
 from labkit.base.paths import LabPaths
 from labkit.base.syscalls import die_with_parent
 from labkit.client.shutdown import take_down
+from labkit.client.spawn import daemon_environment
 from labkit.commands.grammar.tree import Call
 from labkit.commands.lab.daemon import confirm
 
@@ -30,12 +32,13 @@ def move(call: Call) -> int:
     if target not in _KERNELS:
         raise CommandError(f"cannot move the lab to '{target}'", hint="labkit move own|machine")
     (source,) = _KERNELS.keys() - {target}
-    target_name, paths = _KERNELS[target], LabPaths.from_environment()
-    has_data = {"own": (paths.home / DISK).exists(), "machine": has_state(paths.home)}
-    if not has_data[source]:
+    target_name, own = _KERNELS[target], LabPaths.from_environment().own
+    labs = [own, *(lesson.paths for lesson in all_labs(own))]
+    moving = [lab for lab in labs if _has_data(lab, source)]
+    if not moving:
         call.surface.out(f"Nothing to move: this lab has no data in {_KERNELS[source]}.\n")
         return 0
-    if foreign := _foreign_file(paths.home):
+    if foreign := next(filter(None, (_foreign_file(lab.home) for lab in moving)), None):
         raise CommandError(
             f"cannot move the lab: it would take {foreign} along, which labkit did not write",
             hint="move that out of the lab's directory, then repeat the command",
@@ -44,12 +47,37 @@ def move(call: Call) -> int:
         f"a move replaces the lab's data in {target_name}; nothing was moved",
         hint=f"to confirm: labkit move --force {shlex.quote(target)}",
     )
-    if has_data[target] and not confirm(call, f"Replace the lab's data in {target_name}?", refusal):
+    replaces = any(_has_data(lab, target) for lab in moving)
+    if replaces and not confirm(call, f"Replace the lab's data in {target_name}?", refusal):
         return 1
-    take_down(paths)
-    call.surface.out(f"Moving the lab to {target_name} …\n")
+    for lab in reversed(labs):
+        take_down(lab)
+    for lab in moving:
+        title = "the lab" if lab == own else f"the lab {lab.home.name}"
+        call.surface.out(f"Moving {title} to {target_name} …\n")
+        _migrate(lab, target, title)
+    if own not in moving:
+        _choose_kernel(own, target)
+    call.surface.out("Moved. The next command starts it there.\n")
+    return 0
+
+
+def _has_data(paths: LabPaths, kernel: str) -> bool:
+    return (paths.home / DISK).exists() if kernel == "own" else has_state(paths.home)
+
+
+def _choose_kernel(own: LabPaths, kernel: str) -> None:
+    """Mark the learner's lab although it had nothing to move, because lessons follow it."""
+    if kernel == "own":
+        (own.home / MOVED).touch()
+    else:
+        (own.home / MOVED).unlink(missing_ok=True)
+
+
+def _migrate(paths: LabPaths, target: str, title: str) -> None:
     process = subprocess.run(
         [sys.executable, "-P", "-m", "labkit.daemon.uml.migration", target],
+        env=daemon_environment(paths),
         stdin=subprocess.DEVNULL,
         stderr=subprocess.PIPE,
         start_new_session=True,
@@ -59,11 +87,9 @@ def move(call: Call) -> int:
     if process.returncode:
         failure = move_error.parse_move_error(process.stderr)
         raise CommandError(
-            f"cannot move the lab to {target_name}: {failure.message}; nothing is lost",
+            f"cannot move {title} to {_KERNELS[target]}: {failure.message}; nothing is lost",
             hint=failure.hint,
         )
-    call.surface.out("Moved. The next command starts it there.\n")
-    return 0
 
 
 def _foreign_file(home: Path) -> Path | None:

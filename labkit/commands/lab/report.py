@@ -18,12 +18,14 @@ from pathlib import Path
 
 from labkit.base.errors import LabkitError
 from labkit.base.lab_state import REPAIR_LOG
+from labkit.base.lesson_labs import LessonLab, all_labs
 from labkit.base.paths import LabPaths
 from labkit.base.sanitize import for_terminal
 from labkit.base.version import __version__
 from labkit.client import Client, is_daemon_running
 from labkit.commands.grammar.tree import Call
 from labkit.commands.lab.doctor import diagnose, format_findings
+from labkit.commands.lab.lab_list import format_labs, list_labs
 from labkit.commands.output_file import validate_output_path, write_output
 
 __all__ = ["redact", "report"]
@@ -89,10 +91,12 @@ def redact(text: str) -> str:
 
 
 def _sections(paths: LabPaths, lab: Client) -> Iterator[tuple[str, str]]:
-    logs = list(_log_tails(paths.home))  # first, because a start replaces labkitd.start
+    logs = list(_all_log_tails(paths.own))  # first, because a start replaces labkitd.start
     yield "versions", "\n".join(_versions())
     names = sorted(filter(_SETTINGS.fullmatch, os.environ))
     yield "settings", "\n".join(f"{name}={os.environ[name]}" for name in names)
+    if labs := format_labs(list_labs(paths)):
+        yield "labs", labs
     try:
         yield "doctor", format_findings(diagnose(paths))
         if is_daemon_running(paths):
@@ -113,12 +117,21 @@ def _versions() -> Iterator[str]:
             yield f"{package} {metadata.version(package)}"
 
 
-def _log_tails(home: Path) -> Iterator[tuple[str, str]]:
+def _all_log_tails(own: LabPaths) -> Iterator[tuple[str, str]]:
+    """Yield the ends of all labs' logs. They are short for lessons that were left long ago."""
+    yield from _log_tails(own.home, _LOG_TAIL_BYTES)
+    for rank, lab in enumerate(sorted(all_labs(own), key=LessonLab.used_at, reverse=True)):
+        size = _LOG_TAIL_BYTES if rank < 3 else _LOG_TAIL_BYTES // 16
+        for name, text in _log_tails(lab.paths.home, size):
+            yield f"{lab.name}: {name}", text
+
+
+def _log_tails(home: Path, size: int) -> Iterator[tuple[str, str]]:
     for pattern in _LOGS:
         for path in sorted(home.glob(pattern)):
             try:
                 with open(path, "rb") as file:
-                    if file.seek(max(0, path.stat().st_size - _LOG_TAIL_BYTES)):
+                    if file.seek(max(0, path.stat().st_size - size)):
                         file.readline()  # part of a line could hold a secret without its name
                     text = file.read().decode(errors="replace")
             except OSError as error:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from labkit.base.lab_state import LEARNERS_FILES
@@ -18,14 +19,17 @@ _MAX_NAMED = 8
 
 def _labs(paths: LabPaths) -> list[LabPaths]:
     """Return a lab, after the one that `%lab separate` has created beside it, if any."""
-    own = paths.own
-    lessons = [lab.paths for lab in all_labs(own)]
-    return [*lessons, own.separate, own] if own.separate.home.is_dir() else [*lessons, own]
+    return [paths.separate, paths] if paths.separate.home.is_dir() else [paths]
 
 
 def stop_labs(paths: LabPaths) -> str:
-    """Stop a lab and its separate lab, and return the text that says so."""
-    stopped = [lab for lab in _labs(paths) if take_down(lab)]
+    """Stop all labs of the learner who has this one, and return the text that says so."""
+    paths = paths.own
+    # All at once, so that one that cannot be stopped leaves no other running.
+    with ThreadPoolExecutor() as pool:
+        labs = [*(lesson.paths for lesson in all_labs(paths)), *_labs(paths)]
+        stops = {lab: pool.submit(take_down, lab) for lab in labs}
+    stopped = [lab for lab, stop in stops.items() if stop.result()]
     if paths.separate in stopped:
         return "labkit is down, and so is the lab of %lab separate.\n"
     return "labkit is down.\n" if stopped else "labkit was not running.\n"
@@ -33,7 +37,9 @@ def stop_labs(paths: LabPaths) -> str:
 
 def describe_reset(paths: LabPaths) -> str:
     """Return the sentences that say what a reset erases and what it keeps."""
-    homes = " and ".join(str(lab.home) for lab in reversed(_labs(paths)))
+    homes = " and ".join(str(lab.home) for lab in reversed(_labs(paths.own)))
+    if all_labs(paths):
+        homes += " and in the labs of all lessons"
     return (
         f"A reset erases every container, image, volume, node and cluster in {homes}, "
         "with the volumes in the trash and the lab's settings, logins and logs. "
@@ -43,8 +49,13 @@ def describe_reset(paths: LabPaths) -> str:
 
 
 def reset_labs(paths: LabPaths) -> str:
-    """Stop and delete a lab and its separate lab, and return the text that says so."""
-    text = ""
+    """Stop and delete all labs of a learner, and return the text that says so."""
+    paths, lessons = paths.own, all_labs(paths)
+    for lesson in lessons:
+        take_down(lesson.paths, remove_data=True)
+        remove_lab(lesson.paths)
+    names = for_terminal(abbreviate([lesson.name for lesson in lessons], _MAX_NAMED))
+    text = f"Removed the labs of the lessons: {names}.\n" if lessons else ""
     for lab in _labs(paths):
         take_down(lab, remove_data=True)
         if lab != paths and (lab.home / "answers").is_symlink():  # %lab separate shares progress

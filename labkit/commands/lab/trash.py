@@ -15,6 +15,7 @@ from labkit.base.trash import MAX_AGE_DAYS, MAX_BYTES, TrashItem, lab_trash_path
 from labkit.client.ownership.lab_objects import Lab
 from labkit.client.spawn import ensure_daemon
 from labkit.client.trash.files import FileTrash, files_in
+from labkit.client.trash.labs import LabTrash
 from labkit.commands.grammar.dispatch import parse_command_line
 from labkit.commands.grammar.tree import Command
 from labkit.commands.surface import Surface, Table
@@ -29,17 +30,18 @@ _LIMITS = (
 TABLE = Command(
     "",
     "[list [ID...] | restore ID... | empty [ID...]]",
-    f"""List, restore or delete the files and volumes that the course has moved aside
+    f"""List, restore or delete the files, volumes and labs that the course has moved aside
 
 `list ID` shows an item's files. `restore` never overwrites: a file whose name is taken gets
-`.restored` in its name, and a volume, claim or node becomes the volume NAME-restored.
+`.restored` in its name, and a volume, claim or node becomes the volume NAME-restored. A lesson's
+lab changes places with the one that the lesson has now.
 {_LIMITS}""",
     "",
     operands=(0, None),
     flags="-f, --force | Empty the whole trash without asking",
 )
 
-_Items = dict[TrashItem, FileTrash | None]
+_Items = dict[TrashItem, FileTrash | LabTrash | None]
 """Items, each with the directory that holds it, or with None if labkitd does."""
 
 
@@ -93,7 +95,8 @@ def _file_items() -> _Items:
     for copy in {current_copy(), None}:
         trash = FileTrash(copy)
         items |= dict.fromkeys(trash.items(), trash)
-    return items
+    labs = LabTrash(LabPaths.from_environment().own)
+    return items | dict.fromkeys(labs.items(), labs)
 
 
 def _lab_items() -> _Items:
@@ -135,6 +138,9 @@ def _list_files(items: _Items, surface: Surface) -> None:
     for item, trash in items.items():
         if trash is None:
             names = Lab().send("GET", f"/v1/trash/{item.id}")["files"]
+        elif isinstance(trash, LabTrash):
+            volumes = trash.data(item).glob("hosts/*/docker/volumes/*/")
+            names = sorted(f"volume {path.name}" for path in volumes)
         else:
             names = sorted(files_in(trash.data(item)))
         surface.out(f"{for_terminal(item.title)}:\n")
@@ -149,6 +155,9 @@ def _restore(items: _Items, surface: Surface) -> None:
                 f"Restored {item.title} as the volume {volume}. To see its files:",
                 f"  docker run --rm -v {volume}:/data busybox find /data",
             ]
+        elif isinstance(trash, LabTrash):
+            successor = trash.restore(item)
+            lines = [f"Restored {item.title}. The lab that it replaces is item {successor.id}."]
         else:
             lines = [f"Restored {item.title} to {trash.destination(item)}"]
             lines += [f"  its name was taken: {path}" for path in trash.restore(item)]

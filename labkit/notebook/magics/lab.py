@@ -159,7 +159,9 @@ def _expect(words: list[str], allowed: int, name: str) -> None:
 def run_status(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
     _expect(words, 0, "status")
     status = notebook.session.lab().json("GET", "/v1/status")
+    from labkit.base.paths import LabPaths
     from labkit.base.version import __version__
+    from labkit.commands.lab.lab_list import format_labs, list_labs
 
     lines = [f"labkit {__version__} · {' · '.join(chapter.describe(status))}"]
     facts = [
@@ -173,7 +175,7 @@ def run_status(notebook: Notebook, words: list[str], surface: NotebookSurface) -
         facts.append(("holds", counts))
     lines += [f"  {name:<8} {text}" for name, text in facts]
     lines += [f"  note     {text}" for text in status.get("warnings", ())]
-    surface.out("\n".join(lines) + "\n")
+    surface.out("\n".join(lines) + "\n" + format_labs(list_labs(LabPaths.from_environment())))
     return 0
 
 

@@ -95,6 +95,7 @@ class Agent:
             TaskFiles(host.namespaces, (await host.engine.system.info())["Name"]),
             overlays,
             LocalNetworks(host.engine),
+            host.engine.suspension.workloads,
         )
         await tasks.open()
         connect = self._connect_locally

@@ -27,7 +27,7 @@ from labkit.base.errors import (
 from labkit.base.image_reference import Reference, validate_digest
 from labkit.dockerapi.digests import digest_of
 from labkit.host.image.registry.auth import Authorizer, parse_challenges
-from labkit.host.image.registry.endpoints import Endpoint, endpoints
+from labkit.host.image.registry.endpoints import Endpoint, endpoints, is_loopback
 from labkit.host.image.registry.options import RegistryOptions
 from labkit.host.image.registry.responses import (
     blocked,
@@ -39,6 +39,7 @@ from labkit.host.image.registry.responses import (
     unreachable,
 )
 from labkit.host.image.registry.tls import context_for
+from labkit.host.network.machine_ports import MACHINE_PORTS
 
 __all__ = ["INDEX_TYPES", "MANIFEST_TYPES", "NO_CREDENTIALS", "Manifest", "RegistryClient"]
 
@@ -204,7 +205,7 @@ class RegistryClient:
             try:
                 response = await self._session.request(
                     method,
-                    URL(url, encoded=True),
+                    _local_url(URL(url, encoded=True), request_headers),
                     headers=request_headers,
                     params=params,
                     data=data,
@@ -373,3 +374,12 @@ class RegistryClient:
             if response.status not in (200, 206, 416):
                 raise await self.failure(response, f"blob {digest}")
             yield response
+
+
+def _local_url(url: URL, headers: dict[str, str]) -> URL:
+    """Lead `localhost:PORT` to this lab's registry if another lab has that port of the machine."""
+    spare = MACHINE_PORTS.spares.get(("tcp", url.port or 0))
+    if spare is None or not is_loopback(url.raw_authority):
+        return url
+    headers["Host"] = url.raw_authority
+    return url.with_port(spare)

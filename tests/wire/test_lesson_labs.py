@@ -1,0 +1,213 @@
+"""The lifecycle of lessons' labs: resuming, idleness, ports, the trash and the commands."""
+
+import json
+import os
+import re
+import shlex
+import shutil
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+from contextlib import closing, suppress
+from http.client import HTTPConnection
+from pathlib import Path
+
+import pytest
+
+from labkit.base.lesson_labs import all_labs, lab_of
+from labkit.base.paths import LabPaths
+from labkit.base.polling import wait_until
+from labkit.client import is_daemon_running
+from labkit.client.lesson_labs import discard, hold, release, use
+from labkit.client.shutdown import take_down
+from labkit.client.spawn import daemon_environment
+from labkit.client.trash import notice
+from labkit.commands.lab.reset import reset_labs
+
+pytestmark = pytest.mark.namespaces
+
+
+@pytest.fixture
+def own(monkeypatch):
+    directory = Path(tempfile.mkdtemp(prefix="lkl", dir="/tmp"))
+    paths = LabPaths(directory / "home", directory / "run")
+    monkeypatch.setenv("LABKIT_HOME", str(paths.home))
+    monkeypatch.setenv("LABKIT_RUN", str(paths.run))
+    yield paths
+    release()
+    notice.flush()
+    reset_labs(paths)
+    leftovers = list(directory.rglob("*"))
+    shutil.rmtree(directory)
+    assert not leftovers
+
+
+def enter(own, number):
+    lab = lab_of(f"chapter:{number:02}", own.home.parent)
+    use(lab)
+    return lab
+
+
+def run(paths, line):
+    command = [sys.executable, "-m", "labkit.cli", *shlex.split(line)]
+    result = subprocess.run(
+        command, env=daemon_environment(paths), capture_output=True, text=True, timeout=120
+    )
+    assert result.returncode == 0, result.stdout + result.stderr
+    return result.stdout + result.stderr
+
+
+def server(text):
+    return f"sh -c 'echo {text} > /tmp/index.html; exec httpd -f -p 8000 -h /tmp'"
+
+
+def unused_port():
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        return listener.getsockname()[1]
+
+
+def page(port):
+    with suppress(OSError), closing(HTTPConnection("127.0.0.1", port, timeout=2)) as connection:
+        connection.request("GET", "/")
+        return connection.getresponse().read().decode().strip()
+    return ""
+
+
+def first_page(port):
+    return wait_until(lambda: page(port), 30, every_s=0.1)
+
+
+def states(lab):
+    lines = run(lab.paths, "docker ps -a --format '{{.Names}} {{.State}}'").splitlines()
+    return dict(map(str.split, lines))
+
+
+def cut_power(paths):
+    records = [paths.pid_file, *paths.home.glob("hosts/*/docker/containers/*/shim/shim.json")]
+    for record in records:
+        os.kill(json.loads(record.read_text())["pid"], signal.SIGKILL)
+    teardown = [sys.executable, "-m", "labkit.daemon.repair.teardown"]
+    subprocess.run(teardown, env=daemon_environment(paths), check=True)
+    shutil.rmtree(paths.run)
+
+
+def test_exactly_the_containers_that_ran_come_back(own):
+    lab, port = enter(own, 1), unused_port()
+    run(lab.paths, f"docker run -d --rm --name web -p {port}:8000 busybox {server('web')}")
+    run(lab.paths, "docker run -d --name sidecar --network container:web busybox sleep 1d")
+    run(lab.paths, "docker run -d --name stopped --restart always busybox sleep 1d")
+    run(lab.paths, "docker stop -t 0 stopped")
+    run(lab.paths, "docker run --name done busybox true")
+    run(lab.paths, "docker exec web touch /mine")
+    before = states(lab)
+    for stop in (take_down, cut_power):
+        stop(lab.paths)
+        use(lab)
+        assert page(port) == "web"
+        assert states(lab) == before
+    run(lab.paths, "docker exec web ls /mine")
+    run(lab.paths, "docker stop -t 0 web")
+    assert "web" not in states(lab)
+
+
+def test_a_port_follows_the_lesson_in_use_unless_the_learner_has_it(own):
+    port, labs = unused_port(), []
+    publish = f"docker run -d --init --name web -p {port}:8000 busybox"
+    for number in (1, 2):
+        labs.append(lab := enter(own, number))
+        run(lab.paths, f"{publish} {server(lab.name)}")
+        assert first_page(port) == lab.name
+    for lab in labs:
+        use(lab)
+        assert page(port) == lab.name
+    run(own, f"{publish} {server('own')}")
+    run(lab.paths, "docker rm -f web")
+    output = run(lab.paths, f"{publish} {server('again')}")
+    assert first_page(int(re.search(r"http://localhost:(\d+)", output)[1])) == "again"
+    assert page(port) == "own"
+    run(own, "docker rm -f web")
+    use(lab)
+    assert page(port) == "again"
+
+
+def test_older_labs_stop_although_they_are_polled_but_not_under_a_command(own):
+    busy = enter(own, 1)
+    hold(busy)
+    idle, previous, current = (enter(own, number) for number in (2, 3, 4))
+    assert wait_until(lambda: not is_daemon_running(idle.paths), 60, every_s=0.1)
+    time.sleep(1)
+    status = json.loads(run(current.paths, "status --json"))
+    running = [lab["name"] for lab in status["labs"] if lab["running"]]
+    assert running == [busy.name, previous.name, current.name]
+    run(current.paths, "down")
+    assert not any(is_daemon_running(lab.paths) for lab in all_labs())
+
+
+def test_a_discarded_lab_is_restored_whole_and_repaired_with_the_others(own, tmp_path):
+    lab = enter(own, 1)
+    run(lab.paths, "docker run -d --init --name db -v data:/data busybox sleep 1d")
+    run(lab.paths, "docker exec db touch /data/mine")
+    discard(lab)
+    use(lab)
+    assert states(lab) == {}
+    item = re.search(r"(\w+) +the lab chapter-01", run(own, "trash"))[1]
+    run(own, f"trash restore {item}")
+    (lab.paths.home / "nodes.json").write_text("{")
+    assert "nodes.json" in run(own, "repair --force")
+    use(lab)
+    assert run(lab.paths, "docker exec db ls /data") == "mine\n"
+    run(own, f"report -o {tmp_path}/report")
+    assert "chapter-01: labkitd.log" in (tmp_path / "report").read_text()
+
+
+@pytest.mark.slow
+def test_pods_come_back_without_a_restart(own):
+    lab = enter(own, 1)
+    run(lab.paths, "kube start --nodes 2")
+    run(lab.paths, f"kubectl run web --image busybox --restart Never -- {server('pod')}")
+    run(lab.paths, "kubectl expose pod web --port 8000 --type NodePort")
+    run(lab.paths, "kubectl wait pod/web --for condition=Ready")
+    port = int(re.search(r":(\d+)", run(lab.paths, "kube service web"))[1])
+    other = enter(own, 2)
+    run(other.paths, f"docker run -d --init -p {port}:8000 busybox {server('other')}")
+    assert first_page(port) == "other"
+    for stop in (take_down, cut_power):
+        stop(lab.paths)
+        use(lab)
+        assert page(port) == "pod"
+        assert run(lab.paths, "kubectl get pod --no-headers").split()[1:4] == [
+            "1/1",
+            "Running",
+            "0",
+        ]
+    assert "not everything" not in lab.paths.daemon_log.read_text()
+    for number in (2, 3):
+        enter(own, number)
+    assert wait_until(lambda: not is_daemon_running(lab.paths), 50, every_s=0.1)
+
+
+@pytest.mark.slow
+def test_a_swarm_comes_back_with_the_same_tasks_and_faults(own):
+    lab, port = enter(own, 1), unused_port()
+    run(lab.paths, "swarm up --managers 1 --workers 1")
+    options = f"--name web --replicas 2 --restart-condition none --init -p {port}:8000"
+    run(lab.paths, f"docker service create -q {options} busybox {server('task')}")
+    run(lab.paths, "nodes add broken")
+    run(lab.paths, "chaos kill broken")
+    tasks = "docker service ps web --format '{{.ID}} {{.DesiredState}} {{.Error}}'"
+    before = run(lab.paths, tasks)
+    take_down(lab.paths)
+    use(lab)
+    assert [page(port) for _ in range(4)] == ["task"] * 4
+    assert run(lab.paths, tasks) == before
+    task = before.split()[0]
+    container = run(lab.paths, "docker inspect -f {{.Status.ContainerStatus.ContainerID}} " + task)
+    assert any(lab.paths.home.glob(f"hosts/*/docker/containers/{container.strip()}"))
+    assert re.search("broken.*dead", run(lab.paths, "nodes ls"))
+    assert "not everything" not in lab.paths.daemon_log.read_text()
+    for number in (2, 3):
+        enter(own, number)
+    assert wait_until(lambda: not is_daemon_running(lab.paths), 50, every_s=0.1)
