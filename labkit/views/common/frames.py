@@ -125,4 +125,6 @@ def describe(state: Mapping[str, Any]) -> str:
     """
     frames = state["frames"][: state["start"] + 1]
     lines = [f"{time:>10}  {say}" for _, time, say, *_ in frames[-40:]]
+    if state.get("conclusion"):
+        lines.append(state["conclusion"])
     return "\n".join([f"{state['title']} ({', '.join(state['facts'])})", *lines])

@@ -155,8 +155,18 @@ def _outcome(flow: Mapping[str, Any], answer: JsonDict | None) -> str:
     if not flow["arrived"]:
         why = f": {flow['why']}" if flow["why"] else "; no later interface captured it"
         return f"Lost after {flow['lost_at']}{why}."
-    answered = "." if answer is None else ", and a reply followed."
-    return f"The packet arrived after {flow['duration_ns'] / 1000:.0f} µs{answered}"
+    if flow.get("unobserved"):
+        return f"Last seen at {flow['hops'][-1]['where']}; {flow['why']}."
+    arrival = f"The packet arrived after {flow['duration_ns'] / 1000:.0f} µs"
+    if flow["why"]:
+        return f"{arrival}, but {flow['why']}."
+    if answer is None:
+        return f"{arrival}; no reply was captured."
+    if "RST" in answer.get("tcp_flags", ()):
+        return f"{arrival}, but the connection was reset."
+    return (
+        f"{arrival}, {'and a reply followed' if answer['arrived'] else 'but its reply was lost'}."
+    )
 
 
 def _steps(flow: JsonDict, names: Mapping[str, str]) -> Iterator[JsonDict]:
@@ -198,6 +208,8 @@ def _steps(flow: JsonDict, names: Mapping[str, str]) -> Iterator[JsonDict]:
                 say = f"The destination is {node} itself, so the bridge delivers the frame locally."
             elif "vtep" in later:
                 say = f"{target} is on another node, so the bridge forwards the frame to the VTEP."
+            elif number == len(hops) - 1 and not (out and kind == "cable"):
+                say = f"The frame reaches the bridge of {node}. No later interface captured it."
             else:
                 say = f"The bridge forwards the frame to the veth interface of {target}."
         elif kind == "vtep":

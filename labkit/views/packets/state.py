@@ -163,7 +163,7 @@ def _outcome(flow: Mapping[str, Any], answer: Mapping[str, Any] | None) -> str:
         if rule is not None:
             return f"{lost}: {flow['why']}. The rule, in chain {rule['chain']}: {rule['rule']}"
         return f"{lost}: {flow['why']}." if flow["why"] else f"{lost}; nothing more is known of it."
-    if "not captured" in flow["why"]:
+    if flow.get("unobserved"):
         return f"Last seen at {flow['hops'][-1]['where']}; {flow['why']}."
     arrival = f"Arrived after {_micros(flow['duration_ns'])}"
     if flow["why"]:
@@ -202,6 +202,8 @@ def _steps(flow: Mapping[str, Any], names: Mapping[str, str]) -> list[JsonDict]:
         steps.append(_interface_step(hop, names))
     last = hops[-1]
     ends_at_host = last["place"]["kind"] == "host" and last["direction"] == "in"
+    if last["kind"] == "cable" and not flow["rules"]:
+        ends_at_host = False  # nothing shows that the bridge passed it to the host
     if ends_at_host and not is_decided and "ip" in last["headers"]:
         steps.append(_host(flow, last, None, names))
     if not flow["arrived"]:
@@ -284,7 +286,7 @@ def _bridge(network: str) -> str:
 def _switch(
     before: Mapping[str, Any], hop: Mapping[str, Any], names: Mapping[str, str]
 ) -> JsonDict:
-    name = before["network"]
+    name = before["network"] or hop["network"] or "unknown"
     station = {"owner": "lab host", "group": "host", "name": _bridge(name), "kind": "switch"}
     say = (
         f"The bridge of {name} is a switch: it forwards the packet to the port of that MAC "
@@ -306,8 +308,10 @@ def _host(
     rules = [rule for rule in flow["rules"] if rule["kind"] == "rule"]
     if flow["dropped_by"] is not None:
         say = f"It stops here: {flow['why']}."
-    elif not flow["arrived"]:
+    elif after is None and not flow["arrived"]:
         say = f"It stops here: {flow['why'] or 'nothing more is seen of it'}."
+    elif after is None and flow.get("unobserved"):
+        say = "What happens to it here is unknown: no later interface captured it."
     elif after is None:
         say = "It is for the lab host itself."
     elif changes:

@@ -17,13 +17,16 @@ from labkit.views.objects.picture import parse_workload_args
 from labkit.views.request.routes import gateways_at, routes_between
 from labkit.views.request.state import (
     Endpoint,
+    Outcome,
     Step,
     endpoints_of,
     legs_of,
     missing_link,
+    outcome_of,
     receiver_of,
     services_at,
     steps_of,
+    title_of,
 )
 
 if TYPE_CHECKING:
@@ -64,23 +67,31 @@ def read(client: LabClient, words: list[str]) -> JsonDict:
         missing = missing_link(service, slices, pods)
         if missing is not None:
             return _broken(name, target_namespace, missing)
-        addresses = {endpoint.address for endpoint in endpoints_in(slices) if endpoint.is_ready}
+        addresses = {endpoint.address for endpoint in endpoints_in(slices)}
+        addresses |= services_at([service]).keys()
     recorded = [
         capture["id"] for capture in client.json("GET", "/v1/captures") if capture["kind"] == "pods"
     ]
-    for identifier in reversed(recorded):
-        response = client.json("GET", f"/v1/captures/{identifier}/flows")
-        legs = legs_of(response["flows"], addresses, gateways)
-        if legs:
-            by_address = services_at(services)
-            gateway = gateways.get(receiver_of(legs[-2]), "") if len(legs) > 1 else ""
-            listed = client.json("GET", f"/v1/kube/objects/{HTTP_ROUTES}") if gateway else ()
-            address = receiver_of(legs[-1]).rpartition(":")[0]
-            routes = routes_between(gateway, address, listed, by_service)
-            routed = by_service[routes[0][1]] if routes else endpoints
-            backends = endpoints_of(legs, response["flows"], routed, by_address)
-            return request_story(legs, by_address, response["names"], backends, gateway, routes)
-    raise NotFound("no such request was recorded", hint=_RECORD)
+    if not recorded:
+        raise NotFound("no such request was recorded", hint=_RECORD)
+    # An older capture could show a success that no longer happens.
+    response = client.json("GET", f"/v1/captures/{recorded[-1]}/flows")
+    legs = legs_of(response["flows"], addresses, gateways)
+    if not legs:
+        raise NotFound(
+            f"the newest capture has no request to {name or 'a pod'}; a client that cannot resolve "
+            "the name sends none",
+            hint=_RECORD,
+        )
+    by_address = services_at(services)
+    gateway = gateways.get(receiver_of(legs[-2]), "") if len(legs) > 1 else ""
+    listed = client.json("GET", f"/v1/kube/objects/{HTTP_ROUTES}") if gateway else ()
+    address = receiver_of(legs[-1]).rpartition(":")[0]
+    routes = routes_between(gateway, address, listed, by_service)
+    routed = by_service[routes[0][1]] if routes else endpoints
+    backends = endpoints_of(legs, response["flows"], routed, by_address)
+    outcome = outcome_of(legs[-1], response["flows"])
+    return request_story(legs, by_address, response["names"], backends, gateway, routes, outcome)
 
 
 def _named(objects: Sequence[JsonDict], namespace: str, name: str) -> JsonDict | None:
@@ -101,6 +112,7 @@ def request_story(
     endpoints: Sequence[Endpoint] = (),
     gateway: str = "",
     routes: Sequence[tuple[str, str]] = (),
+    outcome: Outcome | None = None,
 ) -> JsonDict:
     """Build the view state: a frame for each hop, and the `endpoints` among which it chose.
 
@@ -109,7 +121,14 @@ def request_story(
     steps, pool, shapes = steps_of(legs, services, names), ShapePool(), Shapes()
     # The last rule or proxy chose the endpoint; the nodes after it only forward the packet.
     chooser = max((n for n, step in enumerate(steps[:-1]) if step.kind != "node"), default=0)
-    via = "through an Ingress" if len(legs) > 1 else "through a Service"
+    outcome = outcome or Outcome()
+    is_seen = steps[-1].kind != "unseen"
+    destination = steps[-1].target.rpartition(":")[0]
+    steps[-1] = steps[-1]._replace(said=f"{steps[-1].said} {outcome.text}".strip())
+    has_service = destination in services or any(step.kind == "rule" for step in steps)
+    via = "through a Service" if has_service else "direct"
+    if len(legs) > 1:
+        via = "through a proxy"
     if gateway:
         via = f"through Gateway {gateway}"
         steps[chooser] = steps[chooser]._replace(said=_route_caption(legs, gateway, routes))
@@ -118,6 +137,8 @@ def request_story(
         steps[chooser] = steps[chooser]._replace(kind="route", owner=names_of_routes)
     stations, forwarders = steps[: chooser + 1], steps[chooser + 1 : -1]
     shown, hidden = _shown_endpoints(steps[-1], endpoints)
+    if destination in services:  # no endpoint is known to have been chosen
+        shown, hidden = list(endpoints[:_ENDPOINTS_MAX]), len(endpoints[_ENDPOINTS_MAX:])
     right = WIDTH - _ENDPOINT_W - 12
     height = max(_BOX_H, len(shown) * (_ENDPOINT_H + 8) - 8)
     middle = _TOP + height / 2
@@ -142,21 +163,32 @@ def request_story(
         shapes.text(right, _TOP + height + 20, f"and {hidden} more", classes="s")
     for number, endpoint in enumerate(shown):
         y = middle + (number - (len(shown) - 1) / 2) * (_ENDPOINT_H + 8)
-        is_chosen = endpoint.address == steps[-1].target.rpartition(":")[0]
+        is_chosen = endpoint.address == destination
         _endpoint(shapes, endpoint, right, y, is_chosen=is_chosen)
         if is_chosen:
             chosen_y = y
-            diagram.arrow(shapes, origin, (bend, y), (right, y), colour="var(--fg)", weight=2.4)
-        elif endpoint.is_ready:
+        elif endpoint.is_ready and destination not in services:
             diagram.arrow(shapes, origin, (bend, y), (right, y), weight=1.2, dashed=True)
+    end_x = right if is_seen else right - 48
+    diagram.arrow(
+        shapes, origin, (bend, chosen_y), (end_x, chosen_y), colour="var(--fg)", weight=2.4
+    )
+    if outcome.has_failed or not is_seen:
+        mark, colour = ("✗", diagram.BAD) if outcome.has_failed else ("?", "")
+        mark_x = right + _ENDPOINT_W - 18 if is_seen else right - 29
+        shapes.text(mark_x, chosen_y + 8, mark, size=24, classes="b", fill=colour, anchor="middle")
+    bottom = _TOP + height + 34
+    for line in wrap(outcome.cause, 120):
+        shapes.text(4, bottom + 14, line, size=13.5, fill=diagram.BAD)
+        bottom += 20
     for number, step in enumerate(forwarders):
-        slot = (right - 20 - bend) / len(forwarders)
+        slot = (end_x - 20 - bend) / len(forwarders)
         x, label = bend + (number + 0.5) * slot, fit(step.node, slot - 16, 11, mono=True)
         left = x - diagram.pill_width(label) / 2
         shapes.rect(left, chosen_y - 9, diagram.pill_width(label), 18, fill="var(--back)", radius=9)
         diagram.pill(shapes, left, chosen_y - 9, label, diagram.PLAIN)
         stops.append((x, chosen_y - 9))
-    stops.append((right + 6, chosen_y - _ENDPOINT_H / 2))
+    stops.append((right + 6, chosen_y - _ENDPOINT_H / 2) if is_seen else stops[-1])
     background, frames = Placed("path", pool.add(shapes), 0, 0), []
     for number, (step, (x, y)) in enumerate(zip(steps, stops, strict=False)):
         card_x = min(max(2.0, x - _CARD_W / 2), right - _CARD_W - 20)
@@ -170,14 +202,14 @@ def request_story(
             Placed("marker", pool.add(marker), x, y),
         ]
         time = f"{(step.at_ns - steps[0].at_ns) / 1e6:.3f} ms"
-        frames.append(Frame(str(number), time, step.said, _TOP + height + 34, placements))
+        frames.append(Frame(str(number), time, step.said, bottom, placements))
     return _story(
-        f"The path of {legs[0]['payload']['opening']}",
+        f"The path of {title_of(legs[0])}",
         [via,
-         "nodes " + ", ".join(dict.fromkeys(step.node for step in steps))],
+         "nodes " + ", ".join(dict.fromkeys(step.node for step in steps if step.node))],
         pool,
         frames,
-    )  # fmt: skip
+    ) | {"conclusion": outcome.cause}  # fmt: skip
 
 
 def _route_caption(

@@ -26,7 +26,8 @@ __all__ = [
 ]
 
 
-_REQUEST = re.compile(r"(GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS) ")
+_REQUEST = re.compile(r"(GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS) (/|\*|http)")
+_Addresses = tuple[str, int, str, int]
 _NODE, _RULE = "node", "rule"
 
 
@@ -36,12 +37,22 @@ class Step(NamedTuple):
     owner: str
     """A pod or a node."""
     kind: str
-    """`pod`, `node`, `rule` (where the destination is rewritten) or `route` (a Gateway's proxy)."""
+    """`pod`, `node`, `rule` (where the destination is rewritten) or `route` (a Gateway's proxy).
+    `unseen` is a destination at which the packet was not captured.
+    """
     node: str
     source: str
     target: str
     said: str
     at_ns: int
+
+
+class Outcome(NamedTuple):
+    """What became of a request. `cause` is a diagnosis of the cluster's current state."""
+
+    text: str = ""
+    has_failed: bool = False
+    cause: str = ""
 
 
 class Endpoint(NamedTuple):
@@ -66,7 +77,7 @@ def endpoints_of(
     then it is the first that has this pod.
     """
     addressed = services.get(legs[-1]["hops"][0]["headers"]["ip"]["dst"])
-    received = Counter(_ends(request)[1] for request in _requests(flows))
+    received = Counter(_ends(request)[1] for request in _requests(flows) if _is_received(request))
     candidates = {}
     for key, slices in group_by_service(endpoints).items():
         members = {
@@ -104,16 +115,18 @@ def legs_of(
 ) -> list[JsonDict]:
     """Return the newest request to one of `pods`, preceded by the requests that it proxies.
 
-    At the `address:port` of one of `gateways`, a route may have rewritten the path.
+    `pods` may include their Service's addresses. At the `address:port` of one of `gateways`, a
+    route may have rewritten the path.
     """
     requests = _requests(flows)
-    last = next(
-        (request for request in reversed(requests) if not pods or _ends(request)[1] in pods),
-        None,
-    )
-    if last is None:
-        return []
-    legs = [last]
+    legs = [
+        request
+        for request in requests
+        if not pods or _ends(request)[1] in pods or _addresses(request["hops"][0])[2] in pods
+    ][-1:]
+    if not legs or not _is_http(legs[0]):
+        return legs
+    requests = list(filter(_is_http, requests))
     while True:
         first = legs[0]
         earlier = [
@@ -132,13 +145,80 @@ def legs_of(
 
 
 def _requests(flows: Sequence[JsonDict]) -> list[JsonDict]:
-    return [
+    """Return the HTTP requests, and the opening packet of every other connection apart from DNS."""
+    requests = []
+    openings: dict[_Addresses, JsonDict] = {}
+    replies = set()
+    for flow in filter(_has_ports, flows):
+        key = _addresses(flow["hops"][0])
+        is_datagram = flow["protocol"] == "UDP" and key not in replies
+        replies.add(_reply_addresses(flow["hops"][-1]))
+        if _is_probe(flow):
+            continue
+        if _is_http(flow):
+            openings.pop(key, None)
+            requests.append(flow)
+        elif is_datagram or flow.get("tcp_flags") == ["SYN"]:
+            openings[key] = flow  # a retransmission replaces the earlier attempt
+    return sorted([*requests, *openings.values()], key=lambda flow: flow["started_ns"])
+
+
+def _is_http(flow: Json) -> bool:
+    return bool(_REQUEST.match(flow["payload"]["opening"] or ""))
+
+
+def _has_ports(flow: Json) -> bool:
+    return "dst_port" in flow["hops"][0]["headers"].get("l4", {})
+
+
+def _addresses(hop: Json) -> _Addresses:
+    ip, ports = hop["headers"]["ip"], hop["headers"]["l4"]
+    return ip["src"], ports["src_port"], ip["dst"], ports["dst_port"]
+
+
+def _reply_addresses(hop: Json) -> _Addresses:
+    addresses = _addresses(hop)
+    return addresses[2:] + addresses[:2]
+
+
+def title_of(request: Json) -> str:
+    """Return an HTTP request's first line, or the protocol and port of any other."""
+    if _is_http(request):
+        return str(request["payload"]["opening"])
+    kind = "a UDP datagram" if request["protocol"] == "UDP" else "a TCP connection"
+    return f"{kind} to port {_addresses(request['hops'][0])[3]}"
+
+
+def outcome_of(request: Json, flows: Sequence[JsonDict]) -> Outcome:
+    """Return how the captured packets answered a request."""
+    expected = set(map(_reply_addresses, request["hops"]))
+    replies = [
         flow
-        for flow in flows
-        if flow["answer_to"] is None
-        and _REQUEST.match(flow["payload"]["opening"] or "")
-        and not _is_probe(flow)
+        for flow in filter(_has_ports, flows)
+        if flow["started_ns"] > request["started_ns"] and _addresses(flow["hops"][0]) in expected
     ]
+    for reply in replies:
+        if "RST" in reply.get("tcp_flags", ()):
+            return Outcome(
+                f"The connection was {'reset' if _is_http(request) else 'refused'}.", True
+            )
+        if not reply["arrived"]:
+            return Outcome(f"The reply was lost after {reply['lost_at']}.", True)
+        if not _is_http(request):
+            is_datagram = request["protocol"] == "UDP"
+            return Outcome("It was answered." if is_datagram else "The connection was accepted.")
+        if status := re.match(r"HTTP/\S+ (\d).*", reply["payload"]["opening"]):
+            return Outcome(f"The reply is {status[0]}.", status[1] in "45")
+    if not replies and request["answer"] is not None:  # by an ICMP error
+        return Outcome(f"It was rejected. {request['why']}.", True)
+    # A datagram needs no reply, and a response may follow the end of the capture.
+    needs_reply = request.get("tcp_flags") == ["SYN"]
+    return Outcome("No reply was captured.", needs_reply or not _is_received(request))
+
+
+def _is_received(request: Json) -> bool:
+    last = request["hops"][-1]
+    return bool(last["place"]["kind"] != "host" and last["direction"] == "in")
 
 
 def _ends(flow: Mapping[str, Any]) -> tuple[str, str]:
@@ -184,13 +264,21 @@ def steps_of(
                 elif last.kind in (_NODE, _RULE) and step.kind == _NODE:
                     continue
             steps.append(step)
+    if not _is_received(legs[-1]):
+        end, address = steps[-1], _ends(legs[-1])[1]
+        if end.kind == _NODE and legs[-1]["hops"][-1]["direction"] == "in":
+            steps[-1] = end._replace(said=f"{end.node} receives the packet.")
+        caption = f"It was last seen on {end.node}."
+        steps.append(
+            end._replace(owner=names.get(address, address), kind="unseen", node="", said=caption)
+        )
     return steps
 
 
 def _leg(
     leg: JsonDict, services: Mapping[str, str], names: Mapping[str, str], *, is_first: bool
 ) -> Iterator[Step]:
-    opening = leg["payload"]["opening"]
+    opening = title_of(leg)
     before = ""
     for hop in leg["hops"]:
         ip, ports = hop["headers"]["ip"], hop["headers"]["l4"]

@@ -155,3 +155,15 @@ def test_without_a_recording_it_says_how_to_make_one() -> None:
     with pytest.raises(NotFound) as caught:
         picture(Client(), [])  # type: ignore[arg-type]
     assert "--overlay" in str(caught.value.hint)
+
+
+@pytest.mark.parametrize(
+    ("fields", "expected"),
+    [
+        ({"why": "10.0.1.4 refused it"}, "but 10.0.1.4 refused it."),
+        ({"why": "the rest of its path was not captured", "unobserved": True}, "Last seen at"),
+    ],
+)
+def test_a_refused_or_unobserved_packet_is_no_success(fields: Any, expected: str) -> None:
+    data = {**RECORDED, "flows": [flow | fields for flow in RECORDED["flows"]]}
+    assert expected in overlay_state(data)["journey"]["outcome"]

@@ -2,11 +2,13 @@
 
 from types import SimpleNamespace
 
+import pytest
+
 from labkit.kubeapi.endpoint_slices import SLICES
 from labkit.kubeapi.gateway_api import GATEWAY_NAME_LABEL, HTTP_ROUTES
 from labkit.views.common.frames import describe, still
 from labkit.views.request.picture import read, request_story
-from labkit.views.request.state import endpoints_of, legs_of, missing_link, services_at
+from labkit.views.request.state import endpoints_of, legs_of, missing_link, outcome_of, services_at
 from tests.unit.cluster.kube.slices import slice_of
 
 WEB, NGINX, API = "10.244.1.2", "10.244.0.4", "10.244.0.3"
@@ -20,8 +22,9 @@ def hop(location, direction, source, target):
             "changes": [], "at_ns": 0}  # fmt: skip
 
 
-def flow(at, *hops, opening="GET / HTTP/1.1", answer_to=None):
-    return {"started_ns": at, "hops": hops, "answer_to": answer_to, "payload": {"opening": opening}}
+def flow(at, *hops, opening="GET / HTTP/1.1", flags=("PSH", "ACK"), protocol="TCP"):
+    return {"started_ns": at, "hops": hops, "payload": {"opening": opening}, "answer": None,
+            "tcp_flags": list(flags), "protocol": protocol, "arrived": True}  # fmt: skip
 
 
 def test_a_request_through_an_ingress_has_two_legs():
@@ -56,7 +59,7 @@ def test_a_request_through_an_ingress_has_two_legs():
         "two forwards the packet to web-x.",
         "web-x receives the request.",
     ]
-    assert "through an Ingress" in describe(story)
+    assert "through a proxy" in describe(story)
     assert "<svg" in still(story, lines=6)
 
 
@@ -126,3 +129,36 @@ def test_a_selector_that_matches_nothing_is_the_missing_link():
     service["spec"]["selector"] = {"app": "web"}
     assert "none of them is ready" in missing_link(service, None, [pod])["said"]
     assert missing_link(service, list(slice_of("web", WEB).values()), [pod]) is None
+
+
+def test_a_dropped_request_replaces_an_earlier_success_and_chooses_no_endpoint():
+    sent = hop("one/api-z", "out", API, "10.96.1.1"), hop("one", "in", API, "10.96.1.1")
+    success = flow(1, *sent, hop("one/web-x", "in", API, WEB))
+    flows = [success, flow(2, *sent, opening="", flags=["SYN"])]
+    services, legs = {"10.96.1.1": "default/web"}, legs_of(flows, {WEB, "10.96.1.1"})
+    backends = endpoints_of(legs, flows, list(slice_of("web", WEB).values()), services)
+    story = request_story(legs, services, NAMES, backends, outcome=outcome_of(legs[0], flows))
+    assert [frame.say for frame in story["frames"]] == [
+        "api-z sends to Service default/web: a TCP connection to port 80",
+        "one receives the packet.",
+        "It was last seen on one. No reply was captured.",
+    ]
+    assert "chosen" not in still(story)
+
+
+@pytest.mark.parametrize(
+    ("protocol", "flags", "reply_flags", "expected"),
+    [
+        ("TCP", ["SYN"], ["SYN", "ACK"], ("The connection was accepted.", False)),
+        ("TCP", ["SYN"], ["RST", "ACK"], ("The connection was refused.", True)),
+        ("UDP", [], [], ("It was answered.", False)),
+    ],
+)
+def test_a_request_that_is_not_http_ends_as_its_reply_shows(protocol, flags, reply_flags, expected):
+    hops = hop("one/api-z", "out", API, WEB), hop("one/web-x", "in", API, WEB)
+    back = hop("one/web-x", "out", WEB, API)
+    back["headers"]["l4"] = {"src_port": 80, "dst_port": 4000}
+    request = flow(1, *hops, opening="", flags=flags, protocol=protocol)
+    flows = [request, flow(2, back, opening="", flags=reply_flags, protocol=protocol)]
+    assert legs_of(flows, set()) == [request]
+    assert outcome_of(request, flows)[:2] == expected

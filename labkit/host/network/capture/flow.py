@@ -126,6 +126,7 @@ class _FlowBuilder:
             rows.append(self._hop(hop, current_headers, changes))
             previous_headers = current_headers
         self.rewrites.learn(first, ends(hops[-1].packet), nat_rules)
+        tcp = hops[0].packet.layer("TCP")
         ingress_indexes = [
             index
             for index, row in enumerate(rows)
@@ -139,6 +140,7 @@ class _FlowBuilder:
                 "bytes": len(hops[0].packet.payload),
                 "opening": hops[0].packet.opening,
             },
+            "tcp_flags": tcp.fields["flags"] if tcp is not None else [],
             "started_ns": hops[0].at_ns,
             "duration_ns": hops[-1].at_ns - hops[0].at_ns,
             "hops": rows,

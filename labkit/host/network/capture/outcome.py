@@ -105,34 +105,44 @@ class Traces:
 def delivery_outcome(
     capture: Capture, hops: Sequence[Captured], met: Sequence[RuleDecision], *, is_traced: bool
 ) -> JsonDict:
-    """Return whether a packet arrived and, if the kernel reported it, where and why it did not."""
+    """Return whether a packet arrived and, if the kernel reported it, where and why it did not.
+
+    A packet is lost only if a rule dropped it, or its destination was captured and did not get it.
+    Otherwise a path that breaks off is `unobserved`, and `arrived` stays true.
+    """
     drop = next((decision for decision in met if decision.step.is_drop), None)
-    arrived = drop is None and _is_final_hop(capture, hops[-1])
-    result: JsonDict = {"arrived": arrived, "lost_at": "", "dropped_by": None, "why": ""}
-    if arrived:
+    result: JsonDict = {
+        "arrived": True,
+        "unobserved": False,
+        "lost_at": "",
+        "dropped_by": None,
+        "why": "",
+    }
+    if drop is None and _is_final_hop(capture, hops[-1]):
         return result
-    if drop is None and capture.dropped:
-        # If the capture itself dropped packets, a missing hop does not prove a loss.
+    if drop is None and (capture.dropped or not _is_destination_captured(capture, hops[-1])):
+        cause = ": there were too many packets" if capture.dropped else ""
         return {
             **result,
-            "arrived": True,
-            "why": "the rest of its path was not captured: there were too many packets",
+            "unobserved": True,
+            "why": f"the rest of its path was not captured{cause}",
         }
-    result["lost_at"] = capture.where(hops[-1])
+    result |= {"arrived": False, "lost_at": capture.where(hops[-1])}
     if drop is not None:
         rule = rule_json(drop)
         result["dropped_by"] = {key: rule[key] for key in ("family", "table", "chain", "rule")}
         result["why"] = rule["meaning"] or f"a rule of table {rule['table']} drops it"
-        return result
-    place = capture.places[hops[-1].place]
-    if place.kind == "host" and hops[-1].direction == "in" and is_traced:
-        chains = {decision.step.chain for decision in met}
-        result["why"] = (
-            "the rules accepted it, but the host did not send it on"
-            if "forward" in chains
-            else "it did not reach the forwarding rules: the host has no route for it"
-        )
+    elif is_traced and any(decision.step.chain == "forward" for decision in met):
+        result["why"] = "the rules accepted it, but its destination did not receive it"
     return result
+
+
+def _is_destination_captured(capture: Capture, last: Captured) -> bool:
+    ip = last.packet.layer("IPv4") or last.packet.layer("IPv6")
+    return ip is not None and any(
+        place.kind == "container" and ip.fields["dst"] in place.addresses
+        for place in capture.places
+    )
 
 
 def _is_final_hop(capture: Capture, last: Captured) -> bool:
@@ -144,10 +154,14 @@ def _is_final_hop(capture: Capture, last: Captured) -> bool:
     if place.kind == "container":
         return last.direction == "in" or last.interface == "lo"
     interface = place.interfaces.get(last.interface)
-    if last.direction == "out":
+    if last.direction == "out" and (interface is None or interface.kind == "outside"):
+        return True
+    if last.direction == "out" and interface is not None and interface.kind == "cable":
         # A packet cannot be followed into a container that is not being captured.
-        watched = {other.name for other in capture.places if other.kind == "container"}
-        return interface is None or interface.kind != "cable" or interface.container not in watched
+        return not any(
+            other.kind == "container" and other.name.rpartition("/")[2] == interface.container
+            for other in capture.places
+        )
     ip = last.packet.layer("IPv4") or last.packet.layer("IPv6")
     if ip is None:
         return True  # ARP ends on its link
@@ -183,7 +197,13 @@ def link_replies(found: Sequence[JsonDict], groups: Sequence[Sequence[Captured]]
             _link_reply(request, flow)
             tcp = first.layer("TCP")
             if tcp is not None and "RST" in tcp.fields["flags"]:
-                request["why"] = f"{first_endpoints[1]} refused it: nothing listens on that port"
+                is_opening = request["tcp_flags"] == ["SYN"]
+                reaction = (
+                    "refused it: nothing listens at that address and port"
+                    if is_opening
+                    else "reset the connection"
+                )
+                request["why"] = f"{first_endpoints[1]} {reaction}"
         if _expects_reply(first):
             waiting[_reversed_endpoints(last_endpoints)].append(flow)
         for hop in hops:
@@ -191,6 +211,7 @@ def link_replies(found: Sequence[JsonDict], groups: Sequence[Sequence[Captured]]
     for request in (request for requests in arp_requests.values() for request in requests):
         request |= {
             "arrived": False,
+            "unobserved": False,
             "why": "no host on this link has that address",
             "lost_at": request["hops"][-1]["where"],
         }
@@ -248,4 +269,5 @@ def _match_icmp_error(flow: JsonDict, packet: Packet, quoted: dict[Any, JsonDict
     if not cause["lost_at"]:
         cause["lost_at"] = cause["hops"][-1]["where"]
     # "Port unreachable" comes from the destination itself, so the packet did get there.
+    cause["unobserved"] = False
     cause["arrived"] = kind in (("ICMP", 3, 3), ("ICMPv6", 1, 4))

@@ -204,7 +204,11 @@ class Capture:
                 return False
             name, _, packet_type, device, _ = address
             if interfaces and name not in interfaces:
-                continue
+                if not name.startswith("veth") or self.spans_nodes or self.kind == "underlay":
+                    continue
+                # Its container has started since the capture did.
+                words = f"{name}, the host's end of a new container's interface"
+                interfaces[name] = Interface("cable", words, container="a new container")
             at_ns = time.time_ns()
             for level, kind, value in ancillary:
                 if (level, kind) == (socket.SOL_SOCKET, _SO_TIMESTAMPNS) and len(value) >= 16:

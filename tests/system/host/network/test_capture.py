@@ -191,3 +191,14 @@ async def test_a_recording_leaves_no_table_behind(lab: NetworkLab) -> None:
 async def test_every_labkit_firewall_rule_has_an_explanation(lab: NetworkLab) -> None:
     for rule in await lab.engine.captures.rules():
         assert any(chain == rule.chain and word in rule.text for chain, word in MEANINGS), rule
+
+
+async def test_a_reply_to_a_container_that_starts_later_is_not_lost(lab: NetworkLab) -> None:
+    await lab.network("shop")
+    await lab.start("web", network="shop")
+    capture = await lab.engine.captures.start({"target": "web", "filter": "icmp"})
+    await lab.start("late", network="shop")
+    assert await lab.reaches_soon("late", "web")
+    reply = (await flows_of(lab, capture.id, "echo reply"))[-1]
+    assert (reply["arrived"], reply["unobserved"]) == (True, False)
+    assert reply["hops"][-1]["container"] == "a new container"
