@@ -70,6 +70,11 @@ class Surface:
         return not self.keep
 
     @property
+    def shows_advice(self) -> bool:
+        """Return whether a person reads the output, outside an exam."""
+        return False
+
+    @property
     def stdin(self) -> BinaryIO | None:
         """The stream that `-i` and `-` read, or None if there is none."""
         return None

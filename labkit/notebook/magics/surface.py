@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, Any, BinaryIO
 
 from labkit.base.errors import CommandError
 from labkit.commands.advice import OUTPUT_CHARACTERS_MAX
+from labkit.commands.advice.exam_mode import is_advice_paused
 from labkit.commands.surface import FOREGROUND_NOTICE, Surface, Table
 from labkit.notebook.magics.layers import LayerBars, StepBar
 from labkit.notebook.magics.results import Lines, Rows
@@ -163,6 +164,10 @@ class NotebookSurface(Surface):
                 as_code(text),
             )
             self._display(f"({text})\n", note_html(html))
+
+    @property
+    def shows_advice(self) -> bool:
+        return self.is_read and not is_advice_paused()
 
     @property
     def is_cell(self) -> bool:

@@ -10,8 +10,8 @@ import json
 import os
 import tempfile
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping
-from contextlib import ExitStack
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from itertools import chain
 from pathlib import Path
@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import CommandError, InvalidParameter, LabkitError
 from labkit.base.quantities import format_size
+from labkit.base.sanitize import for_terminal
 from labkit.commands.docker.image import build_context
 from labkit.commands.docker.image.build_secrets import secret_header
 from labkit.commands.docker.registry import credentials
@@ -117,7 +118,21 @@ def _build(call: Call, stack: ExitStack) -> int:
                 f"server did not provide an image ID. Cannot write {flags['iidfile']}"
             )
         write_id(call, identifier)
+    note_cache_misses(call, flags["tag"], identifier)
     return 0
+
+
+def note_cache_misses(call: Call, tags: Sequence[str], image_id: str) -> None:
+    """Tell a person who reads the build's output why steps ran again."""
+    surface = call.surface
+    if not surface.shows_advice or call.flags["quiet"] or not call.client.lab_node:
+        return
+    with suppress(LabkitError, OSError):  # the build has succeeded in any case
+        query = {"tag": "".join(tags[:1])}
+        record = call.client.request("GET", "/build/record", query=query).json()
+        if record["image"] == image_id:
+            for sentence in record["cache_misses"]:
+                surface.note(for_terminal(sentence))
 
 
 def send(
@@ -149,6 +164,9 @@ def _send(
         **secret_header(call),
     }
     query = {"dockerfile": upload.dockerfile or None, **_query(call), **overrides}
+    directory = os.path.realpath(call.cwd / call.args[0])
+    if call.client.lab_node and os.path.isdir(directory) and directory.isprintable():
+        query["labkit-directory"] = directory
 
     def messages() -> Iterator[Mapping[str, Any]]:
         body = _batch_chunks(chunks, progress)

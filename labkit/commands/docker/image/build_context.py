@@ -176,7 +176,7 @@ def _members(context: LocalContext, replaced: dict[str, bytes]) -> Iterator[byte
     it.
     """
     inode_paths: dict[tuple[int, int], str] = {}
-    for path, entry in _walk(context.folder, "", context.rules):
+    for path, entry in walk(context.folder, "", context.rules):
         info = entry.stat(follow_symlinks=False)
         if path in replaced:
             data = replaced.pop(path)
@@ -211,7 +211,7 @@ def _content(path: str) -> Iterator[bytes]:
             yield data
 
 
-def _walk(
+def walk(
     directory: Path, prefix: str, rules: IgnoreRules
 ) -> Iterator[tuple[str, os.DirEntry[str]]]:
     """Yield the entries that are not excluded, sorted, each directory before its content."""
@@ -227,7 +227,7 @@ def _walk(
         if not excluded:
             yield path, entry
         if is_dir and (not excluded or rules.may_contain_exceptions(path)):
-            yield from _walk(directory / entry.name, f"{path}/", rules)
+            yield from walk(directory / entry.name, f"{path}/", rules)
 
 
 def _capability_headers(path: str) -> dict[str, str]:

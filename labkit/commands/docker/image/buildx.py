@@ -101,6 +101,8 @@ def _build(call: Call) -> int:
         call.surface.out(f"{image_id}\n")
     if flags["iidfile"]:
         classic.write_id(call, image_id)
+    if mode not in ("quiet", "none"):
+        classic.note_cache_misses(call, outputs.tags, image_id)
     return 0
 
 

@@ -1,11 +1,12 @@
 """Endpoints of `docker build` and `docker builder prune`.
 
-The parameters that begin with `labkit-`, and `GET /build/files`, serve labkit's own client. They
-take the place of BuildKit's gRPC session.
+The parameters that begin with `labkit-`, `GET /build/files` and `GET /build/record` serve labkit's
+own client. They take the place of BuildKit's gRPC session.
 """
 
 from __future__ import annotations
 
+import asyncio
 import base64
 import json
 from collections.abc import AsyncIterator, Callable, Mapping
@@ -44,6 +45,7 @@ class _Builds(Protocol):
     def build(
         self, options: BuildOptions, archive: ByteSource
     ) -> AsyncIterator[dict[str, Any]]: ...
+    def record(self, reference: str) -> dict[str, Any]: ...
     def write_files(self, reference: str, write: Callable[[bytes], object]) -> None: ...
     async def prune(
         self, filters: Filters, *, include_shared: bool, **limits: int
@@ -171,6 +173,7 @@ def _options(call: Call[Host]) -> BuildOptions:
         shows_checks=call.flag("labkit-warnings"),
         contexts=_string_map(call, "labkit-contexts"),
         no_cache_stages=call.request.query.getall("labkit-nocache", []),
+        directory=call.text("labkit-directory") or "",
     )
 
 
@@ -185,6 +188,11 @@ async def files(call: Call[Host]) -> web.StreamResponse:
     image = call.text("image") or ""
     chunks = stream_from_thread(lambda write: call.state.builds.write_files(image, write))
     return await send_bytes(call.request, await prefetch_first_chunk(chunks), "application/x-tar")
+
+
+async def record(call: Call[Host]) -> web.Response:
+    """GET /build/record?tag=: return what the tag's last build read, and its cache misses."""
+    return json_response(await asyncio.to_thread(call.state.builds.record, call.text("tag") or ""))
 
 
 async def prune(call: Call[Host]) -> web.Response:
@@ -202,5 +210,6 @@ async def prune(call: Call[Host]) -> web.Response:
 ROUTES: tuple[Route[Host], ...] = (
     post("/build", build),
     get("/build/files", files),
+    get("/build/record", record),
     post("/build/prune", prune),
 )

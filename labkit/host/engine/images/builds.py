@@ -17,7 +17,9 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from labkit.base.errors import NotFound
 from labkit.base.ids import short_id
+from labkit.base.image_reference import parse as parse_reference
 from labkit.dockerapi.container_states import Change
 from labkit.host.engine.containers import validation as validate
 from labkit.host.engine.containers.names import random_name
@@ -105,6 +107,17 @@ class Builds:
         for tag in options.tags:
             image = ports.store.get(tag)
             await self._events.emit("image", "tag", image.id, {**image.labels, "name": tag})
+
+    def record(self, reference: str) -> dict[str, Any]:
+        """Return the record of a tag's last build; "" is the last without a tag. Blocks."""
+        name = tag = ""
+        if reference:
+            parsed = parse_reference(reference).with_default_tag()
+            name, tag = parsed.name, parsed.tag
+        row = self.ports.store.index.build(name, tag)
+        if row is None:
+            raise NotFound(f"no build of {reference or 'an untagged image'} is recorded")
+        return {**json.loads(row[0]), "superseded": row[1]}
 
     def write_files(self, reference: str, write: Callable[[bytes], object]) -> None:
         """Write the merged files of an image as one tar, for `docker build --output`. Blocks."""

@@ -309,6 +309,7 @@ def _finish(work: BuildState, image: Image, tags: list[Reference]) -> list[JsonD
     lines: list[JsonDict] = []
     supplied = {name for name in work.options.arguments if name.upper() not in _PREDEFINED_ALWAYS}
     unused = sorted(supplied - work.consumed)
+    work.save_record(image, tags)
     for tag in tags:
         work.store.set_tag(tag, image.id)
     if work.options.quiet:

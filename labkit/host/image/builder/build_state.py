@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import os
+import time
 from collections.abc import Awaitable, Callable, Iterable
 from contextlib import ExitStack
 from dataclasses import dataclass, field, replace
@@ -11,7 +13,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from labkit.base.errors import InvalidParameter, LabkitError, NotFound
-from labkit.base.image_reference import DEFAULT_DOMAIN, parse
+from labkit.base.image_reference import DEFAULT_DOMAIN, Reference, parse
+from labkit.host.image.builder.build_record import StepRecord, cache_misses
 from labkit.host.image.builder.cache import BuildCache
 from labkit.host.image.builder.cache_mounts import CacheMounts
 from labkit.host.image.builder.dockerfile.expand import expand
@@ -119,6 +122,8 @@ class BuildState:
     """The images of --cache-from."""
     failed_line: int = 0
     """The Dockerfile line of the first instruction that failed."""
+    steps: list[StepRecord] = field(default_factory=list)
+    started_ns: int = field(default_factory=time.time_ns)
 
     @property
     def store(self) -> ImageStore:
@@ -153,6 +158,26 @@ class BuildState:
         """
         self.held.enter_context(self.store.lease(image_id))  # waits for a prune under way
         return self.store.index.image(image_id) is not None
+
+    def save_record(self, image: Image, tags: list[Reference]) -> None:
+        """Store what the build read, and why it missed the cache, under each tag. Blocks."""
+        index, options = self.store.index, self.options
+        names = [(tag.name, tag.tag) for tag in tags] or [("", "")]
+        previous = json.loads(index.previous_build(*names[0], options.directory) or "{}")
+        uses_cache = not (options.no_cache or options.no_cache_stages or options.cache_from)
+        earlier = [StepRecord(**step) for step in previous.get("steps", ())]
+        dockerfile = self.context.find(options.dockerfile)
+        record = {
+            "image": image.id,
+            "directory": options.directory,
+            "dockerfile": options.dockerfile,
+            "dockerfile_digest": self.context.digest(dockerfile) if dockerfile else "",
+            "started_ns": self.started_ns,
+            "steps": [vars(step) for step in self.steps],
+            "cache_misses": cache_misses(self.steps, earlier) if uses_cache else [],
+        }
+        for name, tag in names:
+            index.record_build(name, tag, image.id, options.directory, json.dumps(record))
 
     def result_of(self, stage: Stage, emit: Emit) -> asyncio.Task[Image | None]:
         """Return the task that builds a stage; if it starts only now, `emit` gets its output."""

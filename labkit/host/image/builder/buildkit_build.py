@@ -168,6 +168,7 @@ async def _build(work: BuildState, plan: BuildPlan, tags: list[Reference], emit:
     title = "exporting to image"
     async with vertex(emit, title):
         image = await target.export()
+        await in_thread(work.save_record, image, tags)
         await emit({"vertex": title, "status": f"writing image {image.id} done"})
         for tag in tags:
             await in_thread(work.store.set_tag, tag, image.id)

@@ -200,6 +200,7 @@ class BuildKitStage(StageBuild):
             self._advance(key, config)
         elif layer := self._imported_layer(key):
             await self.commit(layer, created_by, config)
+            self.record.was_built = False
         else:
             return False
         self._end["state"] = "CACHED"

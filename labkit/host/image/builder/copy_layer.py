@@ -15,6 +15,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter
+from labkit.host.image.builder.build_record import StepRecord
 from labkit.host.image.builder.copy_sources import CopySource
 from labkit.host.image.builder.dockerfile.chmod import changed_mode
 from labkit.host.image.builder.source_trees import (
@@ -53,19 +54,20 @@ class CopyOptions:
         return self.uid, self.gid, int(self.mode, 8) if self.mode.isdecimal() else 0o755
 
 
-def fingerprint(picked: Iterable[CopySource]) -> str:
+def fingerprint(picked: Iterable[CopySource], record: StepRecord | None = None) -> str:
     """Return the hash of the sources for history and cache: `file:…`, `dir:…` or `multi:…`.
 
-    Names, kinds, modes, owners and contents count; times do not.
+    Names, kinds, modes, owners and contents count; times do not. `record` gets each file.
     """
     hashes = []
     for source in picked:
         digest = hashlib.sha256()
         _fingerprint(
-            source.tree,
+            source,
             source.node,
             source.name if not source.node.is_dir else "",
             digest.update,
+            record or StepRecord(),
         )
         hashes.append(f"{'dir' if source.node.is_dir else 'file'}:{digest.hexdigest()}")
     if len(hashes) == 1:
@@ -74,9 +76,13 @@ def fingerprint(picked: Iterable[CopySource]) -> str:
 
 
 def _fingerprint(
-    tree: SourceTree, node: TreeNode, name: str, update: Callable[[bytes], object]
+    source: CopySource,
+    node: TreeNode,
+    name: str,
+    update: Callable[[bytes], object],
+    record: StepRecord,
 ) -> None:
-    entry = node.entry
+    tree, entry = source.tree, node.entry
     kind = "file" if entry.kind == "link" else entry.kind
     fields = [name, kind, f"{entry.mode:o}", str(entry.uid), str(entry.gid)]
     if kind == "file":
@@ -87,10 +93,14 @@ def _fingerprint(
         fields += [str(entry.major), str(entry.minor)]
     fields += [f"{key}={value.hex()}" for key, value in sorted(entry.xattrs.items())]
     update("\0".join(fields).encode("utf-8", "surrogateescape") + b"\n")
+    path = node.path if source.is_in_context else f"/{node.path}"
+    record.add_file(path, " ".join([":".join(fields[2:5]), kind, *fields[5:]]))
     if node.is_dir:
         for child in tree.children(node):
             child_name = child.path.rpartition("/")[2]
-            _fingerprint(tree, child, f"{name}/{child_name}" if name else child_name, update)
+            _fingerprint(
+                source, child, f"{name}/{child_name}" if name else child_name, update, record
+            )
 
 
 @dataclass(slots=True)

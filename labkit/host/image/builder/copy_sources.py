@@ -30,6 +30,7 @@ class CopySource:
     name: str
     is_local: bool = True
     folders: tuple[tuple[str, str], ...] = ()
+    is_in_context: bool = False
 
 
 def select_sources(tree: SourceTree, source: str, *, word: str, where: str) -> list[CopySource]:

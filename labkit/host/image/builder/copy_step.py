@@ -105,7 +105,7 @@ async def _copy(build: StageState, step: Copy, opened: list[SpooledTree | UnionT
             "end the destination with a /"
         )
     source_hash = await in_thread_if_large(
-        (source.tree for source in sources), fingerprint, sources
+        (source.tree for source in sources), fingerprint, sources, build.record
     )
     flags = f"--chown={chown} " if chown else ""
     flags += f"--chmod={chmod} " if chmod else ""
@@ -194,7 +194,8 @@ async def _resolve_sources(
             raise InvalidParameter("checksum can't be specified for non-HTTP(S) sources")
         else:
             select = partial(choose, tree, source, word=step.word, where=origin_name)
-            sources += await in_thread_if_large([tree], select)
+            selected = await in_thread_if_large([tree], select)
+            sources += [replace(file, is_in_context=not step.flags.origin) for file in selected]
     return sources
 
 

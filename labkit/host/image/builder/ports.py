@@ -110,3 +110,5 @@ class BuildOptions:
     contexts: Mapping[str, str] = field(default_factory=dict)
     """The images that replace stages and images of these names (`--build-context`)."""
     no_cache_stages: Sequence[str] = ()
+    directory: str = ""
+    """The context's path on the client's machine, if the client names it."""

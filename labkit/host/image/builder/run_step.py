@@ -206,7 +206,8 @@ async def _mounts_cache_key(build: StageState, step: Run) -> str:
         tree, origin_name = await origin_tree(build, mount.origin)
         try:
             sources = await in_thread(_select_bind_source, tree, mount, origin_name)
-            key += f"{await in_thread(fingerprint, sources)} "
+            sources = [replace(source, is_in_context=not mount.origin) for source in sources]
+            key += f"{await in_thread(fingerprint, sources, build.record)} "
         finally:
             if isinstance(tree, UnionTree):
                 tree.close()

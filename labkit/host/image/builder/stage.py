@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import re
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any
 
@@ -11,6 +12,7 @@ from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.ids import new_id, short_id
 from labkit.base.signals import parse_signal
 from labkit.host.image.builder import image_config
+from labkit.host.image.builder.build_record import StepRecord, hash_of
 from labkit.host.image.builder.copy_step import copy_step, workdir_step
 from labkit.host.image.builder.dockerfile.expand import expand_words
 from labkit.host.image.builder.dockerfile.instructions import (
@@ -91,6 +93,7 @@ class StageBuild(StageState):
         if isinstance(step, Run | Copy | Workdir):
             await self.flush_pending_steps()
             self._metadata_steps = 0
+        self._begin_record(step)
         if isinstance(step, Run):
             await self._with_line_hint(step, lambda: run_step(self, step))
         elif isinstance(step, Copy | Add):
@@ -99,6 +102,37 @@ class StageBuild(StageState):
             await self._with_line_hint(step, lambda: workdir_step(self, step))
         else:
             await self._with_line_hint(step, lambda: self._apply_metadata(step))
+
+    def _begin_record(self, step: Instruction) -> None:
+        """Record an instruction's inputs, apart from its files, which are added when hashed."""
+        settings: dict[str, object] = {
+            "the base image": self.base_id,
+            "the platform": self.platform,
+            "SOURCE_DATE_EPOCH": self.work.options.epoch_s,
+        }
+        text = step.source
+        if isinstance(step, Run | Copy):
+            text += "".join(heredoc.content for heredoc in step.heredocs)
+            settings["WORKDIR"] = self.config.get("WorkingDir")
+        if isinstance(step, Run | Workdir):
+            settings["USER"] = self.config.get("User")
+        names = re.findall(r"\$\{?(\w+)", text)
+        if isinstance(step, Run):  # its process gets every variable
+            settings["SHELL"] = self.config.get("Shell")
+            names = list(self.variables())
+        variables = self.variables() if names else {}
+        for name in names:
+            kind = "build argument" if name in self.argument_names else "variable"
+            settings[f"the {kind} {name}"] = variables.get(name)
+        self.record = StepRecord(
+            stage=self.stage.name,
+            line=step.line,
+            keyword=type(step).__name__.upper(),
+            instruction=hash_of(text),
+            below=hash_of(self.image.diff_ids if self.image else ()),
+            settings={name: hash_of(value) for name, value in settings.items()},
+        )
+        self.work.steps.append(self.record)
 
     async def _from(self) -> None:
         name = self.work.base_name(self.stage)
@@ -114,6 +148,7 @@ class StageBuild(StageState):
             self.platform = self.work.platform_of(self.stage)
             if name.lower() != "scratch":
                 self.image = await self.work.image(name, self.platform, self.emit)
+                self.base_id = self.image.id
                 # A deep copy: the store caches the image's configuration for all its users.
                 self.config = json.loads(json.dumps(dict(self.image.defaults)))
                 self.author = str(self.image.config.get("author") or "")

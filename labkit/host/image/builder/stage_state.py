@@ -8,6 +8,7 @@ from typing import Any
 from labkit.base.errors import Conflict
 from labkit.base.ids import short_id
 from labkit.host.image.builder import image_config
+from labkit.host.image.builder.build_record import StepRecord
 from labkit.host.image.builder.build_state import BuildState, Emit, in_thread
 from labkit.host.image.builder.dockerfile.expand import expand
 from labkit.host.image.builder.dockerfile.instructions import Stage
@@ -48,6 +49,10 @@ class StageState:
         self.waiting: list[str] = []
         """Steps that only changed the configuration and have no image of their own yet."""
         self.platform = ""
+        self.base_id = ""
+        """The ID of the image that FROM names; "" for `scratch` or a stage."""
+        self.record = StepRecord()
+        """The inputs of the current instruction."""
 
     async def emit_stream(self, text: str) -> None:
         await self.emit({"stream": text})
@@ -105,6 +110,7 @@ class StageState:
     ) -> None:
         """Create the next image from `config` and `layer` (None for no content)."""
         self.image = await in_thread(self._add, layer, created_by, config)
+        self.record.was_built = True
         self.config = dict(config)
         self.waiting.clear()
 

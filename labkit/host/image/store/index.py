@@ -108,6 +108,17 @@ CREATE TABLE IF NOT EXISTS step_uses (
     uses INTEGER NOT NULL
 ) WITHOUT ROWID;
 """
+_BUILDS = """
+CREATE TABLE IF NOT EXISTS builds (
+    name TEXT NOT NULL,
+    tag TEXT NOT NULL,
+    image_id TEXT NOT NULL REFERENCES images(id) ON DELETE CASCADE,
+    directory TEXT NOT NULL,
+    record TEXT NOT NULL,
+    PRIMARY KEY (name, tag)
+);
+"""
+"""The last build of each tag. A later build has a higher rowid."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -174,7 +185,7 @@ class ImageIndex:
                     hint="it was written by another version of labkit; run labkit reset to start "
                     "with an empty lab",
                 )
-            self._db.executescript(_UNSYNCED + LOANS + _STEP_USES)
+            self._db.executescript(_UNSYNCED + LOANS + _STEP_USES + _BUILDS)
         except sqlite3.DatabaseError as error:
             raise SystemFailure(
                 f"cannot open the image index {path.name}: {error}",
@@ -353,6 +364,32 @@ class ImageIndex:
             CACHED_STEP,
         )
         return {image_id: (int(used_ns), int(uses)) for image_id, used_ns, uses in rows}
+
+    def record_build(self, name: str, tag: str, image_id: str, directory: str, record: str) -> None:
+        values = name, tag, image_id, directory, record
+        self._execute("INSERT OR REPLACE INTO builds VALUES(?, ?, ?, ?, ?)", *values)
+
+    def previous_build(self, name: str, tag: str, directory: str) -> str:
+        """Return the record of a directory's build under this tag, or else this name, or ''."""
+        rows = self._query(
+            "SELECT record FROM builds WHERE name = ? AND directory = ? "
+            "ORDER BY tag = ? DESC, rowid DESC LIMIT 1",
+            name,
+            directory,
+            tag,
+        )
+        return rows[0][0] if rows else ""
+
+    def build(self, name: str, tag: str) -> tuple[str, bool] | None:
+        """Return a tag's build record, and whether its directory has since given another image."""
+        rows = self._query(
+            "SELECT record, EXISTS (SELECT 1 FROM builds AS later WHERE later.rowid > builds.rowid "
+            "AND later.directory = builds.directory AND later.image_id != builds.image_id) "
+            "FROM builds WHERE name = ? AND tag = ?",
+            name,
+            tag,
+        )
+        return (rows[0][0], bool(rows[0][1])) if rows else None
 
     # -- names -----------------------------------------------------------------------------
 
