@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import shlex
 from collections.abc import Sequence
@@ -43,50 +44,127 @@ class _RecordingSurface(TerminalSurface):
     def error_hint(self, text: str) -> None:
         self.deferred_hint = text
 
+    @property
+    def shows_advice(self) -> bool:
+        from labkit.commands.advice.exam_mode import is_advice_paused
+
+        return self.wants_advice(0) and not is_advice_paused()
+
+    def wants_advice(self, code: int) -> bool:
+        """Return whether a person reads the output, and that is about the command line."""
+        is_session = self.was_raw and "OCI runtime" not in self.output
+        is_read = bool(code) or self.stdout_is_terminal or self.is_cell
+        return self.stderr_is_terminal and is_read and not is_session
+
+    def hint(self, text: str) -> None:
+        """Print a hint with its magics spelt as the commands of this terminal."""
+        if not self.is_cell:
+            if _has_own_clients():
+                text = re.sub(r"`%(?=docker|kubectl)", "`", text)
+                text = text.replace("`%compose", "`docker compose")
+            text = re.sub(r"`%(?:lab )?(?=\w)", "`labkit ", text)
+        super().hint(for_terminal(text))
+
     def show_advice(self, advice: str | None) -> None:
-        if advice and not self._is_in_cell:
-            advice = re.sub(r"`%(?:lab )?(?=\w)", "`labkit ", advice)
         if text := advice or self.deferred_hint:
-            self.hint(for_terminal(text))
+            self.hint(text)
+
+
+def _has_own_clients() -> bool:
+    """Return whether `docker` and `kubectl` reach the lab, as in a terminal of JupyterLab."""
+    from shutil import which
+
+    from labkit.kubeapi.programs import TERMINAL_SCRIPTS
+
+    return all(TERMINAL_SCRIPTS in (which(name) or "") for name in ("docker", "kubectl"))
 
 
 def run_docker(argv: Sequence[str], client: Client, cwd: Path) -> int:
-    """Run `docker ARGV` on the standard streams. Advice follows in a cell, or after a failure."""
-    from labkit.commands.docker_cli import main
+    """Run `docker ARGV` on the standard streams, with a cell's advice if they are a terminal."""
+    from labkit.commands.docker_cli import existing_names, main
 
     surface = _RecordingSurface()
     code = main(argv, client=client, surface=surface, cwd=cwd)
-    advice = None
-    if surface.stderr_is_terminal and not surface.was_raw and (code or not surface.is_terminal):
+    advice, output = None, surface.output
+    if surface.wants_advice(code):
         from labkit.commands.advice.docker import advise_on_docker, remark_on_docker
         from labkit.commands.advice.messages import advise
+        from labkit.commands.advice.remarks import split_folder
 
         client.wake = None  # advice must not start the lab
         if code:
-            advice = advise_on_docker(shlex.join(argv), tuple(argv), surface.output, lambda: client)
-            advice = advice or surface.deferred_hint or advise(surface.output)
+            advice = (
+                split_folder(argv, str(cwd))
+                or advise_on_docker(
+                    shlex.join(argv), tuple(argv), output, lambda: client, code=code
+                )
+                or surface.deferred_hint
+                or advise(output, lambda kind: existing_names(kind, client))
+            )
         else:
-            advice = remark_on_docker(argv, surface.output, client)
+            advice = remark_on_docker(argv, output, client)
     surface.show_advice(advice)
     return code
 
 
 def run_kubectl(argv: Sequence[str]) -> int:
-    """Run `kubectl ARGV` on the standard streams. Advice follows a failure."""
+    """Run `kubectl ARGV` on the standard streams, with a cell's advice if they are a terminal."""
     from labkit.commands.kubectl import main
 
-    paths, surface = LabPaths.from_environment(), _RecordingSurface()
-
-    def output_of(query: Sequence[str]) -> str:
-        buffer = BufferSurface()
-        main(query, surface=buffer, cwd=Path.cwd(), paths=paths)
-        return buffer.stdout
-
-    code = main(argv, surface=surface, cwd=Path.cwd(), paths=paths)
-    advice = None
-    if code and surface.stderr_is_terminal and not surface.was_raw and not surface.hinted:
-        from labkit.commands.kubectl.suggestions import advise_on_kubectl
-
-        advice = advise_on_kubectl(shlex.join(argv), tuple(argv), surface.output, output_of)
-    surface.show_advice(advice)
+    surface = _RecordingSurface()
+    code = main(argv, surface=surface, cwd=Path.cwd(), paths=LabPaths.from_environment())
+    wants_advice = surface.wants_advice(code) and not surface.hinted
+    surface.show_advice(_kubectl_advice(argv, code, surface.output) if wants_advice else None)
     return code
+
+
+def run_real_kubectl(program: str, argv: Sequence[str]) -> int:
+    """Run an installed kubectl in a terminal, and then give the advice of labkit's own.
+
+    Only its errors pass through this process. A successful query is repeated to find its hints.
+    """
+    import signal
+    import subprocess
+
+    from labkit.commands.advice.typed_line import read_line
+    from labkit.commands.kubectl.commands import GLOBAL, command_tree
+    from labkit.commands.kubectl.suggestions import hint_for_error
+
+    line = read_line(command_tree(), "", argv, GLOBAL)
+    is_session = any(map(line.flags.get, ("stdin", "follow", "watch", "watch-only")))
+    if is_session or not line.flags.values or line.verb in ("edit", "port-forward", "proxy"):
+        signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # Python ignores it, and exec keeps that
+        os.execv(program, [program, *argv])
+    surface = _RecordingSurface()
+    with subprocess.Popen([program, *argv], stderr=subprocess.PIPE, bufsize=0) as process:
+        assert process.stderr is not None
+        while data := process.stderr.read(OUTPUT_CHARACTERS_MAX):
+            surface.err_bytes(data)
+    code, output = process.returncode, surface.output
+    hint = hint_for_error(None, output) if code else None
+    if not code and line.verb in ("get", "describe", "logs"):
+        repeated = _query([*argv, "--tail=40"] if line.verb == "logs" else argv)
+        output += repeated.stdout[-OUTPUT_CHARACTERS_MAX:]
+        hint = next(iter(repeated.hints), None)
+    surface.show_advice(_kubectl_advice(argv, code, output) or hint)
+    return code if code >= 0 else 128 - code
+
+
+def _query(argv: Sequence[str]) -> BufferSurface:
+    from labkit.commands.kubectl import main
+
+    buffer = BufferSurface()
+    main(argv, surface=buffer, cwd=Path.cwd(), paths=LabPaths.from_environment())
+    return buffer
+
+
+def _kubectl_advice(argv: Sequence[str], code: int, output: str) -> str | None:
+    from labkit.commands.kubectl.suggestions import advise_on_kubectl
+
+    return advise_on_kubectl(
+        shlex.join(argv),
+        tuple(argv),
+        output,
+        lambda query: _query(query).stdout,
+        has_failed=bool(code),
+    )

@@ -4,10 +4,12 @@ proposes the next word.
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from labkit.base.errors import LabkitError
 from labkit.commands.docker import dispatch
 from labkit.commands.docker.dispatch import COMMANDS
 
@@ -17,6 +19,13 @@ if TYPE_CHECKING:
     from labkit.commands.surface import Surface
 
 __all__ = ["complete", "main"]
+
+_COMMANDS_THAT_NAME = {
+    "containers": [["logs"]],
+    "images": [["run"]],
+    "networks": [["network", "inspect"]],
+    "all": [["logs"], ["run"]],
+}
 
 
 def _compose(argv: Sequence[str], *, client: Client, surface: Surface, cwd: Path) -> int:
@@ -29,6 +38,15 @@ def main(argv: Sequence[str], *, client: Client, surface: Surface, cwd: Path) ->
     """Run `docker ARGV`, with Compose as a CLI plugin, and return the exit status."""
     plugins = {"compose": _compose}
     return dispatch.main(argv, client=client, surface=surface, cwd=cwd, plugins=plugins)
+
+
+def existing_names(kind: str, client: Client) -> list[str]:
+    """Return the names of `containers`, `images`, `networks` or `all`, for spelling suggestions."""
+    names: list[str] = []
+    for words in _COMMANDS_THAT_NAME.get(kind, ()):
+        with contextlib.suppress(LabkitError, OSError, ValueError):
+            names += [entry.text for entry in complete(words, "", client=client)]
+    return names
 
 
 def complete(words: Sequence[str], current: str, *, client: Client) -> list[Completion]:

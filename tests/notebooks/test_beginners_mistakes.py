@@ -42,7 +42,7 @@ def last_output(kernel, folder, cells):
     return output
 
 
-@pytest.mark.parametrize("topic", ["build", "docker", "kube"])
+@pytest.mark.parametrize("topic", ["build", "docker", "kube", "application", "workloads"])
 def test_each_mistake_gets_its_advice_and_an_unknown_one_gets_none(kernel, tmp_path, topic):
     text = Path(__file__).with_name("mistakes").joinpath(f"{topic}.txt").read_text(encoding="utf-8")
     failures = []

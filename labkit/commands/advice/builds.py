@@ -19,7 +19,9 @@ from labkit.commands.advice.typed_line import TypedLine, closest
 __all__ = ["Build", "explain_build", "read_build"]
 
 _FILES_MAX = 5000
+_STEPS_MAX = 100
 _BYTES_MAX = 1 << 16
+_STAGE_START = re.compile(r"(?mi)^(?= *FROM )")
 _MISSING_FILE = re.compile(
     r"No such file or directory: '(.+?)'|ENOENT: .*open '(.+?)'"
     r"|([\w./-]+)'?: (?:\[Errno 2\] )?No such file(?! or directory: ')"
@@ -41,11 +43,15 @@ class Build:
         return " ".join(quoted or re.findall(r"(?m)^Step \d+/\d+ : (.*)", self.output)[-1:])
 
     @cached_property
-    def earlier(self) -> str:
-        """The lines of the failed step's stage that precede it, or "" if they are not known."""
+    def preceding(self) -> str:
+        """The lines before the failed step, or "" if they are not known."""
         number = re.search(r"(?m)^ *(\d+) \| >>> ", self.output)
-        lines = self.dockerfile.splitlines()[: int(number[1]) - 1] if number else []
-        return re.split(r"(?mi)^(?= *FROM )", "\n".join(lines))[-1]
+        return "\n".join(self.dockerfile.splitlines()[: int(number[1]) - 1] if number else [])
+
+    @cached_property
+    def earlier(self) -> str:
+        """Those of them that belong to the failed step's stage."""
+        return _STAGE_START.split(self.preceding)[-1]
 
     @cached_property
     def step_output(self) -> str:
@@ -72,10 +78,11 @@ def read_build(line: TypedLine, output: str, stdin: str) -> Build:
     context = Path(line.operands[0])
     if line.flags["file"] == "-":
         return Build(output, stdin, context)
-    return Build(output, _text(Path(line.flags["file"] or context / "Dockerfile")), context)
+    return Build(output, read_start(Path(line.flags["file"] or context / "Dockerfile")), context)
 
 
-def _text(path: Path) -> str:
+def read_start(path: Path) -> str:
+    """Return the start of a text file, or "" if it cannot be read."""
     with contextlib.suppress(OSError, LabkitError):
         if path.is_file():
             with path.open("rb") as file:
@@ -85,7 +92,7 @@ def _text(path: Path) -> str:
 
 def explain_build(build: Build) -> str | None:
     """Return the cause of a failed build, or None."""
-    for rule in (_continuation, _stage, _copy_source, _packages, _file_of_run):
+    for rule in (_continuation, _global_argument, _stage, _copy_source, _packages, _file_of_run):
         if advice := rule(build):
             return advice
     if not build.step.upper().startswith("RUN") or "/" in missing_program(build.step_output)[:2]:
@@ -126,7 +133,14 @@ def _copy_source(build: Build) -> str | None:
         return None
     name = posixpath.normpath(missing[1]).lstrip("/")
     if "--from=" in build.step:
-        return f"that stage has no /{name}: the source of `--from` starts at /, not at its WORKDIR"
+        return _missing_in_stage(build, name, is_absolute=missing[1].startswith("/"))
+    stages = re.findall(r"(?mi)^ *FROM +(?:--\S+ +)*\S+(?: +AS +(\S+))?", build.preceding)
+    is_local = any(posixpath.basename(path) == Path(name).name for path in build.files)
+    if stages[1:] and missing[1].startswith("/") and not is_local:
+        return (
+            f"without `--from`, COPY reads the build context, which has no {name}: for a file of "
+            f"the stage before, write `COPY --from={stages[-2] or len(stages) - 2}`"
+        )
     if " #" in build.step:
         return "a comment needs a line of its own: here its words were read as files to copy"
     if build.context is None and build.dockerfile:
@@ -142,6 +156,46 @@ def _copy_source(build: Build) -> str | None:
         f"sources are relative to the build context, {build.context.resolve()}, which has no {name}"
     )
     return f"{advice}: did you mean {similar}?" if similar else advice
+
+
+def _missing_in_stage(build: Build, name: str, *, is_absolute: bool) -> str:
+    advice = f"that stage has no /{name}"
+    if re.search(rf'(?mi)^ *RUN +\[.*">>?", *"/?{re.escape(name)}"', build.preceding):
+        return (
+            f"{advice}: no shell runs a RUN in brackets, so `>` was an argument and wrote no file"
+        )
+    if not is_absolute:
+        return f"{advice}: the source of `--from` starts at /, not at its WORKDIR"
+    return f"{advice}: build it alone with `--target`, and look where its steps put the file"
+
+
+def _global_argument(build: Build) -> str | None:
+    return _undeclared_argument(build.preceding, build.step)
+
+
+def _undeclared_argument(preceding: str, step: str) -> str | None:
+    """Explain a step's use of an ARG that is declared only before the first FROM."""
+    header, *stages = _STAGE_START.split(preceding)
+    if not stages or re.match(r"(?i)\s*(FROM|CMD|ENTRYPOINT|HEALTHCHECK|#)", step):
+        return None
+    for name in re.findall(r"(?mi)^ *ARG +(\w+)", header):
+        is_set = re.search(rf"(?i:ARG|ENV) +{name}\b|\b{name}=(?![\"{{]*\$)", "".join(stages))
+        if not is_set and re.search(rf"\$\{{?{name}\b", step):
+            return (
+                f"an ARG before the first FROM gives its value only to FROM lines: repeat "
+                f"`ARG {name}` in the stage that uses it"
+            )
+    return None
+
+
+def remark_on_dockerfile(dockerfile: str) -> str | None:
+    """Return a mistake in a Dockerfile that builds, or None."""
+    if spaced := re.search(r"(?mi)^ *ENV +(\w+) +=", dockerfile):
+        return f"with a space before it, the `=` is part of the value: write `ENV {spaced[1]}=…`"
+    for step in islice(re.finditer(r"(?m)^.*\$.*", dockerfile), _STEPS_MAX):
+        if advice := _undeclared_argument(dockerfile[: step.start()], step[0]):
+            return advice
+    return None
 
 
 def _packages(build: Build) -> str | None:

@@ -9,8 +9,10 @@ from pathlib import Path
 
 from labkit.commands.advice.builds import Build, explain_build
 from labkit.commands.advice.containers import explain_exit, explain_log, explain_output, watch_start
+from labkit.commands.advice.endings import explain_slow_stop, failed_health_check
 from labkit.commands.advice.evidence import EngineEvidence
 from labkit.commands.advice.messages import first_match
+from labkit.commands.advice.stale_images import explain_stale_container
 from labkit.commands.advice.typed_line import TypedLine, read_line
 from labkit.commands.compose import COMMANDS
 from labkit.commands.compose.labels import ONE_OFF, PROJECT, SERVICE, WORKING_DIR
@@ -58,31 +60,38 @@ def advise_on_compose(argv: Sequence[str], error: str, engine: EngineEvidence) -
         is_concerned = re.search(r"is not running|OCI runtime|exited", error)
         if is_concerned and (advice := explain_exit(container, engine)):
             return advice
-        checks = (container["State"].get("Health") or {}).get("Log")
-        if f"{name} is unhealthy" in error and checks:
-            reason = checks[-1]["Output"].strip()[-200:] or f"exit code {checks[-1]['ExitCode']}"
+        if f"{name} is unhealthy" in error and (reason := failed_health_check(container)):
             return f"the health check runs inside {name}, and fails there with: {reason}"
     return None
 
 
 def remark_on_compose(argv: Sequence[str], engine: EngineEvidence) -> str | None:
-    """Return why a container of the project has exited, after a line that starts or shows it."""
+    """Return why a container of the project has exited, is outdated, or was slow to stop."""
     line = read_line(COMMANDS, "", argv)
-    if line.verb not in ("up", "ps", "logs") or line.flags.get("quiet"):
+    if line.flags.get("quiet"):
         return None
-    for name in _containers(line, engine):
+    if line.verb in ("up", "start", "restart", "ps", "logs"):
         explain = explain_log if line.verb == "logs" else watch_start
-        if advice := explain(name, engine):
-            return advice
+        for name in _containers(line, engine):
+            # An outdated image comes first: its sources may have been repaired already.
+            stale = explain_stale_container(engine.inspect(name), engine)
+            if advice := ". ".join(filter(None, (stale, explain(name, engine)))):
+                return advice
+    if line.verb in ("stop", "restart", "down"):
+        return explain_slow_stop(engine, label=["=".join(_project_label(line))])
     return None
+
+
+def _project_label(line: TypedLine) -> tuple[str, str]:
+    files = [file for file in line.options.get("file") or () if file != "-"]
+    directory = os.path.abspath(os.path.dirname(files[0]) if files else "")
+    named = line.options.get("project-name")
+    return (PROJECT, named) if named else (WORKING_DIR, directory)
 
 
 def _containers(line: TypedLine, engine: EngineEvidence) -> list[str]:
     """Return the containers of the line's services, or none if its project is not certain."""
-    files = [file for file in line.options.get("file") or () if file != "-"]
-    directory = os.path.abspath(os.path.dirname(files[0]) if files else "")
-    named = line.options.get("project-name")
-    key, value = (PROJECT, named) if named else (WORKING_DIR, directory)
+    key, value = _project_label(line)
     services = line.operands[:1] if line.verb in ("exec", "run") else line.operands
     names, projects = [], set()
     for name, container in engine.containers.items():

@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
+import os
 import posixpath
 import re
 import time
 from datetime import datetime
 from functools import partial
+from pathlib import Path
 from shlex import join, quote
 
 from labkit.base.types import Json
 from labkit.commands.advice.connections import explain_connection
+from labkit.commands.advice.endings import describe_code, ending_of
 from labkit.commands.advice.evidence import EngineEvidence
 from labkit.commands.advice.processes import SHELLS, Process, explain_failure
-from labkit.commands.advice.typed_line import TypedLine
+from labkit.commands.advice.typed_line import TypedLine, closest
 from labkit.commands.compose.labels import SERVICE
 
 __all__ = [
@@ -84,10 +87,29 @@ def explain_output(container: Json, output: str, engine: EngineEvidence) -> str 
             f"the image has an ENTRYPOINT, so the command became its arguments: `{join(argv)}`. "
             "`--entrypoint` replaces it"
         )
+    if re.search(r"(?i)is a directory|EISDIR|can't find '__main__'", output):
+        for mount in container.get("Mounts") or ():
+            if advice := explain_created_source(mount.get("Source", "")):
+                return advice
     user, workdir = config.get("User") or "", config.get("WorkingDir") or ""
     find_file = partial(engine.find_file, container["Image"])
     advice = explain_failure(Process(argv, output, origin, user, workdir, find_file))
     return advice or explain_connection(container, " ".join(argv), output, engine)
+
+
+def explain_created_source(source: str) -> str | None:
+    """Explain a bind mount's source that is named like a file but is an empty directory."""
+    path = Path(source)
+    if "/" not in source or path.suffix in ("", ".d") or not os.access(path, os.R_OK):
+        return None
+    if not path.is_dir() or any(path.iterdir()):
+        return None
+    similar = closest(path.name, (file.name for file in path.parent.iterdir() if file.is_file()))
+    advice = (
+        f"{path.name} is an empty directory, not a file: a bind mount creates a missing source as "
+        "a directory. Remove it"
+    )
+    return f"{advice}; did you mean {similar}?" if similar else f"{advice}, and correct the path"
 
 
 def early_success(container: Json) -> str | None:
@@ -100,9 +122,11 @@ def early_success(container: Json) -> str | None:
             return None
         keep = "`tty: true`" if _is_service(container) else "`-it`"
         return (
-            f"its command is {program}, which ends when it has no input. Give it a command that "
-            f"keeps running, or {keep}"
+            f"its command is {program}, which ends when it has no input. If it should stay up, "
+            f"give it a command that keeps running, or {keep}"
         )
+    if "&&" in command and SHELLS.isdisjoint(map(posixpath.basename, _argv(container))):
+        return f"no shell runs its command, so && reached {program} as text: use `sh -c '…'`"
     script = " ".join(_argv(container)).strip()
     if re.search(
         r"(\bnginx|service \S+ start|ctl start| &|--daemonize yes)$|\bhttpd(?!.*-\w*[fD])( |$)",
@@ -122,9 +146,10 @@ def explain_exit(container: Json, engine: EngineEvidence) -> str | None:
         return explain_output(container, state["Error"], engine)
     if state["Status"] not in ("exited", "restarting"):
         return None
-    if state.get("OOMKilled"):
-        return f"{name} exceeded its memory limit, and the kernel killed it: raise the limit"
-    if state["ExitCode"] in _KILLED:
+    ending = ending_of(container, engine)
+    if cause := ending.stop_timeout() or ending.out_of_memory():
+        return cause
+    if ending.was_stopped or state["ExitCode"] in _KILLED:
         return None
     if state["ExitCode"]:
         cause = explain_output(container, engine.logs(name), engine)
@@ -135,11 +160,25 @@ def explain_exit(container: Json, engine: EngineEvidence) -> str | None:
     return f"{name} exited with code {state['ExitCode']}: {cause}" if cause else None
 
 
+def describe_exit(container: Json, engine: EngineEvidence) -> str:
+    """Return what is known about an exit that no rule explains."""
+    ending = ending_of(container, engine)
+    if requested := ending.requested_signal():
+        return requested
+    text = f"{ending.name} exited with {describe_code(ending.code)}"
+    if engine.has_empty_log(ending.name):
+        return f"{text} and printed nothing; its command was `{join(_argv(container))[:200]}`"
+    return f"{text}: see `%docker logs {quote(ending.name)}`"
+
+
 def explain_log(name: str, engine: EngineEvidence) -> str | None:
     """Return why a container has exited, or why its last lines report a failed connection."""
     container = engine.inspect(name)
     if container["State"]["Status"] != "running":
-        return explain_exit(container, engine)
+        advice = explain_exit(container, engine)
+        if not advice and container["State"]["ExitCode"] and engine.has_empty_log(name):
+            return describe_exit(container, engine)
+        return advice
     last_lines = engine.logs(name).splitlines()[-3:]
     return explain_connection(container, "", "\n".join(last_lines), engine)
 
@@ -158,8 +197,7 @@ def explain_recent_exit(name: str, engine: EngineEvidence) -> str | None:
         return None
     advice = explain_exit(container, engine)
     if advice is None and state["ExitCode"] not in (0, *_KILLED):
-        name = container["Name"].lstrip("/")
-        return f"{name} exited with code {state['ExitCode']}: see `%docker logs {quote(name)}`"
+        return describe_exit(container, engine)
     return advice
 
 

@@ -6,15 +6,18 @@ from __future__ import annotations
 import contextlib
 import re
 from collections.abc import Callable, Sequence
+from itertools import islice
 from pathlib import Path
 from shlex import join, quote
 from typing import TYPE_CHECKING
 
 from labkit.commands.advice import NO_EVIDENCE
-from labkit.commands.advice.builds import explain_build, read_build
+from labkit.commands.advice.builds import explain_build, read_build, remark_on_dockerfile
 from labkit.commands.advice.compose import advise_on_compose, remark_on_compose
 from labkit.commands.advice.containers import (
+    describe_exit,
     early_success,
+    explain_created_source,
     explain_exit,
     explain_log,
     explain_output,
@@ -22,12 +25,14 @@ from labkit.commands.advice.containers import (
     planned_container,
     watch_start,
 )
+from labkit.commands.advice.endings import explain_signalled_run, explain_slow_stop
 from labkit.commands.advice.evidence import EngineEvidence
 from labkit.commands.advice.exam_mode import is_advice_paused
 from labkit.commands.advice.messages import first_match
 from labkit.commands.advice.processes import missing_program
 from labkit.commands.advice.remarks import remark
-from labkit.commands.advice.swarm import advise_on_swarm, explain_tasks
+from labkit.commands.advice.stale_images import explain_stale_container, explain_stale_image
+from labkit.commands.advice.swarm import advise_on_swarm, explain_ignored_env_file, explain_tasks
 from labkit.commands.advice.typed_line import (
     TypedLine,
     advise_on_syntax,
@@ -82,12 +87,11 @@ _PROGRAMS = (
     "/bin/sh",
     "/bin/bash",
 )
-_KILLED = 137
 _EXEC = "container exec"
 _BUILD_PATHS = re.compile(r"(^| )build$")
 
 
-_SHOWS_TASKS = re.compile(r"service (create|update|scale|ps|ls)|stack (ps|services)")
+_SHOWS_TASKS = re.compile(r"service (create|update|scale|ps|ls|logs)|stack (ps|services)")
 # Patterns for a command and the flag that it refused, which another command has.
 _OTHER_FLAGS = (
     (r"container (?:start|restart|update|exec) (-[pve]|--publish\S*|--volume|--env|--network)$", "{0} is an option of `run`, which creates a container: remove this one and run it again"),
@@ -144,10 +148,17 @@ def advise_on_docker(
             )
         if line.verb == "image build" and len(line.operands) == 1:
             advice = explain_build(read_build(line, error, stdin))
-        if line.verb == "container run" and code == _KILLED and line.flags.get("memory"):
-            advice = "exit code 137 means SIGKILL, which the kernel sends to a container that exceeds its `--memory`"
+        if line.verb == "container run" and line.operands:
+            advice = explain_signalled_run(line.operands[0], code, engine)
         for rule in (
-            *(_operand_count, advise_on_swarm, _image_or_container, _stopped_container, _operands),
+            *(
+                _operand_count,
+                _archive,
+                advise_on_swarm,
+                _image_or_container,
+                _stopped_container,
+                _operands,
+            ),
             *(_other_tag, _template, _build_files, _process),
         ):
             advice = advice or rule(line, error, engine)
@@ -155,7 +166,9 @@ def advise_on_docker(
     return None
 
 
-def remark_on_docker(argv: Sequence[str], output: str, client: Client) -> str | None:
+def remark_on_docker(
+    argv: Sequence[str], output: str, client: Client, *, stdin: str = ""
+) -> str | None:
     """Return a remark on a line that succeeded but cannot have done what was meant, or None."""
     if is_advice_paused():
         return None
@@ -163,8 +176,25 @@ def remark_on_docker(argv: Sequence[str], output: str, client: Client) -> str | 
     with contextlib.suppress(*NO_EVIDENCE, FlagError):
         if _is_compose(line):
             return remark_on_compose(line.args[1:], engine)
+        if line.verb == "image build":
+            return remark_on_dockerfile(read_build(line, output, stdin).dockerfile)
         advice = remark(argv, output) or _not_running(line, _plain(output), engine)
-        return advice or _mounts_and_ports(line, engine)
+        advice = advice or _mounts_and_ports(line, engine) or _stale(line, engine)
+        advice = advice or explain_ignored_env_file(line, output, engine)
+        if not advice and line.verb in ("container stop", "container restart") and line.operands:
+            return explain_slow_stop(engine, container=line.operands)
+        return advice
+    return None
+
+
+def _stale(line: TypedLine, engine: EngineEvidence) -> str | None:
+    """Explain a container that the line starts from an outdated image."""
+    if line.verb in ("container start", "container restart"):
+        return explain_stale_container(engine.inspect(line.operands[0]), engine)
+    if line.verb == "container run":
+        mounted = [volume.partition(":")[0] for volume in line.flags["volume"]]
+        mounted += re.findall(r"\b(?:src|source)=([^,\n]+)", "\n".join(line.args))
+        return explain_stale_image(line.operands[0], mounted, engine)
     return None
 
 
@@ -216,6 +246,8 @@ def _mounts_and_ports(line: TypedLine, engine: EngineEvidence) -> str | None:
         return "-p comes after the image’s name, so it publishes nothing: docker’s options come before the image"
     for volume in line.flags["volume"]:
         source, _, target = volume.partition(":")
+        if target and (advice := explain_created_source(source)):
+            return advice
         if target and re.fullmatch(r"\w[\w.-]+", source) and Path(source).exists():
             return (
                 f"without a path, “{source}” is the name of a volume, not the {source} in this "
@@ -310,7 +342,7 @@ def _process(line: TypedLine, error: str, engine: EngineEvidence) -> str | None:
         return explain_output({**container, "Config": config}, error, engine)
     if (
         line.flags["volume"]
-        and "No such file" in error
+        and re.search(r"No such file|[Ii]s a directory|EISDIR|'__main__'", error)
         and (advice := _mounts_and_ports(line, engine))
     ):
         return advice
@@ -372,9 +404,9 @@ def _stopped_container(line: TypedLine, error: str, engine: EngineEvidence) -> s
         and not engine.inspect(name)["State"]["OOMKilled"]
     ):
         return None  # it was stopped
-    return explain_exit(engine.inspect(name), engine) or (
-        f"a container runs only as long as its main process, and this one has ended "
-        f"({container['Status']}): `%docker logs {name}` may show why"
+    details = engine.inspect(name)
+    return explain_exit(details, engine) or (
+        f"a container runs only as long as its main process, and {describe_exit(details, engine)}"
     )
 
 
@@ -429,6 +461,19 @@ def _operands(line: TypedLine, error: str, engine: EngineEvidence) -> str | None
     return None
 
 
+def _archive(line: TypedLine, _: str, __: EngineEvidence) -> str | None:
+    """Explain a container's file system that was given to `load`."""
+    if line.verb != "image load" or not Path(line.flags["input"]).is_file():
+        return None
+    import tarfile
+
+    path = line.flags["input"]
+    with contextlib.suppress(tarfile.TarError, EOFError), tarfile.open(path) as archive:
+        if any(member.name in (".dockerenv", "bin", "etc") for member in islice(archive, 20)):
+            return f"{path} is a file system, as `export` writes it, and `load` reads what `save` writes: `%docker import {quote(path)} NAME`"
+    return None
+
+
 def _other_tag(_: TypedLine, error: str, engine: EngineEvidence) -> str | None:
     missing = re.search(r"(?:No such image:|pull access denied for|cannot pull) ([\w./-]+)", error)
     if missing is None or engine.has_image(name := missing[1]):
@@ -475,4 +520,4 @@ def _build_files(line: TypedLine, error: str, _: EngineEvidence) -> str | None:
         return f"the file is named {similar}: rename it to Dockerfile, or add `-f {quote(similar)}`"
     for nested in context.glob("*/Dockerfile"):
         return f"there is a Dockerfile in {nested.parent}: make that directory the last argument"
-    return f"{context.resolve()} has no Dockerfile: a cell `%%writefile Dockerfile` creates one"
+    return f"{context.resolve()} has no Dockerfile: create one, in a notebook with `%%writefile Dockerfile`"

@@ -6,7 +6,7 @@ import contextlib
 import posixpath
 import re
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from functools import cached_property
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, Any, NamedTuple, cast
@@ -82,6 +82,17 @@ class EngineEvidence:
         buffer = BufferSurface()
         main(["logs", "-n", "40", container], client=self.client, surface=buffer, cwd=Path())
         return (buffer.stdout + buffer.stderr)[-OUTPUT_CHARACTERS_MAX:]
+
+    def has_empty_log(self, container: str) -> bool:
+        return not self.logs(container).strip()
+
+    def lifecycle_events(self, **filters: Sequence[str]) -> list[Json]:
+        """Return the retained events that start and end the matching containers."""
+        filters |= {"type": ["container"], "event": ["start", "kill", "oom", "die", "stop"]}
+        query = {"since": "1", "until": f"{time.time():.6f}", "filters": filters}
+        with contextlib.suppress(LabkitError, OSError, ValueError):
+            return list(self.client.stream("GET", "/events", query=query, timeout_s=_TIMEOUT_S))
+        return []
 
     def wait_for_exit(self, container: str, timeout_s: float) -> None:
         wait_until(

@@ -19,7 +19,7 @@ from labkit.base.types import Json
 from labkit.client.kube import KubeClient
 from labkit.commands.advice import NO_EVIDENCE
 from labkit.commands.advice.exam_mode import is_advice_paused
-from labkit.commands.advice.processes import Process, explain_failure
+from labkit.commands.advice.pod_endings import explain_crash, explain_kill
 from labkit.commands.surface import Surface
 
 __all__ = [
@@ -55,6 +55,7 @@ _PULL_HINT = (
     "the node cannot pull this image, and the pod's events say why. `kubectl set image` corrects "
     "a name or tag; an image that you built needs `labkit kube load`, and a tag other than latest"
 )
+_RESTARTED_MAX = 3
 _GRACE_S = 10.0
 """The time for which a new object may be unready, or a deleted one remain, without a hint."""
 
@@ -84,12 +85,8 @@ _MESSAGE_HINTS: tuple[tuple[str, str], ...] = (
     (r"pull(?:ing)? image|ErrImage|ImagePullBackOff", _PULL_HINT),
     (r"probe failed: (?:Get|dial tcp).*:(\d+)\b.*connection refused", _NOTHING_LISTENS),
     ((r"probe failed: HTTP probe failed with "
-    r"statuscode: (\d+)"), ("the program responds with status {0}: `kubectl "
-    "logs {name}` "
-    "may show why")),
-    (r"probe failed", ("the program does not respond as the probe expects: see `kubectl "
-    "logs {name}`")),
-    (r"Back-off restarting failed container", _LOGS_HINT),
+    r"statuscode: (\d+)"), "the program responds with status {0}, and a probe needs 200 to 399: check its path"),
+    (r"probe failed", "the program does not respond as the probe expects: try the probe yourself with `kubectl exec {name} -- …`"),
     (r'persistentvolumeclaim "([^"]+)" not found', ("`kubectl get pvc`: {0} does not "
     "exist, or has a "
     "different name")),
@@ -257,41 +254,31 @@ def hint_after_get(call: Call, kind: Kind, table: Json) -> bool:
         for row in table["rows"]
         if (row.get("object") or {}).get("metadata")
     ]
+    restarted = []
     for cells, metadata in rows:
+        is_pod = kind.full == "pods" and "deletionTimestamp" not in metadata
         if result := hint_for_rows(kind.plural, [(cells, metadata)], datetime.now(UTC)):
             hint, namespace = result
-            if kind.full == "pods" and re.fullmatch(_CRASHED, str(cells.get("Status"))):
-                with contextlib.suppress(*NO_EVIDENCE):
-                    pod = call.client.get(f"/api/v1/namespaces/{namespace}/pods/{metadata['name']}")
-                    hint = _empty_log_hint(pod) or hint
-            return _print_hint(call, hint, namespace)
-    return False
+            ending = _ending_hint(call, metadata) if is_pod else None
+            return _print_hint(call, ending or hint, namespace)
+        if is_pod and "ago" in str(cells.get("Restarts")):
+            restarted.append(metadata)
+    return any(
+        _print_hint(call, _ending_hint(call, metadata), metadata["namespace"])
+        for metadata in restarted[:_RESTARTED_MAX]
+    )
 
 
-def _empty_log_hint(pod: Json) -> str | None:
-    """Return the hint for a crashed pod about which a plain `kubectl logs` shows nothing."""
-    name = pod["metadata"]["name"]
-    for kind in ("initContainer", "container"):
-        specs = {spec["name"]: spec for spec in pod["spec"].get(f"{kind}s") or ()}
-        for status in (pod.get("status") or {}).get(f"{kind}Statuses") or ():
-            state, spec = status.get("state", {}), specs.get(status["name"], {})
-            ended = state.get("terminated") or status.get("lastState", {}).get("terminated")
-            if not ended or "running" in state:
-                continue
-            if ended.get("reason") == "StartError":
-                argv = [*spec.get("command", ()), *spec.get("args", ())]
-                process = Process(
-                    argv, ended.get("message", ""), "a container’s `command` or `args`"
-                )
-                cause = explain_failure(process) or _format_hint(
-                    _EVENTS_HINT, name=name, kind="pod"
-                )
-                return f"{name} could not start, so it has no log: {cause}"
-            if kind == "initContainer" and ended.get("exitCode"):
-                advice = (
-                    "`kubectl logs {name} -c {0}`: the init container's output before it exited"
-                )
-                return _format_hint(advice, status["name"], name=name)
+def _ending_hint(call: Call, metadata: Json) -> str | None:
+    """Return why a container of a pod has ended, or None."""
+
+    def read(path: str) -> str:
+        with call.client.stream(path) as response:
+            return response.read().decode(errors="replace")
+
+    with contextlib.suppress(*NO_EVIDENCE):
+        pod = call.client.get(f"/api/v1/namespaces/{metadata['namespace']}/pods/{metadata['name']}")
+        return explain_kill(pod, read) or explain_crash(pod, read)
     return None
 
 
@@ -309,10 +296,10 @@ def hint_after_describe(call: Call, kind: Kind, value: Json, text: str) -> bool:
         hint := _expired_certificate_hint(call, value)
     ):
         return _print_hint(call, hint, namespace)
+    if kind.full == "pods" and (hint := _ending_hint(call, value["metadata"])):
+        return _print_hint(call, hint, namespace)
     if kind.full == "pods" and _is_healthy(value):
         return False  # its earlier warnings no longer apply
-    if kind.full == "pods" and (hint := _empty_log_hint(value)):
-        return _print_hint(call, hint, namespace)
     lines = text.splitlines()
     warnings = [line for line in lines if line.split()[:1] == ["Warning"] or "<error:" in line]
     hints = (hint_for_message(line, value["metadata"]["name"]) for line in reversed(warnings))

@@ -13,6 +13,7 @@ from shlex import join, quote
 from labkit.commands.advice import NO_EVIDENCE
 from labkit.commands.advice.connections import LOOPBACK, REFUSED, unresolved_name
 from labkit.commands.advice.messages import first_match
+from labkit.commands.advice.pod_endings import explain_crash, explain_kill
 from labkit.commands.advice.pods import POD_LOCALHOST, explain_pod
 from labkit.commands.advice.processes import Process, explain_failure
 from labkit.commands.advice.typed_line import (
@@ -88,12 +89,20 @@ def explain_output(line: TypedLine, output: str, kubectl: _Kubectl) -> str | Non
     if _OTHER_TARGET.search(line.text):
         return None
     with contextlib.suppress(*NO_EVIDENCE):
+        if line.verb.startswith(("run", "create")) and "--" in line.args:
+            return _option_after_dashes(line)
         if line.verb == "logs":
             return _stopped_pod(line, output, kubectl)
         if empty := re.search(r"No resources found in (\S+) namespace", output):
             names = re.findall(r"/(\S+)", kubectl(["get", "namespaces", "-o", "name"]))
             if names and empty[1] not in names:
                 return f"there is no namespace {empty[1]}; the cluster has {', '.join(names[:10])}"
+    return None
+
+
+def _option_after_dashes(line: TypedLine) -> str | None:
+    if any(arg.startswith("--dry-run=") for arg in line.args[line.args.index("--") :]):
+        return "everything after `--` is the container’s command, so this was no dry run: delete the object, and put kubectl’s options before `--`"
     return None
 
 
@@ -114,7 +123,14 @@ def _stopped_pod(line: TypedLine, output: str, kubectl: _Kubectl) -> str | None:
         (obj,) = json.loads(pods)["items"]  # of several, the line's Pod is not known
     if "completed pod" in output:
         return "exec needs a running container, and this Pod has ended: its output is in `logs`"
-    return explain_pod(obj, output)
+
+    def read(path: str) -> str:
+        return kubectl(["get", "--raw", path])
+
+    advice = explain_kill(obj, read) or explain_pod(obj, output)
+    if not advice and (line.verb != "logs" or not output.strip()):
+        advice = explain_crash(obj, read)
+    return advice and advice.replace("`kubectl ", f"`{' '.join(['%kubectl', *_namespace(line)])} ")
 
 
 def _process(line: TypedLine, error: str, kubectl: _Kubectl) -> str | None:

@@ -46,6 +46,7 @@ _MESSAGES = (
     (r"(containers\[[1-9]\d*\])\.(?:name|image): Required", "{0} lacks a name or an image: each `-` begins a new container, so write it only before the first key"),
     (r"(\S+): Required value", "{0} is missing: add it, or check its indentation"),
     (r"resource name may not be empty", "the object needs `name:`, indented under `metadata:`"),
+    (r"apiVersion not set, kind not set", "this is no manifest. If kubectl was to write it, put `--dry-run=client -o yaml` before any `--`; otherwise, a Kubernetes manifest needs `apiVersion:` and `kind:` at its top level"),
     (r"(?:apiVersion|kind) not set", "a Kubernetes manifest needs `apiVersion:` and `kind:` at its top level, spelt just so"),
     (r"yaml: line (\d+): found (?:a tab|character that cannot start)", "line {0} has a character that YAML refuses there: indent with spaces, not tabs, and quote a value that begins with @ or %"),
     (r"yaml: line (\d+): (?:mapping values are not|did not find expected (?:key|'-')|could not find expected ':')", "near line {0}, check that keys of one level begin in the same column, and that a colon and a space follow each key"),

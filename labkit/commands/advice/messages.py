@@ -96,7 +96,8 @@ ADVICE: tuple[tuple[str, str, str], ...] = (
         ("make a network first: `%docker network create --subnet 172.30.0.0/24 mine`, then `--network mine --ip …`"),
         "",
     ),
-    (r"invalid size: '([^']*)'", "a size is a number with b, k, m or g: --memory 64m", ""),
+    (r"invalid size: '[^',]*,([\w-]+=[^',]*)", "a comma does not separate these options: repeat the flag for {0}", ""),
+    (r"invalid size: '([^']*)'", "a size is a number with b, k, m or g, such as 64m", ""),
     (r"Minimum memory limit allowed is (\S+)", ("a plain number counts bytes; write --memory 64m"), ""),
     (r"[Rr]ange of CPUs is from", "--cpus counts whole CPUs; 0.5 is half of one", ""),
     (

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import re
-
 from labkit.base.types import Json
 from labkit.commands.advice.connections import LOOPBACK, REFUSED
 from labkit.commands.advice.kube_objects import hint_for_message
@@ -35,8 +33,6 @@ def explain_pod(pod: Json, logs: str = "") -> str | None:
         ended = state.get("terminated") or status.get("lastState", {}).get("terminated")
         if not ended:
             continue
-        if re.match("OOM", ended.get("reason", "")):
-            return f"{spec['name']} exceeded `resources.limits.memory`, and the kernel killed it"
         if ended["exitCode"]:
             argv = [*spec.get("command", ()), *spec.get("args", ())]
             output = f"{ended.get('message', '')}\n{logs}"

@@ -179,6 +179,8 @@ def _program(process: Process) -> str | None:
     program = missing_program(process.output)
     if not program:
         return None
+    if program == "/bin/sh" and list(process.argv[:2]) == [program, "-c"] and process.origin:
+        return 'this image has no shell, and a CMD or ENTRYPOINT without brackets needs /bin/sh: write it as a list, `["/program", "argument"]`'
     if program in _INSTEAD:
         return _INSTEAD[program]
     if program in _PACKAGE_MANAGERS:

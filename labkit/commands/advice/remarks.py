@@ -97,7 +97,7 @@ def _lost_variable(words: Sequence[str], environment: Mapping[str, str]) -> str 
             name, _, value = re.sub(r"[+:]", "=", variable, count=1).partition("=")
             setting = quote(f"{name}={value or 'VALUE'}")
             return (
-                f"“{variable}” has no =, so it names a variable of this notebook’s own "
+                f"“{variable}” has no =, so it names a variable of your own "
                 "environment, and "
                 f"there is none: nothing was set. Write `-e {setting}`"
             )

@@ -3,13 +3,18 @@
 
 from __future__ import annotations
 
+import os
 import re
 from functools import partial
+from pathlib import Path
 from shlex import quote
 
 from labkit.base.types import Json
 from labkit.client import Client
 from labkit.client.node_contexts import node_address, node_contexts
+from labkit.commands.advice.builds import read_start
+from labkit.commands.advice.containers import explain_exit
+from labkit.commands.advice.endings import describe_code, ending_of, failed_health_check
 from labkit.commands.advice.evidence import EngineEvidence
 from labkit.commands.advice.messages import first_match
 from labkit.commands.advice.processes import Process, explain_failure
@@ -74,10 +79,22 @@ def advise_on_swarm(line: TypedLine, error: str, engine: EngineEvidence) -> str 
     """Return advice for a failed line that concerns a swarm, or None."""
     if "update paused" in error:
         return explain_tasks(line, engine)
-    for rule in (_missing_service, _elsewhere):
+    for rule in (_missing_service, _elsewhere, explain_ignored_env_file):
         if advice := rule(line, error, engine):
             return advice
     return first_match(_MESSAGES, error)
+
+
+def explain_ignored_env_file(line: TypedLine, error: str, _: EngineEvidence) -> str | None:
+    """Explain a stack file's variable that only .env sets."""
+    if line.verb != "stack deploy" or "swarm manager" in error:
+        return None
+    for file in map(Path, line.flags.get("compose-file") or ()):
+        defined = re.findall(r"(?m)^(?:export )?(\w+)=", read_start(file.parent / ".env"))
+        for name in re.findall(r"(?<!\$)\$\{?(\w+)\b(?!:?-)", read_start(file)):
+            if name in defined and name not in os.environ:
+                return f"unlike Compose, `stack deploy` does not read .env, so {name} is empty: set it in the environment first"
+    return None
 
 
 def _missing_service(_: TypedLine, error: str, engine: EngineEvidence) -> str | None:
@@ -134,18 +151,42 @@ def explain_tasks(line: TypedLine, engine: EngineEvidence) -> str | None:
             and status.get("RunningTasks", 0) < status.get("DesiredTasks", 0)
         ):
             filters = {"service": [service["ID"]], "_up-to-date": ["true"]}
-            if cause := _task_cause(manager.get("/tasks", filters=filters), spec["Name"]):
+            if cause := _task_cause(manager.get("/tasks", filters=filters), spec["Name"], manager):
                 return f"service {spec['Name']}: {cause}"
     return None
 
 
-def _task_cause(tasks: list[Json], service: str) -> str | None:
+def _task_cause(tasks: list[Json], service: str, manager: EngineEvidence) -> str | None:
     for task in sorted(tasks, key=lambda task: task["CreatedAt"], reverse=True):
         error = task["Status"].get("Err", "")
         if task["Status"]["State"] == "complete":
             return "its command ends without an error, but a service needs one that keeps running; for work that ends, use `--mode replicated-job`"
-        if re.search(r"non-zero exit \((?!137|143)", error):
-            return f"its program fails: `%docker service logs {quote(service)}` shows its output"
+        if "non-zero exit" in error:
+            return _task_exit(task, service, manager)
         if error:
             return first_match(_TASK_ERRORS, error) or explain_failure(Process((), error))
     return None
+
+
+def _task_exit(task: Json, service: str, manager: EngineEvidence) -> str | None:
+    """Return why a task failed, from its container on its node."""
+    status, engine = task["Status"]["ContainerStatus"], manager
+    node = manager.get(f"/nodes/{task['NodeID']}").get("Description", {}).get("Hostname")
+    if manager.client.lab_node and node in node_contexts():
+        engine = _engine_of(node)
+    container = engine.inspect(status["ContainerID"])
+    if "unhealthy container" in task["Status"]["Err"]:
+        result = failed_health_check(container) if container else ""
+        return (
+            f"Swarm stopped its task because the health check failed{result and f' with: {result}'}"
+        )
+    exited = f"its program exited with {describe_code(status['ExitCode'])}"
+    if not container:
+        return f"{exited}; labkit cannot read its container on {node or 'its node'}"
+    if ending_of(container, engine).requested_signal():
+        return None
+    if cause := explain_exit(container, engine):
+        return cause
+    if engine.has_empty_log(container["Id"]):
+        return f"{exited} and printed nothing"
+    return f"{exited}: `%docker service logs {quote(service)}` shows its output"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
@@ -58,11 +59,16 @@ class Interpolation:
         try:
             text = substitute(node.value, self.values, self.unset, nests=self.nests)
         except InvalidTemplate as error:
+            advice = "a single dollar is written $$"
+            if default := re.search(r"(?<!\$)\$\{(\w+)(?::=|=|:(?![-?+]))([^}]*)\}", node.value):
+                advice = f"a default follows ':-', as in ${{{default[1]}:-{default[2]}}}"
+            elif re.search(r"(?<!\$)\$\{[^}]*$", node.value):
+                advice = "the closing } is missing"
             raise ComposeFileError(
                 f"invalid interpolation format for {path}.\n"
                 f"You may need to escape any $ with another $.\n{error}",
                 node.mark,
-                "a single dollar is written $$",
+                advice,
             ) from None
         except MissingVariable as error:
             raise ComposeFileError(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from difflib import get_close_matches
@@ -147,7 +148,9 @@ def list_advice(text: object) -> str:
     """Return how to correct a scalar that stands where a list belongs."""
     if str(text).startswith("-"):
         return f"a space must follow each dash: '- {str(text).split()[0][1:]}'"
-    return f"write it as a list: ['{text}']"
+    # A comma may also belong to one entry, as in `A=1,2` or `data:/data:ro,z`.
+    separator = r",\s*" if re.fullmatch(r"[\w\s,.-]+", str(text)) else r",\s+(?=\S+[=:])"
+    return f"write it as a list: {re.split(separator, str(text))}"
 
 
 def misplaced_key_advice(path: str, key: str) -> str:

@@ -10,6 +10,7 @@ from labkit.base.errors import CommandError, LabkitError
 from labkit.commands.advice.exam_mode import is_advice_paused
 from labkit.commands.advice.kube_objects import hint_for_message
 from labkit.commands.advice.manifests import explain_manifest, explain_unknown_fields
+from labkit.commands.advice.pod_endings import explain_millibytes
 from labkit.commands.advice.typed_line import read_line
 from labkit.commands.kubectl.call import Call
 from labkit.commands.kubectl.commands import GLOBAL, command_tree
@@ -21,12 +22,12 @@ _STRICT = re.compile(r'(\w+) in version "[^"]*" cannot be handled as a \1: stric
 _UNKNOWN = re.compile(r'unknown field "([^"]+)"')
 
 
-def hint_for_error(call: Call, message: str) -> str | None:
+def hint_for_error(call: Call | None, message: str) -> str | None:
     """Return a hint for an error message, or None if there is no suggestion."""
     if is_advice_paused():
         return None
     match = _STRICT.search(message)
-    if match and (unknown := _UNKNOWN.findall(message, match.end())):
+    if call and match and (unknown := _UNKNOWN.findall(message, match.end())):
         return _unknown_fields_hint(call, match[1].lower(), unknown)
     return explain_manifest(message) or hint_for_message(message)
 
@@ -67,8 +68,11 @@ def report_error(call: Call, error: CommandError) -> None:
 
 
 def hint_for_warnings(call: Call) -> None:
-    """Suggest the correct names of unknown fields that the server dropped with a warning."""
+    """Explain the server's warnings about unknown fields and about fractions of a byte."""
     for kind, warnings in call.warnings:
+        fraction = re.search(r'fractional byte value "(\d{1,5}m)"', " ".join(warnings))
+        if fraction and not is_advice_paused() and (hint := explain_millibytes(fraction[1])):
+            call.surface.hint(hint)
         unknown = [name for text in warnings for name in _UNKNOWN.findall(text)]
         if unknown and kind and (hint := _unknown_fields_hint(call, kind.lower(), unknown)):
             call.surface.hint(hint)

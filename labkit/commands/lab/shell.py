@@ -56,8 +56,13 @@ def _wrapper_dir() -> Path:
 
 def exec_line(program: str) -> str:
     """Return the line of a shell script that runs labkit's version of a program."""
+    return exec_python(_PROGRAMS[program])
+
+
+def exec_python(statements: str) -> str:
+    """Return the line of a shell script that runs Python code with the script's arguments."""
     root = str(Path(__file__).resolve().parents[3])
-    code = f"import sys; sys.path.append({root!r}); {_QUIET_INTERRUPT}; {_PROGRAMS[program]}"
+    code = f"import sys; sys.path.append({root!r}); {_QUIET_INTERRUPT}; {statements}"
     # -P: a docker.py or random.py beside the notebook must not be imported instead.
     return f'exec {shlex.quote(sys.executable)} -P -c {shlex.quote(code)} "$@"\n'
 

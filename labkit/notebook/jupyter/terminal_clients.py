@@ -17,10 +17,15 @@ from labkit.base.course_copy import copy_around
 from labkit.base.errors import LabkitError
 from labkit.base.paths import LabPaths
 from labkit.base.stored_file import replace_file
-from labkit.commands.lab.shell import exec_line
+from labkit.commands.lab.shell import exec_line, exec_python
 from labkit.kubeapi.programs import TERMINAL_SCRIPTS, program_search_path, tools_directory
 
 __all__ = ["add_clients", "write_scripts"]
+
+_ADVISED_KUBECTL = (
+    "from labkit.commands.advised_terminal import run_real_kubectl; "
+    "sys.exit(run_real_kubectl(sys.argv[1], sys.argv[2:]))"
+)
 
 
 def add_clients(serverapp: Any) -> None:
@@ -47,10 +52,15 @@ def write_scripts(parent: Path, *, hides_installed: bool) -> Path:
     """Write the scripts into a directory below `parent`, and return that. Raises OSError."""
     kubeconfig = quote(str(LabPaths.from_environment().kubeconfig))
     use_lab = f'[ -z "$KUBECONFIG" ] && [ -e {kubeconfig} ] && export KUBECONFIG={kubeconfig}\n'
+    # Advice is for a person who works with the lab's cluster; all other calls stay untouched.
+    advised = (
+        f'[ -t 1 ] && [ -t 2 ] && [ "$KUBECONFIG" = {kubeconfig} ] && {_find_real("kubectl")} && '
+        f'set -- "$real" "$@" && {exec_python(_ADVISED_KUBECTL)}'
+    )
     scripts = {
         "labkit": "",
         "docker": _real_client_if_set("docker", "DOCKER_HOST"),
-        "kubectl": use_lab + _real_client_if_set("kubectl", "KUBECONFIG"),
+        "kubectl": use_lab + advised + _real_client_if_set("kubectl", "KUBECONFIG"),
     }
     texts = {}
     for name, script in scripts.items():
@@ -66,7 +76,9 @@ def write_scripts(parent: Path, *, hides_installed: bool) -> Path:
 
 def _real_client_if_set(program: str, variable: str) -> str:
     """Return the line that runs the real client, if it is installed and has a server to talk to."""
+    return f'[ -n "${variable}" ] && {_find_real(program)} && exec "$real" "$@"\n'
+
+
+def _find_real(program: str) -> str:
     path = quote(f"{tools_directory()}{os.pathsep}{program_search_path()}")
-    return (
-        f'[ -n "${variable}" ] && real=$(PATH={path}; command -v {program}) && exec "$real" "$@"\n'
-    )
+    return f"real=$(PATH={path}; command -v {program})"

@@ -41,7 +41,7 @@ def run_docker(notebook: Notebook, text: str, cell: str | None, *, keep: bool) -
 
             return open_terminal(line.words, keys, surface)
         code = docker_main(line.words, client, surface)
-        show_remark(line.words, code, surface, client)
+        show_remark(line.words, code, surface, client, cell or "")
         return code
 
     def advisor(error: str) -> str | None:
@@ -63,13 +63,17 @@ def docker_advice(
     return advise_on_docker(text, tuple(argv), error, connect, stdin=cell or "", code=code)
 
 
-def show_remark(argv: Sequence[str], code: int, surface: NotebookSurface, client: Client) -> None:
+def show_remark(
+    argv: Sequence[str], code: int, surface: NotebookSurface, client: Client, cell: str = ""
+) -> None:
     """Show any remark on a `docker ARGV` that has succeeded, or whose wait was interrupted."""
     from labkit.commands.advice.docker import remark_on_docker
 
     if code == _INTERRUPTED and surface.ran_in_foreground:
         return  # the interrupt ended the containers, and no mistake of theirs
-    if code in (0, _INTERRUPTED) and (remark := remark_on_docker(argv, surface.said, client)):
+    if code in (0, _INTERRUPTED) and (
+        remark := remark_on_docker(argv, surface.said, client, stdin=cell)
+    ):
         surface.hint(remark)
 
 

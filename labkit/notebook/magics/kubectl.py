@@ -61,8 +61,7 @@ def run_kubectl(notebook: Notebook, text: str, cell: str | None, *, keep: bool) 
 
             return open_terminal(line.words, _END_OF_INPUT, surface, "kubectl")
         code = kubectl(line.words, surface)
-        may_show_mistake = "logs" in line.words or "No resources found" in surface.said
-        if code == 0 and may_show_mistake and not keep:
+        if code == 0 and not keep and not surface.hinted:
             remark = advisor(surface.said, has_failed=False)
             if remark:
                 surface.hint(remark)

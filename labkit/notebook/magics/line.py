@@ -181,7 +181,7 @@ class Notebook:
 
     def _names(self, kind: str) -> list[str]:
         """Return existing names for spelling suggestions, or none if the lab is unreachable."""
-        from labkit.commands.docker_cli import complete
+        from labkit.commands.docker_cli import existing_names
 
         if kind == "catalog":
             with contextlib.suppress(LabkitError, OSError, KeyError, TypeError):
@@ -191,18 +191,9 @@ class Notebook:
                     for entry in catalog
                 ]
             return []
-        after: dict[str, tuple[list[str], ...]] = {
-            "containers": (["logs"],),
-            "images": (["run"],),
-            "networks": (["network", "inspect"],),
-            "all": (["logs"], ["run"]),
-        }
-        names: list[str] = []
-        for words in after.get(kind, ()):
-            with contextlib.suppress(LabkitError, OSError, ValueError):
-                proposed = complete(words, "", client=self.session.docker())
-                names += [entry.text for entry in proposed]
-        return names
+        with contextlib.suppress(LabkitError, OSError):
+            return existing_names(kind, self.session.docker())
+        return []
 
     def _remember(self, code: int) -> None:
         self.exit_code = code

@@ -1,5 +1,6 @@
 """JupyterLab's terminals reach the lab with `docker` and `kubectl`."""
 
+import os
 import subprocess
 
 from labkit.base.paths import LabPaths
@@ -24,3 +25,28 @@ def test_kubectl_is_the_real_one_once_it_is_installed_and_a_cluster_runs(tmp_pat
     monkeypatch.setenv("PATH", str(real.parent))
     outside_course = write_scripts(tmp_path, hides_installed=False)
     assert {path.name for path in outside_course.iterdir()} == {"docker", "labkit"}
+
+
+def test_the_real_kubectl_gets_advice_in_a_terminal_and_not_in_a_pipe(tmp_path, monkeypatch):
+    for name in ("XDG_DATA_HOME", "LABKIT_RUN", "LABKIT_HOME", "PATH"):
+        monkeypatch.setenv(name, str(tmp_path))
+    monkeypatch.delenv("KUBECONFIG", raising=False)
+    LabPaths.from_environment().kubeconfig.touch()
+    real = tools_directory() / "kubectl"
+    real.parent.mkdir(parents=True)
+    real.write_text("#!/bin/sh\necho 'error: no rollout history found' >&2; exit 3\n")
+    real.chmod(0o700)
+    argv = [
+        write_scripts(tmp_path, hides_installed=True) / "kubectl",
+        "rollout",
+        "undo",
+        "deploy/a",
+    ]
+    piped = subprocess.run(argv, capture_output=True, check=False)
+    assert piped.stderr == b"error: no rollout history found\n"
+    screen, terminal = os.openpty()
+    with open(screen, "rb") as output, open(terminal, "wb"):
+        assert subprocess.call(argv, stdout=terminal, stderr=terminal) == 3
+        os.write(terminal, b"\n\n")
+        assert output.readline().strip() == piped.stderr.strip()
+        assert b"no such earlier revision" in output.readline()

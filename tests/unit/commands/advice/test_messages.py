@@ -39,7 +39,7 @@ NAMES = {
         ("docker: … network shp not found\n", "did you mean shop?"),
         ("Error … network shop has active endpoints (name:…)\n", "network disconnect shop"),
         ("docker: invalid hostPort: 99999999\n", "1 to 65535"),
-        ('invalid argument "1x" for "-m, --memory" flag: invalid size: \'1x\'\n', "--memory 64m"),
+        ('invalid argument "1x" for "-m, --memory" flag: invalid size: \'1x\'\n', "such as 64m"),
         ("npm error code EAI_AGAIN\nnpm error syscall getaddrinfo\n", "does not reach its index"),
         (
             "Error … parse error on line 3: unknown instruction: echo\n",

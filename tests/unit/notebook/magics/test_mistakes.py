@@ -20,12 +20,20 @@ LISTINGS = {
         {"Names": ["/brief"], "Image": "busybox", "State": "exited", "Status": "Exited (3)"},
     ],
     "/containers/web/json": {"Image": "busybox", "Config": {}, "NetworkSettings": {}},
-    "/containers/brief/json": {"Name": "/brief", "State": {"Status": "exited", "ExitCode": 130}},
+    "/containers/brief/json": {
+        "Id": "b",
+        "Name": "/brief",
+        "State": {"Status": "exited", "ExitCode": 130},
+    },
     "/images/json": [{"RepoTags": ["busybox:latest"]}, {"RepoTags": ["shop:1"]}],
     "/images/shop:1/json": {"Config": {"ExposedPorts": {"80/tcp": {}}}},
 }
+ACTOR = {"ID": "b", "Attributes": {"name": "brief", "signal": "2", "exitCode": "130"}}
+EVENTS = [{"Action": action, "Actor": ACTOR, "timeNano": 0} for action in ("kill", "die")]
 ENGINE = SimpleNamespace(
-    request=lambda _, path, **__: SimpleNamespace(json=lambda: LISTINGS.get(path)), lab_node=""
+    request=lambda _, path, **__: SimpleNamespace(json=lambda: LISTINGS.get(path)),
+    lab_node="",
+    stream=lambda *_, **__: EVENTS,
 )
 NOT_FOUND = 'exec: "{}": executable file not found in $PATH'
 
@@ -90,7 +98,7 @@ def kubectl_advice(line, error):
         ("build", "docker: 'docker build' requires 1 argument", "`%docker build -t NAME .`"),
         ("build -", "Step 2/2 : RUN sudo ls\n/bin/sh: 1: sudo: not found", "leave `sudo` out"),
         ("network connect web back", "No such container: back", "connect back web"),
-        ("exec brief ls", "container 53ce5cd0d026 is not running", "`%docker logs brief`"),
+        ("exec brief ls", "container 53ce5cd0d026 is not running", "asked for a kill"),
         ("run web", "pull access denied for web, repository", "`%docker exec web"),
         ("run brief", "cannot pull brief: offline", "`%docker start brief`"),
         ("rm busybox", "No such container: busybox", "`%docker rmi busybox`"),
