@@ -27,7 +27,8 @@ TABLE = Tree(
         Command(
             "up",
             "[OPTIONS]",
-            "Start the lab's daemon\n\nOther commands start it when they need it.",
+            "Start the lab's daemon\n\nOther commands start it when they need it. Until "
+            "`labkit down`, lessons' labs start with the same options, except --group.",
             "daemon:up",
             operands=(0, 0),
             flags="""

@@ -61,7 +61,7 @@ entry too.
 
 | if | the course |
 |---|---|
-| you have an image of that name, even a stand-in | keeps it. `docker rmi NAME` makes way for the locked one |
+| you have an image of that name, even a stand-in | uses it. `docker rmi NAME` and `labkit images fetch` get the locked one |
 | the registry lacks the digest | pulls the version's tag, and says so |
 | Docker Hub's rate limit is reached | stops: use `docker login` or a mirror, or accept a stand-in with `docker pull NAME` |
 | no registry answers | takes the image from a bundle, or builds a stand-in |
@@ -71,6 +71,16 @@ A `docker pull` that you type ignores the lock, and gets what the tag points to 
 **To renew the lock,** run `labkit images lock`; with `IMAGE`, it renews or adds only that entry.
 An entry's `install`, such as `"pip install flask"`, is the command whose packages are fetched with
 the image. `fetch`, `lock` and `serve` take another file with `--lock FILE`.
+
+## The image cache
+
+Your labs share `LABKIT_HOME/image-cache`, so an image is downloaded and unpacked once. Each lab
+lists only what it has pulled, and its `docker rmi` or `prune` affects no other. Built images stay
+in their lab, and so do those of a registry that is named by an address, a port or `localhost`.
+
+Removing an image that a lesson has used frees no space, whatever `prune` prints. `labkit images
+prune` deletes those that no lab has any more, and `labkit reset` deletes all. Without a network, a
+lab's first pull takes the cached image, and a second one rebuilds a stand-in.
 
 ## Stand-ins
 
@@ -225,6 +235,8 @@ def main(argv: Sequence[str], paths: LabPaths | None = None) -> int:
     from labkit.commands.terminal import TerminalSurface
 
     paths = paths or LabPaths.from_environment()
+    if argv[:1] == ["prune"]:
+        paths = paths.own
     if argv[:1] == ["serve"]:
         argv = [
             "serve",

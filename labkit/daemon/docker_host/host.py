@@ -46,10 +46,10 @@ class Host:
     groups: CgroupDriver
     packages: PackageIndex
 
-    def shrink(self) -> None:
+    def shrink(self, paths: LabPaths) -> None:
         """Free the space that the image cache makes unnecessary. No container may be running."""
         if self.images.cache:
-            self.images.cache.shrink(self.images)
+            self.images.cache.shrink(self.images, paths.home.glob("hosts/*/docker/image.db"))
 
     async def close(self) -> None:
         """Release the host's resources. Containers keep running."""

@@ -256,7 +256,7 @@ class Lab:
             await self._fleet.take_down(suspends=self.lesson is not None)
         await self.engine.containers.stop_all()
         await self.engine.way_out.teardown()
-        await asyncio.to_thread(self.opened.shrink)
+        await asyncio.to_thread(self.opened.shrink, self.paths)
         await self._close_host()
         await asyncio.to_thread(self.boxes.groups.clean)
         await asyncio.to_thread(self.boxes.groups.close)

@@ -272,6 +272,14 @@ class Catalog:
         return BuiltImage(image_id, manifest_digest, tuple(layers), stand_in.description)
 
 
+def describe_stand_in(config: Mapping[str, Any]) -> str:
+    """Return what a built stand-in is made of and what it lacks, from its configuration."""
+    comments = [str(step["comment"]) for step in config["history"] if "comment" in step]
+    summary = comments[-1].removeprefix("stand-in: ")
+    lacks = config["config"]["Labels"].get(f"{STAND_IN_LABEL}.lacks")
+    return f"{summary}, without {lacks}" if lacks else summary
+
+
 def _manifest(
     entry: CatalogEntry,
     stand_in: StandIn,

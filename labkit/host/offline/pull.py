@@ -31,7 +31,14 @@ from labkit.host.image.registry.pull_options import PullOptions
 from labkit.host.image.store.image_store import ImageStore
 from labkit.host.image.store.lending import borrow
 from labkit.host.offline import bundles
-from labkit.host.offline.catalog import REFUSED, BuiltImage, BuiltLayer, Catalog, CatalogEntry
+from labkit.host.offline.catalog import (
+    REFUSED,
+    BuiltImage,
+    BuiltLayer,
+    Catalog,
+    CatalogEntry,
+    describe_stand_in,
+)
 from labkit.host.offline.tags import is_plausible_tag
 from labkit.host.offline.volume_writers import exchange_warning
 
@@ -267,17 +274,18 @@ def _pull_cached(store: ImageStore, reference: Reference, reason: str) -> list[d
     image = store.cache.find(reference)
     if image is None:
         return []
-    if not reference.digest and (record := bundles.find(reference)):
-        if record["config"] != image.id:
-            return []
-        notice = _BUNDLE_NOTICE.format(reason=reason)
-    elif image.origin == "stand-in":
-        notice = _stand_in_notice(reference, image.summary or "see docker history", reason)
-    else:
-        notice = f"Cache: {reason}; this is the image that was pulled earlier"
+    bundled = None if reference.digest else bundles.find(reference)
+    if bundled and bundled["config"] != image.id:
+        return []
     layer_lines = restore_cached(store.cache, store, reference)
     if layer_lines is None:
         return []
+    if bundled:
+        notice = _BUNDLE_NOTICE.format(reason=reason)
+    elif image.is_stand_in:
+        notice = _stand_in_notice(reference, describe_stand_in(store.config_of(image.id)), reason)
+    else:
+        notice = f"Cache: {reason}; this is the image that was pulled earlier"
     return [
         {"status": f"Pulling from {reference.path}", "id": reference.digest or reference.tag},
         *layer_lines,
@@ -338,7 +346,7 @@ def _register_names(store: ImageStore, reference: Reference, built: BuiltImage) 
         store.index.set_digest(reference.name, built.manifest_digest, built.image_id)
         store.tag_pulled(reference, built.image_id)
     if store.cache:
-        store.cache.add_pulled(store, reference, built.summary)
+        store.cache.add_pulled(store, reference)
 
 
 def _check_platform(platform: str) -> None:

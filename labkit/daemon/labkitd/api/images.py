@@ -140,7 +140,7 @@ async def restore_from_cache(call: Call[Lab]) -> web.Response:
 
 async def prune_cache(call: Call[Lab]) -> web.Response:
     """POST /v1/images/cache/prune: remove the cached images that no lab has."""
-    freed_bytes = await asyncio.to_thread(open_cache(call.state.paths).prune)
+    freed_bytes = await asyncio.to_thread(open_cache(call.state.paths).prune, call.state.images)
     return json_response({"freed_bytes": freed_bytes})
 
 

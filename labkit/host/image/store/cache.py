@@ -51,8 +51,10 @@ class CachedImage:
     origin: str
     blobs: list[tuple[str, str, str]]
     layers: list[LayerBlob]
-    summary: str = ""
-    """A stand-in's description, if the record comes from its build."""
+
+    @property
+    def is_stand_in(self) -> bool:
+        return self.origin == "stand-in"
 
 
 class ImageCache:
@@ -84,10 +86,10 @@ class ImageCache:
         if not _is_public(reference):
             return None
         image = self._read(self._record_path(reference))
-        if image is None or image.origin == "stand-in":
+        if image is None or image.is_stand_in:
             with _logging_failure("read the learner's store"), self._own_index() as index:
                 own_image = _describe(index, reference) if index else None
-                if own_image and (image is None or own_image.origin != "stand-in"):
+                if own_image and (image is None or not own_image.is_stand_in):
                     assert self._own_store is not None
                     self._write(reference, own_image, BlobStore(self.root, [self._own_store]))
                     return self._read(self._record_path(reference))
@@ -167,25 +169,24 @@ class ImageCache:
 
     # -- from a store to the cache -----------------------------------------------------------
 
-    def add(self, store: ImageStoreCore, reference: Reference, summary: str = "") -> None:
+    def add(self, store: ImageStoreCore, reference: Reference) -> None:
         """Keep the image that a store has pulled under this name."""
         with _logging_failure(f"add {reference}"):
             image = _describe(store.index, reference)
             if image is None:
                 return
             earlier = self._read(self._record_path(reference))
-            if earlier and earlier.id == image.id:
-                summary = summary or earlier.summary
-            elif earlier and image.origin == "stand-in" != earlier.origin:
+            if earlier and image.is_stand_in and not earlier.is_stand_in:
                 return
-            self._write(reference, replace(image, summary=summary), store.blobs)
+            self._write(reference, image, store.blobs)
+            self._link_blobs(store.blobs.all())
             if self._adds_pulls:
                 self._take_layers(store, [layer.diff_id for layer in image.layers])
 
-    def add_pulled(self, store: ImageStoreCore, reference: Reference, summary: str = "") -> None:
+    def add_pulled(self, store: ImageStoreCore, reference: Reference) -> None:
         """Keep an image after a pull, if a lesson has pulled it or may use that name."""
         if self._adds_pulls or os.path.exists(self._record_path(reference)):
-            self.add(store, reference, summary)
+            self.add(store, reference)
 
     def add_missing(self, store: ImageStoreCore) -> None:
         """Keep all pulled images of a store that the lessons cannot read."""
@@ -214,6 +215,13 @@ class ImageCache:
                 raise SystemFailure(f"blob {digest} is damaged on disk")
             blobs.link(source.path(digest), digest)
         return blobs.path(digest)
+
+    def _link_blobs(self, digests: Iterable[str]) -> None:
+        """Count a lesson in User-Mode Linux among the users of those blobs that are cached."""
+        if self._blob_links:
+            blobs, links = BlobStore(self.root), BlobStore(self._blob_links)
+            for digest in filter(blobs.find, digests):
+                links.link(blobs.path(digest), digest)
 
     def _take_layers(self, store: ImageStoreCore, diff_ids: Iterable[str]) -> None:
         if self.pool is None:
@@ -257,6 +265,9 @@ class ImageCache:
     def reconcile(self, store: ImageStoreCore) -> None:
         """Renew the links of a store that is opening. It unpacks what the cache has lost."""
         if self.pool is None:
+            for path in filter(Path.is_symlink, store.layers.folder.iterdir()):
+                store.index.mark_unsynced(f"sha256:{path.name}")
+                path.unlink()
             return
         with _logging_failure("check the links"), locked(self.root / "cache"):
             self.pool.directory.mkdir(exist_ok=True)  # nodes mount it when they start
@@ -266,29 +277,40 @@ class ImageCache:
                     store.index.mark_unsynced(layer.diff_id)
                     self.pool.relink(path)
 
-    def shrink(self, store: ImageStoreCore) -> None:
-        """Free a stopped lesson's disk image of what its next start can take from the cache."""
+    def shrink(self, store: ImageStoreCore, indexes: Iterable[Path]) -> None:
+        """Free a stopped lesson's disk image of what its next start can take from the cache.
+
+        `indexes` are those of all its hosts, which share the links.
+        """
         if self._blob_links is None:
             return
         with _logging_failure("free the lab's disk"):
-            blobs, links = BlobStore(self.root), BlobStore(self._blob_links)
-            for digest in filter(blobs.find, store.blobs.all()):
-                links.link(blobs.path(digest), digest)
-                store.blobs.remove(digest)
+            self._link_blobs(store.blobs.all())
+            links = BlobStore(self._blob_links)
+            unused = set(links.all())
+            for path in indexes:
+                with closing(ImageIndex(path, readonly=True)) as index:
+                    unused -= set(filter(index.blob_users, unused))
+            for digest in unused:
+                links.remove(digest)
             store.layers.drain()
             for digest in links.all():
+                store.blobs.remove(digest)
                 if layer := store.index.layer_by_blob(digest):
                     store.index.mark_unsynced(layer.diff_id)
                     store.layers.discard_directory(hex_of(layer.diff_id))
 
-    def prune(self) -> int:
-        """Remove what no lab uses, and return its size. Raises OSError."""
+    def prune(self, store: ImageStoreCore) -> int:
+        """Remove what no lab uses, and return its size. Raises OSError.
+
+        `store` is that of the learner's lab, which has no links in User-Mode Linux.
+        """
         with locked(self.root / "cache"):
             freed_bytes = self.pool.prune() if self.pool else 0
             blobs = BlobStore(self.root)
             blobs.sweep()
             for digest in blobs.all():
-                if blobs.path(digest).stat().st_nlink == 1:
+                if blobs.path(digest).stat().st_nlink == 1 and not store.index.blob_users(digest):
                     freed_bytes += blobs.remove(digest)
             for path in list(self.root.glob("names/[!.]*")):
                 if self._read(path) is None:

@@ -60,7 +60,7 @@ def test_labs_share_one_copy_and_keep_it_when_another_removes_it(tmp_path, first
         assert all(file_of(store).samefile(file_of(first)) for store in others)
         assert file_of(first).stat().st_nlink == 1
         first.prune(dangling=False)
-        assert first.cache.prune() == 0
+        assert first.cache.prune(first) == 0
         assert others[0].verify("app:1") == []
         assert restore(first)
 
@@ -76,10 +76,11 @@ def test_pruning_spares_a_lab_in_the_trash_until_it_is_deleted(tmp_path):
     with lab(tmp_path, "first") as first:
         download(first)
     trashed = first.root.rename(tmp_path / "trashed")
-    assert first.cache.prune() == 0
-    shutil.rmtree(trashed)
-    assert first.cache.prune() > 0
-    assert [path for path in tmp_path.rglob("*") if not path.is_dir()] == []
+    with lab(tmp_path, "own") as own:
+        assert own.cache.prune(own) == 0
+        shutil.rmtree(trashed)
+        assert own.cache.prune(own) > 0
+    assert [path for path in own.cache.root.rglob("*") if not path.is_dir()] == []
 
 
 @pytest.mark.parametrize("accident", ["moved", "copied", "cache deleted"])
@@ -94,7 +95,7 @@ def test_a_lab_keeps_its_images_when_its_links_break(tmp_path, accident):
     if accident == "cache deleted":
         shutil.rmtree(new / "cache")
     with lab(new, "first") as first:
-        first.cache.prune()
+        first.cache.prune(first)
         assert file_of(first).read_text() == "hello"
         assert file_of(first).resolve().is_relative_to(new)
 
@@ -122,6 +123,20 @@ def test_a_layer_that_a_power_cut_damaged_is_repaired_for_all_labs(tmp_path, mon
         monkeypatch.setattr(layer_pool, "_boot_id", lambda: "next")
         assert restore(second)
         assert file_of(first).read_text() == file_of(second).read_text() == "hello"
+
+
+def test_a_stopped_lesson_in_user_mode_linux_keeps_only_links_to_its_images(tmp_path):
+    disk, links = tmp_path / "disk", tmp_path / "links"
+    cache = ImageCache(tmp_path / "cache", has_layers=False, blob_links=links)
+    with closing(ImageStore(disk, shared=[links], cache=cache)) as store:
+        download(store)
+        cache.shrink(store, [disk / "image.db"])
+    assert not [*disk.rglob("file"), *disk.rglob("sha256/*")]
+    with closing(ImageStore(disk, shared=[links], cache=cache)) as store:
+        assert file_of(store).read_text() == "hello"
+        store.remove("app:1")
+        cache.shrink(store, [disk / "image.db"])
+        assert cache.prune(store) > 0
 
 
 def test_a_damaged_blob_is_downloaded_again(tmp_path):
