@@ -109,6 +109,7 @@ class LessonEntry:
             if _use_selected_lab not in hooks:
                 # The other hooks need a running lab. IPython may be iterating over the old list.
                 shell.events.callbacks["pre_run_cell"] = [_use_selected_lab, *hooks]
+                shell.events.register("post_run_cell", lambda _result: lesson_labs.release())
 
     def start_again(self, owner: str) -> None:
         """Move the lesson's lab and its work directory's files to the trash. Raises LabkitError.
@@ -173,7 +174,7 @@ def _use_selected_lab(_info: object = None) -> None:
 
     try:
         if lab := current_lab():
-            lesson_labs.use(lab)
+            lesson_labs.hold(lab)
     except LabkitError as error:
         with suppress(LabkitError):  # the cell's command explains a missing context
             if selected_engine().node:

@@ -130,6 +130,7 @@ class Lab:
         for name in await asyncio.to_thread(boxes.sweep):
             _LOG.info("removed box %s of a previous daemon", name)
         is_lesson = MACHINE_PORTS.uses_spares = is_lesson_lab(paths)
+        MACHINE_PORTS.has_priority = not is_lesson  # until a client says that it is in use
         MACHINE_PORTS.ask_other_labs = partial(ask_lessons_for_ports, paths)
         host = await open_host(
             paths, machine.probe, machine.host, node=machine.node, groups=groups, resumes=is_lesson
