@@ -10,8 +10,9 @@ from dataclasses import dataclass, field
 from difflib import get_close_matches
 from pathlib import Path
 from typing import Any, TypeVar
+from zoneinfo import ZoneInfo, available_timezones
 
-from labkit.base.course_directory import COURSE_FILE, builtin_course
+from labkit.base.course_directory import COURSE_FILE, SOURCE, builtin_course
 from labkit.base.errors import InvalidParameter
 from labkit.base.text_files import describe_unusual_whitespace, read_text
 
@@ -32,22 +33,24 @@ BUILTIN = "labkit:"
 CHAPTER_NAME = re.compile(r"\d\d-[a-z0-9-]+")
 TOPIC_NAMES = ("containers", "images", "volumes", "networks", "compose", "swarm", "kubernetes")
 """The topics of drills, under which a chapter's predictions are counted too."""
-_KEYS = "id title page image_lock share_progress files weeks sections routes prerequisites topics"
-_SECTION_KEYS = "title about date chapters exercises files"
+_KEYS = (
+    "id title page image_lock share_progress timezone files weeks sections routes prerequisites "
+    "topics"
+)
+_SECTION_KEYS = "title about date due draft chapters exercises files"
 _MISPLACED = "move it above the first line that begins with ["
 _TYPES = {
     str: "text in quotes",
     bool: "true or false, without quotes",
     list: "a list in square brackets",
     dict: "a table",
-    datetime.date: "a date such as 2027-01-18, without quotes or a time",
 }
 _Value = TypeVar("_Value")
 
 
 @dataclass(frozen=True, slots=True)
 class Section:
-    """A week or a track: its notebooks, its exercises' directories, and its day of release."""
+    """A week or a track: its notebooks, its exercises' directories, and its dates."""
 
     title: str
     chapters: tuple[Path, ...]
@@ -55,6 +58,14 @@ class Section:
     about: str = ""
     date: datetime.date | None = None
     files: tuple[Path, ...] = ()
+    time: datetime.time = datetime.time.min
+    due: datetime.datetime | None = None
+    is_draft: bool = False
+
+    @property
+    def release(self) -> datetime.datetime | None:
+        """The time from which it is published, unless it is a draft."""
+        return datetime.datetime.combine(self.date, self.time) if self.date else None
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,6 +92,9 @@ class Course:
     image_lock: Path | None = None
     files: tuple[Path, ...] = ()
     share_progress: bool = False
+    timezone: str = ""
+    withheld: frozenset[Path] = frozenset()
+    """The resolved paths of the files of weeks that are not released."""
 
     @property
     def chapters(self) -> dict[str, Path]:
@@ -123,6 +137,20 @@ class _Table:
         if value is not None and type(value) is not kind:
             raise self.error(key, f"must be {_TYPES[kind]}; found {str(value)[:60]!r}")
         return value
+
+    def moment(self, key: str, default_time: datetime.time) -> datetime.datetime | None:
+        value = self.values.get(key)
+        if value is None:
+            return None
+        if isinstance(value, datetime.datetime):
+            if value.tzinfo:
+                hint = 'name the zone once, at the top: timezone = "Europe/Berlin"'
+                raise self.error(key, "cannot have an offset from UTC", hint)
+            return value
+        if isinstance(value, datetime.date):
+            return datetime.datetime.combine(value, default_time)
+        expected = "a date such as 2027-01-18 or 2027-01-18 09:00:00, without quotes"
+        raise self.error(key, f"must be {expected}; found {str(value)[:60]!r}")
 
     def table(self, key: str, keys: str = "") -> _Table:
         return _Table(self.file, f"{self.prefix}{key}.", self.values.get(key, {}), keys)
@@ -193,7 +221,21 @@ def load_course(root: Path) -> Course:
         top.path("image_lock", lock) if lock else None,
         tuple(top.path("files", name) for name in top.strings("files")),
         bool(top.get("share_progress", bool)),
+        _read_timezone(top),
     )
+
+
+def _read_timezone(top: _Table) -> str:
+    name = top.get("timezone", str) or ""
+    # A student's machine only shows the name, and may have no time zone database.
+    if name and top.file.parent.name != SOURCE:
+        try:
+            ZoneInfo(name)
+        except (KeyError, ValueError, OSError):
+            similar = get_close_matches(name, available_timezones(), n=1) or ["Europe/Berlin"]
+            hint = f"write a name such as {similar[0]}"
+            raise top.error("timezone", f"there is no time zone {name!r}", hint) from None
+    return name
 
 
 def _added_to_clone(root: Path, sections: tuple[Section, ...]) -> tuple[Section, ...]:
@@ -228,6 +270,8 @@ def _parse(file: Path) -> dict[str, Any]:
             hint = f"that line is: {line[:100]}"
             if re.search("[\u2018-\u201f]", line):
                 hint += '; write straight quotes (")'
+            elif re.search(r"\d[ T]\d\d?:\d\d(?!:)", line):
+                hint += "; write a time with seconds, such as 09:00:00"
         raise InvalidParameter(f"{file} is not valid TOML: {error}", hint=hint or None) from None
 
 
@@ -271,9 +315,19 @@ def _read_sections(top: _Table) -> tuple[Section, ...]:
                 if exercise and name not in placed:
                     exercises.append(exercise)
         title = table.get("title", str) or f"{key[:-1].title()} {len(sections) + 1}"
-        about, date = table.get("about", str) or "", table.get("date", datetime.date)
-        files = tuple(table.path("files", name) for name in table.strings("files"))
-        sections.append(Section(title, tuple(chapters), tuple(exercises), about, date, files))
+        release = table.moment("date", datetime.time.min)
+        section = Section(
+            title,
+            tuple(chapters),
+            tuple(exercises),
+            about=table.get("about", str) or "",
+            date=release.date() if release else None,
+            time=release.time() if release else datetime.time.min,
+            due=table.moment("due", datetime.time(23, 59, 59)),
+            files=tuple(table.path("files", name) for name in table.strings("files")),
+            is_draft=bool(table.get("draft", bool)),
+        )
+        sections.append(section)
     return tuple(sections)
 
 

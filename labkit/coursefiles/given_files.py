@@ -34,7 +34,8 @@ def given_entries(folder: Path, listed: Sequence[str] | None) -> list[Path]:
             is_given = not (is_tools or _LEFTOVER.fullmatch(name) or _PRIVATE.fullmatch(name))
         else:
             is_given = False
-        if is_given and name not in OWN_FILES:
+        is_listed_readme = name == "README.md" and name in (listed or ())
+        if is_listed_readme or (is_given and name not in OWN_FILES):
             entries.append(path)
     return entries
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import posixpath
 import re
+from collections import deque
 from collections.abc import Container, Iterator
 from pathlib import Path
 from urllib.parse import unquote
@@ -11,25 +12,25 @@ from urllib.parse import unquote
 from labkit.base.course_directory import builtin_course
 from labkit.base.text_files import read_text
 from labkit.coursefiles.course_config import Course
+from labkit.coursefiles.markdown import link_addresses
 from labkit.coursefiles.markup import source_of
 from labkit.coursefiles.notebook_file import read_document
+from labkit.coursefiles.private_content import public_document, public_markdown
 
 __all__ = ["GLOSSARY", "links_in", "notebooks_of", "supporting_files", "without_links_outside"]
 
 GLOSSARY = "notebooks/glossary.md"
+_NEVER_LINKED = (".", "/", "exercises/", "lectures/", "preview/")
 # Code is matched first, so that what looks like a link within it is passed over.
-_LINK = re.compile(
+_INLINE_LINK = re.compile(
     r"```.*?```|`[^`\n]*`"
-    r"|\[(?P<text>(?:[^\[\]]|\[[^\[\]]*\])*)\]\((?P<target><[^>]+>|[^)\s]+)[^)\n]*\)"
-    r"""|<(?:img|a)\s[^>]*?(?:src|href)=["'](?P<html>[^"']+)"""
-    r"|^\[[^\]^\n]+\]: +(?P<reference>\S+)",
-    re.DOTALL | re.MULTILINE,
+    r"|!?\[(?P<text>(?:[^\[\]]|\[[^\[\]]*\])*)\]\((?P<target><[^>]+>|[^)\s]+)[^)\n]*\)",
+    re.DOTALL,
 )
 
 
-def _target(match: re.Match[str], page: str) -> str:
+def _target(address: str, page: str) -> str:
     """Return the path in the course that a link on `page` leads to, or "" if it leads elsewhere."""
-    address = match["target"] or match["html"] or match["reference"] or ""
     path = unquote(address.strip("<>").partition("#")[0])
     if not path or ":" in path:
         return ""
@@ -37,27 +38,30 @@ def _target(match: re.Match[str], page: str) -> str:
 
 
 def links_in(page: str, file: Path) -> Iterator[str]:
-    """Yield the paths in the course that `file` links to when it is at the path `page`."""
+    """Yield the paths in the course that students see links to, if `file` is at the path `page`."""
     texts = []
     if file.suffix == ".md":
-        texts = [read_text(file)]
+        texts = [public_markdown(read_text(file))]
     elif file.suffix == ".ipynb":
-        texts = [source_of(c) for c in read_document(file)["cells"] if c["cell_type"] == "markdown"]
+        cells = public_document(read_document(file))["cells"]
+        texts = [source_of(cell) for cell in cells if cell["cell_type"] == "markdown"]
     for text in texts:
-        for match in _LINK.finditer(text):
-            if target := _target(match, page):
+        for address in link_addresses(text):
+            if target := _target(address, page):
                 yield target
 
 
-def without_links_outside(text: str, page: str, notebooks: Container[str]) -> str:
-    """Return Markdown in which each link to another notebook than these is plain text."""
+def without_links_outside(
+    text: str, page: str, notebooks: Container[str], withheld: Container[str] = ()
+) -> str:
+    """Return Markdown in which links to other notebooks, and to withheld files, are plain text."""
 
     def replace(match: re.Match[str]) -> str:
-        target = _target(match, page)
+        target = _target(match["target"] or "", page)
         is_missing = "/" in target and target.endswith(".ipynb") and target not in notebooks
-        return match["text"] if is_missing and match["text"] else match[0]
+        return match["text"] if is_missing or target in withheld else match[0]
 
-    return _LINK.sub(replace, text)
+    return _INLINE_LINK.sub(replace, text)
 
 
 def notebooks_of(course: Course) -> dict[str, Path]:
@@ -69,27 +73,37 @@ def notebooks_of(course: Course) -> dict[str, Path]:
 
 
 def supporting_files(course: Course) -> dict[str, Path]:
-    """Return the files that course.toml lists or a page links to, apart from those of exercises.
+    """Return the files that course.toml lists or a page links to, apart from those of exercises."""
+    return {name: path for name, (path, _) in supporting_files_with_reasons(course).items()}
+
+
+def supporting_files_with_reasons(course: Course) -> dict[str, tuple[Path, str]]:
+    """Return each supporting file, and why students get it.
 
     A file that the course lacks may be one of labkit's, such as a diagram.
     """
-    listed = [*course.files, *(path for section in course.sections for path in section.files)]
-    files = {path.relative_to(course.root).as_posix(): path for path in listed}
-    pages = notebooks_of(course) | files
+    listed = dict.fromkeys(course.files, "listed in course.toml")
+    for section in course.sections:
+        listed |= dict.fromkeys(section.files, f"listed in {section.title}")
+    files, pages = {}, notebooks_of(course)
+    for path, reason in listed.items():
+        if path.resolve() not in course.withheld:
+            name = path.relative_to(course.root).as_posix()
+            files[name], pages[name] = (path, reason), path
     if course.page:
         pages["start.md"] = course.page
-    pending = [GLOSSARY]
+    pending = deque([(GLOSSARY, "start.md")])
     for page, path in pages.items():
-        pending += links_in(page, path)
+        pending.extend((target, page) for target in links_in(page, path))
     while pending:
-        name = pending.pop()
-        is_private = name.startswith((".", "/", "exercises/")) or name == "course.toml"
+        name, page = pending.popleft()
+        is_private = name.startswith(_NEVER_LINKED) or name == "course.toml"
         if name in files or is_private or name.endswith((".ipynb", ".checks.py")):
             continue
         path = course.root / name
         if not path.is_file() and name.startswith("notebooks/"):
             path = builtin_course() / name
-        if path.is_file():
-            files[name] = path
-            pending += links_in(name, path)
+        if path.is_file() and path.resolve() not in course.withheld:
+            files[name] = path, f"linked from {page}"
+            pending.extend((target, name) for target in links_in(name, path))
     return files

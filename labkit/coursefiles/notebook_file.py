@@ -20,6 +20,7 @@ from typing import Any
 from labkit.base.errors import InvalidParameter
 from labkit.base.sanitize import replace_surrogates
 from labkit.coursefiles.markup import source_of
+from labkit.coursefiles.private_content import public_document
 
 __all__ = [
     "MAX_NOTEBOOK_BYTES",
@@ -132,6 +133,14 @@ def parse_notebook(data: bytes) -> Notebook:
     return Notebook(
         tuple(_cell(raw_cell) for raw_cell in raw if isinstance(raw_cell, dict)), document
     )
+
+
+def public_notebook(notebook: Notebook) -> Notebook:
+    """Return an author's notebook without what is for instructors only."""
+    if "cells" not in notebook.document:  # format 3
+        return notebook
+    document = public_document(notebook.document)
+    return Notebook(tuple(map(_cell, document["cells"])), document)
 
 
 def read_document(path: Path) -> dict[str, Any]:

@@ -36,6 +36,7 @@ from labkit.commands.grammar.dispatch import (
 from labkit.commands.grammar.flags import Validators
 from labkit.commands.grammar.tree import Command
 from labkit.commands.terminal import TerminalSurface
+from labkit.coursefiles.schedule import exercise_dates
 from labkit.grading.dask_cluster import DaskCluster
 from labkit.grading.lms.matching import RosterIndex
 from labkit.grading.lms.roster import Roster, read_roster
@@ -220,7 +221,7 @@ def _grade(options: Options) -> int:
     submissions = find_submissions(submissions_dir, exercise)
     roster = _read_roster(options.roster, submissions) if options.roster else None
     if options.due:
-        _report_undated(submissions)
+        _report_undated(submissions, "--due")
     directory = GradeDirectory(out)
     if options.seeds_differ and (listed := roster or directory.roster):
         submissions = with_seed_doubts(submissions, exercise, listed)
@@ -265,12 +266,12 @@ def _grade(options: Options) -> int:
             return _INTERRUPTED
 
 
-def _report_undated(submissions: Sequence[Submission]) -> None:
-    """Name the submissions on which --due has no effect."""
+def _report_undated(submissions: Sequence[Submission], deadline: str) -> None:
+    """Name the submissions on which a deadline has no effect."""
     undated = [s.student for s in submissions if not s.is_missing and not s.origin.submitted]
     if undated:
         print(
-            f"--due cannot judge {len(undated)} of {len(submissions)} submissions, such as "
+            f"{deadline} cannot judge {len(undated)} of {len(submissions)} submissions, such as "
             f"{undated[0]!r}: they have no time from a platform, a commit or timestamp.txt",
             file=sys.stderr,
         )
@@ -399,6 +400,20 @@ class _GradingRun:
         self._results: dict[str, Result] = {}
         self._line = _ProgressLine()
 
+    def _deadline(self, submissions: Sequence[Submission]) -> tuple[str, bool]:
+        """Return the deadline, and whether it is the course's. Any run's --due overrides that."""
+        stored = self._directory.settings
+        if self._options.due or (stored.due and not stored.is_course_due):
+            return self._options.due or stored.due, False
+        dates = exercise_dates(self._grader.exercise.folder)
+        if dates is None:  # this run is outside the course
+            return stored.due, stored.is_course_due
+        if dates.due is None:
+            return "", False
+        print(f"due {dates.due_text}, according to course.toml")
+        _report_undated(submissions, "that date")
+        return _due(f"{dates.due:%Y-%m-%d %H:%M}"), True
+
     def run(self, submissions: Sequence[Submission]) -> int:
         stored = self._store.load_all()
         submissions = _with_stored_names(submissions, stored)
@@ -410,12 +425,14 @@ class _GradingRun:
         ungraded = [submission for submission in submissions if not self._is_finished(submission)]
         if unchanged := len(submissions) - len(ungraded):
             print(f"{unchanged} of {len(submissions)} are graded already and have not changed")
+        due, is_course_due = self._deadline(submissions)
         settings = RunSettings(
             self._grader.exercise.title,
             self._grader.conditions,
-            self._options.due or self._directory.settings.due,
+            due,
             {submission.student: asdict(submission.origin) for submission in ungraded},
             written_solutions(self._grader.exercise),
+            is_course_due=is_course_due,
         )
         self._directory.save_settings(settings)
         for submission in submissions:

@@ -47,6 +47,7 @@ from labkit.coursefiles.notebook_file import (
     Cell,
     Notebook,
     parse_notebook,
+    public_notebook,
     read_notebook,
 )
 from labkit.judging.checks import Check, load_checks
@@ -226,7 +227,8 @@ class Exercise:
 
     @cached_property
     def notebook(self) -> Notebook:
-        return read_notebook(self.notebook_path)
+        """The notebook as students get it."""
+        return public_notebook(read_notebook(self.notebook_path))
 
     @property
     def files(self) -> tuple[Path, ...]:
@@ -388,7 +390,15 @@ class Exercise:
 
     @cached_property
     def _editions(self) -> list[Notebook]:
-        return [self.notebook, *(book for name, book, *_ in self._earlier if name == self.name)]
+        editions = [self.notebook, *(book for name, book, *_ in self._earlier if name == self.name)]
+        original = read_notebook(self.notebook_path)
+        if original.cells != self.notebook.cells:
+            # The solution is a copy of the original, so its given cells may have hidden tests.
+            cells = [
+                self.notebook.by_grade_id(c.grade_id) if c.solution else c for c in original.cells
+            ]
+            editions.append(Notebook(tuple(filter(None, cells)), original.document))
+        return editions
 
     @cached_property
     def _neighbours(self) -> frozenset[str]:

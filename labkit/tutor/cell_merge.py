@@ -85,6 +85,17 @@ def _as_note(cell: _Cell, subject: str) -> _Cell:
     return note | {key: cell[key] for key in cell.keys() & {"attachments"}}
 
 
+def unapplied_corrections(
+    merged: Sequence[_Cell], ours: Sequence[_Cell], given: _Cells
+) -> list[int]:
+    """Return the positions in `ours`, from 1, of the corrected cells that `merged` lacks."""
+    present, positions = hashes(merged), []
+    for position, cell in enumerate(ours, 1):
+        if _hash(cell) not in (given.get(_id(cell)), present.get(_id(cell))):
+            positions.append(position)
+    return positions
+
+
 def has_work(cell: _Cell, given: _Cells) -> bool:
     """Return whether the learner has run, edited or added a cell."""
     # A question comes with an output, which shows it before its cell has run.

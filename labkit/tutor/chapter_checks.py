@@ -13,6 +13,7 @@ from typing import Any, TypeVar, Unpack
 from labkit.base.errors import InvalidParameter
 from labkit.coursefiles.files import chapter_path
 from labkit.coursefiles.notebook_file import read_document
+from labkit.coursefiles.private_content import public_document
 from labkit.judging.checks import Check, CheckOptions, Verdict, check, check_of
 from labkit.judging.expectations import expect_command, expect_image, expect_running
 from labkit.tutor.attempt import Attempt
@@ -148,7 +149,7 @@ def load_lesson(number: str, notebook: Path | None = None) -> Lesson:
     Raises InvalidParameter if the file cannot be run, or does not fit the notebook.
     """
     notebook = notebook or chapter_path(number)
-    lesson = read_lesson(number, read_document(notebook))
+    lesson = read_lesson(number, public_document(read_document(notebook)))
     path = notebook.with_suffix(".checks.py")
     if not path.is_file():
         return lesson

@@ -33,6 +33,7 @@ from labkit.coursefiles.course_config import Course, load_course, number_of
 from labkit.coursefiles.given_files import given_files
 from labkit.coursefiles.links import GLOSSARY, notebooks_of, supporting_files
 from labkit.coursefiles.notebook_file import document_text, parse_document, read_document
+from labkit.coursefiles.private_content import public_document
 from labkit.tutor.cell_merge import (
     code_hashes,
     digest,
@@ -41,6 +42,7 @@ from labkit.tutor.cell_merge import (
     is_work_unaffected,
     merge,
     merge_chapter,
+    unapplied_corrections,
 )
 from labkit.tutor.generated_page import write_page
 from labkit.tutor.lesson import learners_form, source_of
@@ -81,6 +83,8 @@ class CopyResult:
     kept: dict[str, str] = field(default_factory=dict)
     skipped: list[str] = field(default_factory=list)
     trashed: list[str] = field(default_factory=list)
+    notices: list[str] = field(default_factory=list)
+    """Sentences on renamed and dropped notebooks, and on corrections that were not applied."""
 
     def update_notices(self) -> list[str]:
         """Return sentences that name the updated notebooks, so that a correction is noticed."""
@@ -97,10 +101,11 @@ class CopyResult:
             else f"{theirs} keeps your work, and is the one to hand in; its new version is {new}"
             for theirs, new in self.kept.items()
         ]
+        notices += map(for_terminal, self.notices)
         if self.skipped:
             notices.append(
                 f"kept your version of {_listed(self.skipped)}; "
-                "to get the course's, rename yours and update again"
+                "to get the course's new version, rename yours and update again"
             )
         if self.trashed:
             notices.append(
@@ -146,9 +151,13 @@ def copy_course(folder: Path, trashed: Iterable[str] = ()) -> CopyResult:
             _sync_files(supporting_files(course) | _exercise_files(course), manifest, result)
             notebooks = notebooks_of(course)
             for name, path in notebooks.items():
-                _sync_notebook(name, _learners_edition(name, path, navigation), manifest, result)
-            for name in manifest.notebooks.keys() - notebooks.keys():
-                _remove_if_untouched(folder, name, manifest)
+                document = _learners_edition(name, path, navigation)
+                if name.startswith("notebooks/") and name not in manifest.notebooks:
+                    dropped = manifest.notebooks.keys() - notebooks.keys()
+                    _follow_rename(name, document, sorted(dropped), manifest, result)
+                _sync_notebook(name, document, manifest, result)
+            for name in sorted(manifest.notebooks.keys() - notebooks.keys()):
+                _remove_if_untouched(name, manifest, result)
             _write(folder / MARK, json.dumps({"format": _FORMAT, **asdict(manifest)}, indent=1))
         prepare_copy(folder, is_new=is_new)
         write_page(folder, "cheat-sheet.md", cheat_sheet(source, navigation.numbers))
@@ -164,7 +173,7 @@ def copy_course(folder: Path, trashed: Iterable[str] = ()) -> CopyResult:
 
 
 def _learners_edition(name: str, path: Path, navigation: Navigation) -> dict[str, Any]:
-    document = read_document(path)
+    document = public_document(read_document(path))
     if name.startswith("exercises/"):
         return document
     try:
@@ -198,7 +207,7 @@ def outdated_copy(directory: Path, number: str) -> Path | None:
     if folder is None or chapter is None:
         return None
     given = _read_manifest(folder / MARK).notebooks.get(f"notebooks/{chapter.name}")
-    cells = learners_form(read_document(chapter))["cells"]
+    cells = learners_form(public_document(read_document(chapter)))["cells"]
     is_current = not given or code_hashes(cells).items() <= given.items()
     return None if is_current else folder
 
@@ -240,13 +249,41 @@ def _exercise_files(course: Course) -> dict[str, Path]:
     return files
 
 
-def _remove_if_untouched(folder: Path, name: str, manifest: _Manifest) -> None:
+def _follow_rename(
+    name: str,
+    document: Mapping[str, Any],
+    dropped: list[str],
+    manifest: _Manifest,
+    result: CopyResult,
+) -> None:
+    """Give a new chapter's name to the dropped one of which it has most cells, if there is one."""
+    ids = hashes(document["cells"]).keys()
+    for previous in dropped:
+        given, old, new = (
+            manifest.notebooks[previous],
+            result.folder / previous,
+            result.folder / name,
+        )
+        if Path(previous).parent != Path(name).parent or 2 * len(ids & given) <= len(given):
+            continue
+        if old.exists() and not new.exists():
+            old.rename(new)
+            result.notices.append(f"{previous} is now {name}, with your work")
+        if not old.exists():  # also if an interrupted update renamed it
+            manifest.notebooks[name] = manifest.notebooks.pop(previous)
+            manifest.files.pop(previous, None)
+        return
+
+
+def _remove_if_untouched(name: str, manifest: _Manifest, result: CopyResult) -> None:
     """Remove a notebook that the course has dropped, unless the learner has worked in it."""
-    path, given = folder / name, manifest.notebooks[name]
+    path, given = result.folder / name, manifest.notebooks[name]
     theirs = _read_notebook(path) if path.is_file() and not name.endswith(".new.ipynb") else None
     if theirs and not any(has_work(cell, given) for cell in theirs["cells"]):
         path.unlink()
         del manifest.notebooks[name]
+    elif theirs and manifest.files.pop(name, None):
+        result.notices.append(f"{name} is no longer in the course; it stays, with your work")
 
 
 def _read_manifest(path: Path) -> _Manifest:
@@ -281,6 +318,8 @@ def _sync_notebook(
     """Create or update one notebook, and record what was distributed."""
     path, text, ours = result.folder / name, document_text(document), document["cells"]
     given, revision = manifest.notebooks.get(name, {}), digest(text.encode())
+    is_exercise = name.startswith("exercises/") and not name.endswith(".new.ipynb")
+    beside = f"{name.removesuffix('.ipynb')}.new.ipynb"
     if not path.exists():
         _write(path, text)
         result.new.append(name)
@@ -297,8 +336,14 @@ def _sync_notebook(
                 copy_file(path, result.folder / STATE / "before-update" / backup)
             _write(path, document_text({**theirs, "cells": cells}))
             result.updated.append(name)
-    elif name.startswith("exercises/") and not name.endswith(".new.ipynb"):
-        beside = f"{name.removesuffix('.ipynb')}.new.ipynb"
+        # In a chapter, the correction replaces the cell, and the learner's version becomes a note.
+        if is_exercise and (positions := unapplied_corrections(cells, ours, given)):
+            _sync_notebook(beside, document, manifest, result)
+            result.notices.append(
+                f"{name} lacks a correction of what you had edited or deleted: "
+                f"see cell {', '.join(map(str, positions))} of {beside}"
+            )
+    elif is_exercise:
         _sync_notebook(beside, document, manifest, result)
         result.kept[name] = beside
         manifest.files[name] = revision

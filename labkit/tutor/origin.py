@@ -5,8 +5,6 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import os
-import re
-import subprocess
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
@@ -22,6 +20,8 @@ from labkit.client.trash.displaced import trash_unrecorded
 from labkit.client.trash.files import FileTrash
 from labkit.commands.surface import Surface
 from labkit.coursefiles.course_config import Course, load_course
+from labkit.coursefiles.published_list import LIST_FILE, verified_files, written_hashes
+from labkit.tutor.git_commands import clone, newer_remote
 from labkit.tutor.learner_copy import CopyResult, copy_course
 
 __all__ = [
@@ -33,7 +33,6 @@ __all__ = [
     "update_copy",
 ]
 
-_CLONE_TIMEOUT_S = 120
 _MAX_BYTES = 500 << 20
 SOURCE_LEDGER = f"{STATE}/source.log"
 _ORIGIN = f"{STATE}/origin"
@@ -49,19 +48,35 @@ def is_own_copy(folder: Path) -> bool:
 def update_copy(folder: Path, surface: Surface, *, trust: bool = False) -> CopyResult:
     """Update a copy from where it came from. If that fails, say so and keep the course as it is."""
     origin = _origin_of(folder)
-    if origin or (folder / SOURCE).is_dir():
-        _confirm(folder, origin or str(folder.resolve()), surface, trust)
-    trashed = []
-    if origin:
-        try:
-            with _fetched(origin) as course:
+    if not origin and not (folder / SOURCE).is_dir():
+        return copy_course(folder)
+    _confirm(folder, origin or str(folder.resolve()), surface, trust)
+    # Without an origin, the copy is the published directory itself: a clone, or a zip file's.
+    source, trashed = origin or str(folder.resolve()), []
+    remote = _remote_of_clone(source, surface)
+    try:
+        if origin or remote or (folder / SOURCE / LIST_FILE).exists():
+            with _fetched(remote or source) as course:
                 _require_same_course(course, folder)
+                if origin and remote:  # the clone stays behind, and must not undo this update
+                    _confirm(folder, remote, surface, trust=True)
+                    replace_file(folder / _ORIGIN, os.fsencode(remote))
                 trashed = install_source(course.root, folder)
-        except LabkitError as error:
-            if not (folder / SOURCE / COURSE_FILE).exists():
-                raise
-            surface.err(f"The course was not updated: {for_terminal(error.message)}\n")
+    except LabkitError as error:
+        if not (folder / SOURCE / COURSE_FILE).exists():
+            raise
+        reason = "; ".join(filter(None, (error.message, error.hint)))
+        surface.err(f"The course was not updated: {for_terminal(reason)}\n")
     return copy_course(folder, trashed)
+
+
+def _remote_of_clone(source: str, surface: Surface) -> str:
+    """Return where a student who began with `git clone` gets later weeks, if there are any."""
+    try:
+        return newer_remote(Path(source))
+    except LabkitError as error:
+        surface.err(f"There may be later weeks: {for_terminal(error.message)}\n")
+        return ""
 
 
 def take_course(
@@ -127,12 +142,12 @@ def _confirm(folder: Path, origin: str, surface: Surface, trust: bool) -> None:
 def _fetched(origin: str) -> Iterator[Course]:
     """Provide the published course at `origin`. None of its code runs."""
     try:
-        with tempfile.TemporaryDirectory(prefix="labkit-course-") as clone:
+        with tempfile.TemporaryDirectory(prefix="labkit-course-") as staging:
             root = Path(origin)
             is_url = ":" in origin and not root.is_absolute()
             if is_url or (root / "HEAD").is_file():
-                _clone(origin, clone)
-                root = Path(clone)
+                root = Path(staging, "clone")
+                clone(origin, root)
             if not root.is_dir():
                 raise InvalidParameter(
                     f"{origin} is neither a directory nor a git URL",
@@ -144,29 +159,14 @@ def _fetched(origin: str) -> Iterator[Course]:
                     hint="give what `labkit course publish` wrote, with its hidden files; in a "
                     "repository it must be committed at the top of the default branch",
                 )
-            files_in(root / SOURCE)
+            files = files_in(root / SOURCE)
+            if LIST_FILE in files:
+                root = Path(staging)
+                for name, data, mode in verified_files(files):
+                    WrittenFiles(root / SOURCE).write(name, data, mode=mode)
             yield load_course(root / SOURCE)
     except OSError as error:
         raise SystemFailure(f"cannot copy the course from {origin}: {error}") from error
-
-
-def _clone(url: str, directory: str) -> None:
-    if re.match(r"(?i)https?://[^/]*@", url):
-        raise InvalidParameter(
-            "the course's URL is stored, so it cannot hold a user name, password or token",
-            hint="leave out everything between // and @; git asks for it",
-        )
-    command = ["git", "clone", "--quiet", "--depth=1", "--no-local", "--", url, directory]
-    try:
-        subprocess.run(command, capture_output=True, check=True, timeout=_CLONE_TIMEOUT_S)
-    except FileNotFoundError:
-        hint = "install git, or download the course and give its directory"
-        raise CommandError(f"cannot fetch {url}: git is not installed", hint=hint) from None
-    except subprocess.TimeoutExpired:
-        raise CommandError(f"cannot fetch {url} within {_CLONE_TIMEOUT_S} seconds") from None
-    except subprocess.CalledProcessError as error:
-        reason = for_terminal(error.stderr.decode(errors="replace").strip().partition("\n")[0])
-        raise CommandError(f"cannot fetch {url}: {reason}", hint="check the address") from None
 
 
 def files_in(root: Path) -> dict[str, Path]:
@@ -190,7 +190,7 @@ def install_source(source: Path, folder: Path) -> list[str]:
     """
     new = {f"{SOURCE}/{name}": path for name, path in files_in(source).items()}
     with locked(folder / STATE / "source"):
-        files = WrittenFiles(folder, ledger=folder / SOURCE_LEDGER)
+        files = WrittenFiles(folder, written_hashes(folder).items(), ledger=folder / SOURCE_LEDGER)
         for name, path in new.items():
             files.record(name, content_hash(path.read_bytes()))
         old = [f"{SOURCE}/{name}" for name in files_in(folder / SOURCE)]

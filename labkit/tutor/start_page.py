@@ -9,10 +9,13 @@ from pathlib import Path
 from urllib.parse import quote
 
 from labkit.base.course_directory import SOURCE
+from labkit.base.errors import InvalidParameter
 from labkit.base.text_files import read_text
-from labkit.coursefiles.course_config import Section, load_course, number_of
+from labkit.coursefiles.course_config import Course, Section, load_course, number_of
 from labkit.coursefiles.links import GLOSSARY
 from labkit.coursefiles.notebook_file import read_document
+from labkit.coursefiles.published_list import LIST_FILE, read_list
+from labkit.coursefiles.schedule import week_dates
 from labkit.tutor.index import Chapter, exercise_title
 from labkit.tutor.lesson import Lesson, read_lesson
 from labkit.tutor.navigation import Navigation
@@ -89,7 +92,12 @@ def start_page(course: Path, copy: Path | None = None, notice: str = "") -> str:
     config = load_course(course)
     navigation = Navigation(config, chosen_route())
     contents = _contents(navigation)
-    lines = [f"# {config.title}", "", *_continue_lines(navigation, contents)]
+    lines = [
+        f"# {config.title}",
+        "",
+        *_upgrade_lines(course),
+        *_continue_lines(navigation, contents),
+    ]
     if config.page:
         lines += [read_text(config.page).strip(), ""]
     lines += [
@@ -103,12 +111,22 @@ def start_page(course: Path, copy: Path | None = None, notice: str = "") -> str:
         project = f"**[Your project]({_PROJECT})** is one application of your own, which grows"
         lines += ["", f"{project} with the course. Milestones done: {len(milestones_done())}"]
     for section in config.sections:
-        lines += _section(section, contents)
+        lines += _section(config, section, contents)
     lines += _versions_section(copy) if copy else []
     page = "\n".join([*lines, *_practice_section(course)]) + "\n"
     if notice.startswith("# "):
         return f"{notice}\n---\n\n{page}"
     return f"{page}\n{notice}" if notice else page
+
+
+def _upgrade_lines(course: Path) -> list[str]:
+    """Warn of a course that is too new. With nbgitpuller, no command of labkit's fetched it."""
+    try:
+        if course.name == SOURCE and (course / LIST_FILE).exists():
+            read_list(course / LIST_FILE)
+    except InvalidParameter as error:
+        return [f"**Warning:** {error.message}; {error.hint}.", ""]
+    return []
 
 
 def _continue_lines(navigation: Navigation, contents: list[Entry]) -> list[str]:
@@ -149,21 +167,26 @@ def _routes_section(navigation: Navigation, contents: list[Entry]) -> list[str]:
     return lines if routes else []
 
 
-def _section(section: Section, contents: list[Entry]) -> list[str]:
-    date = f" ({section.date})" if section.date else ""
+def _section(course: Course, section: Section, contents: list[Entry]) -> list[str]:
+    dates = week_dates(course, section)
+    date = f" ({dates.release_text})" if dates.release else ""
     lines = ["", f"## {section.title}{date}", ""]
+    if dates.due:
+        lines += [f"**Due {dates.due_text}.**", ""]
     taken = _on_route(contents, [number_of(path) for path in section.chapters])
     if taken:
         lines += [f"{_duration(taken).capitalize()}. {section.about}".strip(), ""]
         lines += ["| Chapter | Parts | Minutes | Practice |", "|:--|:--|--:|:--|"]
         for _, parts in groupby(taken, lambda entry: entry.chapter):
             lines.append(_row(list(parts), section))
-    elif section.about or not section.exercises:
+    elif section.about or not (section.exercises or section.files):
         lines.append(section.about or "Not released yet.")
     for exercise in section.exercises:
         if all(entry.chapter.exercise != exercise for entry in taken):
             name = exercise.name
             lines += ["", f"Exercise: [{exercise_title(exercise)}](exercises/{name}/{name}.ipynb)"]
+    for path in section.files:
+        lines += ["", f"File: [{path.name}]({quote(path.relative_to(course.root).as_posix())})"]
     return lines
 
 

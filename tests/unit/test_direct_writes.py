@@ -25,7 +25,7 @@ ALLOWED = {
         kubeconfig._pipe_path original._without_answers publish._copy_page
         publish._write_source rehearsal.grade_archive release._write_handout release._write_notebook
         release.release_exercise sandbox._judge_in_own_kernel
-        seeds.write_deliveries template.create_exercise
+        scaffold.repeat_course seeds.write_deliveries template.create_exercise
     """,
     "the path is the lab's (base/lab_files.py), or in another directory of labkit's own": """
         downloads.download_packages exam_mode.pause_advice exam_mode.resume_advice
@@ -39,7 +39,7 @@ ALLOWED = {
         answers._write answers_directory._migrate grade_directory.save_policy
         grade_directory.save_progress grade_directory.save_roster grade_directory.save_settings
         grade_directory.save_statuses learner_copy.set_machine_notice origin.take_course
-        publish.publish result.save result.write_atomically
+        origin.update_copy publish.publish_changes result.save result.write_atomically
     """,
     "it reads the file, and keeps what the user put there": """
         editions.record_edition generated_page._keep_earlier generated_page.write_page
@@ -48,6 +48,7 @@ ALLOWED = {
     """,
     "it has checked that the path is free or labkit's, or moved it to the trash": """
         cleanup.remove_drill files.clear_directory hand_in._write learner_copy._remove_if_untouched
+        learner_copy._follow_rename
         result.private_file runner._execute runner.run runner.write scaffold._create
     """,
     "the user asked for this file": """

@@ -24,6 +24,7 @@ from labkit.coursefiles.course_config import Course, available, load_course
 from labkit.coursefiles.links import links_in, notebooks_of, supporting_files
 from labkit.coursefiles.markup import without_marks
 from labkit.coursefiles.notebook_file import read_document, read_notebook
+from labkit.coursefiles.private_content import check_private_marks, public_document
 from labkit.grading.submissions.written import written_questions, written_solutions
 from labkit.judging.exercise import Exercise
 from labkit.tutor.chapter_checks import load_lesson
@@ -72,7 +73,11 @@ def describe_step(step: Step) -> str:
 
 
 def _check_weeks(course: Course) -> Iterator[str]:
-    dates = [(week.title, week.date) for week in course.sections if week.date]
+    weeks = [week for week in course.sections if not week.is_draft]
+    for week in weeks:
+        if week.due and week.release and week.due <= week.release:
+            yield f"{week.title} is due ({week.due}) before it is released: correct its dates"
+    dates = [(week.title, week.date) for week in weeks if week.date]
     for (previous_title, previous_date), (title, date) in pairwise(dates):
         if date < previous_date:
             yield (
@@ -107,7 +112,9 @@ def _check_prerequisites(course: Course) -> Iterator[str]:
 
 def _check_chapter(course: Course, number: str) -> Iterator[str]:
     path = course.chapters[number]
-    cells = read_document(path)["cells"]
+    document = read_document(path)
+    check_private_marks(document, path.name)
+    cells = public_document(document)["cells"]
     ids = {cell.get("id") for cell in cells}
     if None in ids or len(ids) < len(cells):
         yield "its cells lack unique IDs: copy them into a new notebook in JupyterLab"
@@ -120,7 +127,7 @@ def _check_chapter(course: Course, number: str) -> Iterator[str]:
     for position, place in enumerate(places, 1):
         if place != f"{number}.{position}":
             yield f'labkit.part("{place}") must be labkit.part("{number}.{position}")'
-    yield from _check_cells(cells, number)
+    yield from _check_cells(document["cells"], number)
     yield from _check_steps(lesson)
     questions = [cell for cell in cells if without_marks(source_of(cell)).startswith("%%ask")]
     if len(questions) > sum(bool(step.question) for step in lesson.steps):

@@ -5,21 +5,31 @@ from __future__ import annotations
 import datetime
 import os
 from collections.abc import Sequence
+from importlib.util import find_spec
 from pathlib import Path
 from shlex import quote
 
 from labkit.authoring.course import scaffold
 from labkit.authoring.course.check import Problem, check_course
-from labkit.authoring.course.publish import last_release, released_until, write_preview
-from labkit.authoring.course.publish import publish as publish_course
+from labkit.authoring.course.publish import (
+    Change,
+    publish_changes,
+    release_times,
+    released_until,
+    write_preview,
+)
+from labkit.authoring.lecture.edition import write_lecture
 from labkit.base.course_directory import COURSE_FILE
 from labkit.base.errors import CommandError, InvalidParameter
 from labkit.base.sanitize import for_terminal
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.surface import Surface
-from labkit.coursefiles.course_config import Course, load_course
-from labkit.coursefiles.links import notebooks_of
+from labkit.coursefiles.course_config import BUILTIN, Course, load_course
+from labkit.coursefiles.links import notebooks_of, supporting_files
+from labkit.coursefiles.published_list import PUBLISHED_RECORD, written_hashes
+from labkit.coursefiles.schedule import course_time, week_dates
 from labkit.grading.command_line import run_subcommand
+from labkit.tutor.git_commands import ignored_files
 from labkit.tutor.launcher import course_folder
 from labkit.tutor.learner_copy import CopyResult, choose_route
 from labkit.tutor.origin import take_course, update_copy
@@ -62,7 +72,17 @@ TABLE = Tree(
 --trust       | Do not ask before taking a course, whose code will run
 """,
         ),
-        Command("new", "DIR", "Start a course from labkit's chapters", "cli:new", operands=(1, 1)),
+        Command(
+            "new",
+            "[OPTIONS] DIR",
+            "Start a course from labkit's chapters, or from last term's course",
+            "cli:new",
+            operands=(1, 1),
+            flags="""
+--from string  | The directory of your earlier course, whose dates are all moved
+--start string | The date of the first week (YYYY-MM-DD), instead of today
+""",
+        ),
         Command(
             "add",
             "chapter|exercise NAME",
@@ -85,6 +105,13 @@ TABLE = Tree(
             operands=(0, 0),
         ),
         Command(
+            "lecture",
+            "[CHAPTER...]",
+            "Write slides and lecturer's notes for these chapters, or all, to lectures/",
+            "cli:lecture",
+            operands=(0, None),
+        ),
+        Command(
             "check",
             "[OPTIONS] [NAME...]",
             "Check links, prerequisites, images, checks and released IDs",
@@ -101,6 +128,7 @@ TABLE = Tree(
             "cli:publish",
             operands=(1, 1),
             flags="""
+--dry-run      | List what would be published and why, and write nothing
 --until string | Release the weeks up to this date (YYYY-MM-DD) instead of today, or "all"
 """,
         ),
@@ -168,14 +196,31 @@ def _own_course() -> Course:
     )
 
 
-def _today() -> datetime.date:
-    return datetime.datetime.now().astimezone().date()
+def _date(call: Call, flag: str, hint: str = "YYYY-MM-DD") -> datetime.date:
+    try:
+        return datetime.date.fromisoformat(call.flags[flag])
+    except ValueError:
+        raise InvalidParameter(f"--{flag} cannot be {call.flags[flag]!r}", hint=hint) from None
 
 
 def new(call: Call) -> None:
     """Run `labkit course new`."""
-    scaffold.create_course(Path(call.args[0]), _today())
-    _say(call, f"next: cd {quote(call.args[0])}, and choose chapters and dates in {COURSE_FILE}")
+    folder, today = Path(call.args[0]), datetime.datetime.now().astimezone().date()
+    start = _date(call, "start") if call.flags["start"] else today
+    if not call.flags["from"]:
+        scaffold.create_course(folder, start)
+        _say(call, f"next: cd {quote(str(folder))}, and choose chapters and dates in {COURSE_FILE}")
+        return
+    earlier = Path(call.flags["from"]).absolute()
+    if not (earlier / COURSE_FILE).is_file():
+        hint = "give your own course's directory, not the published one"
+        raise InvalidParameter(f"cannot copy {earlier}: it has no {COURSE_FILE}", hint=hint)
+    days = scaffold.repeat_course(load_course(earlier), folder, start).days
+    _say(call, f"Every date moved by {days} days{', to another weekday' if days % 7 else ''}.")
+    left = [path.name for path in earlier.glob("[!.]*") if not (folder / path.name).exists()]
+    if left:
+        _say(call, f"Not copied, because the course does not use them: {', '.join(sorted(left))}")
+    _say(call, f"next: cd {quote(str(folder))}, and check the title and holidays in {COURSE_FILE}")
 
 
 def _kind(call: Call) -> str:
@@ -190,9 +235,9 @@ def add(call: Call) -> None:
     course = _own_course()
     _say(call, *map(os.path.relpath, create(course, call.args[1])))
     if len(load_course(course.root).sections) > len(course.sections):
-        _say(call, f"It is in a new week at the end of {COURSE_FILE}: move it where it belongs.")
+        _say(call, f"It is a draft at the end of {COURSE_FILE}, until you date it or move it.")
     else:
-        _say(call, "It comes with the chapter of the same name.")
+        _say(call, "It comes with the chapter of the same name, which is a draft.")
 
 
 def edit(call: Call) -> None:
@@ -207,6 +252,21 @@ def preview(call: Call) -> int:
     status = _report(call, write_preview(course, course.root / "preview"))
     _say(call, "Open preview/start.md in JupyterLab. To start afresh, delete preview/.")
     return status
+
+
+def lecture(call: Call) -> None:
+    """Run `labkit course lecture`."""
+    course = _own_course()
+    numbers = [name.removeprefix(BUILTIN).partition("-")[0].zfill(2) for name in call.args]
+    for number in numbers:
+        if number not in course.chapters:
+            raise InvalidParameter(f"the course has no chapter {number!r}", hint="labkit course ls")
+    for number in numbers or course.chapters:
+        _say(call, *write_lecture(course, number))
+    if not find_spec("jupyterlab_deck"):
+        _say(call, "To present slides, install labkit's extra [lecture], which is jupyterlab-deck.")
+    root = quote(os.path.relpath(course.root))
+    _say(call, f"next: labkit lab {root}, open the slides, and click Start Deck in their toolbar")
 
 
 def _count_errors(call: Call, problems: list[Problem]) -> int:
@@ -237,24 +297,54 @@ def check(call: Call) -> int:
 
 def publish(call: Call) -> None:
     """Run `labkit course publish`."""
-    # A correction must not take back a week that was released early.
-    until = call.flags["until"] or str(max(_today(), last_release(Path(call.args[0]))))
-    try:
-        day = datetime.date.max if until == "all" else datetime.date.fromisoformat(until)
-    except ValueError:
-        raise InvalidParameter(f"--until cannot be {until!r}", hint="YYYY-MM-DD or all") from None
-    whole = _own_course()
-    course = released_until(whole, day)
-    # A draft for a later week must not hold up a correction.
-    withheld = notebooks_of(whole).keys() - notebooks_of(course).keys()
-    withheld |= {f"exercises/{name}" for name in whole.exercises.keys() - course.exercises.keys()}
+    whole, out, dry_run = _own_course(), Path(call.args[0]), call.flags["dry-run"]
+    if call.flags["until"] == "all":
+        until = datetime.date.max
+    elif call.flags["until"]:
+        until = _date(call, "until", "YYYY-MM-DD or all")
+    else:  # a correction must not take back a week that was released early
+        until = max([course_time(whole), *release_times(out)])
+    course = released_until(whole, until)
+    # A mistake in a later week must not hold up a correction.
+    withheld = _contents(whole) - _contents(course)
     if _count_errors(call, [p for p in check_course(whole) if p.file not in withheld]):
         raise CommandError("nothing was published", hint="correct the errors above")
-    changed = publish_course(course, Path(call.args[0]))
-    for section in course.sections:
-        names = [path.stem for path in section.chapters]
-        names += [f"exercise {path.name}" for path in section.exercises]
-        if section.date and section.date > day:
-            names = [f"withheld until {section.date}"]
-        _say(call, f"{section.title}: {', '.join(names)}")
-    _say(call, f"{call.args[0]}: {changed} files changed")
+    changes = publish_changes(course, out, dry_run=dry_run)
+    count = _report_changes(call, changes)
+    _report_weeks(call, whole, course)
+    if dry_run:
+        _say(call, f"{out}: {count} files would change; nothing was written")
+        return
+    _say(call, f"{out}: {count} files changed")
+    if ignored := ignored_files(out, [*written_hashes(out), PUBLISHED_RECORD]):
+        _say(call, f"warning: git ignores files that students need. Before you commit in {out}:")
+        _say(call, f"  git add --force -- {' '.join(map(quote, ignored))}")
+
+
+def _contents(course: Course) -> set[str]:
+    exercises = [f"exercises/{name}" for name in course.exercises]
+    return {*notebooks_of(course), *supporting_files(course), *exercises}
+
+
+def _report_changes(call: Call, changes: list[Change]) -> int:
+    """Print each file once, although it has hidden originals. Return their number."""
+    listed = {change.listed_as: change for change in changes}
+    width = max(map(len, listed), default=0)
+    for name, change in sorted(listed.items()):
+        _say(call, f"{change.action:7}  {name:{width}}  {change.reason}".rstrip())
+    return len(listed)
+
+
+def _report_weeks(call: Call, whole: Course, released: Course) -> None:
+    for week in whole.sections:
+        dates = week_dates(whole, week)
+        names = [path.stem for path in week.chapters]
+        names += [f"exercise {path.name}" for path in week.exercises]
+        text = ", ".join([*names, *(path.name for path in week.files)])
+        if week.is_draft:
+            text = f"a draft, not published ({text})"
+        elif week not in released.sections:
+            text = f"withheld until {dates.release_text}"
+        elif dates.due:
+            text += f"; due {dates.due_text}"
+        _say(call, f"{week.title}: {text}")

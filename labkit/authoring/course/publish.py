@@ -8,54 +8,117 @@ from __future__ import annotations
 
 import datetime
 import json
+import re
 import shutil
 import tempfile
 from collections.abc import Container, Iterable
-from dataclasses import replace
+from contextlib import nullcontext
+from dataclasses import dataclass, replace
 from pathlib import Path
+from tokenize import TokenError
 
 from labkit.authoring.course.released_ids import record_ids
 from labkit.authoring.exercise.editions import public_editions, record_edition
+from labkit.authoring.exercise.hidden_checks import without_checks
 from labkit.authoring.exercise.release import release_exercise
+from labkit.authoring.toml_text import toml_lines
+from labkit.base.course_copy import MARK, STATE
 from labkit.base.course_directory import COURSE_FILE, SOURCE, builtin_course
 from labkit.base.errors import Conflict, InvalidParameter
 from labkit.base.image_lock import LOCK_NAME, LockedImage, format_lock, read_lock
 from labkit.base.stored_file import locked, replace_file
-from labkit.base.text_files import read_settings, read_text
+from labkit.base.text_files import read_text
 from labkit.base.written_files import WrittenFiles
 from labkit.coursefiles.course_config import Course, load_course
-from labkit.coursefiles.links import notebooks_of, supporting_files, without_links_outside
+from labkit.coursefiles.links import (
+    links_in,
+    notebooks_of,
+    supporting_files_with_reasons,
+    without_links_outside,
+)
 from labkit.coursefiles.markup import source_of
 from labkit.coursefiles.notebook_file import document_text, read_document
-from labkit.judging.exercise import EDITIONS_FILE, Exercise
+from labkit.coursefiles.private_content import (
+    check_private_marks,
+    check_regions,
+    public_document,
+    public_markdown,
+)
+from labkit.coursefiles.published_list import LIST_FILE, PUBLISHED_RECORD, list_text, written_hashes
+from labkit.judging.exercise import EDITIONS_FILE, HANDOUT, Exercise
 from labkit.tutor.cell_merge import digest
 from labkit.tutor.learner_copy import CopyResult, copy_course
-from labkit.tutor.origin import SOURCE_LEDGER, files_in, install_source
+from labkit.tutor.origin import files_in, install_source
 
 __all__ = ["last_release", "locked_images", "publish", "released_until", "write_preview"]
 
-_RECORD = ".labkit-published.json"
 _PAGE = ".page.md"
+_ATTRIBUTES = ".gitattributes"
+_KEEP_LINE_ENDINGS = "* -text\n"
+_FOR_GIT = "stops git from changing line endings"
+_GENERATED = {
+    "start.md": "your page, and the title and dates of each week that is no draft",
+    "cheat-sheet.md": "the commands of the released chapters",
+    "playground.ipynb": "labkit's notebook for experiments",
+    _ATTRIBUTES: _FOR_GIT,
+    f"exercises/{_ATTRIBUTES}": _FOR_GIT,
+    MARK: "the hashes by which an update recognizes a student's work",
+    f"{STATE}/.gitignore": "keeps a student's trash out of git",
+}
+_ORIGINAL = re.compile(
+    rf"^{re.escape(SOURCE)}/|{re.escape(HANDOUT)}/[^/]+/|^{re.escape(STATE)}/(.*)\.generated$"
+)
+"""What distinguishes the path of a file's hidden original from the path that students open."""
+
+
+@dataclass(frozen=True, slots=True)
+class Change:
+    """A file that is `new`, `changed` or `removed`, and why students get it.
+
+    `listed_as` is `path`, or for a hidden original the path of the file that students open.
+    """
+
+    action: str
+    path: str
+    listed_as: str
+    reason: str
 
 
 def released_until(course: Course, day: datetime.date) -> Course:
-    """Return the course with only the title and date of each week after `day`."""
-    sections = []
+    """Return the course without drafts, and with only the title and dates of later weeks.
+
+    `day` may have a time. Otherwise the whole day counts.
+    """
+    if not isinstance(day, datetime.datetime):
+        day = datetime.datetime.combine(day, datetime.time.max)
+    sections, withheld, released = [], set[Path](), set[Path]()
     for section in course.sections:
-        if section.date and section.date > day:
-            section = replace(section, chapters=(), exercises=(), files=(), about="")
-        sections.append(section)
-    return replace(course, sections=tuple(sections))
+        checks = [path.with_suffix(".checks.py") for path in section.chapters]
+        paths = {path.resolve() for path in (*section.files, *section.chapters, *checks)}
+        if section.is_draft:
+            withheld |= paths
+        elif section.release and section.release > day:
+            withheld |= paths
+            sections.append(replace(section, chapters=(), exercises=(), files=(), about=""))
+        else:
+            released |= paths
+            sections.append(section)
+    return replace(course, sections=tuple(sections), withheld=frozenset(withheld - released))
+
+
+def release_times(out: Path) -> list[datetime.datetime]:
+    """Return the release time of each dated week that is published in `out`."""
+    try:
+        weeks = load_course(out / SOURCE).sections
+    except InvalidParameter:  # the last run was interrupted, and this one completes it
+        return []
+    published = [week for week in weeks if week.chapters or week.exercises or week.files]
+    return [week.release for week in published if week.release]
 
 
 def last_release(out: Path) -> datetime.date:
     """Return the date of the latest week that is published in `out`."""
-    try:
-        weeks = load_course(out / SOURCE).sections
-    except InvalidParameter:  # the last run was interrupted, and this one completes it
-        weeks = ()
-    dates = [week.date for week in weeks if week.date and (week.chapters or week.exercises)]
-    return max(dates, default=datetime.date.min)
+    return max((time.date() for time in release_times(out)), default=datetime.date.min)
 
 
 def locked_images(course: Course) -> dict[str, LockedImage]:
@@ -76,20 +139,29 @@ def write_preview(course: Course, folder: Path) -> CopyResult:
 
 def publish(course: Course, out: Path) -> int:
     """Write the students' edition to `out`, and return the number of files that changed."""
+    return len(publish_changes(course, out))
+
+
+def publish_changes(course: Course, out: Path, *, dry_run: bool = False) -> list[Change]:
+    """Bring the students' edition in `out` up to date, and return what that changes."""
     if course.root.resolve().is_relative_to(out.resolve()) or (out / COURSE_FILE).exists():
         raise InvalidParameter(
             f"cannot publish to {out}: it contains a course with its solutions",
             hint=f"give a directory of its own, such as ../{course.id}-students",
         )
-    with tempfile.TemporaryDirectory() as staging, locked(course.root / COURSE_FILE):
-        files = files_in(write_preview(course, Path(staging)).folder)
-        del files[SOURCE_LEDGER]
-        files.pop(".gitattributes", None)  # the instructor's repository may have its own
-        new = {name: digest(path.read_bytes()) for name, path in files.items()}
-        record = out / _RECORD
-        old = read_settings(record.read_bytes(), str(record)) if record.exists() else {}
+    lock = nullcontext() if dry_run else locked(course.root / COURSE_FILE)
+    with tempfile.TemporaryDirectory() as staging, lock:
+        reasons = _write_edition(course, Path(staging))
+        old = written_hashes(out)
         published = WrittenFiles(out, old.items())
+        files = {name: Path(staging, name) for name in sorted(reasons)}
+        if not published.is_replaceable(_ATTRIBUTES):  # the instructor's repository has its own
+            del files[_ATTRIBUTES]
+            old.pop(_ATTRIBUTES, None)
         changed = _changed_files(published, old, files)
+        changes = [_describe(name, old, reasons) for name in changed]
+        if dry_run:
+            return changes
         # Recorded first: an interrupted run may already have given students something.
         record_ids(course)
         for folder in course.exercises.values():
@@ -99,8 +171,34 @@ def publish(course: Course, out: Path) -> int:
                 published.copy(name, files[name])
             else:
                 published.remove(name)
-        replace_file(record, json.dumps(new, indent=1) + "\n", mode=0o644)
-    return len(changed)
+        new = {name: digest(path.read_bytes()) for name, path in files.items()}
+        replace_file(out / PUBLISHED_RECORD, json.dumps(new, indent=1) + "\n", mode=0o644)
+    return changes
+
+
+def _describe(name: str, old: Container[str], reasons: dict[str, str]) -> Change:
+    visible = _ORIGINAL.sub(r"\1", name)
+    candidates = (visible, f"{SOURCE}/{visible}", name)
+    listed_as = next(path for path in candidates if path in reasons or path in old)
+    if name not in reasons:
+        return Change("removed", name, listed_as, "")
+    return Change("changed" if name in old else "new", name, listed_as, reasons[name])
+
+
+def _write_edition(course: Course, root: Path) -> dict[str, str]:
+    """Write a student's copy, and return the list: the files that go out, each with its reason."""
+    sources = _write_source(course, root / SOURCE)
+    copy_course(root)
+    # Those in a subdirectory override the attributes of the instructor's repository.
+    for directory in (root, root / "exercises"):
+        directory.mkdir(exist_ok=True)
+        with (directory / _ATTRIBUTES).open("a") as attributes:
+            attributes.write(_KEEP_LINE_ENDINGS)
+    reasons, known = {}, sources | _GENERATED
+    for name in files_in(root):
+        if reason := known.get(_ORIGINAL.sub(r"\1", name)):
+            reasons[name] = reason
+    return reasons
 
 
 def _changed_files(published: WrittenFiles, old: Iterable[str], new: dict[str, Path]) -> list[str]:
@@ -119,37 +217,77 @@ def _changed_files(published: WrittenFiles, old: Iterable[str], new: dict[str, P
     return changed
 
 
-def _write_source(course: Course, root: Path) -> None:
-    """Write a course that needs no other, without solutions and hidden checks."""
-    files, notebooks = supporting_files(course), notebooks_of(course)
-    copied = dict(files)
-    for path in course.chapters.values():
-        for file in filter(Path.exists, (path, path.with_suffix(".checks.py"))):
-            copied[f"notebooks/{file.name}"] = file
+def _write_source(course: Course, root: Path) -> dict[str, str]:
+    """Write a course that needs no other, without what is private. Return each file's reason."""
+    files = supporting_files_with_reasons(course)
+    copied, reasons = dict(files), {}
+    (root / "exercises").mkdir(parents=True)
+    for week in course.sections:
+        for path in week.chapters:
+            copied[f"notebooks/{path.name}"] = path, f"a chapter of {week.title}, with its answers"
+            checks = path.with_suffix(".checks.py")
+            if checks.exists():
+                copied[f"notebooks/{checks.name}"] = checks, "the chapter's checks and hints"
+        for folder in week.exercises:
+            reasons |= _write_exercise(folder, root, week.title)
     if course.page:
-        copied[_PAGE] = course.page
-    for name, path in copied.items():
-        _copy_page(path, root, name, notebooks | files)
-    (root / "exercises").mkdir()
-    for folder in course.exercises.values():
-        release_exercise(Exercise.load(folder), root / "exercises")
+        copied[_PAGE] = course.page, "the page that course.toml names"
+    targets = {*notebooks_of(course), *files}
+    for name, (path, reason) in copied.items():
+        _copy_page(course, path, root, name, targets)
+        reasons[name] = reason
     editions = public_editions(course.exercises.values(), course.root / "exercises")
-    (root / "exercises" / EDITIONS_FILE).write_text(editions, "utf-8")
-    (root / LOCK_NAME).write_text(format_lock(locked_images(course).values()), "utf-8")
-    (root / COURSE_FILE).write_text(_course_file(course, sorted(files)), "utf-8")
+    for name, text, reason in (
+        (f"exercises/{EDITIONS_FILE}", editions, "the earlier handouts of released exercises"),
+        (LOCK_NAME, format_lock(locked_images(course).values()), "the images of all weeks"),
+        (COURSE_FILE, _course_file(course, sorted(files)), "titles, dates and routes"),
+        (_ATTRIBUTES, _KEEP_LINE_ENDINGS, _FOR_GIT),
+    ):
+        (root / name).write_text(text, "utf-8")
+        reasons[name] = reason
+    (root / LIST_FILE).write_text(list_text(files_in(root)), "utf-8")
+    return reasons | {LIST_FILE: "the list that a student's labkit verifies"}
 
 
-def _copy_page(path: Path, root: Path, name: str, notebooks: Container[str]) -> None:
+def _write_exercise(folder: Path, root: Path, week: str) -> dict[str, str]:
+    exercise = Exercise.load(folder)
+    own_files = {
+        exercise.notebook_path.name: f"an exercise of {week}",
+        "checks.py": "the exercise's visible checks and their hints",
+        "exercise.toml": "the exercise's settings",
+    }
+    reasons = {}
+    for name in files_in(release_exercise(exercise, root / "exercises")):
+        reason = own_files.get(name, "given by exercise.toml, unchanged")
+        reasons[f"exercises/{exercise.name}/{name}"] = reason
+    return reasons
+
+
+def _copy_page(course: Course, path: Path, root: Path, name: str, targets: Container[str]) -> None:
     target = root / name
     target.parent.mkdir(parents=True, exist_ok=True)
+    links = links_in(name, path)
+    withheld = {link for link in links if (course.root / link).resolve() in course.withheld}
     if target.suffix == ".md":
-        target.write_text(without_links_outside(read_text(path), name, notebooks), "utf-8")
+        text = read_text(path)
+        check_regions(text, path.name)
+        text = without_links_outside(public_markdown(text), name, targets, withheld)
+        target.write_text(text, "utf-8")
     elif target.suffix == ".ipynb":
         document = read_document(path)
+        check_private_marks(document, path.name)
+        document = public_document(document)
         for cell in document["cells"]:
             if cell["cell_type"] == "markdown":
-                cell["source"] = without_links_outside(source_of(cell), name, notebooks)
+                cell["source"] = without_links_outside(source_of(cell), name, targets, withheld)
         target.write_text(document_text(document), "utf-8")
+    elif name.endswith(".checks.py"):
+        try:
+            target.write_text(without_checks(path.read_bytes(), (), ()), "utf-8")
+        except (SyntaxError, TokenError, UnicodeError) as error:
+            raise InvalidParameter(
+                f"cannot read {name}: {error}", hint="labkit course check"
+            ) from None
     else:
         shutil.copy(path, target)
 
@@ -157,26 +295,35 @@ def _copy_page(path: Path, root: Path, name: str, notebooks: Container[str]) -> 
 def _course_file(course: Course, files: list[str]) -> str:
     """Return a new course.toml: the author's has comments, and names what is not yet released."""
     numbers = course.chapters
-    text = _toml(id=course.id, title=course.title, page=_PAGE if course.page else "", files=files)
-    text += _toml(image_lock=LOCK_NAME, share_progress=course.share_progress)
+    text = toml_lines(
+        id=course.id,
+        title=course.title,
+        page=_PAGE if course.page else "",
+        files=files,
+        image_lock=LOCK_NAME,
+        share_progress=course.share_progress,
+        timezone=course.timezone or None,
+        weeks=None if course.sections else [],
+    )
     for section in course.sections:
-        text += "\n[[weeks]]\n" + _toml(title=section.title, about=section.about)
-        text += f"date = {section.date}\n" if section.date else ""
-        text += _toml(chapters=[path.stem for path in section.chapters])
-        text += _toml(exercises=[path.name for path in section.exercises])
+        text += "\n[[weeks]]\n" + toml_lines(
+            title=section.title,
+            about=section.about,
+            date=section.date if section.time == datetime.time.min else section.release,
+            due=section.due,
+            chapters=[path.stem for path in section.chapters],
+            exercises=[path.name for path in section.exercises],
+            files=[path.relative_to(course.root).as_posix() for path in section.files],
+        )
     for name, route in course.routes.items():
         text += f"\n[routes.{json.dumps(name, ensure_ascii=False)}]\n"
         released = [number for number in route.chapters if number in numbers]
-        text += _toml(title=route.title, about=route.about, chapters=released)
+        text += toml_lines(title=route.title, about=route.about, chapters=released)
     prerequisites: dict[str, list[str]] = {}
     topics: dict[str, list[str]] = {}
     for number in numbers:
         prerequisites[number] = [n for n in course.prerequisites.get(number, ()) if n in numbers]
         if topic := course.topics.get(number):
             topics.setdefault(topic, []).append(number)
-    return f"{text}\n[prerequisites]\n{_toml(**prerequisites)}\n[topics]\n{_toml(**topics)}"
-
-
-def _toml(**values: object) -> str:
-    """Return TOML's lines for strings, booleans and lists of strings, which JSON spells alike."""
-    return "".join(f"{k} = {json.dumps(v, ensure_ascii=False)}\n" for k, v in values.items())
+    text += f"\n[prerequisites]\n{toml_lines(**prerequisites)}"
+    return f"{text}\n[topics]\n{toml_lines(**topics)}"

@@ -8,6 +8,7 @@ from labkit.base.stored_file import replace_file
 from labkit.base.text_files import read_settings
 from labkit.coursefiles.course_config import Course
 from labkit.coursefiles.notebook_file import read_document
+from labkit.coursefiles.private_content import public_document
 from labkit.tutor.lesson import Lesson, read_lesson
 
 __all__ = ["lost_ids", "record_ids"]
@@ -34,7 +35,7 @@ def record_ids(course: Course) -> None:
     record = _read(course)
     for number, path in course.chapters.items():
         released = record.setdefault(number, {})
-        for kind, ids in _ids(read_lesson(number, read_document(path))).items():
+        for kind, ids in _ids(read_lesson(number, public_document(read_document(path)))).items():
             released[kind] = " ".join(sorted(ids.union(released.get(kind, "").split())))
     (course.root / _FILE).parent.mkdir(exist_ok=True)
     replace_file(course.root / _FILE, json.dumps(record, indent=1) + "\n", mode=0o644)

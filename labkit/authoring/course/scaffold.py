@@ -6,6 +6,7 @@ import datetime
 import re
 import secrets
 import shutil
+import tempfile
 from pathlib import Path
 
 from labkit.authoring.exercise.template import create_exercise
@@ -15,13 +16,18 @@ from labkit.base.image_lock import LOCK_NAME
 from labkit.base.stored_file import replace_file
 from labkit.base.text_files import read_text
 from labkit.coursefiles.course_config import BUILTIN, CHAPTER_NAME, Course, load_course
-from labkit.coursefiles.links import links_in
+from labkit.coursefiles.links import links_in, supporting_files
 from labkit.coursefiles.notebook_file import notebook_cell, notebook_text
+from labkit.judging.exercise import EDITIONS_FILE
 from labkit.tutor.learner_copy import copy_file
 
 __all__ = ["add_chapter", "add_exercise", "create_course", "take_over"]
 
 _CHAPTERS_PER_WEEK = 2
+_DATE = re.compile(
+    r"""((?:^|[{,])\s*["']?(?:date|due)["']?\s*=\s*)(\d{4}-\d\d-\d\d)""", re.MULTILINE
+)
+_ID = re.compile(r"""^(\s*["']?id["']?\s*=\s*["']+)[\w.-]+""", re.MULTILINE)
 _HEAD = """\
 id = "{name}"  # students get the directory ~/labkit-{name}, so keep it once you have published
 title = "{name}"
@@ -30,6 +36,7 @@ image_lock = "images.lock"
 share_progress = false  # whether hand-ins include progress, for the class report
 
 # Delete, move and regroup the chapters as you like. A week is published from its date on.
+# It can have a time and a deadline: `date = 2027-01-11 09:00:00`, `due = 2027-01-17`.
 # Each chapter brings the exercise of its name, unless the week has a list `exercises = [...]`.
 """
 _EXPLANATION = "A later `-e` replaces an earlier one."
@@ -64,8 +71,7 @@ def is_blue(world):
 def create_course(folder: Path, start: datetime.date) -> None:
     """Write a course that names all of labkit's chapters, in weeks from `start` on."""
     builtin = load_course(builtin_course())
-    name = re.sub(r"[^a-z0-9]+", "-", folder.resolve().name.lower()).strip("-")[:60]
-    text = _HEAD.format(name="mine" if name in ("", "course") else name)
+    text = _HEAD.format(name=_course_id(folder))
     entries = [f'"{BUILTIN}{path.stem}"' for path in builtin.chapters.values()]
     for week, first in enumerate(range(0, len(entries), _CHAPTERS_PER_WEEK)):
         text += f"\n[[weeks]]\ndate = {start + datetime.timedelta(weeks=week)}\n"
@@ -77,9 +83,49 @@ def create_course(folder: Path, start: datetime.date) -> None:
     }
     if not (folder / ".gitignore").exists():
         files[folder / ".gitignore"] = (
-            "/preview/\nclass-report.*\n.labkit/\n.ipynb_checkpoints/\n__pycache__/\n"
+            "/preview/\n/lectures/\nclass-report.*\n.labkit/\n.ipynb_checkpoints/\n__pycache__/\n"
         )
     _create(files)
+
+
+def _course_id(folder: Path) -> str:
+    name = re.sub(r"[^a-z0-9]+", "-", folder.resolve().name.lower()).strip("-")[:60]
+    return "mine" if name in ("", "course") else name
+
+
+def repeat_course(course: Course, folder: Path, start: datetime.date) -> datetime.timedelta:
+    """Copy a course's material, with a new ID and its dates moved to begin at `start`.
+
+    Return how far they moved. Other files stay behind: they may be the last class's grades.
+    """
+    _require_absent(folder)
+    if folder.resolve().is_relative_to(course.root.resolve()):
+        hint = f"put it beside that: {course.root.resolve().parent / folder.name}"
+        raise InvalidParameter(f"cannot create {folder} within the course it copies", hint=hint)
+    dates = [week.date for week in course.sections if week.date and not week.is_draft]
+    if not dates:
+        hint = "give its first week a date, and the others move with it"
+        raise InvalidParameter(f"cannot move the dates of {course.root}: it has none", hint=hint)
+    shift, identifier = start - min(dates), _course_id(folder)
+    if identifier == course.id:  # a student who repeats the course gets a new copy
+        identifier = f"{identifier[:50]}-{start}"
+    text = _ID.sub(rf"\g<1>{identifier}", read_text(course.root / COURSE_FILE), count=1)
+    text = _DATE.sub(lambda match: f"{match[1]}{start.fromisoformat(match[2]) + shift}", text)
+    used = [course.page, course.image_lock, course.root / ".gitignore"]
+    used += supporting_files(course).values()
+    records = shutil.ignore_patterns("__pycache__", "released-ids.json", f"*{EDITIONS_FILE}*")
+    folder.parent.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(dir=folder.parent) as staging:
+        copy = Path(staging, "course")
+        _create({copy / COURSE_FILE: text})
+        for name in ("notebooks", "exercises"):
+            if (course.root / name).is_dir():
+                shutil.copytree(course.root / name, copy / name, ignore=records)
+        for path in used:
+            if path and path.is_file() and path.is_relative_to(course.root):
+                copy_file(path, copy / path.relative_to(course.root))
+        copy.rename(folder)
+    return shift
 
 
 def _require_absent(*paths: Path) -> None:
@@ -129,17 +175,17 @@ def add_exercise(course: Course, name: str) -> list[Path]:
             hint="choose another, or change the existing one: labkit course edit exercise NAME",
         )
     files = create_exercise(course.root / "exercises" / name)
-    if name not in load_course(course.root).exercises:
+    drafts = [week for week in load_course(course.root).sections if week.is_draft]
+    if not any(course.root / "exercises" / name in week.exercises for week in drafts):
         _append_entry(course, "exercises", name)
     return files
 
 
 def _append_entry(course: Course, key: str, name: str) -> None:
-    """Add a week at the end. It gets the latest date, so that a draft is not published early."""
+    """Add a week at the end, as a draft."""
     text = read_text(course.root / COURSE_FILE)
     text += "\n[[sections]]\n" if "[[sections]]" in text else "\n[[weeks]]\n"
-    if dates := [section.date for section in course.sections if section.date]:
-        text += f"date = {max(dates)}\n"
+    text += "draft = true  # not published until you replace this line with a date\n"
     replace_file(course.root / COURSE_FILE, f'{text}{key} = ["{name}"]\n')
 
 

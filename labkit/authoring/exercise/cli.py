@@ -101,3 +101,5 @@ def release(call: Call) -> None:
                 call.surface.out(f"{folder / name}: {action}\n")
     if names := ", ".join(path.name for path in exercise.files):
         call.surface.out(f"students also get: {names}\n")
+    if (exercise.folder / "README.md").exists() and "README.md" not in names:
+        call.surface.out("README.md is left out, unless files in exercise.toml names it\n")

@@ -9,7 +9,9 @@ from typing import Any
 
 from labkit.base.stored_file import locked, replace_file
 from labkit.base.text_files import read_settings
-from labkit.coursefiles.notebook_file import read_notebook
+from labkit.coursefiles.markup import source_of
+from labkit.coursefiles.notebook_file import read_document
+from labkit.coursefiles.private_content import is_for_instructors, public_document
 from labkit.judging.exercise import EDITIONS_FILE, Exercise, lines_digest
 
 __all__ = ["public_editions", "record_edition"]
@@ -29,10 +31,20 @@ def public_editions(exercises: Iterable[Path], directory: Path) -> str:
     """Return the file of these exercises' earlier editions without solutions, for rehearsals."""
     record, public = _read(directory), {}
     for folder in exercises:
-        current = _edition(Exercise.load(folder))
+        exercise = Exercise.load(folder)
+        current = _edition(exercise)
         earlier = [edition for edition in record.get(folder.name, ()) if edition != current]
-        public[folder.name] = [{**edition, "solution": {"cells": []}} for edition in earlier]
+        public[folder.name] = [_public(edition, exercise) for edition in earlier]
     return json.dumps(public, indent=1) + "\n"
+
+
+def _public(edition: dict[str, Any], exercise: Exercise) -> dict[str, Any]:
+    """Return an edition without its solution, and without what the author has hidden since."""
+    private = filter(is_for_instructors, read_document(exercise.notebook_path)["cells"])
+    texts = set(map(source_of, private))
+    cells = [cell for cell in edition["notebook"]["cells"] if source_of(cell) not in texts]
+    notebook = _cells(public_document({"cells": cells}))
+    return {**edition, "notebook": notebook, "solution": {"cells": []}}
 
 
 def _read(directory: Path) -> dict[str, list[dict[str, Any]]]:
@@ -44,11 +56,12 @@ def _edition(exercise: Exercise) -> dict[str, Any]:
     files = {}
     for path in exercise.given_files:
         files[path.relative_to(exercise.folder).as_posix()] = lines_digest(path.read_bytes())
-    notebook, solution = _cells(exercise.notebook_path), _cells(exercise.solution_path)
-    return {"notebook": notebook, "solution": solution, "files": files}
+    has_solution = exercise.solution_path.exists()
+    solution = _cells(read_document(exercise.solution_path) if has_solution else {})
+    return {"notebook": _cells(exercise.notebook.document), "solution": solution, "files": files}
 
 
-def _cells(path: Path) -> dict[str, Any]:
-    cells = read_notebook(path).document["cells"] if path.exists() else []
+def _cells(document: dict[str, Any]) -> dict[str, Any]:
+    cells = document.get("cells", ())
     keys = ("cell_type", "metadata", "source")
     return {"cells": [{key: cell.get(key) for key in keys} for cell in cells]}

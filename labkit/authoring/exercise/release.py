@@ -4,14 +4,25 @@ from __future__ import annotations
 
 import shutil
 import tempfile
+import tomllib
 from collections.abc import Sequence
 from copy import deepcopy
 from pathlib import Path
 
 from labkit.authoring.exercise.hidden_checks import without_checks
+from labkit.authoring.toml_text import toml_lines
 from labkit.base.errors import Conflict, InvalidParameter
+from labkit.base.text_files import read_text
 from labkit.coursefiles.given_files import given_entries, is_leftover
-from labkit.coursefiles.notebook_file import Cell, clear_outputs, read_notebook, serialize
+from labkit.coursefiles.links import links_in
+from labkit.coursefiles.notebook_file import (
+    Cell,
+    clear_outputs,
+    read_document,
+    read_notebook,
+    serialize,
+)
+from labkit.coursefiles.private_content import check_private_marks
 from labkit.grading.lms.roster import Person
 from labkit.grading.reports.result import slug
 from labkit.grading.seeds import seeds_of, write_deliveries
@@ -20,6 +31,8 @@ from labkit.judging.checks import HIDDEN_POINTS, load_checks
 from labkit.judging.exercise import HANDOUT, Exercise
 
 __all__ = ["release_exercise"]
+
+_PICTURES = (".gif", ".jpeg", ".jpg", ".png", ".svg", ".webp")
 
 
 def release_exercise(exercise: Exercise, out: Path, people: Sequence[Person] = ()) -> Path:
@@ -74,10 +87,15 @@ def _leaked_answer(exercise: Exercise) -> str:
 
 
 def _leaked_file(exercise: Exercise) -> Path | None:
-    """Return a given file that is a copy of the solution or of checks.py under another name."""
+    """Return a given file that is a copy of the solution or of checks.py, or its picture."""
     hidden = [f"def {check.name}(".encode() for check in exercise.checks if check.hidden]
     solution = exercise.solution_path.read_bytes() if exercise.solution_path.is_file() else None
+    solution_links = set(links_in("", exercise.solution_path)) if solution else set()
+    solution_links -= {*links_in("", exercise.notebook_path), *(exercise.listed_files or ())}
     for path in exercise.given_files:
+        name = path.relative_to(exercise.folder).as_posix()
+        if name in solution_links and path.suffix.lower() in _PICTURES:
+            return path
         data = path.read_bytes()
         if data == solution or (b"@check" in data and any(line in data for line in hidden)):
             return path
@@ -90,6 +108,7 @@ def _refuse_unfit(exercise: Exercise, target: Path, *, has_seeds: bool) -> None:
         raise Conflict(f"{prefix}: {target} exists", hint="remove it, or give another --out")
     if target.resolve().is_relative_to(exercise.folder):
         raise InvalidParameter(f"{prefix} into its own directory", hint="give another --out")
+    check_private_marks(read_document(exercise.notebook_path), exercise.notebook_path.name)
     if exercise.solution_path.is_file() and exercise.is_blank(
         read_notebook(exercise.solution_path)
     ):
@@ -127,19 +146,22 @@ def _refuse_unfit(exercise: Exercise, target: Path, *, has_seeds: bool) -> None:
 
 def _write_handout(exercise: Exercise, folder: Path) -> None:
     folder.mkdir()
-    for path in (*exercise.files, exercise.folder / "exercise.toml", exercise.folder / "README.md"):
+    for path in exercise.files:
         if path.is_dir():
             shutil.copytree(
                 path, folder / path.name, ignore=lambda _, names: list(filter(is_leftover, names))
             )
         elif path.exists():
             shutil.copy(path, folder)
+    settings = exercise.folder / "exercise.toml"
+    if settings.exists():
+        text = toml_lines(**tomllib.loads(read_text(settings)))
+        (folder / settings.name).write_text(text, encoding="utf-8")
     _write_notebook(exercise, folder, None)
     hidden = [check.name for check in exercise.checks if check.hidden]
     visible = [check.name for check in exercise.checks if not check.hidden]
-    source = (exercise.folder / "checks.py").read_bytes()
+    source = without_checks((exercise.folder / "checks.py").read_bytes(), hidden, visible).encode()
     if hidden:
-        source = without_checks(source, hidden, visible).encode()
         points = sum(check.points for check in exercise.checks if check.hidden)
         source += f"{HIDDEN_POINTS} = {points}\n".encode()
     (folder / "checks.py").write_bytes(source)

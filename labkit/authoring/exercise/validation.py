@@ -11,7 +11,7 @@ from pathlib import Path
 
 from labkit.base.errors import InvalidParameter, Unavailable
 from labkit.base.text_files import read_text
-from labkit.coursefiles.notebook_file import Notebook, read_notebook
+from labkit.coursefiles.notebook_file import Notebook, public_notebook, read_notebook
 from labkit.grading.reports.report import format_points
 from labkit.grading.runner import Grader, default_seed
 from labkit.grading.self_check import describe_losses, prepare_images, unmet_needs
@@ -116,7 +116,7 @@ def structural_mistakes(exercise: Exercise, solution: Notebook) -> Iterator[str]
     for pattern in exercise.editable:
         if not any(map(replace(exercise, editable=(pattern,)).is_editable, given)):
             yield f"editable in exercise.toml names {pattern!r}, which is no given file"
-    for edit in restore_given_cells(solution, [notebook])[1]:
+    for edit in restore_given_cells(public_notebook(solution), [notebook])[1]:
         yield f"solution.ipynb differs from {name}: {edit}"
 
 

@@ -49,6 +49,8 @@ class RunSettings:
     pending: dict[str, dict[str, Any]] = field(default_factory=dict)
     solutions: dict[str, str] = field(default_factory=dict)
     """The solution's written answers, by the ID of the question."""
+    is_course_due: bool = False
+    """Whether `due` came from course.toml, so that it follows a change there."""
 
 
 @dataclass(frozen=True)

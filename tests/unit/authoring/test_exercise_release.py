@@ -65,7 +65,14 @@ def visible(world): return SHARED  # SECRET
 def covert(world): return helper(), visible(world)
 '''
     released = without_checks(source, ["covert"], ["visible"])
-    assert released == "import os\nSHARED = 1\n\ndef visible(world):\n    return SHARED\n"
+    assert released == "import os\nSHARED = 1\ndef visible(world): return SHARED\n"
+
+
+def test_the_rest_of_a_checks_file_keeps_its_spelling():
+    visible = """@check(\n    title="é # 1",\n)\ndef visible(w):\n    return f"{w['a']}"\n"""
+    source = f'\ufeffA = "é"; KEY = 2; B = 3\n@check()\ndef covert(): KEY\n{visible}'
+    released = without_checks(source.replace("\n", "\r\n").encode(), ["covert"], ["visible"])
+    assert released == f'A = "é"\nB = 3\n{visible}'
 
 
 def test_every_exercise_of_the_course_can_be_released(tmp_path):

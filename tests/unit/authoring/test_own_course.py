@@ -69,6 +69,8 @@ def own_course(tmp_path, monkeypatch):
     [
         ("title", "Title", "course.toml: Title: unknown key"),
         ("2020-01-06", '"6 Jan"', "weeks[1].date: must be a date"),
+        ("2020-01-06", "2020-01-06T09:00:00Z", "weeks[1].date: cannot have an offset"),
+        ("page =", 'timezone = "Berlin"\npage =', "there is no time zone 'Berlin'"),
         ("labkit:00", "00", "weeks[1].chapters: there is no chapter '00-why-containers'"),
         ("31-walrus", "30-first", "weeks[2].chapters: '30-first' is listed twice"),
         ('"30", "31"', '"30", "32"', "routes.quick.chapters: the course has no chapter '32'"),
@@ -100,6 +102,9 @@ def test_a_mistake_in_the_course_file_is_named(old, new, message):
         ("course.toml", "2999", "2019", "Week 2 (2019-01-07) would be released before Week 1"),
         ("course.toml", "01-06", "01-06\nexercises = []", "do not get your exercises/30-first"),
         (CHAPTER, '"explanation"', '"Explaination"', "write `explanation`"),
+        (CHAPTER, '"explanation"', '"Instructors-only"', "write `instructor`"),
+        (EXERCISE / "30-first.ipynb", "## Level 2", "=== END MARK SCHEME ===", "cannot tell"),
+        ("course.toml", "01-06", "01-06\ndue = 2020-01-05", "before it is released"),
         (CHAPTER, "leave 30", "leave 31", "must be `%lab leave 30`"),
         (EXERCISE / "checks.py", "level-2", "level-3", "names the cell 'level-3'"),
         (EXERCISE / "30-first.ipynb", "1000", "2000", "solution.ipynb differs"),
