@@ -101,8 +101,10 @@ def main(argv: Sequence[str]) -> int:
 
 
 def next_words(line: str) -> list[Completion]:
-    """Return the completions for a line that begins with `labkit`, or none on an error."""
-    _, *words = line.split() or [""]
+    """Return the completions for a line of `labkit`, `docker` or `kubectl`, or none on an error."""
+    program, *words = line.split() or [""]
+    if program in ("docker", "kubectl"):
+        words.insert(0, program)
     current = "" if line[-1:].isspace() or not words else words.pop()
     if words in ([], ["help"]):
         names = ((name, text) for name, (text, _) in COMMANDS.items() if name not in HIDDEN)
@@ -136,6 +138,10 @@ def _complete_subcommand(name: str, words: Sequence[str], current: str) -> list[
         return [
             Completion(view, "view", text) for view, text in views if _has_prefix(view, current)
         ]
+    if name == "env" and not words and not current.startswith("-"):
+        from labkit.client.lab_selection import existing_labs
+
+        return [Completion(lab, "lab") for lab in existing_labs() if _has_prefix(lab, current)]
     if name == "completion" and not words:
         return [Completion(shell, "shell") for shell in _SHELLS if _has_prefix(shell, current)]
     if name not in COMMANDS:

@@ -9,11 +9,12 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from labkit.base.errors import LabkitError
 from labkit.base.paths import LabPaths
 from labkit.base.sanitize import for_terminal
 from labkit.commands.advice import OUTPUT_CHARACTERS_MAX
 from labkit.commands.surface import BufferSurface
-from labkit.commands.terminal import TerminalSurface
+from labkit.commands.terminal import TerminalSurface, print_error, resume_lesson
 
 if TYPE_CHECKING:
     from labkit.client import Client
@@ -83,6 +84,7 @@ def run_docker(argv: Sequence[str], client: Client, cwd: Path) -> int:
     """Run `docker ARGV` on the standard streams, with a cell's advice if they are a terminal."""
     from labkit.commands.docker_cli import existing_names, main
 
+    resume_lesson()
     surface = _RecordingSurface()
     code = main(argv, client=client, surface=surface, cwd=cwd)
     advice, output = None, surface.output
@@ -111,6 +113,7 @@ def run_kubectl(argv: Sequence[str]) -> int:
     """Run `kubectl ARGV` on the standard streams, with a cell's advice if they are a terminal."""
     from labkit.commands.kubectl import main
 
+    resume_lesson()
     surface = _RecordingSurface()
     code = main(argv, surface=surface, cwd=Path.cwd(), paths=LabPaths.from_environment())
     wants_advice = surface.wants_advice(code) and not surface.hinted
@@ -130,6 +133,10 @@ def run_real_kubectl(program: str, argv: Sequence[str]) -> int:
     from labkit.commands.kubectl.commands import GLOBAL, command_tree
     from labkit.commands.kubectl.suggestions import hint_for_error
 
+    try:
+        resume_lesson()
+    except LabkitError as error:
+        return print_error(error, "labkit")
     line = read_line(command_tree(), "", argv, GLOBAL)
     is_session = any(map(line.flags.get, ("stdin", "follow", "watch", "watch-only")))
     if is_session or not line.flags.values or line.verb in ("edit", "port-forward", "proxy"):

@@ -52,7 +52,7 @@ GROUPS = {
         "drill": Entry(
             "Repair a broken application, given the symptom",
             terminal="practice.drills.cli:run_in_terminal",
-            magic="lab:run_practice drills.cli",
+            magic="kernel_lab:run_practice drill",
             operands="[TOPIC|COMMAND]",
         ),
         "review": Entry(
@@ -64,7 +64,7 @@ GROUPS = {
         "exam": Entry(
             "Take a timed practice exam",
             terminal="practice.drills.exam:run_in_terminal",
-            magic="lab:run_practice drills.exam",
+            magic="kernel_lab:run_practice exam",
             operands="COMMAND",
         ),
         "project": Entry(
@@ -143,8 +143,10 @@ GROUPS = {
             "Run a command on the lab host", terminal="commands.lab.host:main", instead="%host"
         ),
         "env": Entry(
-            "Print shell lines that point docker at the lab",
+            "Point docker and kubectl at your lab, or at a lesson's",
             terminal="commands.lab.daemon:main env",
+            magic="kernel_lab:run_env",
+            operands="[LAB]",
         ),
         "open": Entry(
             "Open a port of a container, service/NAME or localhost, or show terminal commands",

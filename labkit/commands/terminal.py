@@ -257,6 +257,19 @@ def print_error(error: LabkitError, program: str) -> int:
     return error.exit_code
 
 
+def resume_lesson() -> None:
+    """Resume the lesson's lab that this shell has selected, if any. Raises LabkitError."""
+    from labkit.base.paths import LabPaths
+
+    paths = LabPaths.from_environment()
+    if paths != paths.own:  # other commands do not pay for these imports
+        from labkit.base.lesson_labs import lab_at
+        from labkit.client.lesson_labs import use
+
+        if lab := lab_at(paths):
+            use(lab)
+
+
 def run_for_lab(
     name: str, work: Callable[[LabClient, TerminalSurface], int], *, timeout_s: float | None = None
 ) -> int:
@@ -267,6 +280,7 @@ def run_for_lab(
     lab.wake = ensure_daemon
     surface = TerminalSurface()
     try:
+        resume_lesson()
         return work(lab, surface)
     except LabkitError as error:
         return print_error(error, f"labkit {name}")

@@ -118,11 +118,14 @@ TABLE = Tree(
         ),
         Command(
             "env",
-            "[OPTIONS]",
-            'Print shell lines that point docker at the lab\n\nUse them with: eval "$(labkit env)"',
+            "[OPTIONS] [LAB]",
+            'Print shell lines that point docker at the lab\n\nUse them with: eval "$(labkit env)"'
+            "\n\nWith LAB, such as chapter-05, exercise-09, practice or own, the shell moves to "
+            "that lab and names it in its prompt.",
             "daemon:env",
-            operands=(0, 0),
+            operands=(0, 1),
             flags="""
+--builtin      | With LAB: use labkit's docker command instead of setting DOCKER_HOST
 --contexts     | Make the nodes contexts of the real client, even if that hides your logins
 --node string  | Use this simulated node (`labkit nodes`) instead of the lab host
 --shell string | Shell syntax to print: sh or fish (default "sh")

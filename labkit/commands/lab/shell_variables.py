@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 import os
-import shlex
+from contextlib import closing
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import CommandError
 from labkit.base.paths import LabPaths
+from labkit.client import LabClient, ensure_daemon
+from labkit.client.lab_selection import find_lab, selected, selection
 from labkit.client.node_contexts import node_contexts
 from labkit.commands.docker.context.real_client import hides_own_config, write_lab_config
+from labkit.commands.lab.shell_lab import assignments, entering_lines, leaving_lines
+from labkit.commands.terminal import resume_lesson
 
 if TYPE_CHECKING:
-    from labkit.client import Client
     from labkit.commands.grammar.tree import Call
 
 __all__ = ["print_variables"]
@@ -30,17 +33,37 @@ _NO_CONTEXTS = (
 
 def print_variables(call: Call) -> None:
     """Print the lines that set or unset the variables. Raises CommandError."""
-    paths, node = LabPaths.from_environment(), call.flags["node"]
     is_fish = call.flags["shell"] == "fish"
     if call.flags["unset"]:
         verb = "set -e" if is_fish else "unset"
-        call.surface.out(f"{verb} {' '.join(_names_to_unset(paths))}\n")
-        return
-    docker_socket = _node_socket(call.client, node) if node else paths.docker_socket
+        names = " ".join(_names_to_unset(LabPaths.from_environment()))
+        lines = [*leaving_lines(is_fish=is_fish), f"{verb} {names}"]
+    elif call.args:
+        previous = selection()
+        with selected(find_lab(call.args[0])):
+            lines = entering_lines(previous, is_fish=is_fish)
+            has_lost_engine = "DOCKER_HOST" in previous.keys() - os.environ.keys()
+            if has_lost_engine or not call.flags["builtin"]:
+                lines += _client_lines(call, is_fish=is_fish)
+    elif call.flags["builtin"]:
+        raise CommandError("--builtin needs the name of a lab", hint="labkit env --builtin own")
+    else:
+        lines = _client_lines(call, is_fish=is_fish)
+    call.surface.out("\n".join(lines) + "\n")
+
+
+def _client_lines(call: Call, *, is_fish: bool) -> list[str]:
+    resume_lesson()
+    paths, node = LabPaths.from_environment(), call.flags["node"]
+    docker_socket = _node_socket(node) if node else paths.docker_socket
     # A client with buildx would otherwise ask for BuildKit, which the engine does not have.
-    values = {"DOCKER_HOST": f"unix://{docker_socket}", "DOCKER_BUILDKIT": "0"}
+    values: dict[str, str | None] = {
+        "DOCKER_HOST": f"unix://{docker_socket}",
+        "DOCKER_BUILDKIT": "0",
+    }
     comments = [_DEPRECATION]
-    if paths.kubeconfig.exists():  # only while a cluster runs, or kubectl would miss the user's own
+    # Outside a lesson only while a cluster runs, or kubectl would miss the user's own.
+    if paths.kubeconfig.exists() or paths != paths.own:
         values["KUBECONFIG"] = str(paths.kubeconfig)
     if call.flags["contexts"] or (node_contexts() and not hides_own_config()):
         values["DOCKER_CONFIG"] = str(write_lab_config())
@@ -49,13 +72,11 @@ def print_variables(call: Call) -> None:
     if not call.surface.stdout_is_terminal:  # eval hides comments
         for comment in comments:
             call.surface.hint(comment)
-    template = "set -gx {} {};" if is_fish else "export {}={}"
-    lines = [template.format(name, shlex.quote(value)) for name, value in values.items()]
     usage = f"labkit env --node {node}" if node else "labkit env"
+    usage = " ".join([usage, *call.args])
     usage = f"{usage} | source" if is_fish else f'eval "$({usage})"'
     comments += ["Run this to point your shell at the lab:", usage]
-    lines += [f"# {comment}" for comment in comments]
-    call.surface.out("\n".join(lines) + "\n")
+    return assignments(values, is_fish=is_fish) + [f"# {comment}" for comment in comments]
 
 
 def _names_to_unset(paths: LabPaths) -> list[str]:
@@ -66,8 +87,9 @@ def _names_to_unset(paths: LabPaths) -> list[str]:
     return names
 
 
-def _node_socket(lab: Client, name: str) -> str:
-    nodes = lab.json("GET", "/v1/nodes")
+def _node_socket(name: str) -> str:
+    with closing(LabClient(f"unix://{ensure_daemon().lab_socket}")) as lab:
+        nodes = lab.json("GET", "/v1/nodes")
     match = next((node for node in nodes if node["name"] == name), None)
     if match is None:
         names = ", ".join(node["name"] for node in nodes[:5])

@@ -14,12 +14,17 @@ __all__ = ["prepare_hub_user"]
 _COURSE = "labkit-course"
 
 
+def is_course_hub() -> bool:
+    """Return whether JupyterHub has started this server for a learner."""
+    return bool(os.environ.get("JUPYTERHUB_USER")) and os.environ.get("LABKIT_HUB") != "off"
+
+
 def prepare_hub_user(root: Path, log: logging.Logger) -> threading.Thread | None:
     """Under JupyterHub, update the course copy below `root` and start the lab in a thread.
 
     Errors are logged: the server must start, and a notebook's first cell reports them again.
     """
-    if not os.environ.get("JUPYTERHUB_USER") or os.environ.get("LABKIT_HUB") == "off":
+    if not is_course_hub():
         return None
     from labkit.tutor.learner_copy import copy_course
 

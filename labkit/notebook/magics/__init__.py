@@ -34,6 +34,7 @@ class _Loaded:
     def __init__(self, shell: Any) -> None:
         from labkit.notebook.magics.bare_lines import BareLines
         from labkit.notebook.magics.exercise_setup import ExerciseSetup
+        from labkit.notebook.magics.kernel_lab import KernelLab
         from labkit.notebook.magics.outdated_kernel import UpdateWatcher
         from labkit.notebook.magics.session import Session
         from labkit.notebook.magics.shell_escapes import ShellEscapes
@@ -42,6 +43,7 @@ class _Loaded:
         self.shell_escapes = ShellEscapes()
         self.bare_lines = BareLines(shell)
         self.exercise_setup = ExerciseSetup(shell)
+        self.kernel_lab = KernelLab(shell)
         self.update_watcher = UpdateWatcher(shell)
         self._shell = shell
         self._notebook: Notebook | None = None
@@ -118,6 +120,7 @@ def load_ipython_extension(ipython: Any) -> None:
     loaded.shell_escapes.install(ipython)
     ipython.input_transformers_cleanup.append(loaded.bare_lines)
     loaded.update_watcher.install()
+    loaded.kernel_lab.install()
     matcher = completion.install(ipython, loaded.notebook)
     setattr(ipython, _ATTRIBUTE, (loaded, matcher))
     # A grader that starts thousands of kernels needs a daemon only if a cell uses one.
@@ -145,6 +148,7 @@ def unload_ipython_extension(ipython: Any) -> None:
     loaded.shell_escapes.uninstall(ipython)
     ipython.input_transformers_cleanup.remove(loaded.bare_lines)
     loaded.update_watcher.uninstall()
+    loaded.kernel_lab.uninstall()
     loaded.exercise_setup.uninstall()
     loaded.shell_escapes.after_cell()
     if loaded.session.has_jobs:

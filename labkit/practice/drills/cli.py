@@ -11,6 +11,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import Conflict, Forbidden, InvalidParameter, LabkitError, NotFound
+from labkit.client.lab_selection import current_name
 from labkit.commands.grammar.dispatch import dispatch, whole_number
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.surface import Table
@@ -19,6 +20,7 @@ from labkit.coursefiles.files import course_files
 from labkit.practice.drills import session
 from labkit.practice.drills.catalog import FAULTS
 from labkit.practice.drills.drill import Drill, choose_drill, topic_of_fault
+from labkit.practice.drills.location import announce, in_lab_of
 from labkit.practice.drills.runner import Runner
 from labkit.practice.drills.session import open_runner, program, say
 from labkit.practice.drills.solution import command, lesson, replay
@@ -66,6 +68,7 @@ TABLE = Tree(
         ),
         Command("show", "", "Show the symptom again", "cli:show", _NONE),
         Command("check", "", "Judge the application's behavior", "cli:check", _NONE),
+        Command("again", "", "Undo your changes, and build the same drill", "cli:again", _NONE),
         Command("hint", "", "Show the next hint", "cli:hint", _NONE),
         Command(
             "solution",
@@ -165,10 +168,25 @@ def start(call: Call) -> None:
             state.update(assigned=call.flags["assigned"], in_state=drill.is_in_state)
             _build(runner, state)
     _describe(call, drill, {**state, "observation": runner.observation})
+    announce(call, _STATE)
 
 
-def _build(runner: Runner, state: dict[str, Any]) -> None:
-    runner.ensure_unused()
+@in_lab_of(_STATE)
+def again(call: Call) -> None:
+    """Run `drill again`. Edited files go to the trash."""
+    with session.build_lock():
+        drill, state = _current(call)
+        with open_runner(call, drill, state["parent"]) as runner:
+            session.change_state(_STATE, state, building=True)
+            runner.remove()
+            _build(runner, state, is_repeated=True)
+    _describe(call, *_current(call))
+
+
+def _build(runner: Runner, state: dict[str, Any], *, is_repeated: bool = False) -> None:
+    if not is_repeated:  # otherwise, what remains under its names is the learner's addition to it
+        runner.ensure_unused()
+    state = {**state, "lab": current_name()}
     # Stored first, so that the next command can clean up or resume if this process is killed.
     session.save_state(_STATE, {**state, "building": True})
     try:
@@ -204,6 +222,7 @@ def _resume(call: Call) -> tuple[Drill, dict[str, Any]]:
     return _current(call)
 
 
+@in_lab_of(_STATE)
 def show(call: Call) -> None:
     """Run `drill show`."""
     _describe(call, *_resume(call))
@@ -214,7 +233,10 @@ def _describe(call: Call, drill: Drill, state: dict[str, Any]) -> None:
     size = "a build-it task" if drill.faults[0].is_task else f"{count} fault{'s' * (count > 1)}"
     say(call, f"Drill {drill.seed} ({drill.scenario.name}, {size})", "")
     say(call, session.describe(call, drill, state["parent"], str(state.get("observation", ""))), "")
-    say(call, f"Next: `{program(call)} drill check`. There are also `hint`, `solution` and `stop`.")
+    if program(call) == "labkit":
+        say(call, "Next: `labkit drill check`. There are also `hint`, `solution` and `stop`.")
+    else:
+        say(call, "Next: `%check` or `%hint`. There are also `%lab drill solution` and `stop`.")
 
 
 def _record_once(drill: Drill, state: dict[str, Any], results: dict[str, bool]) -> None:
@@ -230,6 +252,7 @@ def _revealed(drill: Drill, state: dict[str, Any]) -> list[str]:
     return [name for name in drill.names if name in shown]
 
 
+@in_lab_of(_STATE)
 def check(call: Call) -> int:
     """Run `drill check`. Return 1 unless every requirement is met."""
     drill, state = _resume(call)
@@ -249,6 +272,7 @@ def check(call: Call) -> int:
     return 0
 
 
+@in_lab_of(_STATE)
 def hint(call: Call) -> None:
     """Run `drill hint`: show the hints so far and one more, except for repaired faults."""
     drill, state = _resume(call)
@@ -286,6 +310,7 @@ def hint(call: Call) -> None:
             say(call, f"Hint {number} of {len(hints)}. {drill.fill(text)}")
 
 
+@in_lab_of(_STATE)
 def solution(call: Call) -> None:
     """Run `drill solution`. Each fault is built again alone, because one can mask another."""
     drill, state = _current(call)
@@ -307,6 +332,7 @@ def _remove(call: Call, drill: Drill, state: dict[str, Any]) -> None:
     session.save_state(_STATE, None)
 
 
+@in_lab_of(_STATE)
 def stop(call: Call) -> None:
     """Run `drill stop`."""
     drill, state = _current(call)

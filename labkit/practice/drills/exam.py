@@ -12,6 +12,7 @@ from random import Random
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, NotFound
+from labkit.client.lab_selection import current_name
 from labkit.commands.advice.exam_mode import pause_advice, resume_advice
 from labkit.commands.grammar.dispatch import dispatch, whole_number
 from labkit.commands.grammar.tree import Call, Command, Tree
@@ -22,6 +23,7 @@ from labkit.judging.checks import CannotJudge, Check, CheckResult, Verdict
 from labkit.practice.drills import session
 from labkit.practice.drills.catalog import FAULTS
 from labkit.practice.drills.drill import Drill
+from labkit.practice.drills.location import announce, in_lab_of
 from labkit.practice.drills.runner import Runner
 from labkit.practice.drills.session import open_runner, program, say
 from labkit.practice.drills.solution import replay, show_solution, solve
@@ -297,7 +299,7 @@ def start(call: Call) -> None:
         runner.ensure_unused()  # the cluster starts before the clock does
     state = {"seeds": [t.seed for t in tasks], "names": [t.names[0] for t in tasks], "open": 0}
     ends = int(time.time()) + 60 * call.flags["minutes"]
-    session.save_state(_STATE, {**state, "ends": ends, "results": {}})
+    session.save_state(_STATE, {**state, "ends": ends, "results": {}, "lab": current_name()})
     say(call, f"Practice exam {seed}. {_NOTICE}", "")
     status(call)
     say(
@@ -306,6 +308,7 @@ def start(call: Call) -> None:
         "open another, or run `submit` or `finish`. Only what is recorded in time counts. "
         "During the exam, commands give no advice.",
     )
+    announce(call, _STATE)
 
 
 def status(call: Call) -> None:
@@ -323,6 +326,7 @@ def status(call: Call) -> None:
     say(call, "", f"{_time_left(state).capitalize()}.")
 
 
+@in_lab_of(_STATE)
 def task(call: Call) -> None:
     """Run `exam task`. A task is built when it is first opened, and stays until it is removed."""
     with session.build_lock():
@@ -342,6 +346,7 @@ def task(call: Call) -> None:
 
 
 @session.build_lock()
+@in_lab_of(_STATE)
 def submit(call: Call) -> None:
     """Run `exam submit`. As in an exam, the result is not shown."""
     tasks, state = _current(call)
@@ -362,6 +367,7 @@ def submit(call: Call) -> None:
 
 
 @session.build_lock()
+@in_lab_of(_STATE)
 def finish(call: Call) -> None:
     """Run `exam finish`. Another run shows the same result."""
     tasks, state = _current(call)
@@ -460,6 +466,7 @@ def _open_copy(call: Call, drill: Drill) -> Iterator[Runner]:
 
 
 @session.build_lock()
+@in_lab_of(_STATE)
 def check(call: Call) -> int:
     """Run `exam check`. A success counts for review, and not for the score."""
     tasks, state = _finished(call)
@@ -478,6 +485,7 @@ def check(call: Call) -> int:
 
 
 @session.build_lock()
+@in_lab_of(_STATE)
 def solution(call: Call) -> None:
     """Run `exam solution`."""
     tasks, _ = _finished(call)
@@ -492,6 +500,7 @@ def remove(call: Call) -> None:
     _remove_tasks(call)
 
 
+@in_lab_of(_STATE)
 def _remove_tasks(call: Call) -> None:
     tasks, state = _finished(call)
     for number, drill in tasks.items():

@@ -18,6 +18,7 @@ from labkit.base.errors import (
     Conflict,
     SystemFailure,
 )
+from labkit.base.lesson_labs import current_lab
 from labkit.base.paths import LabPaths
 from labkit.base.polling import wait_until
 from labkit.client import Client, LabClient
@@ -81,9 +82,12 @@ def _split_off(words: list[str], *operator: str) -> tuple[list[str], str]:
 
 def _file_text(name: str, text: str, owner: str) -> str:
     """Return a file as the learner gets it. A script's `docker` is labkit's, from any shell."""
+    lab = current_lab()
+    variables = {OWNER_VARIABLE: owner, **(lab.environment() if lab else {})}
+    exports = " ".join(f"{name}={shlex.quote(value)}" for name, value in variables.items())
     preamble = (
         '#!/bin/sh\ncd "$(dirname "$0")" || exit\n'
-        f"export {OWNER_VARIABLE}={shlex.quote(owner)}\n"
+        f"export {exports}\n"
         f'docker() {{ {shlex.quote(sys.executable)} -P -m labkit.cli docker "$@"; }}\n\n'
     )
     return preamble + text if name.endswith(".sh") else text

@@ -164,7 +164,7 @@ def build_lock() -> Iterator[None]:
 
     The kernel releases the lock of a killed process. Raises Conflict if another process holds it.
     """
-    home = LabPaths.from_environment().home
+    home = LabPaths.from_environment().own.home
     home.mkdir(mode=0o700, parents=True, exist_ok=True)
     with (home / "drills.lock").open("a") as file:
         try:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shutil
 from collections.abc import Sequence
+from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 from shlex import quote
@@ -12,6 +13,8 @@ from typing import TYPE_CHECKING
 
 from labkit.base.errors import InvalidParameter
 from labkit.base.paths import LabPaths
+from labkit.client import LabClient, ensure_daemon
+from labkit.client.lab_selection import OWN, current_name, selected
 from labkit.commands.grammar.dispatch import dispatch
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.lab.shell import wrappers_without
@@ -26,7 +29,6 @@ from labkit.tutor.learner_copy import refresh_start_page
 from labkit.tutor.progress import milestones_done, record_milestone
 
 if TYPE_CHECKING:
-    from labkit.client import LabClient
     from labkit.commands.surface import Surface
 
 __all__ = [
@@ -108,6 +110,11 @@ TABLE = Tree(
 def run(words: Sequence[str], lab: LabClient, surface: Surface, prog: str = "labkit") -> int:
     """Run `project …`."""
     tree = replace(TABLE, program=f"{prog} project")
+    if current_name() != OWN:
+        surface.hint(f"The project uses your own lab, not {current_name()}. See: {prog} env own")
+        with selected(None), closing(LabClient(timeout_s=None)) as own:
+            own.wake = ensure_daemon
+            return run(words, own, surface, prog)
     return dispatch(tree, words or ["list"], lab, surface, package=__package__, misuse=2)
 
 

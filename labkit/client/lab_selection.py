@@ -1,0 +1,94 @@
+"""Labs by name, as shells, notebooks and drills select them, and where the learner works now."""
+
+from __future__ import annotations
+
+import json
+import os
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+from labkit.base.errors import NotFound
+from labkit.base.lesson_labs import PRACTICE, LessonLab, all_labs, current_lab, is_enabled, lab_of
+from labkit.base.paths import LabPaths
+from labkit.base.stored_file import replace_file
+from labkit.client.lesson_labs import select
+
+OWN = "own"
+"""The name of the learner's lab."""
+_VARIABLES = ("LABKIT_HOME", "LABKIT_RUN", "DOCKER_HOST", "DOCKER_CONTEXT", "KUBECONFIG")
+
+
+def current_name() -> str:
+    """Return the name of the lab that the environment selects."""
+    lab = current_lab()
+    return lab.name if lab else OWN
+
+
+def title_of(name: str) -> str:
+    """Return a lab as a sentence names it."""
+    return "your own lab" if name == OWN else f"the lab {name}"
+
+
+def existing_labs() -> dict[str, LessonLab | None]:
+    """Return the lessons' labs by name, with None for the learner's."""
+    return {OWN: None, **{lab.name: lab for lab in all_labs()}}
+
+
+def find_lab(name: str) -> LessonLab | None:
+    """Return the lab with this name, or None for the learner's. Raises LabkitError."""
+    if name == PRACTICE and not is_enabled():
+        return None
+    labs = existing_labs()
+    if name in labs:
+        return labs[name]
+    if name == PRACTICE:
+        return lab_of(PRACTICE, Path())
+    raise NotFound(
+        f"there is no lab {name!r}: a lesson gets its lab when you run its first cell",
+        hint=f"one of: {', '.join(dict.fromkeys([*labs, PRACTICE]))}",
+    )
+
+
+def selection() -> dict[str, str]:
+    """Return the variables that select this process's lab, engine and cluster."""
+    return {name: os.environ[name] for name in _VARIABLES if name in os.environ}
+
+
+def restore(variables: Mapping[str, str]) -> None:
+    """Return to an earlier `selection`."""
+    os.environ.update(variables)
+    for name in _VARIABLES - variables.keys():
+        os.environ.pop(name, None)
+
+
+@contextmanager
+def selected(lab: LessonLab | None) -> Iterator[None]:
+    """Select a lab until the block ends."""
+    previous = selection()
+    try:
+        select(lab)
+        yield
+    finally:
+        restore(previous)
+
+
+def _last_cell_file() -> Path:
+    return LabPaths.from_environment().own.home / "last-cell.json"
+
+
+def record_last_cell() -> None:
+    """Record the lab and the directory of the cell that has just run, for new terminals."""
+    with suppress(OSError):
+        name, directory = current_name(), Path.cwd()
+        if last_cell() != (name, directory):
+            replace_file(_last_cell_file(), json.dumps({"lab": name, "directory": str(directory)}))
+
+
+def last_cell() -> tuple[str, Path] | None:
+    """Return the name of the lab and the directory in which the learner last ran a cell."""
+    try:
+        record = json.loads(_last_cell_file().read_bytes())
+        return str(record["lab"]), Path(record["directory"])
+    except (OSError, ValueError, KeyError, TypeError):
+        return None

@@ -1,0 +1,98 @@
+"""The shell lines of `labkit env LAB`, which move a shell into a lab and name it in the prompt."""
+
+from __future__ import annotations
+
+import os
+from shlex import quote
+
+from labkit.base.errors import SystemFailure
+from labkit.base.paths import LabPaths
+from labkit.client.lab_selection import current_name
+from labkit.commands.lab.client_scripts import write_scripts
+from labkit.kubeapi.programs import TERMINAL_SCRIPTS
+
+LAB_VARIABLE = "LABKIT_LAB"
+"""The name of a shell's lab, for its prompt. It selects nothing."""
+
+# A function can move its shell to the practice lab, and scripts do not inherit it.
+_SH = """\
+case $- in *i*)
+PS1="($LABKIT_LAB) ${PS1#"${_labkit_prompt-}"}"; _labkit_prompt="($LABKIT_LAB) ";
+alias labkit >/dev/null 2>&1 || eval 'labkit() {
+    case "${1-} ${2-}" in
+        *" "check|*" "hint|*" "show|*" "again|*" "solution|*" "stop) ;;
+        *" "list|*" "assign|*" "-h|*" "--help) ;;
+        "drill "*|"exam start") eval "$(command labkit env --builtin practice)" ;;
+    esac;
+    command labkit "$@";
+}';
+esac;"""
+_FISH = """\
+if status is-interactive; and not functions -q __labkit_prompt
+    functions -c fish_prompt __labkit_prompt
+    function fish_prompt
+        set -l prompt (__labkit_prompt | string collect)
+        set -q LABKIT_LAB; and printf '(%s) ' $LABKIT_LAB
+        printf %s $prompt
+    end
+    function labkit
+        switch "$argv[1] $argv[2]"
+            case '* '{check,hint,show,again,solution,stop,list,assign,-h,--help}
+            case 'drill *' 'exam start'
+                set -q LABKIT_LAB; and command labkit env --shell fish --builtin practice | source
+        end
+        command labkit $argv
+    end
+end"""
+_SH_UNDO = """\
+case $- in *i*) PS1="${PS1#"${_labkit_prompt-}"}"; unset _labkit_prompt; unset -f labkit; esac"""
+
+
+def assignments(values: dict[str, str | None], *, is_fish: bool) -> list[str]:
+    """Return the lines that export variables, and that unset those whose value is None."""
+    export, unset = ("set -gx {} {};", "set -e {};") if is_fish else ("export {}={}", "unset {}")
+    return [
+        unset.format(name) if value is None else export.format(name, quote(value))
+        for name, value in values.items()
+    ]
+
+
+def entering_lines(previous: dict[str, str], *, is_fish: bool) -> list[str]:
+    """Return the lines that take a shell from its `previous` selection to this process's lab."""
+    paths = LabPaths.from_environment()
+    values: dict[str, str | None] = {name: None for name in previous if name not in os.environ}
+    values |= {"LABKIT_HOME": str(paths.home), "LABKIT_RUN": str(paths.run)}
+    values[LAB_VARIABLE] = current_name()
+    if TERMINAL_SCRIPTS not in os.get_exec_path()[0]:
+        paths.own.prepare()
+        try:
+            scripts = write_scripts(paths.own.home, hides_installed=True)
+        except OSError as error:
+            raise SystemFailure(
+                f"cannot write the shell's commands to {paths.own.home}: {error.strerror}",
+                hint="make room on that disk",
+            ) from error
+        values["PATH"] = os.pathsep.join((str(scripts), *_path_without_scripts(paths)))
+    # With semicolons, `eval $(…)` works without quotes too.
+    lines = [f"{line.removesuffix(';')};" for line in assignments(values, is_fish=is_fish)]
+    return [*lines, _FISH if is_fish else _SH]
+
+
+def leaving_lines(*, is_fish: bool) -> list[str]:
+    """Return the lines that undo `entering_lines`, if this shell has run them."""
+    if LAB_VARIABLE not in os.environ:
+        return []
+    own = LabPaths.from_environment().own
+    values = {
+        "LABKIT_HOME": str(own.home),
+        "LABKIT_RUN": str(own.run),
+        "PATH": os.pathsep.join(_path_without_scripts(own)),
+        LAB_VARIABLE: None,
+    }
+    lines = [f"{line.removesuffix(';')};" for line in assignments(values, is_fish=is_fish)]
+    return lines if is_fish else [*lines, f"{_SH_UNDO};"]
+
+
+def _path_without_scripts(paths: LabPaths) -> list[str]:
+    prefix = str(paths.own.home / TERMINAL_SCRIPTS)
+    return [directory for directory in os.get_exec_path() if not directory.startswith(prefix)]

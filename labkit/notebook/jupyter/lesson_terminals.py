@@ -1,0 +1,119 @@
+"""The lab, the directory and the startup files of a new terminal in a course's JupyterLab.
+
+A terminal starts where the learner last ran a cell. A request to Jupyter's `POST /api/terminals`
+may name another lab, as in `{"lab": "chapter-05"}`.
+"""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+from shlex import join, quote
+from typing import Any
+
+from tornado import web
+
+from labkit.base.errors import LabkitError
+from labkit.base.lesson_labs import PRACTICE, all_labs
+from labkit.base.stored_file import replace_file
+from labkit.client.lab_selection import OWN, existing_labs, find_lab, last_cell
+from labkit.client.ownership.files import workdir_name
+from labkit.commands.lab.shell_lab import LAB_VARIABLE
+
+# The lab is selected after the user's own files, which may set the prompt, PATH or LABKIT_HOME.
+_ENTER = """\
+PATH={scripts}:$PATH
+eval "$(command labkit env --builtin "$LABKIT_LAB")"
+"""
+_STARTUP_FILES = {
+    "bashrc": f"""\
+[ -r ~/.bashrc ] && . ~/.bashrc
+{_ENTER}eval "$(command labkit completion bash)"
+complete -o default -F _labkit docker kubectl
+""",
+    "shrc": f"""\
+ENV=$LABKIT_USER_RC; unset LABKIT_USER_RC
+[ -r "$ENV" ] && . "$ENV"
+{_ENTER}""",
+    ".zshenv": f"""\
+ZDOTDIR=$LABKIT_USER_RC; unset LABKIT_USER_RC
+[[ -r $ZDOTDIR/.zshenv ]] && . "$ZDOTDIR/.zshenv"
+_labkit_start() {{
+precmd_functions=(${{precmd_functions:#_labkit_start}})
+{_ENTER}(( $+functions[compdef] )) || {{ autoload -Uz compinit; compinit -i -D; }}
+eval "$(command labkit completion zsh)"
+compdef _labkit docker kubectl
+}}
+precmd_functions+=(_labkit_start)
+""",
+    "config.fish": """\
+set -gx PATH {scripts} $PATH
+command labkit env --shell fish --builtin $LABKIT_LAB | source
+command labkit completion fish | source
+complete -c docker -c kubectl -f -a '(__labkit_next)'
+""",
+}
+
+
+def start_in_lessons(manager: Any, root: Path, scripts: Path) -> None:
+    """Make a terminal manager start its shells in the current lesson. Raises OSError."""
+    startup = scripts / "startup"
+    startup.mkdir(exist_ok=True)
+    for name, text in _STARTUP_FILES.items():
+        replace_file(startup / name, text.replace("{scripts}", quote(str(scripts))))
+    command, variables = _with_startup_file(manager.shell_command, startup)
+    create = manager.create
+
+    def create_in_lesson(**options: Any) -> Any:
+        if "shell_command" in options:  # such as the client of `%docker run -it`
+            return create(**options)
+        try:
+            name, directory = _location(root, options.pop("lab", None), options.get("cwd"))
+            lab = find_lab(name)
+        except LabkitError as error:
+            raise web.HTTPError(404, "%s", error.message) from error
+        environment = {**variables, **(lab.environment() if lab else {}), LAB_VARIABLE: name}
+        environment.update(options.get("extra_env") or {})
+        options.update(cwd=str(directory), shell_command=command, extra_env=environment)
+        return create(**options)
+
+    manager.create = create_in_lesson
+
+
+def _with_startup_file(command: list[str], startup: Path) -> tuple[list[str], dict[str, str]]:
+    """Return a shell's command and variables with which it also reads labkit's startup file."""
+    shell, *options = command
+    match Path(shell).name if set(options) <= {"-l", "--login", "-i"} else "":
+        case "bash":
+            argv = [shell, "--rcfile", str(startup / "bashrc")]
+            is_login = {"-l", "--login"} & set(options)  # a login shell ignores --rcfile
+            return [shell, "-l", "-c", f"exec {join(argv)}"] if is_login else argv, {}
+        case "zsh":
+            user_directory = os.environ.get("ZDOTDIR") or str(Path.home())
+            return command, {"ZDOTDIR": str(startup), "LABKIT_USER_RC": user_directory}
+        case "fish":
+            return [*command, "-C", join(["source", str(startup / "config.fish")])], {}
+        case "sh" | "dash" | "ash":
+            user_file = os.environ.get("ENV", "")
+            return command, {"ENV": str(startup / "shrc"), "LABKIT_USER_RC": user_file}
+    return command, {}
+
+
+def _location(root: Path, name: object, cwd: str | None) -> tuple[str, Path]:
+    """Return the name of a new terminal's lab, and its directory. Raises LabkitError."""
+    # Jupyter resolves the file browser's top directory, "", to where the server was started.
+    start = root if cwd in (None, os.path.realpath("")) else Path(str(cwd))
+    last_name, last_directory = last_cell() or (OWN, root)
+    is_usable = last_name in existing_labs() and last_directory.is_dir()
+    if is_usable and name in (None, last_name) and last_directory.is_relative_to(start):
+        return last_name, last_directory
+    if name is not None:
+        lab = find_lab(str(name))
+        directories = [lab.directory / workdir_name(lab.owner), lab.directory] if lab else []
+        return str(name), next(filter(Path.is_dir, directories), start)
+    for lab in all_labs():
+        is_chapter = lab.owner.startswith("chapter:")
+        directory = lab.directory / workdir_name(lab.owner) if is_chapter else lab.directory
+        if start.is_relative_to(directory) and lab.owner != PRACTICE and not lab.is_temporary:
+            return lab.name, start
+    return OWN, start

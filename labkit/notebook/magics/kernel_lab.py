@@ -1,0 +1,136 @@
+"""A notebook's visit to another lab, for a drill, an exam or `%lab env`."""
+
+from __future__ import annotations
+
+from html import escape
+from typing import TYPE_CHECKING, Any
+
+from labkit.base.errors import InvalidParameter, LabkitError
+from labkit.base.lesson_labs import PRACTICE, current_lab, is_enabled
+from labkit.client import lab_selection
+from labkit.client.lab_selection import current_name, find_lab, title_of
+from labkit.client.lesson_labs import select, use
+from labkit.commands.subcommands import load_handler
+from labkit.tutor.unattended import is_attended
+
+if TYPE_CHECKING:
+    from labkit.notebook.magics.line import Notebook
+    from labkit.notebook.magics.surface import NotebookSurface
+
+
+class KernelLab:
+    """The hooks that say which lab a shell's cells reach, while that is not the notebook's."""
+
+    def __init__(self, shell: Any) -> None:
+        self._shell = shell
+        self._origin = ""
+        self._origin_variables: dict[str, str] = {}
+        self._visited = ""
+        self.activity = "drill"
+        """What the learner last worked on here: `drill` or `exam`."""
+
+    def install(self) -> None:
+        """Register the hooks."""
+        self._shell.events.register("pre_run_cell", self._before_cell)
+        self._shell.events.register("post_run_cell", self._after_cell)
+
+    def uninstall(self) -> None:
+        """Unregister the hooks, and end a visit."""
+        self._shell.events.unregister("pre_run_cell", self._before_cell)
+        self._shell.events.unregister("post_run_cell", self._after_cell)
+        self.end_visit()
+
+    @property
+    def is_visiting(self) -> bool:
+        """Whether another lab is selected. A lesson's own cell selects the lesson's again."""
+        return self._visited == current_name()
+
+    def visit(self, name: str) -> None:
+        """Use a lab from now on. Raises LabkitError."""
+        if name == current_name():
+            return
+        lab = find_lab(name)
+        if not self.is_visiting:
+            self._origin, self._origin_variables = current_name(), lab_selection.selection()
+        if lab:
+            use(lab)
+        select(lab)
+        self._visited = current_name()
+        if self._visited == self._origin:
+            self.end_visit()
+
+    def end_visit(self) -> None:
+        """Return to the notebook's lab."""
+        if self.is_visiting:
+            lab_selection.restore(self._origin_variables)
+        self._visited = ""
+
+    def _before_cell(self, _info: Any) -> None:
+        if self.is_visiting and is_attended(self._shell) and (lab := current_lab()):
+            try:
+                use(lab)
+            except LabkitError as error:
+                _show_note(f"cannot resume {title_of(lab.name)}: {error.message}")
+
+    def _after_cell(self, _result: Any = None) -> None:
+        if not is_attended(self._shell):
+            return
+        lab_selection.record_last_cell()
+        if self.is_visiting:
+            _show_note(
+                f"This notebook uses {title_of(self._visited)}. "
+                f"Back to {title_of(self._origin)}: %lab env {self._origin}"
+            )
+
+
+def _show_note(text: str) -> None:
+    from labkit.views.common.output import show
+    from labkit.views.common.style import with_style
+
+    show(text, with_style(f"<span class='lk-note'>{escape(text)}</span>"))
+
+
+def kernel_lab_of(notebook: Notebook) -> KernelLab:
+    """Return the hooks that the extension has installed in a notebook's shell."""
+    hooks: KernelLab = notebook.shell._labkit_notebook[0].kernel_lab
+    return hooks
+
+
+def run_env(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+    """Run `%lab env [LAB]`."""
+    if len(words) > 1:
+        raise InvalidParameter("%lab env takes at most the name of a lab", hint="%lab env own")
+    if words:
+        kernel_lab_of(notebook).visit(words[0])
+    name = current_name()
+    surface.out(f'Commands reach {title_of(name)}. In a terminal: eval "$(labkit env {name})"\n')
+    return 0
+
+
+def run_practice(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+    """Run `%lab drill` or `%lab exam`, and keep the notebook in its lab for as long as it lasts."""
+    from labkit.client import LabClient
+    from labkit.practice.drills.location import stored_lab
+    from labkit.tutor.progress import TOPICS
+
+    command, *args = words
+    run, _ = load_handler("labkit.practice.drills", "cli:run" if command == "drill" else "exam:run")
+    first = args[0] if args else "start" if command == "drill" else "--help"
+    if first in ("list", "assign") or {"-h", "--help"} & {first, *args}:
+        return run(args, LabClient(), surface, prog="%lab")
+    hooks, lab = kernel_lab_of(notebook), current_lab()
+    if first not in ("start", *TOPICS) and not first.startswith("-"):
+        hooks.visit(stored_lab(command) or current_name())
+    elif is_enabled() and "--assigned" not in args and not (lab and lab.is_temporary):
+        hooks.visit(PRACTICE)  # an assigned drill belongs to its exercise
+    try:
+        return run(args, notebook.session.lab(), surface, prog="%lab")
+    finally:
+        remaining = [
+            name for name in (command, "exam", "drill") if stored_lab(name) == current_name()
+        ]
+        if remaining:
+            hooks.activity = remaining[0]
+        elif hooks.is_visiting:
+            hooks.end_visit()
+            surface.out(f"This notebook is back in {title_of(current_name())}.\n")

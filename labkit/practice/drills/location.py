@@ -1,0 +1,82 @@
+"""The lab that a drill or an exam is in.
+
+It starts in the selected lab, because a command cannot move the script that runs it. Notebooks and
+labkit's interactive shells select `practice` first. Later commands follow the stored state.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager
+from dataclasses import replace
+from functools import wraps
+from typing import TypeVar
+
+from labkit.base.lesson_labs import PRACTICE, is_enabled
+from labkit.client import LabClient, ensure_daemon
+from labkit.client.lab_selection import (
+    OWN,
+    current_name,
+    existing_labs,
+    find_lab,
+    selected,
+    title_of,
+)
+from labkit.client.lesson_labs import use
+from labkit.commands.grammar.tree import Call
+from labkit.practice.drills.session import load_state, program, say
+
+_T = TypeVar("_T")
+
+
+def stored_lab(command: str) -> str | None:
+    """Return the name of the lab with the current `drill` or `exam`, or None without one."""
+    state = load_state(command, names=list)
+    if not state:
+        return None
+    name = str(state.get("lab", OWN))
+    # After a reset, or on another computer, it is built again.
+    return name if name == PRACTICE or name in existing_labs() else current_name()
+
+
+@contextmanager
+def in_lab(call: Call, name: str) -> Iterator[Call]:
+    """Select and resume a lab until the block ends, and provide `call` with a client of it."""
+    if name == current_name():
+        yield call
+        return
+    lab = find_lab(name)
+    with selected(lab), closing(LabClient(timeout_s=None)) as client:
+        client.wake = ensure_daemon
+        if lab:
+            use(lab)
+        yield replace(call, client=client)
+
+
+def in_lab_of(command: str) -> Callable[[Callable[[Call], _T]], Callable[[Call], _T]]:
+    """Return a decorator that runs a handler in the lab of the current `drill` or `exam`."""
+
+    def decorate(handler: Callable[[Call], _T]) -> Callable[[Call], _T]:
+        @wraps(handler)
+        def run(call: Call) -> _T:
+            with in_lab(call, stored_lab(command) or current_name()) as redirected:
+                result = handler(redirected)
+            name = stored_lab(command)
+            if name and name != current_name() and program(call) == "labkit":
+                here = title_of(current_name())
+                say(call, "", f"The {command} is in {title_of(name)}, but this shell uses {here}:")
+                say(call, f'    eval "$(labkit env {name})"')
+            return result
+
+        return run
+
+    return decorate
+
+
+def announce(call: Call, command: str) -> None:
+    """Tell a shell outside `practice` where its new drill or exam is."""
+    if program(call) == "labkit" and is_enabled() and current_name() != PRACTICE:
+        call.surface.hint(
+            f"This {command} is in {title_of(current_name())}, which this shell uses. To keep the "
+            f'next one apart, first run: eval "$(labkit env {PRACTICE})"'
+        )
