@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from labkit.tutor.predictions import outcome as outcome
     from labkit.tutor.predictions import predict as predict
     from labkit.tutor.samples import sample as sample
+    from labkit.tutor.scratch import scratch_directory as scratch_directory
     from labkit.tutor.workdir import workdir as workdir
     from labkit.views.transfer import transfer as transfer
 
@@ -35,6 +36,7 @@ __all__ = [
     "part",
     "predict",
     "sample",
+    "scratch_directory",
     "transfer",
     "unload_ipython_extension",
     "workdir",
@@ -67,6 +69,7 @@ _LAZY_EXPORTS = {
     "outcome": ("labkit.tutor.predictions", "outcome"),
     "predict": ("labkit.tutor.predictions", "predict"),
     "sample": ("labkit.tutor.samples", "sample"),
+    "scratch_directory": ("labkit.tutor.scratch", "scratch_directory"),
     "transfer": ("labkit.views.transfer", "transfer"),
     "workdir": ("labkit.tutor.workdir", "workdir"),
 }

@@ -129,7 +129,7 @@ HOME = Layout(
         labkitd.start labkitd.log.[0-9] labkitd.log labkitd.lock lesson.json
     """,
     unmistakable=f"""
-        last-cell.json labkit-clients-{_HEX * 8}/
+        kernel-names.json open-exercise lesson-scratch/ last-cell.json labkit-clients-{_HEX * 8}/
         advice-paused-until client-errors.log commands*:command.lock drills.lock
         docker-config:contexts/meta/*/lab-node grading/images:blobs/sha256 owners/lock
         loads-{_HEX * 16}.json registry/docker/registry/v2/ .writing-{_HEX * 12}

@@ -43,6 +43,7 @@ GROUPS = {
             terminal="grading.hand_in:main",
             instead="%handin",
         ),
+        "again": Entry("Start this part, exercise or drill again", magic="exercise:run_again"),
         "route": Entry(
             "Choose your route through the course",
             magic="lab:run_route",
@@ -248,6 +249,11 @@ MORE = {
         terminal="commands.swarm:main clock",
         magic="lab:run_cluster_command clock",
         operands="[docker|fast]",
+    ),
+    "begin": Entry(
+        "Give an exercise's notebook a lab of its own",
+        magic="exercise:run_begin",
+        operands="EXERCISE",
     ),
     "completion": Entry("Set up Tab completion in bash, zsh or fish", terminal="completion:main"),
     "control": Entry(

@@ -280,7 +280,8 @@ def run_for_lab(
     lab.wake = ensure_daemon
     surface = TerminalSurface()
     try:
-        resume_lesson()
+        if not {"-h", "--help"} & set(sys.argv):
+            resume_lesson()
         return work(lab, surface)
     except LabkitError as error:
         return print_error(error, f"labkit {name}")

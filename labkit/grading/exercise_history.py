@@ -79,6 +79,12 @@ class ExerciseHistory:
             self._request("content").get("code", ""), self._request("metadata").get("cellId")
         )
 
+    def begin_in(self, directory: Path) -> None:
+        """Continue in a newly selected lab, with the notebook in `directory`."""
+        self.path = directory / self.path.name
+        self._inventory = Inventory({}, is_complete=False)
+        self._stamps = _stamps(directory)
+
     def uninstall(self) -> None:
         """Unregister the hooks."""
         self._shell.events.unregister("pre_run_cell", self._before_cell)

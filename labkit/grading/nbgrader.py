@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
+from labkit.base.lesson_labs import SETTING
 from labkit.sandbox.temporary_lab import TemporaryLab, wait_for_abandoned_labs
 
 __all__ = ["is_running", "own_lab"]
@@ -26,6 +27,6 @@ def own_lab() -> Path:
     wait_for_abandoned_labs()
     lab = TemporaryLab(waits_at_exit=False)  # a kernel that is slow to exit is killed
     _labs.append(lab)
-    os.environ |= lab.environment
+    os.environ |= lab.environment | {SETTING: "off"}
     os.environ.pop("DOCKER_HOST", None)
     return lab.directory

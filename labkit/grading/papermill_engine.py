@@ -15,6 +15,7 @@ import json
 import math
 import os
 import sys
+import tempfile
 import threading
 import time
 import traceback
@@ -22,6 +23,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+from labkit.base.lesson_labs import SETTING
 from labkit.grading.cell_runner import CellRunner, Journal, session_engine
 from labkit.sandbox.launcher import Zygote
 from labkit.sandbox.session import ShellSession
@@ -94,6 +96,8 @@ class LabkitEngine:
         with contextlib.ExitStack() as stack:
             if session is None:
                 environment = stack.enter_context(temporary_lab()) if own_lab else dict(os.environ)
+                if not own_lab:
+                    environment[SETTING] = "off"
                 if cls._needs_kernel(nb_man.nb, has_shell_options):
                     kwargs["allow_errors"] = allow_errors
                     _run_in_kernel(nb_man, kernel_name, environment, execution_timeout, kwargs)
@@ -132,15 +136,22 @@ def _run_in_kernel(
         """A kernel manager that sets the environment, for which papermill has no option."""
 
         async def start_kernel(self, **kwargs: Any) -> None:  # type: ignore[override]
+            if self.ipykernel and sys.platform != "win32":
+                # Another process can take a TCP port before the kernel has bound it.
+                self.transport, self.ip = "ipc", f"{sockets}/kernel"
+                self.cache_ports = False
             await super().start_kernel(**{**kwargs, **place, "env": environment})
 
-    NBClientEngine.execute_managed_notebook(
-        manager,
-        kernel_name,
-        execution_timeout=math.ceil(timeout_s) if timeout_s else None,
-        kernel_manager_class=LabKernelManager,
-        **options,
-    )
+    # TMPDIR may be too long for a socket's path.
+    parent = "/tmp" if os.access("/tmp", os.W_OK) else None  # noqa: S108
+    with tempfile.TemporaryDirectory(prefix="labkit-kernel-", dir=parent) as sockets:
+        NBClientEngine.execute_managed_notebook(
+            manager,
+            kernel_name,
+            execution_timeout=math.ceil(timeout_s) if timeout_s else None,
+            kernel_manager_class=LabKernelManager,
+            **options,
+        )
 
 
 def _directory(manager: Any) -> Path:

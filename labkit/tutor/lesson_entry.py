@@ -19,6 +19,7 @@ from labkit.base.sanitize import for_terminal
 from labkit.client import lesson_labs, ownership
 from labkit.client.ownership import files, record
 from labkit.client.trash import notice
+from labkit.tutor import unattended
 
 __all__ = ["LessonEntry", "current_directory", "entry_of"]
 
@@ -73,7 +74,7 @@ class LessonEntry:
 
         After one call with `own_lab`, all of the kernel's cells use the lesson's own lab.
         """
-        previous = current_directory()
+        previous, start = current_directory(), self._path
         try:
             if own_lab or owner == self._owner:
                 self._select_lab(owner)
@@ -84,12 +85,17 @@ class LessonEntry:
                 f"cannot change into the lesson's directory in {self._path}: {error.strerror}",
                 hint="open the notebook from where it is now",
             ) from error
-        if previous not in (None, directory, self._path):
+        if previous not in (None, directory, start, self._path):
             print(for_terminal(f"back in the lesson's directory: {directory}"))
 
     def _select_lab(self, owner: str) -> None:
+        from IPython import get_ipython
+
         if not is_enabled():
             return
+        if not self._owner and unattended.is_unattended(get_ipython()):
+            self._path = unattended.isolate(owner, self.notebook_directory())
+            os.chdir(self._path)
         if owner != self._owner or self.lab is not None:  # the copy may have been renamed
             lab = lab_of(owner, self.notebook_directory())
             self.lab = None if _is_unfinished_in_shared_lab(lab) else lab

@@ -99,14 +99,15 @@ def _notebook(name: str, first_answer: str, second_answer: str) -> str:
         "## Level 2\n\nWhich PID does the worker's main process have inside the container? "
         '`answer("pid", …)`'
     )
+    setup = (
+        f"%load_ext labkit\n%lab begin {name}\nfrom labkit import answer\n\nticket = 1000 + seed"
+    )
     cells = [
         notebook_cell("markdown", "intro", intro),
         notebook_cell(
             "code", "parameters", "seed = 0  # Change this only if your instructor asks you to."
         ),
-        notebook_cell(
-            "code", "setup", "%load_ext labkit\nfrom labkit import answer\n\nticket = 1000 + seed"
-        ),
+        notebook_cell("code", "setup", setup),
         notebook_cell("markdown", "level-1-text", first_task),
         notebook_cell("code", "level-1", first_answer, is_solution=True),
         notebook_cell("markdown", "level-2-text", second_task),

@@ -46,12 +46,18 @@ def owner_of(exercise: str) -> str:
     return f"history:{exercise}"
 
 
+def _is_lesson_lab() -> bool:
+    paths = LabPaths.from_environment()
+    return paths != paths.own
+
+
 def _marker() -> Path:
-    return LabPaths.from_environment().run / "open-exercise"
+    paths = LabPaths.from_environment()
+    return (paths.home if _is_lesson_lab() else paths.run) / "open-exercise"
 
 
 def open_exercise(exercise: str) -> None:
-    """Attribute the next hours' commands outside any cell to `exercise`."""
+    """Attribute commands outside any cell to `exercise`: in a shared lab, for the next hours."""
     with suppress(OSError):
         _marker().write_text(owner_of(exercise), encoding="utf-8")
 
@@ -77,7 +83,8 @@ def note_engine_request(
     address: str, method: str, path: str, query: Mapping[str, Any] | None, body: Any
 ) -> None:
     """Record a request that the lab's engine or the lab itself has accepted."""
-    if not (run := _current_run()) or not address.startswith(f"unix://{_marker().parent}/"):
+    run = _current_run()
+    if not run or not address.startswith(f"unix://{LabPaths.from_environment().run}/"):
         return
     query, body = query or {}, body if isinstance(body, Mapping) else {}
     is_start = path == "/v1/kube" and method == "POST" and not body.get("nodes")
@@ -134,7 +141,7 @@ def _current_run() -> tuple[str, str] | None:
         owner, _, run = value.rpartition("/")
         return owner, run
     try:
-        is_open = time.time() - _marker().stat().st_mtime < _OPEN_S
+        is_open = _is_lesson_lab() or time.time() - _marker().stat().st_mtime < _OPEN_S
         owner = _marker().read_text(encoding="utf-8") if is_open else ""
     except (OSError, ValueError):
         return None

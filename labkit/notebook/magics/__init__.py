@@ -98,6 +98,7 @@ def load_ipython_extension(ipython: Any) -> None:
     if getattr(ipython, _ATTRIBUTE, None) is not None:
         return
     from labkit.notebook.magics import completion
+    from labkit.tutor.unattended import is_unattended
 
     if os.environ.get("NBGRADER_EXECUTION"):
         from labkit.grading.nbgrader import own_lab
@@ -124,7 +125,9 @@ def load_ipython_extension(ipython: Any) -> None:
     matcher = completion.install(ipython, loaded.notebook)
     setattr(ipython, _ATTRIBUTE, (loaded, matcher))
     # A grader that starts thousands of kernels needs a daemon only if a cell uses one.
-    if os.environ.get("LABKIT_START") != "on-demand":
+    # A lesson that is about to get a lab of its own must not start the learner's.
+    may_change_lab = is_unattended(ipython) or loaded.exercise_setup.asks_for_lab()
+    if os.environ.get("LABKIT_START") != "on-demand" and not may_change_lab:
         loaded.session.start_in_background()
     from labkit.base.version import __version__
 
@@ -259,7 +262,7 @@ def _line_magics(notebook: Callable[[], Notebook]) -> dict[str, Any]:
 
     @no_var_expand
     def check(line: str) -> Any:
-        """%check [--add] [EXERCISE]: does the lab look as the exercise asks?"""
+        """%check [--add] [EXERCISE]: does the lab look as the task, exercise or drill asks?"""
         from labkit.notebook.magics.exercise import run_check
 
         return run_check(notebook(), line, keep=is_result_used())

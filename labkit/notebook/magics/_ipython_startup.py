@@ -14,7 +14,8 @@ def _start_labkit() -> None:
     lessons = here.parent if here.parent.name == "exercises" else here
     # A kernel outside a course imports nothing of labkit.
     marks = (lessons.parent / name for name in (".labkit-course.json", "course.toml"))
-    if lessons.name in ("notebooks", "exercises") and any(map(Path.is_file, marks)):
+    is_in_course = lessons.name in ("notebooks", "exercises") and any(map(Path.is_file, marks))
+    if is_in_course or (here / "exercise.toml").is_file():
         from labkit.notebook.magics.new_kernel import watch_first_cells
 
         watch_first_cells(shell)

@@ -1,4 +1,4 @@
-"""The `%check`, `%hint`, `%handin` and `%rehearse` magics."""
+"""The `%check`, `%hint`, `%handin` and `%rehearse` magics, `%lab begin` and `%lab again`."""
 
 from __future__ import annotations
 
@@ -7,19 +7,24 @@ import os
 import signal
 import subprocess
 import sys
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from itertools import takewhile
 from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import CommandError, InvalidParameter
+from labkit.base.lesson_labs import current_lab, is_enabled
 from labkit.base.polling import wait_until
 from labkit.coursefiles.notebook_file import parse_document
 from labkit.grading.nbgrader import is_running
 from labkit.notebook.jupyter import SERVER_VARIABLE
+from labkit.notebook.magics.kernel_lab import kernel_lab_of, run_practice
 from labkit.notebook.magics.line import Notebook
 from labkit.notebook.magics.surface import NotebookSurface
+from labkit.tutor.unattended import is_unattended
 from labkit.views.common.output import in_vs_code, show
 
 __all__ = ["run_check", "run_handin", "run_hint", "run_rehearse"]
@@ -28,7 +33,9 @@ _SAVE_TIMEOUT_S = 15.0
 
 
 def run_check(notebook: Notebook, text: str, *, keep: bool) -> Any:
-    """Show the check report of the named exercise, or of the one that contains this notebook."""
+    """Judge the named exercise, or else this notebook's drill, task or exercise."""
+    if not text.strip() and (work_on := _outside_exercise(notebook, "check")):
+        return notebook.guard(work_on, keep=keep)
     reports: list[Any] = []
 
     def work(surface: NotebookSurface) -> int:
@@ -38,6 +45,8 @@ def run_check(notebook: Notebook, text: str, *, keep: bool) -> Any:
         names = [arg for arg in args if arg != "--add"]
         _start_lab_if_selected(notebook)
         reports.append(_with_history(instant.check(names[0] if names else _own_exercise())))
+        if is_unattended(notebook.shell) and is_enabled() and current_lab() is None:
+            surface.err("This lab may hold earlier work. For a mark: papermill --engine labkit\n")
         if "--add" in args and not os.environ.get("LABKIT_GRADING"):
             _add_missing_cell(notebook, reports[0], surface)
         return 0
@@ -46,8 +55,75 @@ def run_check(notebook: Notebook, text: str, *, keep: bool) -> Any:
     if is_running() and not keep:
         return _points(reports)
     if not reports and hasattr(notebook.shell, "kernel") and not notebook.can_ask():
-        raise CommandError("%check could not run")  # papermill must not report a success
+        raise CommandError("%check could not run; for a mark, use papermill --engine labkit")
     return _deliver(reports, keep=keep)
+
+
+def _outside_exercise(notebook: Notebook, action: str) -> Callable[[NotebookSurface], int] | None:
+    """Return what `check`, `hint` or `again` does in a drill, an exam or a chapter."""
+    if os.environ.get("LABKIT_GRADING"):
+        return None
+    from labkit.tutor.guide import guide_of
+
+    hooks, guide = kernel_lab_of(notebook), guide_of(notebook.shell)
+    if hooks.is_visiting or not (guide or _history() or _finds_exercise()):
+        from labkit.practice.drills.location import stored_lab
+
+        activity = next(filter(stored_lab, (hooks.activity, "drill", "exam")), None)
+        if activity == "exam":
+            return _refuse_in_exam
+        if activity:
+            return partial(run_practice, notebook, ["drill", action])
+    if guide is None:
+        return None
+
+    def work(_: NotebookSurface) -> int:
+        {"check": guide.check, "hint": guide.show_hint, "again": guide.start_again}[action]()
+        return 0
+
+    return work
+
+
+def _finds_exercise() -> bool:
+    """Return whether `%cd` or LABKIT_EXERCISE has selected an exercise."""
+    from labkit.grading.instant import find_exercise
+
+    with suppress(InvalidParameter, OSError):
+        return bool(find_exercise())
+    return False
+
+
+def _refuse_in_exam(_: NotebookSurface) -> int:
+    raise InvalidParameter(
+        "an exam gives no verdict, hint or second attempt before it ends",
+        hint="%lab exam submit records your work; after `finish`, use %lab exam check NUMBER",
+    )
+
+
+def run_begin(notebook: Notebook, words: list[str], _surface: NotebookSurface) -> int:
+    """Run `%lab begin EXERCISE`."""
+    if len(words) != 1:
+        raise InvalidParameter("%lab begin needs an exercise's name", hint="%lab begin 07-volumes")
+    notebook.shell._labkit_notebook[0].exercise_setup.begin(words[0])
+    return 0
+
+
+def run_again(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
+    """Run `%lab again`: start this notebook's drill, part or exercise again."""
+    if words:
+        raise InvalidParameter("%lab again takes no arguments", hint="run it in the lesson")
+    if os.environ.get("LABKIT_GRADING") or is_unattended(notebook.shell):
+        return 0  # a cell that was left in the notebook must not cost its marks
+    if work := _outside_exercise(notebook, "again"):
+        return work(surface)
+    if _history() is None:
+        raise InvalidParameter(
+            "cannot start again: this notebook has no chapter, exercise or drill",
+            hint="run it in a lesson; `labkit reset` empties all labs",
+        )
+    outcome = notebook.shell._labkit_notebook[0].exercise_setup.start_again()
+    surface.out(f"{outcome} Delete this cell, and run the others from the top.\n")
+    return 0
 
 
 def _history() -> Any:
@@ -107,17 +183,15 @@ def _points(reports: list[Any]) -> float:
 
 
 def run_hint(notebook: Notebook, text: str, *, keep: bool) -> Any:
-    """Show the next hint: for a chapter's gap, the named check, or the first failing check."""
+    """Show the next hint: for a drill, a task, the named check, or the first failing check."""
+    if not text.strip() and (work_on := _outside_exercise(notebook, "hint")):
+        return notebook.guard(work_on, keep=False)
     hints: list[Any] = []
 
     def work(surface: NotebookSurface) -> int:
         from labkit.grading import instant
-        from labkit.tutor.guide import guide_of
 
         words = notebook.parse(text).words
-        if not words and (guide := guide_of(notebook.shell)) and guide.state.has_started:
-            guide.show_hint()
-            return 0
         _start_lab_if_selected(notebook)
         exercise = words[0] if words and _is_exercise(words[0]) else None
         check = " ".join(words[1:] if exercise else words) or None
@@ -148,6 +222,7 @@ def run_handin(notebook: Notebook, text: str) -> None:
                 "%handin takes at most an exercise's name or number",
                 hint="for more options: !labkit handin --help",
             )
+        kernel_lab_of(notebook).end_visit()
         history = _history()
         # The history has the notebook's directory also after `%cd`.
         directory = history.path.parent if history else Path.cwd()

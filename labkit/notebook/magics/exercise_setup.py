@@ -1,7 +1,7 @@
-"""The hooks that keep an exercise's given cells away from the learner's own work.
+"""The hooks that run an exercise's cells in its lab and its directory.
 
-Its setup cells act for it, under the ownership rule. The other given cells act on the learner's
-answers, so that rule cannot apply to them: they run only while the exercise's `names` are its own.
+A notebook without `%lab begin` shares the learner's lab. There its setup cells act under the
+ownership rule, and its other given cells run only while the exercise's `names` are its own.
 """
 
 from __future__ import annotations
@@ -9,14 +9,19 @@ from __future__ import annotations
 import ast
 import os
 import tomllib
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from labkit.base.errors import LabkitError
+from labkit.base.errors import InvalidParameter, LabkitError
+from labkit.base.lesson_labs import is_enabled
 from labkit.client import ownership
+from labkit.client.lesson_labs import select
 from labkit.coursefiles.course_location import exercise_files
+from labkit.coursefiles.exercise_mark import BEGIN_LINE, has_begin_line
+from labkit.notebook.magics.exercise_names import SavedNames
 from labkit.tutor.rejection import CellRejectedError
+from labkit.tutor.unattended import is_attended, is_unattended
 
 if TYPE_CHECKING:
     from labkit.grading.exercise_history import ExerciseHistory
@@ -59,39 +64,95 @@ class ExerciseSetup:
         self._refusal = ""
         self._has_images = False
         self.history: ExerciseHistory | None = None
-        folder = None if os.environ.get("LABKIT_GRADING") else _exercise_here()
-        if folder is None:
-            return
+        self._wants_lab = self._has_begun = False
+        self._running: tuple[str, dict[str, str], bool] | None = None
+        """The running cell's source, the environment before it, and whether it is given."""
+        if not os.environ.get("LABKIT_GRADING") and (folder := _exercise_here()):
+            self._read(folder)
+
+    def _read(self, folder: Path) -> None:
         from labkit.coursefiles.notebook_file import read_notebook
         from labkit.grading import exercise_history
         from labkit.tutor.lesson_entry import entry_of
 
-        self.history = exercise_history.ExerciseHistory(shell, folder.name)
+        self.history = exercise_history.ExerciseHistory(self._shell, folder.name)
+        self._number = folder.name.partition("-")[0]
+        self._entry = entry_of(self._shell)
         try:
             self._settings = tomllib.loads((folder / "exercise.toml").read_text("utf-8-sig"))
             cells = read_notebook(folder / f"{folder.name}.ipynb").cells
         except (OSError, ValueError, LabkitError):
             return  # `%check` explains a damaged exercise
-        self._number = folder.name.partition("-")[0]
-        self._entry = entry_of(shell)
         for cell in cells:
             step, source = cell.grade_id, cell.source.strip()
             if step and not cell.solution and source not in _JUDGING:
                 self._steps |= {cell.id or step: step, source: step}
+                self._steps[BEGIN_LINE.sub("", source).strip()] = step  # of an earlier edition
             elif step:
                 self._answer_ids.add(cell.id or step)
+
+    def _request(self, part: str) -> dict[str, Any]:
+        return dict((getattr(self._shell, "parent_header", None) or {}).get(part) or {})
+
+    def asks_for_lab(self) -> bool:
+        """Return whether the running cell has `%lab begin`, or the notebook that is open."""
+        if BEGIN_LINE.search(self._request("content").get("code", "")):
+            return True
+        return bool(self.history and is_attended(self._shell) and has_begin_line(self.history.path))
+
+    def begin(self, name: str) -> None:
+        """Run `%lab begin`. `name` counts outside an exercise's directory. Raises LabkitError."""
+        from labkit.grading.instant import find_exercise
+
+        if not is_enabled() or self._has_begun:
+            return
+        if self.history:
+            self._enter_own_lab(self.history)
+        elif is_unattended(self._shell):
+            raise InvalidParameter(
+                f"cannot run the exercise {name} in {Path.cwd()}, which is not its directory",
+                hint="papermill --engine labkit NOTEBOOK OUTPUT, or add --cwd with that directory",
+            )
+        else:
+            folder = find_exercise(name)
+            os.environ["LABKIT_EXERCISE"] = str(folder)
+            self._read(folder)
+            self.install()
+
+    def _enter_own_lab(self, history: ExerciseHistory) -> None:
+        if not self._number.isdecimal():  # week-1 and week-2 are two exercises
+            self._number = history.exercise
+        self._entry.enter(f"exercise:{self._number}", own_lab=True)
+        self._has_begun = True
+        history.begin_in(self._entry.notebook_directory())
+        if self._entry.lab:
+            SavedNames(self._shell, self._entry.lab.paths.home).restore()
+
+    def start_again(self) -> str:
+        """Run `%lab again`, and return what to tell the learner. Raises LabkitError."""
+        self._entry.start_again(f"exercise:{self._number}")
+        self._has_images = False
+        if self._entry.lab is None or self.history is None:
+            return "Removed what the given cells created. What you created stays in your own lab."
+        select(None)  # this drops a DOCKER_HOST that names one of the old nodes
+        select(self._entry.lab)
+        self.history.begin_in(self._entry.notebook_directory())
+        return "The exercise's lab is empty. Your cells, answers and files are unchanged."
 
     def install(self) -> None:
         """Register the hooks. The cell that loads labkit is a given one, and may end here."""
         if self.history:
+            self._wants_lab = self.asks_for_lab()
+            if self._wants_lab:
+                with suppress(LabkitError):  # the cell tries again, and reports it
+                    self.begin(self.history.exercise)
             self.history.install()
         if self._steps:
             self._shell.events.register("pre_run_cell", self._before_cell)
             self._shell.events.register("post_run_cell", self._after_cell)
             self._shell.ast_transformers.append(self)
-            request = getattr(self._shell, "parent_header", None) or {}
-            source = request.get("content", {}).get("code", "")
-            self._begin(source, request.get("metadata", {}).get("cellId"))
+            source = self._request("content").get("code", "")
+            self._prepare_cell(source, self._request("metadata").get("cellId"))
             self._raise_refusal()
 
     def uninstall(self) -> None:
@@ -114,13 +175,16 @@ class ExerciseSetup:
         if refusal:
             raise CellRejectedError(refusal)
 
-    def _begin(self, source: str, cell_id: str | None) -> None:
+    def _prepare_cell(self, source: str, cell_id: str | None) -> None:
         step = self._steps.get(cell_id or "") or self._steps.get(source.strip())
         try:
+            if self._wants_lab:  # no cell may fall back on the learner's lab
+                self.begin("")
             self._enter(cell_id, is_given=bool(step))
         except LabkitError as error:
             self._refusal = f"{error.message}\ntry next: {error.hint}"
             return
+        self._running = self._running or (source, dict(os.environ), bool(step))
         if step:
             from labkit.notebook.magics.chapter import require_names
             from labkit.notebook.magics.course_images import fetch_images
@@ -160,8 +224,14 @@ class ExerciseSetup:
             self._entry.note_directory()
 
     def _before_cell(self, info: Any) -> None:
-        self._begin(info.raw_cell or "", getattr(info, "cell_id", None))
+        self._prepare_cell(info.raw_cell or "", getattr(info, "cell_id", None))
 
-    def _after_cell(self, _result: Any = None) -> None:
+    def _after_cell(self, result: Any = None) -> None:
         self._refusal = ""
         self._acting.close()
+        running, self._running = self._running, None
+        if running and self._entry.lab and is_attended(self._shell):
+            source, environment, is_given = running
+            if is_given or getattr(result, "success", False):
+                names = SavedNames(self._shell, self._entry.lab.paths.home)
+                names.record(source, environment, is_given=is_given)

@@ -8,7 +8,7 @@ from functools import partial
 from html import escape
 from typing import TYPE_CHECKING, Any
 
-from labkit.base.errors import InvalidParameter
+from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.commands.subcommand_help import HELP_WORDS, help_arguments, overview, suggest
 from labkit.commands.subcommands import ENTRIES, load_handler
 from labkit.commands.surface import Table
@@ -18,6 +18,7 @@ from labkit.notebook.magics.grammar import MagicLine
 from labkit.notebook.magics.line import Notebook
 from labkit.notebook.magics.surface import NotebookSurface
 from labkit.notebook.magics.until import run_until
+from labkit.tutor.rejection import CellRejectedError
 from labkit.views.common.output import show
 from labkit.views.common.style import note_html
 
@@ -66,6 +67,7 @@ class Subcommand:
 def run_lab(notebook: Notebook, text: str, *, keep: bool) -> Any:
     """Run one line."""
     value: list[Any] = []
+    fatal: list[str] = []
 
     def work(surface: NotebookSurface) -> int:
         name, _, after = text.strip().partition(" ")
@@ -97,9 +99,17 @@ def run_lab(notebook: Notebook, text: str, *, keep: bool) -> Any:
         if name == "judge" and keep:
             value.append(judge(notebook, rest, surface))
             return 0
-        return subcommand.run(notebook, rest, surface)
+        try:
+            return subcommand.run(notebook, rest, surface)
+        except LabkitError as error:
+            if name != "begin":
+                raise
+            fatal.append(f"{error.message}\ntry next: {error.hint or '%lab doctor'}")
+            return 0
 
     result = notebook.guard(work, keep=keep)
+    if fatal:  # the rest of an exercise's cell must not run in the learner's lab
+        raise CellRejectedError(fatal[0])
     return value[0] if value else result
 
 

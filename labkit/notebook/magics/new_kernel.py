@@ -17,6 +17,7 @@ from labkit.client.ownership import files
 from labkit.client.ownership.actor import CHAPTER_VARIABLE
 from labkit.coursefiles.files import chapter_document
 from labkit.coursefiles.notebook_file import read_document
+from labkit.notebook.magics.resume_exercise import load_before_first_cell
 from labkit.tutor.lesson import Lesson, read_lesson, source_of
 from labkit.tutor.lesson_entry import LessonEntry, current_directory
 from labkit.tutor.rejection import NotRunError
@@ -31,6 +32,8 @@ def watch_first_cells(shell: Any) -> None:
         shell.events.register("pre_run_cell", hooks.before_cell)
         shell.events.register("post_run_cell", hooks.after_cell)
         shell.ast_transformers.append(hooks)
+        if Path.cwd().name != "notebooks":
+            load_before_first_cell(shell, Path.cwd())
 
 
 class _FirstCells:
@@ -47,6 +50,8 @@ class _FirstCells:
 
     def before_cell(self, info: Any) -> None:
         cell_id = getattr(info, "cell_id", None)
+        if self._kind == "exercise":
+            self._has_lesson_started = bool(getattr(self._shell, "_labkit_notebook", None))
         if self._has_lesson_started or not cell_id:  # papermill begins with the first cell
             return
         try:
@@ -66,8 +71,6 @@ class _FirstCells:
         self._cell.close()
         if self._kind == "chapter":
             self._has_lesson_started |= CHAPTER_VARIABLE in os.environ
-        else:
-            self._has_lesson_started = "labkit" in self._shell.extension_manager.loaded
 
     def _find_cell(self, sent_id: str, source: str) -> tuple[str, dict[str, Any]] | None:
         """Return the number of the lesson whose notebook has this cell, and the cell as saved."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from pathlib import Path
 from typing import Any
 
@@ -94,15 +95,15 @@ def _cell(name: str, source: str, kind: str = "code", **nbgrader: Any) -> dict[s
     return {"cell_type": kind, "id": name, "metadata": metadata, "source": source, **outputs}
 
 
-def _notebook(topic: str, count: int, answer: str) -> str:
+def _notebook(name: str, topic: str, count: int, answer: str) -> str:
     cells = [
         _cell("intro", _INTRODUCTION.format(topic=topic), "markdown"),
         _cell("parameters", "seed = 0"),
-        _cell("setup", "%load_ext labkit"),
+        _cell("setup", f"%load_ext labkit\n%lab begin {shlex.quote(name)}"),
         _cell("drill", f"%lab drill {topic} --assigned --faults {count} --seed {{seed}}"),
         _cell("repair", answer, locked=False, solution=True),
         _cell("check", "%check", grade=True, points=10),
-        _cell("end", "Hand in below. Afterwards, `%lab drill stop` cleans up.", "markdown"),
+        _cell("end", "Hand in below.", "markdown"),
         _cell("handin", "%handin"),
     ]
     kernel = {"display_name": "Python 3 (ipykernel)", "language": "python", "name": "python3"}
@@ -114,8 +115,8 @@ def exercise_files(name: str, topic: str, count: int) -> dict[str, str]:
     """Return the files of an exercise."""
     solution = _SOLUTION.format(topic=topic, count=count)
     return {
-        f"{name}.ipynb": _notebook(topic, count, "# YOUR CODE HERE"),
-        "solution.ipynb": _notebook(topic, count, solution),
+        f"{name}.ipynb": _notebook(name, topic, count, "# YOUR CODE HERE"),
+        "solution.ipynb": _notebook(name, topic, count, solution),
         "checks.py": _CHECKS.format(topic=topic, count=count),
         "exercise.toml": _SETTINGS.format(topic=topic, minutes=15 * count),
     }

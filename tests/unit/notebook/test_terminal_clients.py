@@ -4,8 +4,8 @@ import os
 import subprocess
 
 from labkit.base.paths import LabPaths
+from labkit.commands.lab.client_scripts import write_scripts
 from labkit.kubeapi.programs import tools_directory
-from labkit.notebook.jupyter.terminal_clients import write_scripts
 
 
 def test_kubectl_is_the_real_one_once_it_is_installed_and_a_cluster_runs(tmp_path, monkeypatch):

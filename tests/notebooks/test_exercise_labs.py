@@ -1,0 +1,117 @@
+"""Exercises and drills have labs of their own, and papermill gets an empty one."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+from contextlib import closing
+
+import nbformat
+import pytest
+from nbclient import NotebookClient
+from nbclient.exceptions import CellExecutionError
+
+from labkit.authoring.course.kernel import Kernel
+from labkit.base.lesson_labs import all_labs
+from labkit.base.polling import wait_until
+from labkit.grading.reports.report import MIME_TYPE
+from labkit.tutor.learner_copy import copy_course
+
+from .conftest import ROOT, objects, over_unix_sockets, temporary_lab
+
+pytestmark = pytest.mark.namespaces
+EXERCISE = "exercises/07-volumes"
+
+
+@pytest.fixture
+def own_lab(monkeypatch):
+    monkeypatch.setenv("LABKIT_LESSON_LABS", "on")
+    monkeypatch.delenv("LABKIT_ANSWERS", raising=False)
+    with temporary_lab() as paths:
+        yield paths
+
+
+@pytest.fixture
+def course(own_lab, tmp_path):
+    return copy_course(tmp_path / "course").folder
+
+
+def shell(script, cwd):
+    path = f"{os.path.dirname(sys.executable)}:{os.environ['PATH']}"
+    argv = ["sh", "-ec", script]
+    return subprocess.check_output(argv, cwd=cwd, text=True, env=os.environ | {"PATH": path})
+
+
+def run_unattended(path, cwd, cell_count=None):
+    notebook = nbformat.read(path, 4)
+    notebook.cells = notebook.cells[:cell_count]
+    with over_unix_sockets() as config:
+        NotebookClient(notebook, config=config).execute(cwd=str(cwd))
+    return [output for cell in notebook.cells for output in cell.get("outputs", ())]
+
+
+def score(outputs):
+    reports = [output["data"] for output in outputs if MIME_TYPE in output.get("data", {})]
+    return reports[-1][MIME_TYPE]["score"]
+
+
+def test_an_exercise_keeps_its_lab_and_names_until_it_is_started_again(course, own_lab):
+    directory = course / EXERCISE
+    with closing(Kernel(directory)) as kernel:
+        for cell in nbformat.read(ROOT / EXERCISE / "solution.ipynb", 4).cells:
+            if cell.cell_type == "code" and cell.source != "%handin":
+                assert not kernel.run(cell.source.replace("seed = 0", "seed = 5"), cell.id).errors
+        kernel.run("password = 'hunter2'", "added")
+        assert score(kernel.run("%check", "added").outputs) == 10
+    assert objects(own_lab) == set()
+    shell('eval "$(labkit env --builtin exercise-07)"; labkit down; docker volume create x', course)
+    with closing(Kernel(directory)) as kernel:
+        assert "ledger" in kernel.run("docker ps\ndocker volume ls", "added").text
+        assert kernel.run("seed, 'password' in dir()", "added").text.strip() == "(5, False)"
+        shown = kernel.run("%check", "added")
+        assert score(shown.outputs) == 10
+        assert "%docker volume create x" in shown.text
+        assert "lab is empty" in kernel.run("%lab again", "added").text
+        assert "ledger" not in kernel.run("%docker ps -a", "added").text
+
+
+def test_an_earlier_edition_keeps_the_learners_lab(course):
+    path = course / EXERCISE / "07-volumes.ipynb"
+    path.write_text(path.read_text().replace("%lab begin 07-volumes", ""))
+    with closing(Kernel(path.parent)) as kernel:
+        kernel.run("%load_ext labkit\n%docker volume create earlier", "added")
+    assert "earlier" in shell("labkit docker volume ls", course)
+    assert all_labs() == []
+
+
+def test_nbclient_starts_empty_and_leaves_the_learners_work_alone(course, own_lab):
+    def contents():
+        return {path: path.is_file() and path.read_bytes() for path in course.rglob("*")}
+
+    before, directory = contents(), course / EXERCISE
+    assert score(run_unattended(ROOT / EXERCISE / "solution.ipynb", directory)) == 10
+    assert score(run_unattended(directory / "07-volumes.ipynb", directory)) == 0
+    with pytest.raises(CellExecutionError, match="--engine labkit"):
+        run_unattended(directory / "07-volumes.ipynb", course)
+    run_unattended(ROOT / "notebooks/07-volumes.ipynb", course / "notebooks", cell_count=25)
+    assert contents() == before
+    assert objects(own_lab) == set()
+    assert wait_until(lambda: not all_labs(), 60, every_s=0.2)
+
+
+@pytest.mark.id_range
+def test_a_notebook_follows_its_drill_and_a_script_keeps_its_lab(course, own_lab):
+    start = "drill --kind volume-read-only --seed 3"
+    shell(f"labkit {start}", course)
+    assert objects(own_lab)
+    with closing(Kernel(course)) as kernel:
+        shown = kernel.run(f"%load_ext labkit\n%lab {start}", "added")
+        assert "uses the lab practice" in shown.text
+        assert objects(own_lab) == set()
+    assert "labkit env practice" in shell("labkit drill show", course)
+    with closing(Kernel(course)) as kernel:
+        assert "Hint 1" in kernel.run("%load_ext labkit\n%hint", "added").text
+        assert "Drill 3" in kernel.run("%lab again", "added").text
+        assert "Not yet" in kernel.run("%check", "added").text
+        assert "back in your own lab" in kernel.run("%lab drill stop", "added").text

@@ -1,0 +1,89 @@
+"""A new terminal starts in the current lesson, with the user's own startup files."""
+
+import os
+import shutil
+from contextlib import chdir, closing
+from tempfile import TemporaryDirectory
+from types import SimpleNamespace
+
+import pexpect
+import pytest
+from tornado.web import HTTPError
+
+from labkit.base.lesson_labs import lab_of
+from labkit.client.lab_selection import record_last_cell, selected
+from labkit.commands.lab.client_scripts import write_scripts
+from labkit.notebook.jupyter.lesson_terminals import start_in_lessons
+
+
+@pytest.fixture
+def root(tmp_path, monkeypatch):
+    """Return a course whose last cell ran in chapter 05."""
+    with TemporaryDirectory(dir="/tmp") as run:
+        for name in ("DOCKER_HOST", "ZDOTDIR", "XDG_CONFIG_HOME", "LABKIT_LESSON_LABS"):
+            monkeypatch.delenv(name, raising=False)
+        monkeypatch.setenv("HOME", str(tmp_path))
+        monkeypatch.setenv("LABKIT_HOME", str(tmp_path / "lab"))
+        monkeypatch.setenv("LABKIT_RUN", run)
+        root = tmp_path / "my course"
+        for name in ("notebooks/work-05", "exercises/09", "project"):
+            (root / name).mkdir(parents=True)
+        lab_of("exercise:09", root / "exercises/09")
+        with selected(lab_of("chapter:05", root / "notebooks")), chdir(root / "notebooks/work-05"):
+            record_last_cell()
+        yield root
+
+
+def new_terminal(root, command, **request):
+    manager = SimpleNamespace(shell_command=command, create=dict)
+    start_in_lessons(manager, root, write_scripts(root.parent / "a b", hides_installed=True))
+    return manager.create(**request)
+
+
+@pytest.mark.parametrize(
+    ("cwd", "lab", "expected_lab", "expected_directory"),
+    [
+        ("", None, "chapter-05", "notebooks/work-05"),
+        ("project", None, "own", "project"),
+        ("exercises/09", None, "exercise-09", "exercises/09"),
+        ("", "exercise-09", "exercise-09", "exercises/09"),
+        ("", "own", "own", ""),
+    ],
+)
+def test_a_request_selects_the_lab(root, cwd, lab, expected_lab, expected_directory):
+    options = new_terminal(root, ["sh"], cwd=str(root / cwd), lab=lab)
+    assert options["extra_env"]["LABKIT_LAB"] == expected_lab
+    assert options["cwd"] == str(root / expected_directory)
+
+
+def test_an_unknown_lab_gets_no_terminal(root):
+    with pytest.raises(HTTPError, match="there is no lab"):
+        new_terminal(root, ["sh"], lab="../x")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("command", ["bash", "bash -l", "zsh", "fish", "dash"])
+def test_the_prompt_names_the_lab_and_tab_completes(root, command, monkeypatch):
+    if not shutil.which(command.split()[0]):
+        pytest.skip(f"needs {command}")
+    for name in (".bashrc", ".zshrc", ".shrc"):
+        (root.parent / name).write_text("PS1='mine> '; PATH=/usr/bin:/bin\n")
+    monkeypatch.setenv("ENV", str(root.parent / ".shrc"))
+    fish = root.parent / ".config/fish/config.fish"
+    fish.parent.mkdir(parents=True)
+    fish.write_text("function fish_prompt; printf 'mine> '; end\n")
+    # Otherwise fish parses all manual pages in the background.
+    for parent in (".cache", ".local/share"):
+        (root.parent / parent / "fish/generated_completions").mkdir(parents=True)
+    options = new_terminal(root, command.split())
+    program, *args = options["shell_command"]
+    environment = os.environ | options["extra_env"] | {"TERM": "dumb"}
+    with closing(pexpect.spawn(program, args, cwd=options["cwd"], env=environment)) as terminal:
+        terminal.expect_exact("(chapter-05) mine> ")
+        if command != "dash":
+            for typed, completed in (("docker netw", "ork"), ("kubectl rollo", "ut")):
+                terminal.send(f"{typed}\t")
+                terminal.expect_exact(completed)
+                terminal.sendcontrol("u")
+        terminal.sendline("labkit drill start --help")
+        terminal.expect_exact("(practice) mine> ")
