@@ -11,6 +11,7 @@ from labkit.client import lab_selection
 from labkit.client.lab_selection import current_name, find_lab, title_of
 from labkit.client.lesson_labs import select, use
 from labkit.commands.subcommands import load_handler
+from labkit.tutor.lesson_entry import current_directory
 from labkit.tutor.unattended import is_attended
 
 if TYPE_CHECKING:
@@ -33,6 +34,9 @@ class KernelLab:
         """Register the hooks."""
         self._shell.events.register("pre_run_cell", self._before_cell)
         self._shell.events.register("post_run_cell", self._after_cell)
+        was_practicing = lab_selection.last_cell() == (PRACTICE, current_directory())
+        if was_practicing and current_lab() is None and is_attended(self._shell):
+            _show_note("This notebook uses your own lab. To resume practice: %lab env practice")
 
     def uninstall(self) -> None:
         """Unregister the hooks, and end a visit."""
