@@ -32,7 +32,8 @@ ALLOWED = {
         history.open_exercise loads.stop node_contexts.select_node record.forget reset.reset_labs
         self_check._fill_store shell.wrappers_without shutdown._chmod_and_retry
         shutdown._remove_directory shutdown.remove_files shutdown.take_down spawn._spawn
-        spawn.ensure_daemon terminal_clients.write_scripts tools._extract tools._verify
+        spawn.ensure_daemon client_scripts.write_scripts tools._extract tools._verify
+        exercise_names.record lab_selection.record_last_cell lesson_terminals.start_in_lessons
         move._choose_kernel tools.install_package unexpected._append
     """,
     "the file is one of labkit's records": """

@@ -78,7 +78,12 @@ def _outside_exercise(notebook: Notebook, action: str) -> Callable[[NotebookSurf
         return None
 
     def work(_: NotebookSurface) -> int:
-        {"check": guide.check, "hint": guide.show_hint, "again": guide.start_again}[action]()
+        if action == "check":
+            guide.check()
+        elif action == "hint":
+            guide.show_hint()
+        else:
+            guide.start_again()
         return 0
 
     return work
