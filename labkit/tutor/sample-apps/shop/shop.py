@@ -10,7 +10,7 @@ from http.server import BaseHTTPRequestHandler
 from pathlib import Path
 from socketserver import ThreadingTCPServer
 
-HOST = os.environ.get("HOST", "0.0.0.0")
+HOST = os.environ.get("HOST", "")
 PORT = int(os.environ.get("PORT", "8080"))
 VERSION = os.environ.get("VERSION", "1")
 MESSAGE = os.environ.get("MESSAGE", f"shop, version {VERSION}")
@@ -95,10 +95,14 @@ class Handler(BaseHTTPRequestHandler):
 
     def log_request(self, status):
         if status != 200 or self.path not in ("/health", "/ready"):
-            sys.stdout.write(f"{self.client_address[0]} {self.requestline!r} {status}\n")
+            client = self.client_address[0].removeprefix("::ffff:")
+            sys.stdout.write(f"{client} {self.requestline!r} {status}\n")
 
 
 class Server(ThreadingTCPServer):
+    # Without HOST it accepts IPv4 and IPv6, because `localhost` can mean either.
+    if ":" in HOST or (not HOST and socket.has_dualstack_ipv6()):
+        address_family = socket.AF_INET6
     allow_reuse_address = True
     request_queue_size = 128
     timeout = 0.2
@@ -122,7 +126,7 @@ def main():
         time.sleep(0.1)
     # Leaving this block closes the port, and then waits for the requests in flight.
     with Server((HOST, PORT), Handler) as server:
-        print(f"shop version {VERSION} listens on {HOST}:{PORT}")
+        print(f"shop version {VERSION} listens on {HOST or '*'}:{PORT}")
         while not stopping and fault != "crash":
             server.handle_request()
         if fault == "crash":
