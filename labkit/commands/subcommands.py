@@ -170,6 +170,11 @@ GROUPS = {
             magic="lab:run_view",
             operands="NAME [WORDS] [--still] [--dock]",
         ),
+        "explain": Entry(
+            "Show where a connection fails, hop by hop",
+            terminal="notebook.explain_connection:run_in_terminal",
+            instead="%explain",
+        ),
         "capture": Entry(
             "Capture packets of a container, a network or the host",
             terminal="commands.lab.capture:run_in_terminal",
@@ -317,7 +322,6 @@ HIDDEN = {
         instead="%rehearse",
     ),
     "check": Entry("Check an exercise", instead="%check"),
-    "explain": Entry("Show how a container started", instead="%explain"),
     "hint": Entry("Show a hint for an exercise", instead="%hint"),
 }
 """What the help omits: superseded commands, and magics that are easily taken for commands."""

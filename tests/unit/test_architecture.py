@@ -32,7 +32,13 @@ TEACHING = (
     "labkit.notebook",
 )
 # They reach a lab as any other client does, never through labkit.daemon or labkit.host.
-CLIENT_SIDE = ("labkit.client", "labkit.commands", "labkit.controller", "labkit.targets")
+CLIENT_SIDE = (
+    "labkit.client",
+    "labkit.commands",
+    "labkit.controller",
+    "labkit.diagnosis",
+    "labkit.targets",
+)
 
 # What each layer may import besides itself, labkit.base and SHARED. The longest prefix applies.
 ALLOWED: dict[str, tuple[str, ...]] = {
@@ -94,7 +100,9 @@ ALLOWED: dict[str, tuple[str, ...]] = {
     "labkit.client": (),
     # Other engines and clusters have no labkitd: their views come from public APIs and pure code.
     "labkit.targets": ("labkit.client", "labkit.cluster", "labkit.load"),
-    "labkit.commands": ("labkit.client", "labkit.targets"),
+    # It decides with the cluster's own policy and routing code.
+    "labkit.diagnosis": ("labkit.client", "labkit.cluster", "labkit.targets"),
+    "labkit.commands": ("labkit.client", "labkit.diagnosis", "labkit.targets"),
     # `setup` and `up` examine the machine as the user; a rootless daemon is root of a namespace.
     "labkit.commands.lab": (
         "labkit.commands",

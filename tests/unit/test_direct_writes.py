@@ -34,7 +34,7 @@ ALLOWED = {
         shutdown._remove_directory shutdown.remove_files shutdown.take_down spawn._spawn
         spawn.ensure_daemon client_scripts.write_scripts tools._extract tools._verify
         exercise_names.record lab_selection.record_last_cell lesson_terminals.start_in_lessons
-        move._choose_kernel tools.install_package unexpected._append
+        move._choose_kernel practice.set_unsolved_drill tools.install_package unexpected._append
     """,
     "the file is one of labkit's records": """
         answers._write answers_directory._migrate grade_directory.save_policy

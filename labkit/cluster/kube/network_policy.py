@@ -156,6 +156,37 @@ def policy_groups_of(
     return [PodPolicyGroup(tuple(pods), *rules) for rules, pods in uids_by_rules.items()]
 
 
+def policy_verdicts(
+    view: View, pod: Json, direction: str, peer: str, protocol: str, port: int
+) -> list[tuple[Json, bool]]:
+    """Return each policy that limits a pod's `ingress` or `egress`, and whether it allows a
+    connection with the address `peer`. `port` is that of the connection's destination.
+    """
+    policies = [
+        _without_invalid_rules(obj, [])
+        for obj in view.every(KIND, f"{KIND}/{pod['metadata']['namespace']}/")
+        if matches(obj.value["spec"].get("podSelector") or {}, pod["metadata"].get("labels"))
+    ]
+    if not policies or pod["spec"].get("hostNetwork"):
+        return []
+    peers, verdicts = _Peers(view), []
+    for policy in policies:
+        rules = _rules_for_direction(peers, pod, [policy], direction)
+        if rules is not None:
+            verdicts.append((policy, any(_allows(rule, peer, protocol, port) for rule in rules)))
+    return verdicts
+
+
+def _allows(rule: NetworkPolicyRule, peer: str, protocol: str, port: int) -> bool:
+    address = ipaddress.ip_address(peer)
+    has_peer = any(address in ipaddress.ip_network(block) for block in rule.networks or ())
+    has_port = any(
+        ports.protocol == protocol and (not ports.first or ports.first <= port <= ports.last)
+        for ports in rule.ports
+    )
+    return (has_peer or rule.networks is None) and (has_port or not rule.ports)
+
+
 def _without_invalid_rules(policy: Object, warnings: list[Event]) -> Json:
     spec = policy.value.get("spec") or {}
     valid: dict[str, list[Json]] = {"ingress": [], "egress": []}

@@ -49,7 +49,13 @@ def planned_container(line: TypedLine, engine: EngineEvidence) -> Json:
     config |= {key: value for key, value in overrides.items() if value}
     networks = [*(flags.get("network") or ()), *(flags.get("net") or ())] or ["bridge"]
     settings: Json = {"Networks": {str(name): {} for name in networks}}
-    return {"Image": image, "Config": config, "NetworkSettings": settings}
+    config["Env"] = [*(config.get("Env") or ()), *(flags.get("env") or ())]
+    host = {
+        "NetworkMode": str(networks[0]),
+        "ExtraHosts": flags["add-host"],
+        "Links": flags["link"],
+    }
+    return {"Image": image, "Config": config, "HostConfig": host, "NetworkSettings": settings}
 
 
 def _argv(container: Json) -> list[str]:

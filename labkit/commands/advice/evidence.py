@@ -24,8 +24,6 @@ __all__ = ["EngineEvidence", "FoundFile", "networks_of"]
 
 _TIMEOUT_S = 3.0
 _LIBRARIES = re.compile(r"/(lib|share|include|node_modules)/")
-_LISTENING = re.compile(r"(?m)^ *\d+: ([0-9A-F]+):([0-9A-F]{4}) \S+ 0A ")  # proc(5), net/tcp
-_EMBEDDED_DNS = "0B00007F"
 
 
 class FoundFile(NamedTuple):
@@ -120,24 +118,3 @@ class EngineEvidence:
                 if time.monotonic() > deadline:
                     break
         return None
-
-    def listeners(self, container: str) -> dict[int, bool] | None:
-        """Return a container's open TCP ports and whether others reach each, or None if unknown."""
-        from labkit.client import LabClient
-        from labkit.commands.lab.host import execute
-
-        if not self.client.lab_node:
-            return None
-        table = f"/proc/{int(self.inspect(container)['State']['Pid'])}/net/tcp"
-        buffer = BufferSurface()
-        with contextlib.closing(LabClient()) as lab:
-            execute(lab, ["cat", table, f"{table}6"], buffer)
-        if not buffer.stdout:
-            return None
-        ports: dict[int, bool] = {}
-        for address, hex_port in _LISTENING.findall(buffer.stdout):
-            if address != _EMBEDDED_DNS:
-                port = int(hex_port, 16)
-                is_loopback = address.endswith("0100007F") or address == "01000000".zfill(32)
-                ports[port] = ports.get(port, False) or not is_loopback
-        return ports

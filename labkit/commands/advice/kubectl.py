@@ -11,10 +11,10 @@ from itertools import takewhile
 from shlex import join, quote
 
 from labkit.commands.advice import NO_EVIDENCE
-from labkit.commands.advice.connections import LOOPBACK, REFUSED, unresolved_name
+from labkit.commands.advice.connections import explain_pod_connection, explain_removed_pod
 from labkit.commands.advice.messages import first_match
 from labkit.commands.advice.pod_endings import explain_crash, explain_kill
-from labkit.commands.advice.pods import POD_LOCALHOST, explain_pod
+from labkit.commands.advice.pods import explain_pod
 from labkit.commands.advice.processes import Process, explain_failure
 from labkit.commands.advice.typed_line import (
     TypedLine,
@@ -22,6 +22,7 @@ from labkit.commands.advice.typed_line import (
     closest,
     explain_missing_file,
 )
+from labkit.diagnosis.mentions import may_name_destination, variables_of
 
 __all__ = ["explain_error", "explain_output"]
 
@@ -92,7 +93,7 @@ def explain_output(line: TypedLine, output: str, kubectl: _Kubectl) -> str | Non
         if line.verb.startswith(("run", "create")) and "--" in line.args:
             return _option_after_dashes(line)
         if line.verb == "logs":
-            return _stopped_pod(line, output, kubectl)
+            return _logged_connection(line, output) or _stopped_pod(line, output, kubectl)
         if empty := re.search(r"No resources found in (\S+) namespace", output):
             names = re.findall(r"/(\S+)", kubectl(["get", "namespaces", "-o", "name"]))
             if names and empty[1] not in names:
@@ -133,33 +134,28 @@ def _stopped_pod(line: TypedLine, output: str, kubectl: _Kubectl) -> str | None:
     return advice and advice.replace("`kubectl ", f"`{' '.join(['%kubectl', *_namespace(line)])} ")
 
 
-def _process(line: TypedLine, error: str, kubectl: _Kubectl) -> str | None:
+def _process(line: TypedLine, error: str, _: _Kubectl) -> str | None:
     """Explain the failure of a command in a Pod."""
     if line.verb not in ("exec", "run") or not re.search("terminated|OCI runtime", error):
         return None
-    name = unresolved_name(error)
-    if name and "." not in name:
-        namespaces = [namespace for _, namespace in _find(kubectl, "services", name)]
-        if not namespaces:
-            return f"only a Service’s name resolves, and there is none named {name}: `%kubectl get services`"
-        if not kubectl(["get", "service", name, *_namespace(line), "-o", "name"]):
-            return f"that Service is in another namespace: write {name}.{namespaces[0]}"
-    refusal = REFUSED.search(error)
-    if refusal and LOOPBACK.search(refusal[0]):
-        return POD_LOCALHOST
-    if refusal:
-        return _refusing_service(line, kubectl)
-    return explain_failure(Process(line.operands[1:], error))
+    name, *argv = line.operands
+    if advice := explain_failure(Process(argv, error)):
+        return advice
+    namespace, command = "".join(_namespace(line)[1:]), " ".join(argv)
+    if line.verb == "run" and line.flags.get("rm"):
+        labels = variables_of((line.flags.get("labels") or f"run={name}").split(","))
+        metadata = {"name": name, "namespace": namespace, "labels": labels}
+        return explain_removed_pod(metadata, command, error)
+    return explain_pod_connection(name if "/" in name else f"pod/{name}", namespace, command, error)
 
 
-def _refusing_service(line: TypedLine, kubectl: _Kubectl) -> str | None:
-    command = " ".join(line.operands[1:])
-    for service in json.loads(kubectl(["get", "services", *_namespace(line), "-o", "json"]))[
-        "items"
-    ]:
-        name = service["metadata"]["name"]
-        if re.search(rf"(//| ){re.escape(name)}([:/ ]|$)", command):
-            return f"no Pod accepted that port for the Service: `%kubectl describe service {name}` checks its selector and targetPort"
+def _logged_connection(line: TypedLine, log: str) -> str | None:
+    name = line.operands[0] if "/" in line.operands[0] else f"pod/{line.operands[0]}"
+    last_lines = "\n".join(log.splitlines()[-3:])
+    if not may_name_destination(last_lines):
+        return None
+    with contextlib.suppress(*NO_EVIDENCE):
+        return explain_pod_connection(name, "".join(_namespace(line)[1:]), "", last_lines)
     return None
 
 

@@ -3,17 +3,12 @@
 from __future__ import annotations
 
 from labkit.base.types import Json
-from labkit.commands.advice.connections import LOOPBACK, REFUSED
 from labkit.commands.advice.kube_objects import hint_for_message
 from labkit.commands.advice.messages import first_match
 from labkit.commands.advice.processes import Process, explain_failure
 
-__all__ = ["POD_LOCALHOST", "explain_pod"]
+__all__ = ["explain_pod"]
 
-POD_LOCALHOST = (
-    "localhost is this Pod itself, and nothing listens on that port there; other Pods are reached "
-    "by their Service’s name"
-)
 _WAITING = (
     (r"runAsNonRoot", "`runAsNonRoot` needs a numeric user other than 0: set `runAsUser`"),
     (r"ContainerCreating|PodInitializing", "the Pod has not started yet: `describe` shows why"),
@@ -36,9 +31,6 @@ def explain_pod(pod: Json, logs: str = "") -> str | None:
         if ended["exitCode"]:
             argv = [*spec.get("command", ()), *spec.get("args", ())]
             output = f"{ended.get('message', '')}\n{logs}"
-            refusal = REFUSED.search(logs)
-            if refusal and LOOPBACK.search(refusal[0]):
-                return POD_LOCALHOST
             return explain_failure(Process(argv, output, "a container’s `command` or `args`"))
         # A server that a failed probe stops may also exit with 0.
         has_probe = "livenessProbe" in spec or "startupProbe" in spec

@@ -5,8 +5,9 @@ from __future__ import annotations
 import os
 import re
 
-from labkit.commands.advice.connections import explain_published_port
+from labkit.commands.advice.connections import explain_from_machine
 from labkit.commands.advice.evidence import EngineEvidence, networks_of
+from labkit.diagnosis.mentions import in_command
 
 __all__ = ["advise_on_shell"]
 
@@ -55,11 +56,6 @@ def _lab_host_address(command: str, engine: EngineEvidence) -> str | None:
 
 
 def _published_port(command: str, engine: EngineEvidence) -> str | None:
-    if not re.match(r"\s*(curl|wget)\s", command) or engine.client.lab_node != "default":
+    if not _CONNECTS.match(command):
         return None
-    if local := re.search(r"(?:localhost|127\.0\.0\.1)(?::(\d+))?", command):
-        return explain_published_port(int(local[1] or 80), engine)
-    host = re.search(r"http://([\w-]+)(?![\w.-])", command)
-    if host and host[1] in engine.containers:
-        return "only containers resolve a container’s name: from here, use a port published with -p"
-    return None
+    return explain_from_machine(in_command(command, ()), engine)

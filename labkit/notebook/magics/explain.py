@@ -1,5 +1,7 @@
 """`%explain docker run …`: run the command, then draw what was done, measured, step by step.
 
+Any other line asks for the diagnosis of a connection (`labkit.notebook.explain_connection`).
+
 The client's part is measured here, around each request; the daemon's, shim's and child's parts
 are what the native core recorded. All use CLOCK_MONOTONIC; a kernel of the lab's own counts that
 from its own start, and its steps are moved by the difference.
@@ -122,6 +124,8 @@ def request_name(method: str, path: str) -> str:
 
 def run_explain(notebook: Notebook, text: str, *, keep: bool) -> Any:
     """Run one line and show its timeline; the view itself when the value is kept."""
+    if text.strip() and text.split()[0] not in ("docker", "container", *_EXPLAINED):
+        return _explain_connection(notebook, text, keep=keep)
     recording = Recording()
 
     def work(surface: NotebookSurface) -> int:
@@ -132,8 +136,8 @@ def run_explain(notebook: Notebook, text: str, *, keep: bool) -> Any:
         verb = words[1] if words[:1] == ["container"] and len(words) > 1 else (words or [""])[0]
         if verb not in _EXPLAINED or line.tail or line.background:
             raise InvalidParameter(
-                "%explain takes one docker command that starts something",
-                hint="%explain docker run --rm busybox true",
+                "%explain takes one docker command that starts something, or a connection",
+                hint="%explain docker run --rm busybox true, or %explain web db:5432",
             )
         client = RecordingClient(
             notebook.session.docker(), lambda path: _fetch(notebook, path, recording)
@@ -161,6 +165,27 @@ def run_explain(notebook: Notebook, text: str, *, keep: bool) -> Any:
 
     views.show_timeline(state)
     return None
+
+
+def _explain_connection(notebook: Notebook, text: str, *, keep: bool) -> Any:
+    from labkit.notebook.explain_connection import explain
+    from labkit.views.common.display import show_static
+    from labkit.views.connection.picture import describe, draw
+
+    def work(surface: NotebookSurface) -> int:
+        line = notebook.parse(text)
+        if line.tail or line.background:
+            raise InvalidParameter(
+                "%explain cannot be piped or run in the background", hint="!labkit explain …"
+            )
+        result = explain(line.words, surface, "%explain")
+        if result is not None and keep:
+            surface.out(f"{describe(result)}\n")
+        elif result is not None:
+            show_static(draw(result), describe(result))
+        return 0
+
+    return notebook.guard(work, keep=keep)
 
 
 def _shown(text: str) -> str:

@@ -22,6 +22,8 @@ from labkit.base.errors import CommandError, InvalidParameter, LabkitError, NotF
 from labkit.base.polling import wait_until
 from labkit.base.relayed_ports import relayed_port
 from labkit.client.lesson_labs import spare_ports
+from labkit.diagnosis.diagnose import failure_at_port, failure_of
+from labkit.diagnosis.model import BROWSER
 from labkit.notebook.magics.exited import exit_error
 from labkit.notebook.magics.kube_forward import forward_port
 from labkit.notebook.magics.line import Notebook
@@ -80,9 +82,8 @@ def open_port(notebook: Notebook, words: list[str]) -> int:
         if not _answers(host_port):
             if error := exit_error(client, name, "%lab open"):
                 raise error
-            notes.append(
-                f"nothing listens on port {port} in {name} yet; `%docker logs {name}` may say why"
-            )
+            cause = failure_at_port(container["Id"], port)
+            notes.append(cause.finding if cause else f"nothing answers at {name}:{port} yet")
     show("\n".join([url, *notes]) + "\n", _html(url, f"{name}:{port}", notes))
     return 0
 
@@ -142,7 +143,8 @@ def _show_port(port: int, host: str, title: str, notes: list[str]) -> int:
     if warning:
         notes.append(warning)
     if not _answers(port):
-        notes.append(f"nothing answers at {title} yet")
+        cause = failure_of(BROWSER, f"localhost:{port}")
+        notes.append(f"nothing answers at {title} yet" + (f": {cause.finding}" if cause else ""))
     show("\n".join([url, *notes]) + "\n", _html(url, title, notes))
     return 0
 

@@ -17,6 +17,7 @@ from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.surface import Table
 from labkit.commands.terminal import run_for_lab
 from labkit.coursefiles.files import course_files
+from labkit.diagnosis.practice import set_unsolved_drill
 from labkit.practice.drills import session
 from labkit.practice.drills.catalog import FAULTS
 from labkit.practice.drills.drill import Drill, choose_drill, topic_of_fault
@@ -197,6 +198,7 @@ def _build(runner: Runner, state: dict[str, Any], *, is_repeated: bool = False) 
             runner.remove()
             session.save_state(_STATE, None)
         raise
+    set_unsolved_drill(runner.drill.values["app"])
     session.save_state(_STATE, {**state, "building": False, "observation": runner.observation})
 
 
@@ -249,7 +251,15 @@ def _record_once(drill: Drill, state: dict[str, Any], results: dict[str, bool]) 
 def _revealed(drill: Drill, state: dict[str, Any]) -> list[str]:
     """Return the faults that a hint was about. The first hint is about none."""
     shown = state["shown"] if isinstance(state.get("shown"), list) else []
-    return [name for name in drill.names if name in shown]
+    return [name for name in drill.names if name in shown or state.get("diagnosed")]
+
+
+def count_diagnosis(*, shows_fault: bool) -> bool:
+    """Count the diagnosis of a connection as a hint. Return whether a drill is in progress."""
+    if state := _stored():
+        diagnosed = shows_fault or bool(state.get("diagnosed"))
+        session.change_state(_STATE, state, hints=state["hints"] + 1, diagnosed=diagnosed)
+    return bool(state)
 
 
 @in_lab_of(_STATE)
@@ -265,6 +275,7 @@ def check(call: Call) -> int:
     # A fault that needed a hint comes back for review. A task's only hint names the manual.
     revealed = [] if drill.faults[0].is_task else _revealed(drill, state)
     _record_once(drill, state, {name: name not in revealed for name in drill.names})
+    set_unsolved_drill("")
     say(call, "", "Solved.")
     if not state.get("assigned"):
         say(call, *(lesson(drill, fault) for fault in drill.faults), "")

@@ -158,11 +158,12 @@ def _matching_servers(
     return matching, None
 
 
+def covers(pattern: str, name: str) -> bool:
+    """Return whether a host name, a wildcard or "" (all hosts) includes `name`."""
+    return pattern in ("", name) or (pattern.startswith("*.") and name.endswith(pattern[1:]))
+
+
 def _shared_hostnames(listener: str, hostnames: Sequence[str]) -> list[str]:
     """Return the narrower name of each pair that overlaps. "" stands for all hosts."""
-
-    def covers(pattern: str, name: str) -> bool:
-        return pattern in ("", name) or (pattern.startswith("*.") and name.endswith(pattern[1:]))
-
     overlapping = [name for name in hostnames if covers(listener, name) or covers(name, listener)]
     return list(dict.fromkeys(name if covers(listener, name) else listener for name in overlapping))

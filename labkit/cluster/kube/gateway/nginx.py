@@ -12,10 +12,10 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 from typing import Any
-from urllib.parse import quote, unquote_to_bytes
+from urllib.parse import quote, unquote, unquote_to_bytes
 
 from labkit.base.types import Json
-from labkit.cluster.kube.gateway.attachment import Server
+from labkit.cluster.kube.gateway.attachment import Route, Server, covers
 from labkit.cluster.kube.gateway.rules import Backend, Match, Rule
 from labkit.cluster.kube.ingress.nginx import CONFIG_DIR, PROXY_HEADERS, upstream_block
 
@@ -66,6 +66,27 @@ def gateway_files(servers: Sequence[Server]) -> tuple[str, dict[str, str]]:
         rejection = ["ssl_reject_handshake on;"] if is_tls else []
         lines.append(_server_block([_listen(port, is_tls, True), *rejection, "return 404;"]))
     return "".join(lines), files
+
+
+def matching_server(servers: Sequence[Server], host: str) -> Server | None:
+    """Return the server that nginx chooses for a Host header, among those of one port."""
+    by_name = {server.listener.hostname: server for server in servers if server.is_served}
+    names = sorted((name for name in by_name if covers(name, host)), key=len)
+    return by_name.get(host, by_name[names[-1]]) if names else None
+
+
+def matching_rule(server: Server, host: str, path: str) -> tuple[Route, Rule] | None:
+    """Return the rule that takes a GET request without a query or further headers."""
+    candidates = []
+    for route, hostnames in server.routes:
+        names = [name for name in hostnames if covers(name, host)]
+        for rule in route.rules:
+            for match in rule.matches:
+                prefix = unquote(match.path)
+                has_path = path == prefix or (not match.is_exact and path.startswith(f"{prefix}/"))
+                if has_path and match.method in ("", "GET") and not (match.headers or match.query):
+                    candidates += [(_precedence(name, match), route, rule) for name in names]
+    return max(candidates, key=lambda candidate: candidate[0])[1:] if candidates else None
 
 
 def _listen(port: int, is_tls: bool, is_default: bool) -> str:

@@ -6,6 +6,7 @@ refuses a connection, the request goes to the next one.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator, Sequence
 
 from labkit.cluster.kube.ingress.routes import (
@@ -81,6 +82,25 @@ def configuration(
     for number, host in enumerate(hosts):
         lines += _server(host, str(number) if host.name in tls_hosts else "default")
     return "".join([*lines, gateways, "}\n"])
+
+
+def matching_host(hosts: Sequence[IngressHost], name: str) -> IngressHost:
+    """Return the host whose server nginx chooses for a Host header."""
+    by_name = {host.name: host for host in hosts}
+    return by_name.get(name) or by_name.get(f"*.{name.partition('.')[2]}") or by_name[""]
+
+
+def matching_route(host: IngressHost, path: str) -> IngressRoute | None:
+    """Return the route whose location nginx chooses: exact, by pattern, or the longest prefix."""
+    routes = [route for route in host.routes if route.path]
+    prefixes = [route for route in routes if not (route.is_exact or route.is_pattern)]
+    matches = [route for route in routes if route.is_exact and route.path == path]
+    matches += [route for route in prefixes if route.path.rstrip("/") == path]
+    matches += [
+        route for route in routes if route.is_pattern and re.match(route.path, path, re.IGNORECASE)
+    ]
+    matches += [route for route in prefixes if path.startswith(route.path.rstrip("/") + "/")]
+    return matches[0] if matches else None
 
 
 def upstream_block(name: str, addresses: Iterable[str]) -> str:

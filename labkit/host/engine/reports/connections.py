@@ -8,11 +8,10 @@ together use at most a thirtieth of a CPU.
 from __future__ import annotations
 
 import contextlib
-import ipaddress
-import sys
 import time
 from dataclasses import dataclass
 
+from labkit.base.socket_probe import parse_proc_address
 from labkit.base.types import JsonDict
 
 __all__ = ["MACHINE_KEY", "Connections", "sockets"]
@@ -91,7 +90,7 @@ def sockets(*tables: str) -> JsonDict:
     for local, remote, state in rows:
         if state not in _CONNECTED_STATES:
             continue
-        address, port = _parse_address(remote)
+        address, port = parse_proc_address(remote)
         if address.is_loopback:
             loopback_ports.add(port)
             continue
@@ -106,15 +105,3 @@ def sockets(*tables: str) -> JsonDict:
         "heard": sorted(incoming),
         "here": loopback_ports,
     }
-
-
-def _parse_address(text: str) -> tuple[ipaddress.IPv4Address | ipaddress.IPv6Address, int]:
-    """Parse an address and port; the kernel prints addresses as 32-bit words in host byte order."""
-    digits, _, port = text.partition(":")
-    raw = b"".join(
-        int(digits[offset : offset + 8], 16).to_bytes(4, sys.byteorder)
-        for offset in range(0, len(digits), 8)
-    )
-    address = ipaddress.ip_address(raw)
-    mapped = getattr(address, "ipv4_mapped", None)
-    return mapped or address, int(port, 16)

@@ -1,0 +1,187 @@
+"""The reading of facts from the selected engine and cluster, and from the lab."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import socket
+from functools import cached_property
+from typing import TYPE_CHECKING, Any, Self
+
+from labkit.base.errors import LabkitError, NotFound
+from labkit.base.socket_probe import Attempt, Listener, read_listeners, socket_kind, try_connection
+from labkit.base.types import Json
+from labkit.client import Client, ConnectFailed, LabClient
+from labkit.client.node_contexts import node_address
+from labkit.diagnosis.browser_walk import Machine
+from labkit.diagnosis.docker_facts import Container, Engines, Service, services_of
+from labkit.diagnosis.hops import Nodes
+from labkit.diagnosis.model import Destination, Sockets
+from labkit.targets.selection import DEFAULT_NODE, ClusterTarget, selected_cluster
+
+if TYPE_CHECKING:
+    from labkit.diagnosis.kube_facts import Cluster
+
+_TIMEOUT_S = 10.0
+_MANAGER_TIMEOUT_S = 1.0
+
+
+class Facts:
+    """The state at one moment. Each part is read once, when it is first needed."""
+
+    def __init__(self, engine: Client | None = None, lab: LabClient | None = None) -> None:
+        self._clients = contextlib.ExitStack()
+        self.engine = engine or self._owned(Client.from_environment())
+        self._lab = lab or self._owned(LabClient())
+        self._sockets: dict[tuple[str, str], Sockets | None] = {}
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._clients.close()
+
+    def _owned(self, client: Client) -> Client:
+        self._clients.callback(client.close)
+        return client
+
+    def _from_lab(self, path: str, **query: Any) -> Any:
+        return self._lab.json("GET", path, query=query, timeout_s=_TIMEOUT_S)
+
+    @cached_property
+    def _inventory(self) -> Json:
+        try:
+            return dict(self._from_lab("/v1/diagnosis/nodes"))
+        except ConnectFailed:  # a lab that is down has nothing that runs
+            return {"nodes": {}, "links": [], "closed_ports": [], "has_cluster": False}
+
+    @property
+    def _nodes(self) -> Nodes:
+        return Nodes(self._inventory["nodes"], self._inventory["links"])
+
+    def observe(self, node: str, identifier: str) -> Sockets | None:
+        """Return the sockets of one of the lab's containers or Pods, if it runs."""
+        if (node, identifier) not in self._sockets:
+            self._sockets[node, identifier] = None
+            with contextlib.suppress(LabkitError):
+                fields = self._from_lab("/v1/diagnosis/sockets", node=node, id=identifier)
+                fields["listeners"] = [Listener(*row) for row in fields["listeners"]]
+                self._sockets[node, identifier] = Sockets(**fields)
+        return self._sockets[node, identifier]
+
+    def attempt(self, node: str, identifier: str, to: Destination) -> Attempt:
+        """Connect from a container or Pod, or without one from this machine. Raises LabkitError."""
+        if not identifier:
+            with socket.socket(*socket_kind(to.host, to.protocol)) as sock:
+                return try_connection(sock, to.host, to.port, to.url)
+        query = {"host": to.host, "port": to.port, "protocol": to.protocol, "url": to.url}
+        return Attempt(**self._from_lab("/v1/diagnosis/attempt", node=node, id=identifier, **query))
+
+    @cached_property
+    def machine(self) -> Machine:
+        """This machine's side of the lab's published ports."""
+        if not self.engine.lab_node:
+            return Machine()
+        return Machine(Sockets(read_listeners(os.getpid())), self._inventory["closed_ports"])
+
+    @cached_property
+    def engines(self) -> Engines:
+        """All engines of the lab, or the other engine that is selected."""
+        if not self.engine.lab_node:
+            return self._other_engine()
+        containers, networks, managers = [], {}, []
+        for node, row in self._nodes.rows.items():
+            containers += [Container(details, node) for details in row.get("containers", ())]
+            networks |= {(node, network["Name"]): network for network in row.get("networks", ())}
+            if row["is_manager"] and row["status"] == "running":
+                managers.append(node)
+        # The manager with the fewest faulty links is on the majority's side of a partition.
+        managers.sort(key=lambda node: sum(link["from"] == node for link in self._nodes.links))
+        services = None
+        for node in managers[:2]:
+            if services is None:
+                address = None if node == DEFAULT_NODE else node_address(node)
+                services = _read_services(self._owned(Client(address)), _MANAGER_TIMEOUT_S)
+        is_unseen = services is None
+        return Engines(containers, networks, services or (), self._nodes, self.observe, is_unseen)
+
+    def _other_engine(self) -> Engines:
+        def get(path: str, **query: Any) -> Any:
+            return self.engine.json("GET", path, query=query, timeout_s=_TIMEOUT_S)
+
+        containers = []
+        for row in get("/containers/json", all=True):
+            with contextlib.suppress(NotFound):
+                containers.append(Container(get(f"/containers/{row['Id']}/json")))
+        networks = {(DEFAULT_NODE, network["Name"]): network for network in get("/networks")}
+        services = _read_services(self.engine, _TIMEOUT_S)
+        return Engines(containers, networks, services or (), is_swarm_unseen=services is None)
+
+    @cached_property
+    def cluster_target(self) -> ClusterTarget | None:
+        """The selected cluster, unless it is the lab's and does not run."""
+        target = selected_cluster()
+        if target is None or (target.is_lab and not self._inventory["has_cluster"]):
+            return None
+        self._clients.callback(target.client.close)
+        return target
+
+    @property
+    def namespace(self) -> str:
+        """The namespace of the current context."""
+        target = self.cluster_target
+        return (target.client.context.namespace if target else "") or "default"
+
+    def objects(self, resource: str) -> list[Json]:
+        """Return the cluster's objects of one resource. Raises LabkitError."""
+        target = self.cluster_target
+        if target is None:
+            return []
+        if target.is_lab:
+            return list(self._from_lab(f"/v1/kube/objects/{resource}"))
+        from labkit.targets.workload_history import collection_path
+
+        return list(target.client.get(collection_path(resource))["items"])
+
+    @cached_property
+    def cluster(self) -> Cluster | None:
+        """The selected cluster's objects that bear on connections."""
+        if self.cluster_target is None:
+            return None
+        from labkit.cluster.control import View
+        from labkit.cluster.kube.network_policy import KIND as POLICIES
+        from labkit.diagnosis.kube_facts import INGRESSES, WORKLOADS, Cluster, name_of, namespace_of
+        from labkit.kubeapi.endpoint_slices import SLICES
+        from labkit.kubeapi.gateway_api import GATEWAY_RESOURCES, GATEWAYS
+
+        view = View()
+
+        def load(*resources: str) -> None:
+            for resource in resources:
+                for obj in self.objects(resource):
+                    key = "/".join(filter(None, (resource, namespace_of(obj), name_of(obj))))
+                    view.put(key, obj, 1)
+
+        load("pods", "services", "namespaces", "nodes", SLICES, POLICIES, INGRESSES, *WORKLOADS)
+        if not self.cluster_target.is_lab:
+            return Cluster(view, is_lab=False)
+        load("configmaps")
+        with contextlib.suppress(NotFound):  # the Gateway API is not installed
+            load(*GATEWAY_RESOURCES)
+        if view.count(INGRESSES) or view.count(GATEWAYS):
+            load("secrets")  # a route whose certificate or password file is missing is not served
+        return Cluster(view, self._nodes, self.observe, self._from_lab("/v1/kube")["entrances"])
+
+
+def _read_services(manager: Client, timeout_s: float) -> list[Service] | None:
+    try:
+        services, tasks, networks, nodes = (
+            manager.json("GET", path, timeout_s=timeout_s)
+            for path in ("/services", "/tasks", "/networks", "/nodes")
+        )
+    except (LabkitError, OSError):
+        return None
+    names = {node["ID"]: node.get("Description", {}).get("Hostname", "") for node in nodes}
+    for task in tasks:
+        task["NodeName"] = names.get(task.get("NodeID"), "")
+    return services_of(services, tasks, networks)

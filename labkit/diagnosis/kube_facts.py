@@ -1,0 +1,186 @@
+"""The objects of a Kubernetes cluster, and sentences on their state."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+
+from labkit.base.types import Json
+from labkit.cluster.control import View
+from labkit.cluster.kube.pods import has_ended, is_ready, is_terminating, node_of
+from labkit.cluster.kube.selectors import matches
+from labkit.diagnosis.hops import Nodes, Server
+from labkit.diagnosis.model import Observer, listed
+
+INGRESSES = "ingresses.networking.k8s.io"
+WORKLOADS = {
+    "deployments.apps": "Deployment",
+    "statefulsets.apps": "StatefulSet",
+    "daemonsets.apps": "DaemonSet",
+}
+
+
+@dataclass
+class Cluster:
+    """The facts for a walk through Kubernetes. `entrances` are the lab's ports on localhost."""
+
+    view: View
+    nodes: Nodes = field(default_factory=Nodes)
+    observe: Observer = field(default=lambda _node, _uid: None)
+    entrances: Sequence[Json] = ()
+    is_lab: bool = True
+
+    def all(self, resource: str, namespace: str = "") -> list[Json]:
+        prefix = f"{resource}/{namespace}/" if namespace else ""
+        return [obj.value for obj in self.view.every(resource, prefix)]
+
+    def pods_of(self, owner: Json) -> list[Json]:
+        """Return the Pods that a workload or Service selects, ready ones first."""
+        selector = owner["spec"].get("selector")
+        if selector and "template" not in owner["spec"]:
+            selector = {"matchLabels": selector}
+        pods = self.all("pods", namespace_of(owner)) if selector else []
+        pods = [pod for pod in pods if matches(selector, labels_of(pod))]
+        return sorted(pods, key=lambda pod: (is_terminating(pod), not is_ready(pod)))
+
+    @property
+    def names(self) -> set[str]:
+        """The short names of all Services."""
+        return set(map(name_of, self.all("services")))
+
+    def variables(self, namespace: str, pod_spec: Json) -> dict[str, str]:
+        """Return the variables that a Pod gets as literals or from ConfigMaps."""
+
+        def data(reference: Json) -> Json:
+            config_map = self.view.value(f"configmaps/{namespace}/{reference.get('name')}")
+            return (config_map or {}).get("data") or {}
+
+        variables: dict[str, str] = {}
+        for container in pod_spec["containers"]:
+            for source in container.get("envFrom") or ():
+                variables |= data(source.get("configMapRef", {}))
+            for entry in container.get("env") or ():
+                reference = entry.get("valueFrom", {}).get("configMapKeyRef", {})
+                value = entry.get("value") or data(reference).get(reference.get("key"), "")
+                variables[entry["name"]] = value
+        return variables
+
+    def pod_at(self, address: str) -> Json | None:
+        pods = [pod for pod in self.all("pods") if address_of(pod) == address]
+        return next((pod for pod in pods if not pod["spec"].get("hostNetwork")), None)
+
+    def node_addresses(self) -> dict[str, str]:
+        """Return the names of the nodes by address."""
+        names = {}
+        for node in self.all("nodes"):
+            for entry in node.get("status", {}).get("addresses") or ():
+                if entry["type"].endswith("IP"):
+                    names[entry["address"]] = name_of(node)
+        return names
+
+    def server(self, pod: Json) -> Server:
+        sockets = self.observe(node_of(pod), pod["metadata"].get("uid", ""))
+        return Server(f"Pod {name_of(pod)}", f"{kubectl(pod)} exec {name_of(pod)} --", sockets)
+
+
+def name_of(obj: Json) -> str:
+    return str(obj["metadata"]["name"])
+
+
+def namespace_of(obj: Json) -> str:
+    return str(obj["metadata"].get("namespace", ""))
+
+
+def labels_of(obj: Json) -> Mapping[str, str]:
+    return obj.get("metadata", {}).get("labels") or {}
+
+
+def address_of(pod: Json) -> str:
+    return "" if has_ended(pod) else str(pod.get("status", {}).get("podIP") or "")
+
+
+def kubectl(obj: Json) -> str:
+    """Return the start of a command for an object's namespace."""
+    return "kubectl" if namespace_of(obj) == "default" else f"kubectl -n {namespace_of(obj)}"
+
+
+def label_text(labels: Mapping[str, str]) -> str:
+    pairs = [f"{key}={value}" for key, value in sorted(labels.items()) if not key.endswith("-hash")]
+    return ",".join(pairs) or "no labels"
+
+
+def why_unready(pod: Json) -> str:
+    """Return why a Pod is not ready, as the predicate of a sentence."""
+    status = pod.get("status", {})
+    if is_terminating(pod):
+        return "is terminating"
+    if has_ended(pod):
+        return f"has ended ({status['phase']})"
+    if not node_of(pod):
+        messages = [entry.get("message") for entry in status.get("conditions") or ()]
+        return f"is Pending, without a node: {listed(filter(None, messages), 'not scheduled yet')}"
+    for container in status.get("initContainerStatuses") or ():
+        if not container.get("ready"):
+            return f"waits for its init container {container['name']}"
+    probes = {spec["name"]: spec.get("readinessProbe") for spec in pod["spec"]["containers"]}
+    for container in status.get("containerStatuses") or ():
+        name, state = container["name"], container.get("state", {})
+        if "running" not in state:
+            reason = listed(filter(None, (entry.get("reason") for entry in state.values())))
+            return f"is not running its container {name} ({reason})"
+        if container.get("started") is False:
+            return f"has not passed the startup probe of {name}"
+        if not container.get("ready") and probes.get(name):
+            check = probes[name].get("httpGet") or probes[name].get("tcpSocket")
+            detail = f" (port {check['port']} {check.get('path', 'TCP')})" if check else ""
+            return f"does not pass its readiness probe{detail}"
+    return f"is {status.get('phase', 'Pending')} on node {node_of(pod)}, but not ready"
+
+
+def why_no_endpoints(cluster: Cluster, service: Json, port: Json | None) -> tuple[str, str]:
+    """Return why a Service has no ready endpoint, and the command that shows it."""
+    name, selector, prefix = name_of(service), service["spec"].get("selector"), kubectl(service)
+    slices = f"{prefix} get endpointslices -l kubernetes.io/service-name={name}"
+    if not selector:
+        return f"Service {name} has no selector, and no ready endpoint for this port", slices
+    pods = [pod for pod in cluster.pods_of(service) if not is_terminating(pod)]
+    if not pods:
+        return _why_no_pods(cluster, service)
+    pod, target = pods[0], (port or {}).get("targetPort")
+    command = f"{prefix} describe pod {name_of(pod)}"
+    if not is_ready(pod):
+        return f"Service {name} has no ready Pod: {name_of(pod)} {why_unready(pod)}", command
+    protocol = (port or {}).get("protocol")
+    declared = [item for spec in pod["spec"]["containers"] for item in spec.get("ports") or ()]
+    names = [item["name"] for item in declared if "name" in item and item["protocol"] == protocol]
+    if isinstance(target, str) and target not in names:
+        finding = f"the targetPort of Service {name} is the name {target}, and Pod {name_of(pod)}"
+        return f"{finding} has no such port (its named ports: {listed(names)})", command
+    return f"Service {name} has no ready endpoint yet", slices
+
+
+def _why_no_pods(cluster: Cluster, service: Json) -> tuple[str, str]:
+    selector, namespace = service["spec"]["selector"], namespace_of(service)
+    for resource, kind in WORKLOADS.items():
+        for workload in cluster.all(resource, namespace):
+            if selector.items() <= labels_of(workload["spec"]["template"]).items():
+                is_zero = workload["spec"].get("replicas") == 0
+                state = "is scaled to 0 replicas" if is_zero else "has no Pods with these labels"
+                subject = f"Service {name_of(service)} selects {label_text(selector)}"
+                command = f"{kubectl(service)} describe {kind.lower()} {name_of(workload)}"
+                return f"{subject}, and {kind} {name_of(workload)} {state}", command
+
+    def similarity(pod: Json) -> tuple[bool, int]:
+        shared = selector.items() & labels_of(pod).items()
+        return name_of(pod).startswith(name_of(service)), len(shared)
+
+    finding = f"the selector of Service {name_of(service)}, {label_text(selector)}, matches no Pod"
+    pods = [pod for pod in cluster.all("pods") if not is_terminating(pod)]
+    elsewhere = [namespace_of(pod) for pod in pods if selector.items() <= labels_of(pod).items()]
+    near = [pod for pod in pods if namespace_of(pod) == namespace and any(similarity(pod))]
+    if near:
+        closest = max(near, key=similarity)
+        finding += f"; {name_of(closest)} has {label_text(labels_of(closest))}"
+    elif elsewhere:
+        finding += f" in its namespace, {namespace}; such Pods are in {listed(elsewhere)}"
+    return finding, f"{kubectl(service)} get pods --show-labels"

@@ -1,0 +1,50 @@
+"""When a diagnosis is withheld, because finding the cause is the task: in exams and drills."""
+
+from __future__ import annotations
+
+import time
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from labkit.base.paths import LabPaths
+from labkit.base.stored_file import replace_file
+
+if TYPE_CHECKING:
+    from labkit.diagnosis.model import Diagnosis
+
+
+def exam_file() -> Path:
+    """Return the file that holds the Unix time at which an exam ends."""
+    return LabPaths.from_environment().own.home / "advice-paused-until"
+
+
+def is_advice_paused() -> bool:
+    """Return whether an exam's clock is running."""
+    try:
+        return time.time() < int(exam_file().read_text())
+    except (OSError, ValueError):
+        return False
+
+
+def _drill_file() -> Path:
+    return LabPaths.from_environment().own.home / "unsolved-drill"
+
+
+def set_unsolved_drill(application: str) -> None:
+    """Record the name with which all objects of the current drill begin, or "" for none."""
+    replace_file(_drill_file(), application)
+
+
+def concerns_drill(result: Diagnosis) -> bool:
+    """Return whether a diagnosis names an object of a drill that is not solved yet."""
+    try:
+        application = _drill_file().read_text()
+    except (OSError, ValueError):
+        return False
+    texts = [result.source, *(f"{hop.finding} {hop.command}" for hop in result.hops)]
+    return bool(application) and any(application in text for text in texts)
+
+
+def is_withheld(result: Diagnosis) -> bool:
+    """Return whether a diagnosis must not be shown unasked."""
+    return is_advice_paused() or concerns_drill(result)

@@ -1,0 +1,1 @@
+"""The drawing of a diagnosis: the hops of one connection."""

@@ -1,0 +1,173 @@
+"""The diagnosis of connections in a real lab: each walk names the fault, and the attempt agrees."""
+
+from __future__ import annotations
+
+import json
+import shlex
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from labkit.base.polling import wait_until
+from labkit.client import Client
+from labkit.commands.advice.docker import advise_on_docker
+from labkit.commands.advice.exam_mode import pause_advice, resume_advice
+from labkit.diagnosis.diagnose import diagnose, failure_of
+from labkit.diagnosis.model import parse_destination
+from labkit.views.connection.picture import describe
+
+from . import connection_cases as cases
+from .conftest import Lab, private_lab
+
+pytestmark = [pytest.mark.namespaces, pytest.mark.busybox]
+
+
+@pytest.fixture(scope="module")
+def lab() -> Iterator[Lab]:
+    with private_lab(LABKIT_OFFLINE="images") as lab, pytest.MonkeyPatch.context() as patch:
+        patch.delenv("KUBECONFIG", raising=False)
+        run(lab, "docker pull -q busybox")
+        yield lab
+
+
+@pytest.fixture(autouse=True)
+def in_lab(lab: Lab, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    for name in ("LABKIT_HOME", "LABKIT_RUN", "DOCKER_HOST", "DOCKER_CONFIG"):
+        monkeypatch.setenv(name, lab.env[name])
+    monkeypatch.chdir(tmp_path)
+
+
+def run(lab: Lab, script: str, stdin: str = "", code: int = 0) -> str:
+    env = {key: text for key, text in lab.env.items() if key not in ("KUBECONFIG", "DOCKER_HOST")}
+    for line in script.strip().splitlines():
+        argv = [sys.executable, "-m", "labkit.cli", *shlex.split(line)]
+        result = subprocess.run(
+            argv, env=env, input=stdin, capture_output=True, text=True, timeout=200, check=False
+        )
+        assert result.returncode == code, (line, result.stdout, result.stderr)
+    return (result.stdout + result.stderr).strip()
+
+
+def mismatch(case: str) -> str:
+    """Return the diagnosis of a case if it is not the expected one."""
+    question, hop, text = (part.strip() for part in case.split("|"))
+    source, destination, *host = question.split()
+    namespace, _, source = source.rpartition(":")
+    to = parse_destination(destination)._replace(host_header="".join(host))
+    result = diagnose(source, to, namespace=namespace)
+    decisive = result.failure or result.hops[-1]
+    actual = {"ok": "-", "unknown": "?", "failed": decisive.name}[decisive.status]
+    is_right = actual == hop and text in decisive.finding and "contradicts" not in describe(result)
+    return "" if is_right else f"{case}\n{describe(result)}\n"
+
+
+def check(table: str, values: dict[str, str], timeout_s: float = 15) -> None:
+    """Require every case to hold, once the servers have started."""
+    for name, value in values.items():
+        table = table.replace(f"<{name}>", value)
+    pending = dict.fromkeys(table.strip().splitlines(), "")
+
+    def settled() -> bool:
+        for case in list(pending):
+            pending[case] = mismatch(case)
+            if not pending[case]:
+                del pending[case]
+        return not pending
+
+    if not wait_until(settled, timeout_s, every_s=1):
+        pytest.fail("\n".join(pending.values()), pytrace=False)
+
+
+@pytest.fixture(scope="module")
+def containers(lab: Lab) -> dict[str, str]:
+    run(lab, cases.DOCKER)
+    values = {}
+    for name in ("web", "shy", "far", "old"):
+        settings = lab.request("GET", f"/containers/{name}/json")[1]["NetworkSettings"]
+        values[name] = next(iter(settings["Networks"].values()))["IPAddress"]
+        for binding in settings["Ports"].get("80/tcp", ()):
+            values[f"{name}_port"] = binding["HostPort"]
+    return values
+
+
+def test_connections_between_containers(containers: dict[str, str]) -> None:
+    check(cases.DOCKER_CASES, containers, 3)
+
+
+@pytest.mark.usefixtures("containers")
+@pytest.mark.parametrize(
+    ("command", "output", "advice"),
+    [
+        ("app", "Error 111 connecting to shy:80. Connection refused.", "127.0.0.1:80"),
+        ("app", "dial tcp: lookup far on 127.0.0.11:53: no such host", "no shared network"),
+        ("app", "Verbindung zu web:8080 gescheitert", "not on port 8080"),
+        ("nc -w 1 gone 80", "", "exited"),
+        ("wget web/missing", "server returned error: HTTP/1.1 404 Not Found", None),
+        ("chown app:1000 far", "chown: unknown user/group app:1000", None),
+    ],
+)
+def test_advice_comes_from_the_state(command: str, output: str, advice: str | None) -> None:
+    client, line = Client(), f"exec client {command}"
+    text = advise_on_docker(line, tuple(line.split()), output, lambda: client)
+    client.close()
+    assert advice in str(text) if advice else text is None
+
+
+@pytest.mark.usefixtures("containers")
+def test_the_command_marks_the_first_failure_except_in_an_exam(lab: Lab) -> None:
+    assert "client reaches web:80" in run(lab, "explain client web:80")
+    assert "→ ✗ listener" in run(lab, "explain client shy:80", code=1)
+    pause_advice(2**40)
+    try:
+        assert "during an exam" in run(lab, "explain client shy:80", code=1)
+        assert failure_of("client", "shy:80") is None
+    finally:
+        resume_advice()
+
+
+@pytest.mark.slow
+def test_connections_in_a_swarm(lab: Lab) -> None:
+    run(lab, "swarm up --managers 1 --workers 1")
+    run(lab, cases.SWARM)
+    nodes = lab.request("GET", "/v1/diagnosis/nodes", lab=True)[1]["nodes"]
+    check(cases.SWARM_CASES, {name: row["address"] for name, row in nodes.items()})
+    run(lab, "chaos partition worker-1")
+    check("caller api:80 | node | partition", {})
+    run(lab, "chaos heal\nchaos kill worker-1")
+    check("caller api:80 | node | worker-1, which is dead", {})
+
+
+def apply(lab: Lab, objects: list[Any], wait: str) -> dict[str, str]:
+    run(
+        lab,
+        "kubectl apply -f -",
+        json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}),
+    )
+    run(lab, f"kubectl wait --timeout 100s --for {wait}")
+    values = {"node": run(lab, "kubectl get pod shop -o jsonpath={.status.hostIP}")}
+    for entrance in lab.request("GET", "/v1/kube", lab=True)[1]["entrances"]:
+        name = entrance["service"].partition("/")[2]
+        values[f"{name}_port"] = str(entrance["local_port"])
+        values[f"{name}_node_port"] = str(entrance["port"])
+    return values
+
+
+@pytest.fixture(scope="module")
+def pods(lab: Lab) -> dict[str, str]:
+    run(lab, "kube start")
+    return apply(lab, cases.KUBERNETES, "condition=ready pod -l app!=late")
+
+
+def test_connections_between_pods(pods: dict[str, str]) -> None:
+    check(cases.KUBERNETES_CASES, pods)
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("pods")
+def test_requests_through_an_ingress_and_a_gateway(lab: Lab) -> None:
+    run(lab, "kube gateway")
+    check(cases.ROUTE_CASES, apply(lab, cases.ROUTES, "condition=programmed gateway/gate"))
