@@ -32,6 +32,7 @@ nav:
       - docs/tutorial.md
       - docs/students.md
       - docs/ownership.md
+      - docs/lesson-labs.md
       - docs/project.md
       - docs/practice.md
       - docs/troubleshooting.md

@@ -103,7 +103,7 @@ def discard(lab: LessonLab) -> None:
 
     The lesson keeps its work directory, with the files in it.
     """
-    from labkit.client.trash.labs import LabTrash
+    from labkit.client.lab_trash import LabTrash
 
     LabTrash(lab.own).take(lab)
 

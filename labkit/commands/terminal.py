@@ -264,10 +264,10 @@ def resume_lesson() -> None:
     paths = LabPaths.from_environment()
     if paths != paths.own:  # other commands do not pay for these imports
         from labkit.base.lesson_labs import lab_at
-        from labkit.client.lesson_labs import use
+        from labkit.client.lesson_labs import hold
 
         if lab := lab_at(paths):
-            use(lab)
+            hold(lab)
 
 
 def run_for_lab(

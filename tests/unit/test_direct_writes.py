@@ -51,6 +51,7 @@ ALLOWED = {
         cleanup.remove_drill files.clear_directory hand_in._write learner_copy._remove_if_untouched
         learner_copy._follow_rename
         result.private_file runner._execute runner.run runner.write scaffold._create
+        lab_trash._replace
     """,
     "the user asked for this file": """
         capture._open_output locked_images.renew_lock output_file.output_file

@@ -27,6 +27,9 @@ from labkit.client.spawn import daemon_environment
 from labkit.client.trash import notice
 from labkit.commands.lab.reset import reset_labs
 
+from .conftest import need_docker
+from .pod_kit import need_kernel
+
 pytestmark = pytest.mark.namespaces
 
 
@@ -146,6 +149,49 @@ def test_older_labs_stop_although_they_are_polled_but_not_under_a_command(own):
     assert not any(is_daemon_running(lab.paths) for lab in all_labs())
 
 
+@pytest.mark.slow
+def test_another_clients_exec_keeps_a_lab_running_until_it_ends(own):
+    need_docker()
+    lab = enter(own, 1)
+    run(lab.paths, "docker run -d --init --name shell busybox sleep 1d")
+    command = ["docker", "-H", f"unix://{lab.paths.docker_socket}", "exec", "-i", "shell", "cat"]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as cat:
+        idle, *_ = [enter(own, number) for number in (2, 3, 4)]
+        assert wait_until(lambda: not is_daemon_running(idle.paths), 60, every_s=0.1)
+        time.sleep(2)
+        assert cat.communicate(b"alive")[0] == b"alive"
+
+
+@pytest.mark.slow
+def test_a_push_reaches_the_lessons_registry_on_its_spare_port(own):
+    lab = enter(own, 1)
+    with socket.create_server(("127.0.0.1", 0)) as other_program:
+        port = other_program.getsockname()[1]
+        output = run(lab.paths, f"docker run -d -p {port}:5000 registry:2")
+        assert "in use outside this lesson" in output
+        assert wait_until(lambda: "listening" in run(lab.paths, f"docker logs {output[:12]}"), 30)
+        run(lab.paths, "docker pull busybox")
+        run(lab.paths, f"docker tag busybox localhost:{port}/mine")
+        assert "digest: sha256:" in run(lab.paths, f"docker push localhost:{port}/mine")
+
+
+@pytest.mark.slow
+def test_a_lesson_resumes_and_gives_way_after_a_move_to_its_own_kernel(own, monkeypatch):
+    monkeypatch.setenv("LABKIT_LINUX", str(need_kernel()))
+    lab, port = enter(own, 1), unused_port()
+    publish = f"docker run -d --init -p {port}:8000 busybox"
+    run(lab.paths, f"{publish} {server('first')}")
+    run(own, "move own")
+    use(lab)
+    assert first_page(port) == "first"
+    second = enter(own, 2)
+    assert json.loads(run(second.paths, "status --json"))["kernel"] == "own"
+    run(second.paths, f"{publish} {server('second')}")
+    assert first_page(port) == "second"
+    use(lab)
+    assert page(port) == "first"
+
+
 def test_a_discarded_lab_is_restored_whole_and_repaired_with_the_others(own, tmp_path):
     lab = enter(own, 1)
     run(lab.paths, "docker run -d --init --name db -v data:/data busybox sleep 1d")
@@ -197,6 +243,8 @@ def test_a_swarm_comes_back_with_the_same_tasks_and_faults(own):
     run(lab.paths, f"docker service create -q {options} busybox {server('task')}")
     run(lab.paths, "nodes add broken")
     run(lab.paths, "chaos kill broken")
+    run(lab.paths, "chaos isolate broken")
+    run(lab.paths, "docker context use manager-1")
     tasks = "docker service ps web --format '{{.ID}} {{.DesiredState}} {{.Error}}'"
     before = run(lab.paths, tasks)
     take_down(lab.paths)

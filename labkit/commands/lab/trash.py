@@ -12,10 +12,10 @@ from labkit.base.paths import LabPaths
 from labkit.base.quantities import format_age, format_size
 from labkit.base.sanitize import for_terminal
 from labkit.base.trash import MAX_AGE_DAYS, MAX_BYTES, TrashItem, lab_trash_path
+from labkit.client.lab_trash import LabTrash
 from labkit.client.ownership.lab_objects import Lab
 from labkit.client.spawn import ensure_daemon
 from labkit.client.trash.files import FileTrash, files_in
-from labkit.client.trash.labs import LabTrash
 from labkit.commands.grammar.dispatch import parse_command_line
 from labkit.commands.grammar.tree import Command
 from labkit.commands.surface import Surface, Table

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import re
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from aiohttp import web
 
@@ -13,6 +13,8 @@ from labkit.base.errors import NotFound
 from labkit.base.usage import USAGE
 
 if TYPE_CHECKING:
+    from aiohttp.typedefs import Handler
+
     from labkit.host.engine.engine import Engine
 
 _EXEC_START = re.compile(r"/exec/(\w+)/start\Z")
@@ -25,15 +27,12 @@ def count_usage(app: web.Application, engine: Engine) -> None:
     """Count the commands that `app` serves, for as long as they run."""
 
     @web.middleware
-    async def count(request: web.Request, handler: Any) -> web.StreamResponse:
-        response: web.StreamResponse
+    async def count(request: web.Request, handler: Handler) -> web.StreamResponse:
         if not _is_command(request):
-            response = await handler(request)
-            return response
+            return await handler(request)
         try:
             with USAGE.busy():
-                response = await handler(request)
-                return response
+                return await handler(request)
         finally:
             # The shim takes over the connection of an exec without a terminal.
             if "Upgrade" in request.headers and (match := _EXEC_START.search(request.path)):

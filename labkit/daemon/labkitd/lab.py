@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 from labkit.base.errors import LabkitError
 from labkit.base.lab_files import HOME
 from labkit.base.lab_state import is_state
+from labkit.base.machine_ports import MACHINE_PORTS
 from labkit.base.paths import LabPaths
 from labkit.base.tasks import failing_tasks
 from labkit.base.types import JsonDict
@@ -24,11 +25,10 @@ from labkit.daemon.controlplane.supervisor import ControlProcesses
 from labkit.daemon.docker_host.host import Host, open_host
 from labkit.daemon.labkitd.anchor_watch import AnchorWatch
 from labkit.daemon.labkitd.boxes import BoxRegistry
-from labkit.daemon.labkitd.lesson import Lesson, ask_lessons_for_ports, is_lesson_lab
+from labkit.daemon.labkitd.lesson import Lesson, ask_lessons_for_ports
 from labkit.daemon.swarm.agent.membership import Membership
 from labkit.daemon.swarm.agent.shared_state import SharedAgentState
 from labkit.host.isolation.cgroups import CgroupDriver
-from labkit.host.network.machine_ports import MACHINE_PORTS
 from labkit.host.network.overlay.underlay import GATEWAY
 
 if TYPE_CHECKING:
@@ -75,7 +75,7 @@ class Lab:
         self.commons = SharedAgentState(paths, self.controls, opened)
         self.membership = Membership(self.commons, opened, str(GATEWAY))
         """The default host's swarm membership."""
-        self.lesson = Lesson(self) if is_lesson_lab(paths) else None
+        self.lesson = Lesson(self) if paths.own != paths else None
 
     @property
     def is_stopping(self) -> bool:
@@ -129,7 +129,7 @@ class Lab:
         boxes = BoxRegistry(machine.host, groups, data, data.parent / "boxes.json")
         for name in await asyncio.to_thread(boxes.sweep):
             _LOG.info("removed box %s of a previous daemon", name)
-        is_lesson = MACHINE_PORTS.uses_spares = is_lesson_lab(paths)
+        is_lesson = MACHINE_PORTS.uses_spares = paths.own != paths
         MACHINE_PORTS.has_priority = not is_lesson  # until a client says that it is in use
         MACHINE_PORTS.ask_other_labs = partial(ask_lessons_for_ports, paths)
         host = await open_host(

@@ -10,20 +10,23 @@ import logging
 import time
 from collections.abc import Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
 from labkit.base.errors import LabkitError, Unavailable
 from labkit.base.lesson_labs import all_labs
-from labkit.base.paths import LESSON_RECORD, LabPaths
+from labkit.base.machine_ports import MACHINE_PORTS, Port
+from labkit.base.paths import LabPaths
 from labkit.base.tasks import supervise
 from labkit.base.usage import USAGE
-from labkit.daemon.labkitd.api.activity import is_starting
-from labkit.daemon.uml.kernel_selection import MACHINE, inside
+from labkit.daemon.uml.kernel_selection import inside
 from labkit.host.engine.containers.suspension import workload_of
-from labkit.host.network.machine_ports import MACHINE_PORTS, Port
+from labkit.host.engine.reports.startup import is_starting
 
 if TYPE_CHECKING:
-    from labkit.daemon.labkitd.lab import Lab
+    from labkit.base.types import JsonDict
+    from labkit.daemon.controlplane.supervisor import ControlProcesses
+    from labkit.daemon.labkitd.boxes import BoxRegistry
+    from labkit.daemon.nodes.kubernetes import KubernetesManager
     from labkit.host.engine.engine import Engine
 
 _LOG = logging.getLogger("labkit.daemon")
@@ -31,12 +34,6 @@ _CHECK_EVERY_S = 1.0
 _POLL_S = 0.05
 _RESUME_TIMEOUT_S = 20.0
 _SIBLING_TIMEOUT_S = 5.0
-
-
-def is_lesson_lab(paths: LabPaths) -> bool:
-    """Return whether this daemon serves a lesson, also in a kernel of its own."""
-    record = paths.home / (MACHINE if inside() else "") / LESSON_RECORD
-    return paths.home.parent.name == "lessons" and record.exists()
 
 
 def idle_limit_s(rank: int, *, has_volatile_state: bool, is_used_in_background: bool) -> float:
@@ -64,10 +61,27 @@ async def ask_lessons_for_ports(paths: LabPaths, ports: Sequence[Port]) -> None:
                 await session.post("http://lab/v1/ports/give-up", json={"ports": ports})
 
 
+class _Lab(Protocol):
+    """The part of a lab that its lifecycle needs."""
+
+    engine: Engine
+    boxes: BoxRegistry
+    controls: ControlProcesses
+
+    @property
+    def engines(self) -> dict[str, Engine]: ...
+    @property
+    def is_stopping(self) -> bool: ...
+    @property
+    def is_sending_load(self) -> bool: ...
+    async def kubernetes(self) -> KubernetesManager: ...
+    async def shut_down(self, *, stop_containers: bool, remove_data: bool) -> int: ...
+
+
 class Lesson:
     """The lifecycle of a lesson's lab."""
 
-    def __init__(self, lab: Lab) -> None:
+    def __init__(self, lab: _Lab) -> None:
         self._lab = lab
         self.rank = 0
         self.has_manual_links = False
@@ -157,16 +171,17 @@ class Lesson:
                 if any(container_id in engine.table.by_id for engine in self._engines):
                     expected.discard(workload)
 
-    async def _ready_containers(self) -> dict[str, str]:
-        """Return the IDs of the pods' ready containers by workload, once the API responds."""
+    async def _pods(self) -> list[JsonDict]:
+        """Return the pods, once the API server responds."""
         while True:
-            try:
-                pods = await (await self._lab.kubernetes()).objects("pods")
-                break
-            except LabkitError:
-                await asyncio.sleep(_POLL_S)
+            with suppress(LabkitError):
+                return await (await self._lab.kubernetes()).objects("pods")
+            await asyncio.sleep(_POLL_S)
+
+    async def _ready_containers(self) -> dict[str, str]:
+        """Return the IDs of the pods' ready containers, by workload."""
         ready = {}
-        for pod in pods:
+        for pod in await self._pods():
             metadata = pod["metadata"]
             for status in pod.get("status", {}).get("containerStatuses") or ():
                 if status.get("ready") and not metadata.get("deletionTimestamp"):

@@ -16,9 +16,9 @@ import time
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Protocol
 
+from labkit.base.machine_ports import MACHINE_PORTS, Port, open_listener
 from labkit.base.publish_on import publish_addresses
 from labkit.base.usage import USAGE, Usage
-from labkit.host.network.machine_ports import MACHINE_PORTS, Port, open_listener
 
 if TYPE_CHECKING:
     from labkit.host.network.bridge_driver import BridgeDriver

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import time
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 from aiohttp import web
@@ -11,14 +9,13 @@ from aiohttp import web
 from labkit.base.types import JsonDict
 from labkit.daemon.http.call import Call, json_response
 from labkit.daemon.http.routing import Route, get
+from labkit.host.engine.reports.startup import is_starting
 
 if TYPE_CHECKING:
     from labkit.daemon.labkitd.lab import Lab
     from labkit.host.engine.model.container import Container
 
 __all__ = ["ROUTES"]
-
-_STARTUP_NS = 5 * 10**9
 
 
 async def activity(call: Call[Lab]) -> web.Response:
@@ -46,13 +43,6 @@ async def activity(call: Call[Lab]) -> web.Response:
     )
 
 
-def is_starting(container: Container) -> bool:
-    """Return whether a container has just started, and does not yet wait for anything."""
-    state, shim = container.state, container.shim
-    is_new = state.status == "running" and time.time_ns() - state.started_at_ns < _STARTUP_NS
-    return is_new and shim is not None and any(map(_is_runnable, shim.pids()))
-
-
 def _summary(container: Container) -> JsonDict:
     state = container.state
     return {
@@ -62,16 +52,6 @@ def _summary(container: Container) -> JsonDict:
         "health": (state.health or {}).get("Status", ""),
         "is_starting": is_starting(container),
     }
-
-
-def _is_runnable(pid: int) -> bool:
-    """Return whether a process computes or waits for the disk, as one does while it starts."""
-    try:
-        stat = Path(f"/proc/{pid}/stat").read_bytes()
-    except OSError:
-        return False
-    # The state follows the command name, which may itself contain ")".
-    return stat.rpartition(b")")[2].split()[0] in (b"R", b"D")
 
 
 ROUTES: tuple[Route, ...] = (get("/v1/activity", activity),)

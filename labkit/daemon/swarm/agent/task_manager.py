@@ -19,7 +19,8 @@ from typing import Any
 from labkit.base.errors import LabkitError, NotFound, Unsupported
 from labkit.base.tasks import supervise
 from labkit.cluster.control.executor import Logs, ObservedContainer, Request, SetVersion, Stream
-from labkit.cluster.swarm.objects import Assignment, TaskState, TaskStatus
+from labkit.cluster.swarm.objects import Assignment, TaskStatus
+from labkit.cluster.swarm.states import TaskState
 from labkit.daemon.swarm.agent.container_config import container_body
 from labkit.daemon.swarm.agent.local_networks import LocalNetworks
 from labkit.daemon.swarm.agent.task_files import TaskFiles

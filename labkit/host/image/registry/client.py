@@ -25,6 +25,7 @@ from labkit.base.errors import (
     Unavailable,
 )
 from labkit.base.image_reference import Reference, validate_digest
+from labkit.base.machine_ports import MACHINE_PORTS
 from labkit.dockerapi.digests import digest_of
 from labkit.host.image.registry.auth import Authorizer, parse_challenges
 from labkit.host.image.registry.endpoints import Endpoint, endpoints, is_loopback
@@ -39,7 +40,6 @@ from labkit.host.image.registry.responses import (
     unreachable,
 )
 from labkit.host.image.registry.tls import context_for
-from labkit.host.network.machine_ports import MACHINE_PORTS
 
 __all__ = ["INDEX_TYPES", "MANIFEST_TYPES", "NO_CREDENTIALS", "Manifest", "RegistryClient"]
 

@@ -7,6 +7,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from labkit.base import machine_ports
 from labkit.daemon.swarm.network import mesh_ports
 from labkit.host.network import proxy
 
@@ -52,7 +53,9 @@ async def test_a_busy_port_is_reported_and_retried(monkeypatch, publish_on, addr
 )
 async def test_a_refused_port_is_reported_with_the_kernels_reason(monkeypatch, code, cause):
     monkeypatch.delenv("LABKIT_PUBLISH_ON", raising=False)
-    monkeypatch.setattr(proxy, "_open_listener", Mock(side_effect=OSError(code, os.strerror(code))))
+    monkeypatch.setattr(
+        machine_ports, "MachineSocket", Mock(side_effect=OSError(code, os.strerror(code)))
+    )
     ports = mesh_ports.MeshPorts()
     (warning,) = await ports.check([("tcp", 80)])
     assert cause in warning
