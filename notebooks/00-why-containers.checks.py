@@ -16,6 +16,7 @@ from labkit.checks import (
 )
 
 chapter = Chapter()
+chapter.retire("97c2e0f1")
 
 FOR_APPLICATION_TO_START = Wait(
     "the application to start",

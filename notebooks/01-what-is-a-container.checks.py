@@ -6,6 +6,7 @@ from labkit import Box
 from labkit.checks import Attempt, Chapter, Verdict, expect, expect_all, expect_equal, expect_in
 
 chapter = Chapter()
+chapter.retire("2d03a2a9")
 chapter.retire("0762f8bc 113b0970 4ec93c1d 50636d37 56a82073 5ebdb67b 8071285f a7bf0aa5 b4443385")
 
 

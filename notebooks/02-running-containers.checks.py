@@ -17,6 +17,7 @@ from labkit.checks import (
 )
 
 chapter = Chapter()
+chapter.retire("4b32978b")
 chapter.retire("112c6655 245eddca 69966b50 7359fc5f 82e259e6 8be70ed1 9be659d6 a06bcb77 a96a53ae")
 chapter.retire("ad12f3fc bbf562b1 de82a2b8 e614e931 edd3448a f520f47d")
 chapter.retire("c801b59e 95a18c32 b48abcfe 21efaacb 60f9a052")

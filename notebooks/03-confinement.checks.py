@@ -5,6 +5,7 @@ import re
 from labkit.checks import Attempt, Chapter, Verdict, expect, expect_equal, expect_in, expect_output
 
 chapter = Chapter()
+chapter.retire("dc153d66")
 chapter.retire("2bf8d52b 4bdbebd4 57221cda 5d8fae37 c90c991f d560379d ecb25f0a")
 chapter.retire("96b0a31b")
 

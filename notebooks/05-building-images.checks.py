@@ -20,6 +20,7 @@ from labkit.checks import (
 )
 
 chapter = Chapter()
+chapter.retire("0fcb52c3")
 chapter.retire("00705938 0c86357d 186f40fa 2c80184e 2dcbbcf1 314b1a24 5a7c19e2 748f69dc 765f528e")
 chapter.retire("c372bf66 e9d23bd4 f2388157")
 
@@ -293,6 +294,12 @@ def is_built(world: Attempt) -> Verdict:
     )
 
 
+def install_times(world: Attempt, image: str) -> list[str]:
+    template = "'{{.CreatedAt}} {{.CreatedBy}}'"
+    history = world.read(f"docker history --no-trunc --format {template} {image}")
+    return [line for line in history.splitlines() if "apk add" in line]
+
+
 @step.check(
     title="`apk add` ran again",
     wrong=["%docker build -t shop:fresh shop", "%docker tag shop:6 shop:fresh"],
@@ -300,8 +307,11 @@ def is_built(world: Attempt) -> Verdict:
 def installs_again(world: Attempt) -> Verdict:
     is_quiet = not re.search(r"Step|CACHED", world.output)
     has_option = re.search(r"--no-cache(=true)?(\s|$)", world.typed)
+    is_new = "Installing bash" in world.output or (is_quiet and has_option)
+    if not world.typed:  # it was built in a terminal
+        is_new = install_times(world, "shop:fresh") != install_times(world, "shop:6")
     return expect(
-        "Installing bash" in world.output or (is_quiet and has_option),
+        is_new,
         expected="a build that installs bash",
         found="the earlier layer was reused",
         hint="A new tag does not invalidate the cache. Disable the cache for this build.",
@@ -518,6 +528,9 @@ def has_variable(world: Attempt) -> Verdict:
     wrong=["FROM busybox\nENV APP_VERSION=1.4\nUSER 1000"],
 )
 def follows_argument(world: Attempt) -> Verdict:
+    if not world.typed:  # it was built in a terminal, so only the image tells
+        history = world.read("docker history --no-trunc --format {{.CreatedBy}} app:1")
+        return expect_in("ARG VERSION", history, hint="Declare the build argument with `ARG`.")
     with tempfile.TemporaryDirectory() as context:
         Path(context, "Dockerfile").write_text(world.typed, encoding="utf-8")
         build = world.run(f'docker build -q --build-arg VERSION=2.7 "{context}"')

@@ -9,6 +9,7 @@ from typing import Any
 from labkit.checks import Attempt, Chapter, Verdict, Wait, dig, expect, expect_equal, expect_in
 
 chapter = Chapter()
+chapter.retire("58727284")
 chapter.retire("2a585143 59e20682 9d2b54f5 a5331fdc d1a383e0")
 
 MANIFEST_TYPES = (

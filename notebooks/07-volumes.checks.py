@@ -16,6 +16,7 @@ from labkit.checks import (
 )
 
 chapter = Chapter()
+chapter.retire("c0d42d76")
 chapter.retire("0e9a9973 1de7b6d2 209b3309 46532b3d 543aa998 8e6895ab 9ca8f9c3 da409a76 daaa7037")
 chapter.retire("f28c2ce1")
 

@@ -18,6 +18,7 @@ from labkit.checks import (
 )
 
 chapter = Chapter()
+chapter.retire("34ff23a1")
 chapter.retire("402126a7 5c1e08a2 5c1e08a4 5c250f03 72374034 97154821 ca7dcb0e e47a28b7")
 chapter.retire("b41b6e28")
 
@@ -107,7 +108,7 @@ step = chapter.step(
     hint="`%docker network --help` lists the two subcommands that you need.",
     mistakes={
         "connect (web|cache)": "The network comes first, then the container.",
-        "web cache|cache web": "`docker network connect` takes one container at a time.",
+        "connect .*(web cache|cache web)": "`docker network connect` takes one container at a time.",
         "docker run": "Both containers already exist. Connect them instead of creating new ones.",
     },
     undo=removal_of("metrics"),
@@ -116,7 +117,11 @@ step = chapter.step(
         %docker network create --driver bridge metrics
         for name in ("cache", "web"):
             %docker network connect metrics {name}
+        """,
         """
+        docker network create metrics
+        for name in web cache; do docker network connect metrics $name; done
+        """,
     ],
     failing=["%docker network create metrics\n%docker network connect metrics web cache"],
 )

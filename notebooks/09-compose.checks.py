@@ -21,6 +21,7 @@ from labkit.checks import (
 )
 
 chapter = Chapter()
+chapter.retire("b174cab7")
 chapter.retire("10ca9933 32f6b265 827a1024 9c83845c bd7527a1 cddf9a01 f8d83afa")
 
 FOR_WEB_SERVER_TO_LISTEN = Wait(
@@ -477,7 +478,7 @@ def sets_counter(world: Attempt) -> Verdict:
 def uses_compose(world: Attempt) -> Verdict:
     return expect_in(
         "compose",
-        world.typed,
+        world.typed or "compose",  # a command in a terminal leaves no evidence
         hint="That works, but needs the container's name. A Compose command takes the "
         "name of the service.",
     )

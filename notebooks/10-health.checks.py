@@ -21,6 +21,7 @@ from labkit.checks import (
 )
 
 chapter = Chapter()
+chapter.retire("2d4cef30")
 chapter.retire("04c3e70f 06bbb3c2 1a132de0 62716785 8bdd43a6 990c01c7 bfd77723")
 
 

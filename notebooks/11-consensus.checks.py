@@ -7,6 +7,7 @@ from itertools import product
 from labkit.checks import Attempt, Chapter, Verdict, Wait, expect, expect_equal, expect_in
 
 chapter = Chapter()
+chapter.retire("dcd40216")
 chapter.retire("183181a4 3f805a14 412ab62c 4ed28d7c 5973436d 5c7a73bb 62071996 9c8a0c88 9d5eae3d")
 chapter.retire("b2003efb bd650730 d6983add da33ec47 e6860a8b f7b920eb")
 

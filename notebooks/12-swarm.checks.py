@@ -21,6 +21,7 @@ from labkit.checks import (
 )
 
 chapter = Chapter()
+chapter.retire("65a33270")
 chapter.retire("2052612d a07ac640 cf574d92 fabb31a4")
 
 FOR_TASKS_OF_WEB_TO_RUN = Wait(

@@ -24,6 +24,7 @@ from labkit.checks import (
 )
 
 chapter = Chapter()
+chapter.retire("5fc1c20b")
 chapter.retire("2283e4fe 23085600 254bf649 45b32208 48cfc374 4cb96e51 5136932f 560bf66e 5c1e13a2")
 chapter.retire("73b2916a 7db56b7b c4115adc c8855ed6 df98db15 fbf9b219")
 

@@ -21,6 +21,7 @@ from labkit.checks import (
 )
 
 chapter = Chapter()
+chapter.retire("3465ab4b")
 chapter.retire("1532dc40 55f6fe66 6e546fe4 75bf9747 aa0b9bad b1e09a02 b1e09a04 b1e09a05 b1e09a07")
 chapter.retire("b1e09a08 b1e09a10 bcd38d39 bd7ca768 c4115adc e948f515 effefac7")
 

@@ -21,6 +21,7 @@ from labkit.checks import (
 from labkit.controller import judge
 
 chapter = Chapter()
+chapter.retire("389336c6")
 chapter.retire(
     "06e04ad2 0bfb94f5 0da358c6 26f2407c 37c77c36 4c1feffe 576e7b12 67a5f0ca 69a13ff9 750cbe96 "
     "9d5e19ac da90a6d3"
@@ -532,7 +533,7 @@ step = chapter.step(
         r"\b0?3[ :]30": "The minute comes first, then the hour.",
         r"^\d": "Put the schedule in quotes, so that it is one argument.",
     },
-    right=["'30 03 * * *'"],
+    right=["'30 03 * * *'", '"30 03 * * 0-6"'],
     failing=['"3 30 * * *"', "30 3 * * *"],
 )
 
@@ -540,9 +541,14 @@ step = chapter.step(
 @step.check(title="the schedule is 03:30 every night", wrong=['"30 15 * * *"'])
 def runs_at_half_past_three(world: Attempt) -> Verdict:
     schedule = world.object("cronjobs.batch", "nightly")["spec"]["schedule"]
-    fields = [field.lstrip("0") for field in schedule.replace("*/1", "*").split()]
+    fields = [field.removesuffix("/1") for field in schedule.lower().split()]
+    time = [field.lstrip("0") for field in schedule.split()[:2]]
+    whole_ranges = (["1-31"], ["1-12", "jan-dec"], ["0-6", "sun-sat", "0,1,2,3,4,5,6"])
+    is_daily = all(
+        field in ("*", "?", *whole) for field, whole in zip(fields[2:], whole_ranges, strict=False)
+    )
     return expect(
-        fields == ["30", "3", "*", "*", "*"],
+        time == ["30", "3"] and is_daily,
         expected="minute 30 of hour 3, every day",
         found=schedule,
         hint="The fields are minute, hour, day of the month, month and day of the week.",

@@ -21,6 +21,7 @@ from labkit.checks import (
 )
 
 chapter = Chapter()
+chapter.retire("75226619")
 chapter.retire(
     "07b0f0cb 0a84a56c 17d79127 28735c29 5525b310 58da9b39 68572ed4 6e83b260 720fdcaa 733d4a9a "
     "9c2252d5 b93f6e15 c5a977b6"

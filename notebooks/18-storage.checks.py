@@ -20,6 +20,7 @@ from labkit.checks import (
 )
 
 chapter = Chapter()
+chapter.retire("2fb5153a")
 chapter.retire("10c185e2 1de60cc5 1e538de7 35f5bef3 3d5110c5 70675836 76088ba2 89a31db3 aa3b6e88")
 chapter.retire("b673dd1a d01173d3 d755dbb2 e705777f eb8dabd5 f19db590")
 

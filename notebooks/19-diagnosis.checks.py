@@ -17,6 +17,7 @@ from labkit.checks import (
 )
 
 chapter = Chapter()
+chapter.retire("82530b56")
 chapter.retire("10891091 16246b97 26cc704b 69fd1a59 756de26c 810af0c2 8bb4910b a3919915")
 chapter.retire("baker-ready c01173fb c17f39f3 d1819ef8 dbf9be1f sleepers-ready")
 

@@ -17,6 +17,7 @@ from labkit.checks import (
 )
 
 chapter = Chapter()
+chapter.retire("771f686e")
 chapter.retire("038b6906 06729f4b 1667eee4 26b4056d 451c692e c1f2a4c3 c7538ead cb542a4a")
 
 FOR_VOTE_TO_REACH_QUEUE = Wait(

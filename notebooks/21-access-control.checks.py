@@ -17,6 +17,7 @@ from labkit.checks import (
 )
 
 chapter = Chapter()
+chapter.retire("1b714960")
 chapter.retire("5fca57f6 a6f37a43")
 
 BINDINGS = "rolebindings.rbac.authorization.k8s.io"

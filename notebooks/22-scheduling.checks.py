@@ -6,6 +6,7 @@ from typing import Any
 from labkit.checks import Attempt, Chapter, Verdict, Wait, dig, expect, expect_equal, expect_object
 
 chapter = Chapter()
+chapter.retire("ce9bbfb1")
 chapter.retire("8af73733 a5a34404")
 
 

@@ -22,6 +22,7 @@ from labkit.checks import (
 )
 
 chapter = Chapter()
+chapter.retire("4170347e")
 chapter.retire("4dc2715d 5d31e6b1 7605b986 9adfb01f f85c06c2")
 
 

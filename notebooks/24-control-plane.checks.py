@@ -18,6 +18,7 @@ from labkit.checks import (
 )
 
 chapter = Chapter()
+chapter.retire("22ad76c5")
 chapter.retire("05f5aa2f 7dd4abe2 a896bfaf c498d6c4 c84684e2 ca19ca95 e2004fb8 ed81ece3")
 
 ON_NODE = "host --node kube-1"

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from labkit.checks import Attempt, Chapter, Verdict, Wait, dig, expect_equal, expect_in
 
 chapter = Chapter()
+chapter.retire("a9e10020")
 
 
 # -- Part 90.1 ------------------------------------------------------------------------------------

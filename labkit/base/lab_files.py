@@ -134,7 +134,7 @@ HOME = Layout(
         unsolved-drill
         docker-config:contexts/meta/*/lab-node grading/images:blobs/sha256 owners/lock
         loads-{_HEX * 16}.json registry/docker/registry/v2/ .writing-{_HEX * 12}
-        fetched-packages/{_HEX * 64} trusted-courses/{_HEX * 64}
+        owners/*.journal fetched-packages/{_HEX * 64} trusted-courses/{_HEX * 64}
     """,
 )
 

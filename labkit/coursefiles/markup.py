@@ -9,6 +9,7 @@
     - [x] CHOICE                   on a question: the choice that the explanation describes
     #| minutes: 12                 on a part: how long it takes
     #| pulls: busybox redis        on a part: the images to fetch
+    #| lab: own                    on the first part: the chapter runs in a lab of its own
     #| names: containers web db    on the first part: the names that must be free
 
 Earlier releases wrote that metadata by hand, which still works.
@@ -32,7 +33,7 @@ _CHECKBOX = re.compile(r"^- \[([ xX])\] +(.*)", re.MULTILINE)
 _BLOCK_GAP = re.compile(r"^( *)#\| *begin gap *\n(.+?)\n *#\| *end gap", re.MULTILINE | re.DOTALL)
 _USAGE = (
     "name: NAME, gap: TEXT, begin gap and end gap, exit STATUS: TEXT, needs: NEED…, ordered, "
-    "minutes: NUMBER, pulls: IMAGE…, names: KIND NAME…"
+    "minutes: NUMBER, pulls: IMAGE…, lab: own, names: KIND NAME…"
 )
 
 
@@ -89,6 +90,8 @@ def _read_cell(source: str, marks: dict[str, Any]) -> None:
                 marks.setdefault("exit_status", {})[value.strip()] = list(map(int, statuses))
             case ["needs" | "pulls" as name] if words:
                 marks.setdefault(name, []).extend(value.replace(",", " ").split())
+            case ["lab"] if words == ["own"]:
+                marks["lab"] = "own"
             case ["ordered"] if not words:
                 marks["ordered"] = True
             case ["minutes"] if value.strip().isdecimal():

@@ -19,7 +19,8 @@ from labkit.targets.selection import selected_engine
 from labkit.tutor.attempt import Attempt
 from labkit.tutor.execution import execute, extension_of, hidden
 from labkit.tutor.gaps import judge_gap, undo_gap
-from labkit.tutor.lesson import Lesson, Step, without_task_label
+from labkit.tutor.journal import Journal
+from labkit.tutor.lesson import Lesson, Part, Step, without_task_label
 from labkit.tutor.needs import missing_need
 from labkit.tutor.waits import WaitTimeoutError, run_waits, with_waits
 from labkit.views.common.jobs import Job
@@ -51,18 +52,25 @@ def describe_failure(failure: BaseException | tuple[str, int] | None) -> str:
 
 
 class ChapterState:
-    """What one kernel knows about the state of the lab, and its means of repairing it."""
+    """What one kernel knows about the state of the lab, and its means of repairing it.
+
+    It lasts as long as the kernel, and a part's first cell builds it again after any mistake.
+    Chapters without `#| lab: own` rely on that; the others use `PersistentState`.
+    """
+
+    repair_advice = (
+        "To repair the lab, run the first cell of this part again and continue from there."
+    )
 
     def __init__(self, shell: Any, lesson: Lesson) -> None:
         self.shell = shell
         self.lesson = lesson
         self.owner = f"chapter:{lesson.number}"
         self.is_restoring = False
-        self._part = 0
+        self.journal = Journal()
         self._next: int | None = None
         """The index of the next step, while every step has run once, in order and as intended."""
         self._fingerprint: str | None = None
-        self._attempted: set[str] = set()
         self._jobs: list[Job] = []
         self._seen_jobs = self._all_jobs()
         self._seen_variables = _client_variables()
@@ -82,13 +90,53 @@ class ChapterState:
         steps = self.lesson.steps
         index = steps.index(step)
         self._next = index + 1 if self._next == index and not step.ends_chapter else None
-        if self._next is not None and all(later.part > step.part for later in steps[self._next :]):
+        self.journal.done.add(step.id)
+        is_last = all(later.part > step.part for later in steps[index + 1 :])
+        if is_last and step.part == self.journal.part:
+            self.note_end_of_part()
+
+    def note_end_of_part(self) -> None:
+        """Note the state that the next part will start from."""
+        if not self.is_disturbed:
             self._fingerprint = self._take_fingerprint()
+
+    def load(self) -> None:
+        """Continue where another kernel has stopped, if the state is stored."""
+
+    def save(self) -> None:
+        """Let another kernel continue from here, if the state is stored."""
+
+    def resume(self, step: Step | None = None) -> None:
+        """Run the `resume` cells that another kernel ran, and `step` or an added cell may need."""
+
+    def is_begun(self, number: int) -> bool:  # noqa: ARG002
+        """Return whether a part's first cell leaves the lab as it is."""
+        return False
+
+    def is_starting_again(self, step: Step) -> bool:  # noqa: ARG002
+        """Return whether the learner, with `step`, repeats a part from its first cell."""
+        return False
+
+    def fetch_images(self, number: int) -> None:
+        """Fetch the images of a part, and those that earlier parts' `keep` cells may need."""
+        extension, parts = extension_of(self.shell), self.lesson.parts
+        if not missing_need(extension.session, parts[number - 1].needs):
+            extension.fetch_images([image for part in parts[:number] for image in part.pulls])
+
+    def announce(self) -> None:
+        """Say where the chapter runs, once."""
+        if os.environ.get(CHAPTER_VARIABLE) != self.lesson.number:
+            self.shell.run_line_magic("lab", f"chapter {self.lesson.number}")
+
+    def run_preamble(self, part: Part) -> None:
+        """Run the other code of a part's first cell, out of sight."""
+        with self.acting(part.id), hidden(self.shell):
+            execute(self.shell, part.preamble, self.shell.user_ns)
 
     @property
     def has_started(self) -> bool:
         """Whether a part was started. `%lab chapter` alone starts none."""
-        return self._part > 0
+        return self.journal.part > 0
 
     def acting(self, step_id: str) -> contextlib.AbstractContextManager[None]:
         """Record the objects that the block creates as the chapter's."""
@@ -152,14 +200,16 @@ class ChapterState:
         """Undo an earlier run of a step, so that it is judged on what it does now."""
         if step.ends_chapter:
             self._reset_kernel()
-        elif step.id in self._attempted:
+        elif step.id in self.journal.attempted:
             self.undo(step)
-        self._attempted.add(step.id)
+        self.journal.attempted.add(step.id)
 
     def undo(self, step: Step) -> None:
         """Remove what a step created, and run its gap's `undo`."""
         self.mark_disturbed()
-        self._attempted.discard(step.id)
+        self.journal.attempted.discard(step.id)
+        if step.gap is not None:
+            self.journal.done.discard(step.id)
         if removed := describe(ownership.remove(self.owner, step.id).removed):
             text = for_terminal(f"removed what this cell's last run created: {removed}")
             show(text, note_html(escape(text)))
@@ -167,22 +217,23 @@ class ChapterState:
             with self.acting(f"{step.id}/undo"):
                 undo_gap(self.shell, step.gap)
 
-    def start_part(self, number: int) -> list[Step]:
+    def start_part(self, number: int, *, again: bool = False) -> list[Step]:
         """Bring the lab to a part's starting state, and return the steps that were rerun for it.
 
         Raises CommandError if one of them fails.
         """
         first = sum(step.part < number for step in self.lesson.steps)
-        is_ready = (self._part, self._next) == (number - 1, first)
+        self.journal.done -= {step.id for step in self.lesson.steps[first:]}
+        self.journal.last_step = self.journal.last_gap = ""
+        is_ready = not again and (self.journal.part, self._next) == (number - 1, first)
         is_ready = is_ready and (self._fingerprint or "") == self._take_fingerprint()
-        self._part, self._next = number, None
+        self.journal.part, self._next = number, None
         if not is_ready:
             self._reset_kernel()
         extension_of(self.shell).require_names(self.lesson.number, self.lesson.parts[0].names)
         if not is_ready:
             self._remove_objects()
-        if os.environ.get(CHAPTER_VARIABLE) != self.lesson.number:
-            self.shell.run_line_magic("lab", f"chapter {self.lesson.number}")
+        self.announce()
         rerun = [] if is_ready else self._restore(number)
         # The rest of the part's first cell is the chapter's too.
         ownership.act_for(self.owner, self.lesson.parts[number - 1].id)
@@ -190,7 +241,7 @@ class ChapterState:
         return rerun
 
     def _remove_objects(self) -> None:
-        self._attempted.clear()
+        self.journal.attempted.clear()
         removal = ownership.remove(self.owner, restoring=True)
         for sentence in (*removal.kept, *removal.failed):
             print(for_terminal(sentence))
@@ -200,24 +251,23 @@ class ChapterState:
         self.is_restoring = True
         try:
             for part in self.lesson.parts[: number - 1]:
-                with self.acting(part.id), hidden(self.shell):
-                    execute(self.shell, part.preamble, self.shell.user_ns)
+                self.run_preamble(part)
                 for step in kept:
                     if step.part == part.number:
-                        self._rerun(step)
+                        self._rerun(step, step.source)
         finally:
             self.is_restoring = False
             self.note_kernel_changes(by_chapter=True)
         return kept
 
-    def _rerun(self, step: Step) -> None:
+    def _rerun(self, step: Step, source: str) -> None:
         if missing_need(extension_of(self.shell).session, step.needs):
             return
-        source = without_task_label(with_waits(step.source, step))
+        code = without_task_label(with_waits(source, step))
         with self.acting(step.id), hidden(self.shell) as recording:
             try:
                 run_waits(self.shell, step, "before")
-                execute(self.shell, source, self.shell.user_ns)
+                execute(self.shell, code, self.shell.user_ns)
                 failed = [entry for entry in step.unexpected(recording.statuses) if entry[1]]
                 failure = describe_failure(failed[0] if failed else None)
                 if not failure:
@@ -228,7 +278,7 @@ class ChapterState:
             if not failure and step.gap and step.gap.takes_time:
                 world = Attempt(
                     self.shell,
-                    typed=step.gap.text,
+                    typed=step.typed_in(source),
                     output=recording.output,
                     statuses=recording.statuses,
                 )
@@ -241,7 +291,7 @@ class ChapterState:
                 f"cannot restore the state of part {step.part}: {failure}{last_lines}",
                 hint=f"run this cell again, or the cells of part {step.part} to see which fails",
             )
-        self._attempted.add(step.id)
+        self.journal.attempted.add(step.id)
 
 
 def _client_variables() -> dict[str, str]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Mapping
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
@@ -17,7 +18,7 @@ from labkit.tutor.lesson import Gap
 __all__ = ["judge_gap", "undo_gap"]
 
 
-def judge_gap(gap: Gap, world: Attempt) -> Checklist:
+def judge_gap(gap: Gap, world: Attempt, *, wait: bool = True) -> Checklist:
     """Judge the requirements in order, up to the first that is not met.
 
     Raises CommandError if the gap has none.
@@ -25,6 +26,8 @@ def judge_gap(gap: Gap, world: Attempt) -> Checklist:
     checks = gap.checks or _checks_in_metadata(gap)
     if not checks:
         raise CommandError("the chapter's checks file has no requirement for it")
+    if not wait:
+        checks = [replace(check, wait_s=0) for check in checks]
     with hidden(world.shell):  # a function of the learner's may print
         return evaluate_all(checks, world, stop=True)
 

@@ -4,7 +4,7 @@ Each part of a learner's copy starts with `labkit.learn("01.2")`. From then on, 
 chapter's cells is recorded as it runs: a gap is checked against the system's state, a question
 gets its answer from the output, and the explanation follows. The original chapter already shows all
 of that, so it uses `labkit.part("01.2")`, which only prepares the lab. A cell that the learner
-added is left alone.
+added is judged only on request.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ from __future__ import annotations
 import ast
 import contextlib
 import io
+import re
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from typing import Any
@@ -27,6 +28,7 @@ from labkit.tutor.banner import answer_note, gap_note, notice, part_banner
 from labkit.tutor.cells import Cell, CellMatcher
 from labkit.tutor.chapter_checks import load_lesson
 from labkit.tutor.chapter_state import ChapterState, describe_failure
+from labkit.tutor.edition import current_request, has_own_lab
 from labkit.tutor.execution import (
     Recording,
     evaluate,
@@ -41,20 +43,34 @@ from labkit.tutor.learner_copy import refresh_start_page
 from labkit.tutor.lesson import BLANK, Gap, Lesson, Step, without_task_label
 from labkit.tutor.lesson_entry import entry_of
 from labkit.tutor.needs import missing_need
+from labkit.tutor.persistent_state import PersistentState
 from labkit.tutor.progress import complete_step, record_attempt, steps_done
 from labkit.tutor.questions import outcome_of, question_of
 from labkit.tutor.rejection import NotRunError
 from labkit.tutor.waits import WaitTimeoutError, run_wait, run_waits, with_waits
 from labkit.views.common.display import has_frontend
 
-__all__ = ["Guide", "UnfilledGap", "enter_chapter", "guide_of", "start_part", "track_progress"]
+__all__ = [
+    "Guide",
+    "UnfilledGap",
+    "enter_chapter",
+    "guide_of",
+    "load_guide",
+    "start_part",
+    "track_progress",
+]
 
 _MISSES = 3
 _ATTRIBUTE = "_labkit_guide"
-_REPAIR = "To repair the lab, run the first cell of this part again and continue from there."
 _NOT_JUDGED = "Your answer could not be judged, so it does not count as a mistake."
+_NO_GAP = "There is no unanswered gap or task below the cell that ran last."
 _STAYS = (
     "Your attempt stays until you run this cell again. Examine it in a new cell, or ask `%hint`."
+)
+_CONFLICT = re.compile(r"already ?(exists|in use)", re.IGNORECASE)
+_TAKEN = (
+    "A name is already in use. If you tried this outside the cell, correct that object and run "
+    "`%check`, or remove it and run this cell again."
 )
 _UNSOLVED = (
     "This cell was not run: your last answer above was wrong. Correct it, then run this cell again."
@@ -90,21 +106,36 @@ class _Run:
 class Guide:
     """The tracker of one kernel's progress through one chapter."""
 
-    def __init__(self, shell: Any, lesson: Lesson, *, tells: bool) -> None:
+    def __init__(
+        self, shell: Any, lesson: Lesson, *, tells: bool, is_persistent: bool = False
+    ) -> None:
         self.shell = shell
         self.lesson = lesson
         self.tells = tells
-        self.ran: set[str] = set()
+        self.entry = entry_of(shell)
+        self.is_persistent = is_persistent
         self.cells = CellMatcher(lesson)
         self.state = ChapterState(shell, lesson)
+        if is_persistent:
+            self.state = PersistentState(shell, lesson, self.entry)
         self._run: _Run | None = None
         self._misses: dict[str, int] = {}
-        self._unsolved: set[str] = set()
         self._unmet_hints: dict[str, tuple[str, ...]] = {}
         self._hints_shown: dict[str, int] = {}
         self._evidence: dict[str, Attempt] = {}
-        self.entry = entry_of(shell)
+        self._added_cell: _Run | None = None
+        """The learner's own cell that ran last, which may hold an answer."""
         self._part = 0
+        """The part of the chapter's cell that ran last in this kernel."""
+
+    @property
+    def ran(self) -> set[str]:
+        """The IDs of the steps that have succeeded."""
+        return self.state.journal.done
+
+    @property
+    def _unsolved(self) -> set[str]:
+        return self.state.journal.wrong
 
     def install(self) -> None:
         """Register the hooks that run before and after each cell."""
@@ -122,24 +153,62 @@ class Guide:
         if self._run is not None:
             self._run.exit_stack.close()
 
-    def restore(self, part: int) -> list[Step]:
+    def restore(self, part: int, *, again: bool = False) -> list[Step]:
         """Bring the lab to the state in which `part` starts; return the steps that were rerun.
 
         Raises CommandError if one of them fails.
         """
         self.cells.note(self._cell_id(""), None)
         self.cells.position = sum(step.part < part for step in self.lesson.steps) - 1
-        self.ran -= {step.id for step in self.lesson.steps if step.part >= part}
         if self._run is not None:  # the call may stand in any cell, which is not judged
             self._run.exit_stack.close()
             self._run.cell, self._run.starts_part = None, True
-        for step in reversed(self.lesson.steps):
-            if step.id in self._unsolved:  # it may have changed what outlasts a part, like a node
-                with hidden(self.shell), contextlib.suppress(LabkitError):
-                    self.state.undo(step)
+        return self._start_part(part, again=again)
+
+    def _start_part(self, part: int, *, again: bool) -> list[Step]:
+        self._part, self._added_cell = part, None
+        self.state.leave_missing_context()
+        self.state.fetch_images(part)
+        if self.is_persistent and not again:
+            if self.state.is_begun(part):
+                return self.state.start_part(part)
+            self._accept_work_done_elsewhere()
+        if not (again and self.entry.lab):
+            for step in reversed(self.lesson.steps):
+                if step.id in self._unsolved:  # it may have changed what outlasts a part
+                    with hidden(self.shell), contextlib.suppress(LabkitError):
+                        self.state.undo(step)
         self._unsolved.clear()
-        self._part = part
-        return self.state.start_part(part)
+        return self.state.start_part(part, again=again)
+
+    def _accept_work_done_elsewhere(self) -> None:
+        """Judge the open gaps that the learner has reached in the part that they are leaving."""
+        journal = self.state.journal
+        is_reached = False
+        for step in self.lesson.steps:
+            if step.part == journal.part and step.id not in self.ran:
+                if step.id in self._unsolved or (is_reached and (step.keep or step.task)):
+                    self._accept_if_solved(step)
+            is_reached = step.id in self.ran
+
+    def _enter_part(self, number: int, *, again: bool) -> None:
+        """Do what a part's first cell does, from another cell."""
+        part = self.lesson.parts[number - 1]
+        restored = self._start_part(number, again=again)
+        self.state.run_preamble(part)
+        self._act_for_learner()
+        self.entry.note_directory()
+        self.state.note_kernel_changes(by_chapter=True)
+        done = steps_done(self.lesson.number)
+        _show(part_banner(self.lesson, part, done, restored=bool(restored)))
+
+    def start_again(self) -> None:
+        """Build the current part's starting state again. Raises LabkitError."""
+        if self._run is not None:
+            self._run.exit_stack.close()
+        self.entry.enter(self.state.owner)
+        self.state.load()
+        self._enter_part(self._part or self.state.journal.part or 1, again=True)
 
     # -- before a cell runs --------------------------------------------------------------------
 
@@ -186,12 +255,23 @@ class Guide:
             elif not self.state.has_started:
                 return  # after `%lab chapter` alone, every cell is the chapter's
             elif cell_id or has_frontend():
-                run.exit_stack.enter_context(self.state.watching_own_cell())
+                self._prepare_added_cell(run, cell_id)
             else:
                 run.exit_stack.enter_context(self.state.acting(""))
                 run.exit_stack.callback(self.entry.note_directory)
         except (KeyboardInterrupt, LabkitError, OSError, WaitTimeoutError) as error:
             run.failure = describe_failure(error)
+
+    def _prepare_added_cell(self, run: _Run, cell_id: str | None) -> None:
+        if any(part.id == cell_id for part in self.lesson.parts):
+            return
+        with contextlib.suppress(LabkitError, OSError):  # the cell may be what repairs the lab
+            self.state.load()
+            self.state.resume()
+        run.exit_stack.enter_context(self.state.watching_own_cell())
+        if self.is_persistent and run.source.strip() not in ("%check", "%hint"):
+            run.recording = run.exit_stack.enter_context(record(self.shell))
+            self._added_cell = run
 
     def _repeats_outcome(self, source: str) -> bool:
         """Return whether this is an earlier release's cell for the outcome that was just shown."""
@@ -205,6 +285,16 @@ class Guide:
 
     def _prepare(self, run: _Run, cell: Cell) -> None:
         step = cell.step
+        if self.is_persistent:
+            self.entry.enter(self.state.owner)
+            self.state.load()
+            again = self.state.is_starting_again(step)
+            if cell.role == "step" and (again or not self.state.is_begun(step.part)):
+                self._enter_part(step.part, again=again)
+        if cell.role == "step":
+            self._part, self.state.journal.last_step = step.part, step.id
+            if step.gap is not None:
+                self.state.journal.last_gap = step.id
         if self.state.has_started:
             self.entry.enter(self.state.owner, needs_workdir=self.lesson.needs_workdir(step))
         if need := missing_need(extension_of(self.shell).session, step.needs):
@@ -217,6 +307,7 @@ class Guide:
             run.instead = lambda: _show(notice(_UNSOLVED))
         elif not self._is_unfilled(step, run.source):
             self._evidence.pop(step.id, None)
+            self._added_cell = None
             self.state.prepare_step(step)
             run.exit_stack.enter_context(self.state.acting(step.id))
             run_waits(self.shell, step, "before")
@@ -249,6 +340,7 @@ class Guide:
         if run is None:  # the cell that installed this guide
             self._act_for_learner()
             self.state.note_kernel_changes(by_chapter=True)
+            self.state.save()
             return
         if result and result.info and result.info.raw_cell != run.source:
             return
@@ -274,10 +366,11 @@ class Guide:
             _show(notice(f"The cell was not checked: {describe_failure(error)}. {advice}"))
         finally:
             self._run = None
+            self.state.save()
 
     def _point_out_copy(self, source: str) -> None:
         if self.tells and any(step.is_task(source) for step in self.lesson.steps):
-            _show(notice("This cell is your own. Only the task's original cell is checked."))
+            _show(notice("This cell is your own. Run `%check` to have its result judged."))
 
     def _skip(self, cell: Cell, need: str) -> None:
         if cell.role == "step":
@@ -292,6 +385,8 @@ class Guide:
         if isinstance(error, KeyboardInterrupt):
             raise error
         if step.gap is None and step.is_changed(source):
+            if error is None and not step.unexpected(recording.statuses):
+                self.ran.add(step.id)  # so that the next part keeps what the learner changed
             self._report_changed(step)
             return
         if step.gap is None or self.entry.is_inside():  # an answer cannot lead the chapter away
@@ -317,48 +412,64 @@ class Guide:
             if step.gap is not None and self.tells:
                 if not self._check_gap(step, step.gap, world, failure):
                     return
+                self.state.journal.answers[step.id] = step.source if BLANK in source else source
+                if failure:  # it was solved elsewhere, so the output is no evidence
+                    self._complete(step)
+                    self._show_explanation(step)
+                    return
             elif step.gap is not None and step.gap.takes_time and not failure:
                 judge_gap(step.gap, world)
         if failure or timeout:
             self._report_broken(step, failure or timeout)
             return
         self._evidence[step.id] = world
-        self.state.advance(step)
-        self.ran.add(step.id)
-        if complete_step(self.lesson, step):
-            refresh_start_page(self.entry.notebook_directory().parent)
+        self._complete(step)
         # Last, so that no interrupt puts "not checked" below a verdict and its explanation.
         if self.tells:
             self._show_explanation(step)
         elif step.read_outcome is not None:
             self._show_outcome(step, "")
 
+    def _complete(self, step: Step) -> None:
+        self._unsolved.discard(step.id)
+        self.state.advance(step)
+        if complete_step(self.lesson, step):
+            refresh_start_page(self.entry.notebook_directory().parent)
+
     def _follows_wrong_answer(self, step: Step) -> bool:
         """Return whether the part's nearest gap above `step` was last answered wrongly."""
         above = self.lesson.steps[: self.lesson.steps.index(step)]
-        gaps = [earlier.id for earlier in above if earlier.gap and earlier.part == step.part]
-        return bool(gaps) and gaps[-1] in self._unsolved and not step.ends_chapter
+        gaps = [earlier for earlier in above if earlier.gap and earlier.part == step.part]
+        if not gaps or gaps[-1].id not in self._unsolved or step.ends_chapter:
+            return False
+        return not (self.is_persistent and self._accept_if_solved(gaps[-1]))
 
     def _report_changed(self, step: Step) -> None:
         self.state.mark_disturbed()
         if self.tells:
             _show(
-                notice(
-                    "This cell differs from the chapter's, so no result or explanation follows. "
-                    "The chapter removes what it creates; use a new cell to keep something."
-                )
+                notice("This cell differs from the chapter's, so no result or explanation follows.")
             )
             _show(answer_note(step.source, title="Show the chapter's cell"))
 
     def _report_broken(self, step: Step, reason: str) -> None:
         self.state.mark_disturbed()
         verdict = " Your prediction was not judged." if step.question else ""
-        advice = _REPAIR
+        advice = f"{self._skipped_cells(step)} {self.state.repair_advice}".strip()
         try:
             require_free_space("continue", LabPaths.from_environment().home)
         except LabkitError:
-            advice = f"The disk is full: free some space first (`%lab view disk`). {_REPAIR}"
+            advice = f"The disk is full: free some space first (`%lab view disk`). {advice}"
         _show(notice(f"This step did not go as planned: {reason}.{verdict} {advice}"))
+
+    def _skipped_cells(self, step: Step) -> str:
+        """Return a sentence that names the cells above `step` that have not run, or ""."""
+        skipped = self.state.journal.skipped_before(self.lesson, step)
+        if not skipped or not self.state.has_started:
+            return ""
+        if len(skipped) == 1:
+            return f"You skipped a cell above, which this one may need: {skipped[0].title}."
+        return f"You skipped {len(skipped)} cells above, beginning with {skipped[0].title}."
 
     def _check_gap(self, step: Step, gap: Gap, world: Attempt, failure: str) -> bool:
         """Show whether the gap is filled correctly, and return it.
@@ -368,15 +479,21 @@ class Guide:
         self._unsolved.discard(step.id)
         self.ran.discard(step.id)
         report = None if failure else judge_gap(gap, world)
+        is_taken = self.is_persistent and bool(failure and _CONFLICT.search(world.output))
+        if is_taken or (self.is_persistent and failure and step.task):
+            # A right command fails if its work is already done. A typo is not worth a wait.
+            by_state = judge_gap(gap, world, wait=is_taken)
+            report = by_state if by_state.outcome == "met" else None
         if report is not None and report.outcome == "met":
             record_attempt(self.lesson.number, step.id, report)
-            _show(gap_note("Correct.", good=True, report=report))
+            remark = " The cell failed, but the lab is already as required." if failure else ""
+            _show(gap_note(f"Correct.{remark}", good=True, report=report))
             return True
         self.state.mark_disturbed()
         if report is not None and report.outcome != "unmet":
-            _show(notice(f"{_NOT_JUDGED} {_REPAIR}"))
+            _show(notice(f"{_NOT_JUDGED} {self.state.repair_advice}"))
             _show(report)
-        elif world.typed.strip() == gap.text.strip():
+        elif world.typed.strip() == gap.text.strip() and not is_taken:
             # The chapter's own answer fails, so the fault is in the lab.
             self._report_broken(
                 step, failure or "your answer is right, but the lab is not as the cell assumes"
@@ -385,7 +502,8 @@ class Guide:
                 _show(report)
         else:
             world.require_engine()
-            self._report_wrong(step, gap.explain(world.typed), failure, report)
+            mistake = gap.explain(world.typed) or (_TAKEN if is_taken else "")
+            self._report_wrong(step, mistake, failure, report)
         return False
 
     def _report_wrong(
@@ -401,6 +519,8 @@ class Guide:
             if mistake:  # it is the more specific explanation
                 unmet.losses = tuple(replace(loss, hint=mistake) for loss in unmet.losses)
             _show(gap_note("Not yet.", report=report))
+        if skipped := self._skipped_cells(step):
+            _show(notice(skipped))
         self._misses[step.id] = self._misses.get(step.id, 0) + 1
         _show(answer_note(step.source) if self._misses[step.id] >= _MISSES else notice(_STAYS))
 
@@ -438,27 +558,78 @@ class Guide:
     def _show_explanation(self, step: Step) -> None:
         from IPython.display import Markdown
 
-        has_outcome = step.read_outcome or step.outcome
+        has_outcome = (step.read_outcome or step.outcome) and step.id in self._evidence
         if step.question and has_outcome and not self._show_outcome(step, step.outcome):
             return
         if step.explanation:
             _show(Markdown(step.explanation))  # type: ignore[no-untyped-call]
 
+    # -- on request ------------------------------------------------------------------------------
+
+    def _judge_state(self, step: Step, gap: Gap, *, wait: bool) -> Checklist:
+        """Judge a gap without running its cell, and record it if it is solved."""
+        self.entry.enter(self.state.owner, needs_workdir=self.lesson.needs_workdir(step))
+        self.state.resume(step)
+        report = None
+        with self.state.acting(f"{step.id}/check"):
+            # Some requirements are about what the answer prints.
+            if (cell := self._added_cell) and cell.recording:
+                output, statuses = cell.recording.output, cell.recording.statuses
+                world = Attempt(self.shell, output=output, statuses=statuses)
+                world.typed = step.typed_in(cell.source)
+                report = judge_gap(gap, world, wait=False)
+            if report is None or report.outcome != "met":
+                world = self._evidence.get(step.id) or Attempt(self.shell)
+                report = judge_gap(gap, world, wait=wait)
+        if report.outcome == "met" and step.id not in self.ran:
+            self._complete(step)
+        return report
+
+    def _accept_if_solved(self, step: Step) -> bool:
+        if step.gap is None or not step.gap.checks:
+            return False
+        is_met = self._judge_state(step, step.gap, wait=False).outcome == "met"
+        if is_met:
+            _show(gap_note(f"You solved {step.title} outside its cell.", good=True))
+        return is_met
+
+    def check(self) -> None:
+        """Show whether the lab is as the current gap or task requires. Raises LabkitError."""
+        step = self.state.journal.current_gap(self.lesson, prefers_task=True)
+        if step is None or step.gap is None:
+            _show(notice(_NO_GAP))
+            return
+        was_solved = step.id in self.ran
+        report = self._judge_state(step, step.gap, wait=True)
+        if report.outcome == "met":
+            self.state.journal.last_gap = self.state.journal.last_step = step.id
+            _show(gap_note(f"Correct. You solved {step.title}.", good=True, report=report))
+            if self.tells and not was_solved:
+                self._show_explanation(step)
+        elif was_solved:
+            _show(notice(f"You solved {step.title} earlier, and that still counts. Now:"))
+            _show(report)
+        elif unmet := report.first_unmet:
+            self._unmet_hints[step.id] = unmet.check.hints
+            _show(gap_note(f"Not yet: {step.title}.", report=report))
+        else:
+            _show(notice(f"{_NOT_JUDGED} {self.state.repair_advice}"))
+            _show(report)
+
     def show_hint(self) -> None:
         """Show one more hint for the gap that the learner is at, and after the last a solution."""
-        steps = self.lesson.steps[max(self.cells.position, 0) :]
-        gaps = ((s, s.gap) for s in steps if s.gap and s.id not in self.ran)
-        step, gap = next(gaps, (None, None))
-        if step is None or gap is None:
-            _show(notice("There is no unanswered gap or task below the cell that ran last."))
+        step = self.state.journal.current_gap(self.lesson)
+        if step is None or (gap := step.gap) is None:
+            _show(notice(_NO_GAP))
+            return
+        if step.id in self.ran:
+            _show(notice(f"You solved {step.title}. For a hint on another, run its cell first."))
             return
         number = self._hints_shown[step.id] = self._hints_shown.get(step.id, 0) + 1
-        line = next(line.strip() for line in step.shown.splitlines() if BLANK in line)
-        subject = step.task.removeprefix("# ").lower() or f"`{line}`"
         hints = [gap.nudge] if gap.nudge else []
         hints += self._unmet_hints.get(step.id, ())
         for hint in hints[:number]:
-            _show(notice(f"Hint for {subject}: {hint}"))
+            _show(notice(f"Hint for {step.title}: {hint}"))
         if number < len(hints):
             _show(notice("For another hint: `%hint` again."))
         elif number == len(hints):
@@ -469,9 +640,7 @@ class Guide:
 
 def _request_metadata(shell: Any) -> dict[str, Any]:
     """Return what the front end sent with the request that the kernel is handling."""
-    kernel = getattr(shell, "kernel", None)
-    request = kernel.get_parent() if hasattr(kernel, "get_parent") else {}  # type: ignore[union-attr]
-    return request.get("metadata") or {}
+    return current_request(shell).get("metadata") or {}
 
 
 def _show(displayable: Any) -> None:
@@ -480,7 +649,7 @@ def _show(displayable: Any) -> None:
     display(displayable)  # type: ignore[no-untyped-call]
 
 
-def enter_chapter(place: str) -> None:
+def enter_chapter(place: str, *, earlier: bool = False) -> None:
     """Return to the chapter of `place`. The directory also decides which course that is in."""
     from IPython import get_ipython
 
@@ -489,7 +658,7 @@ def enter_chapter(place: str) -> None:
     number, guide = place.partition(".")[0], guide_of(shell)
     entry = guide.entry if guide and guide.lesson.number == number else entry_of(shell)
     try:
-        entry.enter(f"chapter:{number}")
+        entry.enter(f"chapter:{number}", own_lab=not earlier and has_own_lab(shell, number))
     except LabkitError as error:
         omit_traceback(error)
         raise
@@ -510,16 +679,12 @@ def start_part(place: str, *, tells: bool) -> None:
     shell = get_ipython()
     if shell is None:
         raise InvalidParameter("a part begins in a notebook", hint="labkit lab opens the course")
-    with contextlib.redirect_stdout(io.StringIO()):  # the banner replaces this output
-        shell.extension_manager.load_extension("labkit")
     try:
-        if guide := guide_of(shell):
-            guide.state.leave_missing_context()
-        if not missing_need(extension_of(shell).session, part.needs):
-            for earlier in lesson.parts[: part.number]:  # their `keep` cells may run again
-                extension_of(shell).fetch_images(list(earlier.pulls))
-        restored = _ensure_guide(shell, lesson, tells=tells).restore(part.number)
-        if tells:  # the learner's cell has only the line that starts the part
+        guide = load_guide(shell, lesson, tells=tells, is_persistent=has_own_lab(shell, number))
+        guide.state.load()
+        is_begun = guide.state.is_begun(part.number)
+        restored = guide.restore(part.number)
+        if tells and not is_begun:  # the learner's cell has only the line that starts the part
             execute(shell, part.preamble, shell.user_ns)
         need = missing_need(extension_of(shell).session, part.needs)
     except LabkitError as error:
@@ -530,6 +695,27 @@ def start_part(place: str, *, tells: bool) -> None:
     _show(part_banner(lesson, part, steps_done(number), restored=bool(restored)))
     if need:
         _show(notice(f"Skipped: this part needs {need}."))
+    elif is_begun:
+        _show(notice(_where_to_continue(guide)))
+
+
+def _where_to_continue(guide: Guide) -> str:
+    journal = guide.state.journal
+    place = f"in part {journal.part}"
+    for step in guide.lesson.steps:
+        if step.id == journal.last_step and step.part == journal.part:
+            place += f", at {step.title}"
+    return (
+        f"The lab is as you left it {place}. Continue there, or start this part again: run its "
+        "cells from here, or `%lab again`. The present lab then goes to the trash."
+    )
+
+
+def load_guide(shell: Any, lesson: Lesson, *, tells: bool, is_persistent: bool) -> Guide:
+    """Load the magics without their greeting, and return the chapter's guide."""
+    with contextlib.redirect_stdout(io.StringIO()):
+        shell.extension_manager.load_extension("labkit")
+    return _ensure_guide(shell, lesson, tells=tells, is_persistent=is_persistent)
 
 
 def guide_of(shell: Any) -> Guide | None:
@@ -546,12 +732,15 @@ def track_progress(shell: Any, number: str) -> None:
             _ensure_guide(shell, load_lesson(number), tells=False)
 
 
-def _ensure_guide(shell: Any, lesson: Lesson, *, tells: bool) -> Guide:
+def _ensure_guide(shell: Any, lesson: Lesson, *, tells: bool, is_persistent: bool = False) -> Guide:
     guide = guide_of(shell)
-    if guide is None or (guide.lesson, guide.tells) != (lesson, tells):
+    if guide is not None and guide.lesson.number == lesson.number:
+        is_persistent |= guide.is_persistent  # only the first part's cell has the mark
+    wanted = (lesson, tells, is_persistent)
+    if guide is None or (guide.lesson, guide.tells, guide.is_persistent) != wanted:
         if guide is not None:
             guide.uninstall()
-        guide = Guide(shell, lesson, tells=tells)
+        guide = Guide(shell, lesson, tells=tells, is_persistent=is_persistent)
         guide.install()
         setattr(shell, _ATTRIBUTE, guide)
     return guide

@@ -8,6 +8,7 @@ bottom and can be read anywhere. Marks on its cells say what a learner gets to s
     tag "explanation"             text that explains the outcome
     # Task 01.2                   the learner types everything below this line
     tag "keep"                    what later parts need of this cell when they begin on their own
+    tag "resume"                  what a new kernel runs again, such as the definition of a class
     labkit.part("01.2")           here a part begins; the cell's other code runs unseen
     #| KEY: VALUE                 gaps, expected failures and needs (markup.py)
 
@@ -41,6 +42,7 @@ __all__ = [
     "WrongAnswer",
     "learners_form",
     "other_engines_note",
+    "own_lab_chapter",
     "part_places",
     "read_lesson",
     "source_of",
@@ -151,6 +153,16 @@ class Step:
     waits: tuple[Wait, ...] = ()
     read_outcome: Callable[[Any], str | None] | None = None
     name: str = ""
+    resumes: bool = False
+
+    @property
+    def title(self) -> str:
+        """The step as messages name it: a task by its label, another by a line of its code."""
+        if self.task:
+            return self.task.removeprefix("# ").lower()
+        lines = _code_lines(self.shown) or [""]
+        line = next((line for line in lines if BLANK in line), lines[0]).strip()
+        return f"`{line}`"
 
     @property
     def shown(self) -> str:
@@ -344,6 +356,14 @@ def part_places(cells: Iterable[Mapping[str, Any]]) -> list[str]:
     return [f"{match[1]}.{match[2]}" for match in matches if match]
 
 
+def own_lab_chapter(document: Mapping[str, Any]) -> str:
+    """Return the number of a chapter, in either edition, that has `#| lab: own`, or else ""."""
+    for cell in read_marks(document)["cells"]:
+        if _labkit_metadata(cell).get("lab") == "own" and (part := _PART.search(source_of(cell))):
+            return part[1]
+    return ""
+
+
 def _shuffled(question: str, question_id: str) -> str:
     """Return a question with its choices in an order that depends on its ID, not on its author."""
     lines = question.strip().splitlines()
@@ -410,6 +430,7 @@ def _step(
         outcome_id,
         _waits(cell),
         name=_labkit_metadata(cell).get("name", ""),
+        resumes="resume" in _tags(cell),
     )
 
 
@@ -437,6 +458,7 @@ def learners_form(document: Mapping[str, Any]) -> dict[str, Any]:
     uses_seed = any(re.search(r"\bseed\b", step.source) for step in lesson.steps)
     if lesson.parts:
         document = read_marks(document)
+    has_own_lab = bool(lesson.parts and own_lab_chapter(document))
     by_id = {step.id: step for step in lesson.steps}
     questions = {step.question_id: step.question for step in lesson.steps if step.question}
     cells = []
@@ -462,6 +484,8 @@ def learners_form(document: Mapping[str, Any]) -> dict[str, Any]:
             changed["source"] = step.shown if step else source
             if part := _PART.search(source):
                 changed["source"] = f'import labkit; labkit.learn("{part[1]}.{part[2]}")'
+                if has_own_lab:
+                    metadata["labkit"]["lab"] = "own"
             if source.startswith("%%ask"):
                 metadata["jupyter"] = {"source_hidden": True}
                 changed["source"] = questions.get(str(cell.get("id")), source)

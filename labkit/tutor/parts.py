@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-__all__ = ["learn", "part"]
+from typing import Any
+
+__all__ = ["learn", "part", "resume"]
 
 
 def part(place: str) -> None:
@@ -21,6 +23,21 @@ def learn(place: str, *, earlier: bool = False) -> None:
     from labkit.tutor.earlier_version import start_if_earlier
     from labkit.tutor.guide import enter_chapter, start_part
 
-    enter_chapter(place)
+    enter_chapter(place, earlier=earlier)
     if not start_if_earlier(place.partition(".")[0], is_kept=earlier):
         start_part(place, tells=True)
+
+
+def resume(shell: Any, number: str) -> None:
+    """Prepare a new kernel for any cell of a chapter that has its own lab. Raises LabkitError."""
+    from labkit.base.course_directory import is_course
+    from labkit.tutor.chapter_checks import load_lesson
+    from labkit.tutor.earlier_version import start_if_earlier
+    from labkit.tutor.guide import load_guide
+    from labkit.tutor.lesson_entry import entry_of
+
+    entry = entry_of(shell)
+    entry.enter(f"chapter:{number}", own_lab=True)
+    if not start_if_earlier(number, is_kept=False):
+        is_original = is_course(entry.notebook_directory().parent)
+        load_guide(shell, load_lesson(number), tells=not is_original, is_persistent=True)

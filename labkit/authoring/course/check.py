@@ -35,7 +35,7 @@ from labkit.tutor.questions import read_question
 __all__ = ["Problem", "check_course", "describe_step"]
 
 _WARNING = "warning: "
-_TAGS = ("explanation", "keep", "parameters", "raises-exception")
+_TAGS = ("explanation", "keep", "parameters", "raises-exception", "resume")
 _GENERATED = ("start.md", "cheat-sheet.md", "playground.ipynb")
 
 

@@ -42,13 +42,12 @@ share_progress = false  # whether hand-ins include progress, for the class repor
 _EXPLANATION = "A later `-e` replaces an earlier one."
 _CELLS = (
     ("markdown", "# NN · TITLE\n\n*How does a container get its settings?*\n\n## 1. Variables"),
-    ("code", '#| minutes: 5\n#| pulls: busybox\nimport labkit; labkit.part("NN.1")'),
+    ("code", '#| lab: own\n#| minutes: 5\n#| pulls: busybox\nimport labkit; labkit.part("NN.1")'),
     ("code", "%%ask\nWe set `A` twice. Which value wins?\n- the first\n- [x] the last"),
     ("code", "#| name: twice\n%docker run --rm -e A=first -e A=last busybox printenv A"),
     ("markdown", _EXPLANATION),
     ("markdown", "**Task.** Start a busybox container `shop` with `COLOR` set to `blue`."),
     ("code", "# Task NN.1\n%docker run -d --name shop -e COLOR=blue busybox sleep 1d"),
-    ("code", "%lab leave NN"),
 )
 _CHECKS = """\
 from labkit.checks import Chapter, expect_equal

@@ -79,6 +79,6 @@ class Guard:
         """Return the error for a request that would change `subject`, which is the learner's."""
         reason = reason or f"{self.actor.title} did not create it"
         hint = "rename or remove it yourself, in a cell of your own or in a terminal"
-        if self.actor.chapter and current_lab() is None:
+        if self.actor.chapter:
             hint += "; or run the chapter in a separate lab: %lab separate"
         return api_error(403, for_terminal(f"labkit left {subject} unchanged: {reason}"), hint=hint)

@@ -31,7 +31,7 @@ from labkit.client.trash import notice
 if TYPE_CHECKING:
     from labkit.client.ownership.kube_objects import Cluster
 
-__all__ = ["Removal", "describe", "existing", "fingerprint", "remove"]
+__all__ = ["Removal", "describe", "existing", "fingerprint", "missing", "remove"]
 
 _ENGINE_KINDS = ("service", "container", "secret", "config", "network", "volume", "tag", "image")
 """In the order of removal: an object comes before those that it uses."""
@@ -117,6 +117,18 @@ class _Targets:
                 self._clusters[place] = lab_cluster()
         return self._clusters.get(place)
 
+    def has_name_of(self, entry: Entry) -> bool:
+        """Return whether an object has the entry's name. Raises LabkitError."""
+        if entry.kind == "object":
+            cluster = self.cluster(entry.place)
+            return bool(cluster and cluster.read(entry.detail["path"]))
+        if entry.kind in _ENGINE_KINDS and entry.name != entry.id:
+            engine, kind = self.engine(entry.place), "image" if entry.kind == "tag" else entry.kind
+            return bool(engine and engine.inspect(kind, entry.name))
+        if entry.kind == "node":
+            return entry.name in self.inventory["nodes"]
+        return True  # it has no name, or exists as long as its nodes do
+
     def inspect(self, entry: Entry) -> Mapping[str, Any]:
         """Return the state of an entry's object, or an empty mapping if it is gone."""
         kind = entry.kind
@@ -162,6 +174,17 @@ def existing(owner: str) -> list[Entry]:
                 if not entry.detail.get("is_cache") and targets.inspect(entry):
                     present.append(entry)
     return present
+
+
+def missing(recorded: list[Entry]) -> list[Entry]:
+    """Return the entries whose objects are gone, and were not replaced by one of the same name."""
+    gone = []
+    with closing(_Targets(recorded)) as targets:
+        for entry in recorded:
+            with suppress(LabkitError):  # what cannot be reached may exist
+                if not targets.has_name_of(entry):
+                    gone.append(entry)
+    return gone
 
 
 def fingerprint(owner: str) -> str:

@@ -82,6 +82,21 @@ class _Loaded:
 
         require_names(number, names)
 
+    @property
+    def output_type(self) -> Callable[[str], Any]:
+        """The type of `x` after `x = %docker inspect …`."""
+        from labkit.notebook.magics.results import Lines
+
+        return Lines
+
+    def end_activities(self, reason: str) -> None:
+        """End the live views and the controller, whose lab is about to be replaced."""
+        if views := sys.modules.get("labkit.views.common.base"):
+            views.end_views(reason)
+        if self.session.controller is not None:
+            self.session.controller.close()
+            self.session.controller = None
+
     @contextmanager
     def escapes_for(self, code: str) -> Iterator[None]:
         """Point `!docker` at the lab while `code` runs outside a cell."""

@@ -15,6 +15,10 @@ _COMMAND = re.compile(
     r"\s*(?:docker(?:-compose|-machine)?|kubectl|minikube|compose|swarm) +(-{0,2}[A-Za-z]\w*)"
 )
 _EVAL = re.compile(r'\s*eval +"?(\$\(|`)')
+_CELL_MAGIC = re.compile(r"(\s*#.*\n)*\s*%%")  # a task's label may stand above it
+_SHELL_LOOP = re.compile(
+    r"^(?:for \w+ in|while|until) .*(?:;|\n) *do\b(?:.*\bdone|(?s:.*?)^done)\b.*", re.MULTILINE
+)
 _ESCAPED = re.compile(r"\s*([\w, ]+=\s*)?[%!]")
 
 
@@ -25,11 +29,11 @@ class BareLines:
         self._shell = shell
 
     def __call__(self, lines: list[str]) -> list[str]:
-        if not self._shell.automagic or "".join(lines).lstrip().startswith("%%"):
+        if not self._shell.automagic or _CELL_MAGIC.match("".join(lines)):
             return lines
         result: list[str] = []
         python: list[str] = []  # the lines since the last command
-        for line in lines:
+        for line in _with_shell_loops(lines):
             if result and not python and result[-1].rstrip().endswith("\\"):
                 result.append(line)
                 continue
@@ -56,6 +60,20 @@ class BareLines:
         except (SyntaxError, ValueError):
             return "%"
         return ""
+
+
+def _with_shell_loops(lines: list[str]) -> list[str]:
+    """Hand each `for …; do …; done` outside a Python string to the shell."""
+    text = "".join(lines)
+
+    def call(loop: re.Match[str]) -> str:
+        above = text[: loop.start()].splitlines(keepends=True)
+        python = [line for line in above if not (_ESCAPED.match(line) or _COMMAND.match(line))]
+        if loop[0].partition("\n")[0].rstrip().endswith(":") or not _is_complete(python):
+            return loop[0]
+        return f"get_ipython().run_cell_magic('bash', '', {loop[0]!r})"
+
+    return _SHELL_LOOP.sub(call, text).splitlines(keepends=True)
 
 
 def _is_complete(lines: Sequence[str]) -> bool:

@@ -1,4 +1,4 @@
-"""`%lab chapter`, `%lab leave` and `%lab separate`: a chapter beside the learner's own work."""
+"""`%lab chapter`; and `%lab leave` and `%lab separate`, for lessons that share a lab or engine."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from html import escape
 from typing import Any
 
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, Unsupported
+from labkit.base.lesson_labs import current_lab
 from labkit.base.paths import LabPaths
 from labkit.base.sanitize import for_terminal
 from labkit.client import ownership
@@ -17,6 +18,7 @@ from labkit.client.ownership.actor import CHAPTER_VARIABLE, OWNER_VARIABLE
 from labkit.notebook.magics.line import Notebook
 from labkit.notebook.magics.session import CHAPTER_LABEL
 from labkit.notebook.magics.surface import NotebookSurface, show
+from labkit.tutor.journal import Journal, journal_path
 from labkit.views.common.style import as_code, note_html
 
 __all__ = ["describe", "enter", "leave", "leftovers", "require_names", "separate"]
@@ -61,7 +63,8 @@ def enter(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int
         details = f"<details><summary>Technical details</summary>{summary}</details>"
     else:
         lines = [f"Chapter {number} runs on {engine.description}. {_other_engines_note(number)}"]
-    lines += _left_sentences(notebook, number)
+    if current_lab() is None:
+        lines += _left_sentences(notebook, number)
     show("\n".join(lines), note_html("<br>".join(map(as_code, lines)) + details))
     return 0
 
@@ -184,6 +187,8 @@ def require_names(number: str, names: Mapping[str, Any] | None, kind: str = "cha
     if holders and all(holder and ownership.Actor(holder).chapter for holder in holders.values()):
         for other in sorted(set(filter(None, holders.values()))):
             ownership.remove(other, only=lambda entry: entry.kind not in ("file", "directory"))
+            with contextlib.suppress(OSError):
+                Journal(is_building=True).write(journal_path(other))
             print(
                 f"The objects of {ownership.Actor(other).title} were removed, because {kind} "
                 f"{number} needs their names. To continue there, run its part's first cell again."
@@ -215,6 +220,12 @@ def separate(notebook: Notebook, words: list[str], surface: NotebookSurface) -> 
         )
     if words:
         _end_separation(surface)
+        return 0
+    if lab := current_lab():
+        for name in ("DOCKER_HOST", "KUBECONFIG"):
+            os.environ.pop(name, None)
+        os.environ["DOCKER_CONTEXT"] = "default"
+        surface.out(f"This notebook uses its own lab, {lab.name}, and no other engine.\n")
         return 0
     if not _before_separation:
         paths = LabPaths.from_environment()
@@ -266,6 +277,7 @@ def leave(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int
     if views is not None and record.entries(_owner(number)):
         views.end_views(f"chapter {number} was left, this is how it stood at the end")
     result = ownership.remove(_owner(number))
+    journal_path(_owner(number)).unlink(missing_ok=True)
     _forget_removed_node()
     if not words:
         os.environ[_LEFT_VARIABLE] = number

@@ -22,7 +22,8 @@ from labkit.notebook.magics.engine_switch import env_command, switch_engine
 __all__ = ["ShellEscapes"]
 
 _ESCAPE = re.compile(
-    r"\A\s*%%(bash|sh|script|sx|system|!)|(^\s*|=\s*)(!|%(sx|system)\s|eval\s)", re.MULTILINE
+    r"^\s*%%(bash|sh|script|sx|system|!)|(^|;) *do\s|(^\s*|=\s*)(!|%(sx|system)\s|eval\s)",
+    re.MULTILINE,
 )
 _TEMPLATE_OPTION = re.compile(
     r"""(?:--format|--template|(?<!\S)-f|go-template)[= ]*("[^"]*"|'[^']*'|\S*\{\{.*?\}\})"""

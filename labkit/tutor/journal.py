@@ -1,0 +1,84 @@
+"""What a learner has done in one chapter's lab. It is stored there, and goes wherever the lab does.
+
+Progress (progress.py) is what they have ever finished, in any lab.
+"""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from labkit.base.paths import LabPaths
+from labkit.base.stored_file import replace_file
+from labkit.tutor.lesson import Lesson, Step
+
+__all__ = ["Journal", "journal_path"]
+
+
+def journal_path(owner: str) -> Path:
+    """Return the file of a chapter's journal in the selected lab."""
+    return LabPaths.from_environment().home / "owners" / f"{owner}.journal"
+
+
+@dataclass
+class Journal:
+    """The position in a chapter, and what a new kernel needs to continue. Steps are named by ID."""
+
+    part: int = 0
+    is_building: bool = False
+    """Whether the building of a part's starting state has begun and not ended."""
+    attempted: set[str] = field(default_factory=set)
+    done: set[str] = field(default_factory=set)
+    wrong: set[str] = field(default_factory=set)
+    last_step: str = ""
+    last_gap: str = ""
+    answers: dict[str, str] = field(default_factory=dict)
+    """The cells that were answered correctly, as the learner wrote them."""
+    needed: set[str] = field(default_factory=set)
+    """The IDs of the objects that `keep` cells created, and that existed at the end of a part."""
+    variables: dict[str, Any] = field(default_factory=dict)
+    outputs: dict[str, str] = field(default_factory=dict)
+    """The variables that hold a magic's output."""
+    environment: dict[str, str] = field(default_factory=dict)
+
+    @classmethod
+    def read(cls, path: Path) -> Journal | None:
+        """Return a stored journal, or None if it is missing or damaged."""
+        try:
+            stored = json.loads(path.read_bytes())
+            defaults = vars(cls()).items()
+            return cls(**{name: type(empty)(stored.get(name, empty)) for name, empty in defaults})
+        except (OSError, ValueError, TypeError, AttributeError):
+            return None
+
+    def write(self, path: Path) -> None:
+        """Store the journal. Raises OSError."""
+        path.parent.mkdir(parents=True, exist_ok=True)
+        replace_file(path, json.dumps(vars(self), default=sorted))
+
+    def skipped_before(self, lesson: Lesson, step: Step) -> list[Step]:
+        """Return the steps above `step` in its part that have not run."""
+        above = lesson.steps[: lesson.steps.index(step)]
+        reached = self.attempted | self.done
+        return [other for other in above if other.part == step.part and other.id not in reached]
+
+    def current_gap(self, lesson: Lesson, *, prefers_task: bool = False) -> Step | None:
+        """Return the gap or task that the learner is working on.
+
+        That is the one tried last, until it is solved and they have reached or approach another.
+        """
+        tried = next((step for step in lesson.steps if step.id == self.last_gap), None)
+        if tried and tried.id not in self.done:
+            return tried
+        steps = [step for step in lesson.steps if step.part == max(self.part, 1)]
+        ids = [step.id for step in steps]
+        below = steps[ids.index(self.last_step) + 1 :] if self.last_step in ids else steps
+        gaps = [step for step in below if step.gap and step.id not in self.done]
+        if gaps and gaps[0] is below[0]:
+            return gaps[0]
+        if tried and tried.id == self.last_step:
+            return tried
+        tasks = [step for step in steps if step.task and step.id not in self.done]
+        return next(iter(tasks + gaps if prefers_task else gaps + tasks), tried)

@@ -1,0 +1,249 @@
+"""The state of a chapter with the mark `#| lab: own`, which outlasts parts and kernels."""
+
+from __future__ import annotations
+
+import os
+import re
+from contextlib import suppress
+from typing import Any
+
+from labkit.base.errors import CommandError, LabkitError
+from labkit.base.lesson_labs import current_lab
+from labkit.base.paths import LabPaths
+from labkit.client import ownership
+from labkit.client.ownership import files, removal
+from labkit.client.ownership.actor import CHAPTER_VARIABLE
+from labkit.tutor.chapter_state import ChapterState
+from labkit.tutor.execution import execute, extension_of, hidden
+from labkit.tutor.journal import Journal, journal_path
+from labkit.tutor.lesson import Lesson, Step, without_task_label
+from labkit.tutor.lesson_entry import LessonEntry
+from labkit.tutor.needs import missing_need
+from labkit.tutor.progress import steps_done
+
+__all__ = ["PersistentState"]
+
+_ASSIGNED = re.compile(r"^(\w[\w, ]*?) *=(?!=)", re.MULTILINE)
+_SETS_ENVIRONMENT = re.compile(r"^(?:%env |os\.environ)[^#\n]*", re.MULTILINE)
+
+
+class PersistentState(ChapterState):
+    """A state that is built only on request, or if a part needs what the lab does not have."""
+
+    repair_advice = "To start this part again, run `%lab again` in a new cell."
+
+    def __init__(self, shell: Any, lesson: Lesson, entry: LessonEntry) -> None:
+        super().__init__(shell, lesson)
+        self.entry = entry
+        self.reopened = 0
+        """A part that was already begun when its first cell ran, until the next step runs."""
+        self._journal_stamp: str | None = None
+        self._daemon_stamp = ""
+        self._in_kernel: set[str] = set()
+        """The steps that this kernel has run since the lab started."""
+        self._inherited = dict(os.environ)
+
+    @property
+    def has_started(self) -> bool:
+        return True
+
+    @property
+    def _is_selected(self) -> bool:
+        """Whether the kernel uses the chapter's lab. A drill selects another."""
+        return current_lab() == self.entry.lab
+
+    # -- from one kernel to the next -------------------------------------------------------------
+
+    def load(self) -> None:
+        path = journal_path(self.owner)
+        stamp = files.stamp(str(path))
+        if not self._is_selected or stamp == self._journal_stamp:
+            return
+        self.journal = Journal.read(path) or self._journal_from_progress()
+        self.mark_disturbed()
+        self._reset_kernel()
+        if self.journal.part:
+            os.environ[CHAPTER_VARIABLE] = self.lesson.number
+            self.entry.enter(self.owner)
+            for part in self.lesson.parts[: self.journal.part]:
+                self.run_preamble(part)
+            self.entry.note_directory()
+            self.shell.user_ns.update(self.journal.variables)
+            for name, text in self.journal.outputs.items():
+                self.shell.user_ns[name] = extension_of(self.shell).output_type(text)
+            os.environ.update(self.journal.environment)
+            self.note_kernel_changes(by_chapter=True)
+        self._journal_stamp = stamp
+
+    def _journal_from_progress(self) -> Journal:
+        """Return the journal of a lab that has none, as after an upgrade in mid-chapter."""
+        recorded = [e for e in ownership.entries(self.owner) if not e.detail.get("is_cache")]
+        creating = {entry.step for entry in recorded}
+        if not recorded or (self.entry.lab and not any(creating)):
+            return Journal()
+        ran = set(steps_done(self.lesson.number))
+        # After the retired `%lab leave` has run, the progress is that of an earlier visit.
+        reached = creating if ran & self.lesson.retired else creating | ran
+        part = max((step.part for step in self.lesson.steps if step.id in reached), default=1)
+        journal = Journal(part, attempted=creating)
+        for step in self.lesson.steps:
+            if (step.id in ran and step.part <= part) or (step.keep and step.part < part):
+                journal.done.add(step.id)
+                journal.attempted.add(step.id)
+                journal.last_step = step.id
+                journal.environment.update(re.findall(r"(?m)^%env (\w+)=([\w-]+)$", step.source))
+        return journal
+
+    def save(self) -> None:
+        path = journal_path(self.owner)
+        # Otherwise another kernel, a reset or the trash has replaced what this kernel knows.
+        if self._is_selected and files.stamp(str(path)) == self._journal_stamp:
+            self._note_variables()
+            with suppress(OSError):  # on a full disk, this kernel can still go on
+                self.journal.write(path)
+            self._journal_stamp = files.stamp(str(path))
+
+    def _note_variables(self) -> None:
+        """Put the plain values that the chapter's cells have set into the journal."""
+        journal = self.journal
+        sources = [part.preamble for part in self.lesson.parts[: journal.part]]
+        for step in self.lesson.steps:
+            if step.id in journal.attempted and not step.resumes and step.source[:2] != "%%":
+                sources.append(step.source)
+        code = "\n".join(sources)
+        journal.variables, journal.outputs, journal.environment = {}, {}, {}
+        for name in re.findall(r"\w+", " ".join(_ASSIGNED.findall(code))):
+            value: Any = self.shell.user_ns.get(name)
+            if type(value) is extension_of(self.shell).output_type:
+                journal.outputs[name] = value.text
+            elif _is_plain(value):
+                journal.variables[name] = value
+        for name in re.findall(r"\w+", " ".join(_SETS_ENVIRONMENT.findall(code))):
+            if name in os.environ and os.environ[name] != self._inherited.get(name):
+                journal.environment[name] = os.environ[name]
+
+    def resume(self, step: Step | None = None) -> None:
+        if not self._is_selected:
+            return
+        self._note_daemon()
+        steps = self.lesson.steps
+        part = step.part if step else self.journal.part
+        for earlier in steps[: steps.index(step)] if step else steps:
+            is_needed = earlier.resumes and (earlier.keep or earlier.part == part)
+            if is_needed and earlier.id in self.journal.done - self._in_kernel:
+                self._run_in_this_kernel(earlier)
+
+    def _note_daemon(self) -> None:
+        """Notice a restart of the lab, which ends boxes and controllers."""
+        stamp = files.stamp(str(LabPaths.from_environment().pid_file))
+        if stamp != self._daemon_stamp:
+            self._daemon_stamp = stamp
+            self._in_kernel.clear()
+
+    def _run_in_this_kernel(self, step: Step) -> None:
+        source = without_task_label(self.journal.answers.get(step.id, step.source))
+        # If it fails, so does the cell that needs it, which then says how to start again.
+        with self.acting(step.id), hidden(self.shell), suppress(Exception):
+            if not missing_need(extension_of(self.shell).session, step.needs):
+                execute(self.shell, source, self.shell.user_ns)
+        self._in_kernel.add(step.id)
+
+    # -- from one step to the next -----------------------------------------------------------------
+
+    def prepare_step(self, step: Step) -> None:
+        self.reopened = 0
+        self.resume(step)
+        super().prepare_step(step)
+        self._in_kernel.add(step.id)
+        self.save()  # the kernel may be killed during the step
+
+    def note_end_of_part(self) -> None:
+        keeping = {step.id for step in self.lesson.steps if step.keep}
+        with suppress(LabkitError):
+            existing = removal.existing(self.owner)
+            self.journal.needed = {entry.id for entry in existing if entry.step in keeping}
+
+    def is_begun(self, number: int) -> bool:
+        return number <= self.journal.part
+
+    def is_starting_again(self, step: Step) -> bool:
+        if step.part != self.reopened:
+            return False
+        first, *later = (other.id for other in self.lesson.steps if other.part == step.part)
+        is_from_top = step.id == first and not self.journal.attempted.isdisjoint(later)
+        return is_from_top or step.part < self.journal.part
+
+    # -- from one part to the next -----------------------------------------------------------------
+
+    def start_part(self, number: int, *, again: bool = False) -> list[Step]:
+        rerun: list[Step] = []
+        first = sum(step.part < number for step in self.lesson.steps)
+        if self.is_begun(number) and not again:
+            self.reopened = number
+        elif again or not self._can_go_on(number):
+            rerun = self._build(number)
+            self.reopened, self._next = 0, first
+        else:
+            for part in self.lesson.parts[self.journal.part : number - 1]:
+                self.run_preamble(part)
+            self.reopened, self.journal.part = 0, number
+            self.journal.last_step = self.journal.last_gap = ""
+            self.journal.needed.clear()
+        self.save()
+        ownership.act_for(self.owner, self.lesson.parts[number - 1].id)
+        return rerun
+
+    def _can_go_on(self, number: int) -> bool:
+        """Return whether the lab has what a later part needs. If it does not, say why."""
+        if not self.journal.part:
+            return False
+        required = self.lesson.kept_before(number)
+        needed = [e for e in ownership.entries(self.owner) if e.id in self.journal.needed]
+        if undone := [step for step in required if step.id not in self.journal.done]:
+            reason = f"the result of {undone[0].title}"
+        elif gone := removal.missing(needed):
+            reason = removal.describe(gone)
+        else:
+            return True
+        print(f"Part {number} needs {reason}, so its starting state is built again.")
+        return False
+
+    def _build(self, number: int) -> list[Step]:
+        extension = extension_of(self.shell)
+        self.mark_disturbed()
+        self._reset_kernel()
+        if self.journal.part or self.journal.is_building:
+            extension.end_activities(f"part {number} was started again")
+            previous = journal_path(self.owner)
+            self.entry.start_again(self.owner)
+            previous.unlink(missing_ok=True)  # a shared lab stays in place
+            self._journal_stamp = files.stamp(str(journal_path(self.owner)))
+            self.fetch_images(number)
+        self.journal = Journal(is_building=True, answers=self.journal.answers)
+        self.save()
+        extension.require_names(self.lesson.number, self.lesson.parts[0].names)
+        self.announce()
+        rerun = self._restore(number)
+        self._note_daemon()
+        self._in_kernel = {step.id for step in rerun}
+        self.journal.done = set(self._in_kernel)
+        self.journal.part, self.journal.is_building = number, False
+        return rerun
+
+    def _rerun(self, step: Step, source: str) -> None:
+        """Prefer the learner's answer, which may depend on work outside the cell."""
+        answer = self.journal.answers.get(step.id, source)
+        if answer != source:
+            try:
+                super()._rerun(step, answer)
+                return
+            except CommandError:
+                print(f"Your answer to {step.title} did not work here, so the chapter's is used.")
+                with hidden(self.shell):
+                    self.undo(step)
+        super()._rerun(step, source)
+
+
+def _is_plain(value: object) -> bool:
+    items = value if isinstance(value, list) else [value]
+    return all(isinstance(item, str | int | float) for item in items)
