@@ -108,7 +108,7 @@ step = chapter.step(
     hint="`%docker network --help` lists the two subcommands that you need.",
     mistakes={
         "connect (web|cache)": "The network comes first, then the container.",
-        "connect .*(web cache|cache web)": "`docker network connect` takes one container at a time.",
+        "metrics (web cache|cache web)": "`docker network connect` takes one container at a time.",
         "docker run": "Both containers already exist. Connect them instead of creating new ones.",
     },
     undo=removal_of("metrics"),

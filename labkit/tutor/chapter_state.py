@@ -90,6 +90,7 @@ class ChapterState:
         steps = self.lesson.steps
         index = steps.index(step)
         self._next = index + 1 if self._next == index and not step.ends_chapter else None
+        self.journal.attempted.add(step.id)  # it may have been solved outside its cell
         self.journal.done.add(step.id)
         is_last = all(later.part > step.part for later in steps[index + 1 :])
         if is_last and step.part == self.journal.part:

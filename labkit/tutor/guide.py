@@ -13,6 +13,7 @@ import ast
 import contextlib
 import io
 import re
+from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from typing import Any
@@ -61,6 +62,7 @@ __all__ = [
 ]
 
 _MISSES = 3
+_ADDED_CELLS = 10
 _ATTRIBUTE = "_labkit_guide"
 _NOT_JUDGED = "Your answer could not be judged, so it does not count as a mistake."
 _NO_GAP = "There is no unanswered gap or task below the cell that ran last."
@@ -123,8 +125,8 @@ class Guide:
         self._unmet_hints: dict[str, tuple[str, ...]] = {}
         self._hints_shown: dict[str, int] = {}
         self._evidence: dict[str, Attempt] = {}
-        self._added_cell: _Run | None = None
-        """The learner's own cell that ran last, which may hold an answer."""
+        self._added_cells: deque[tuple[str, Recording]] = deque(maxlen=_ADDED_CELLS)
+        """The learner's own cells since the last step. One of them may hold an answer."""
         self._part = 0
         """The part of the chapter's cell that ran last in this kernel."""
 
@@ -166,7 +168,7 @@ class Guide:
         return self._start_part(part, again=again)
 
     def _start_part(self, part: int, *, again: bool) -> list[Step]:
-        self._part, self._added_cell = part, None
+        self._part = part
         self.state.leave_missing_context()
         self.state.fetch_images(part)
         if self.is_persistent and not again:
@@ -186,9 +188,9 @@ class Guide:
         journal = self.state.journal
         is_reached = False
         for step in self.lesson.steps:
-            if step.part == journal.part and step.id not in self.ran:
-                if step.id in self._unsolved or (is_reached and (step.keep or step.task)):
-                    self._accept_if_solved(step)
+            may_be_solved = step.id in self._unsolved or (is_reached and (step.keep or step.task))
+            if may_be_solved and step.part == journal.part and step.id not in self.ran:
+                self._accept_if_solved(step)
             is_reached = step.id in self.ran
 
     def _enter_part(self, number: int, *, again: bool) -> None:
@@ -270,8 +272,7 @@ class Guide:
             self.state.resume()
         run.exit_stack.enter_context(self.state.watching_own_cell())
         if self.is_persistent and run.source.strip() not in ("%check", "%hint"):
-            run.recording = run.exit_stack.enter_context(record(self.shell))
-            self._added_cell = run
+            self._added_cells.append((run.source, run.exit_stack.enter_context(record(self.shell))))
 
     def _repeats_outcome(self, source: str) -> bool:
         """Return whether this is an earlier release's cell for the outcome that was just shown."""
@@ -305,13 +306,46 @@ class Guide:
             run.instead = lambda: self._run_outcome(step, run.source.partition("\n")[2])
         elif step.gap is None and self._follows_wrong_answer(step):
             run.instead = lambda: _show(notice(_UNSOLVED))
+        elif report := self._judge_trial(step, run.source):
+            run.instead = lambda: self._accept_trial(step, run.source, report)
         elif not self._is_unfilled(step, run.source):
             self._evidence.pop(step.id, None)
-            self._added_cell = None
+            self._added_cells.clear()
             self.state.prepare_step(step)
             run.exit_stack.enter_context(self.state.acting(step.id))
             run_waits(self.shell, step, "before")
             run.recording = run.exit_stack.enter_context(record(self.shell))
+
+    def _judge_trial(self, step: Step, source: str) -> Checklist | None:
+        """Return the report on an added cell with the same code, if that has solved the gap.
+
+        A second run would fail, or even reverse the first, as `rollout undo` does.
+        """
+        if step.gap is None or not self.tells:
+            return None
+        answered = replace(step, source=source)
+        for age, (tried, recording) in enumerate(reversed(self._added_cells)):
+            if answered.is_changed(tried) or step.unexpected(recording.statuses):
+                continue
+            world = self._attempt(step, source, recording)
+            with self.state.acting(f"{step.id}/check"):
+                report = judge_gap(
+                    step.gap, world, wait=age == 0
+                )  # a later cell may have undone it
+                if report.outcome != "met":
+                    return None
+                run_waits(self.shell, step, "after")
+            self._evidence[step.id] = world
+            return report
+        return None
+
+    def _accept_trial(self, step: Step, source: str, report: Checklist) -> None:
+        self._added_cells.clear()
+        self.state.journal.answers[step.id] = source
+        record_attempt(self.lesson.number, step.id, report)
+        self._complete(step)
+        _show(gap_note("Correct. You already ran this in another cell.", good=True, report=report))
+        self._show_explanation(step)
 
     def visit(self, tree: ast.Module) -> ast.Module:
         """Hold back the cell's code if `before` decided so. IPython calls this after `before`."""
@@ -393,9 +427,7 @@ class Guide:
             self.entry.note_directory(is_past_workdir_call=self.lesson.needs_workdir(step))
         if error is not None:
             recording.add_text(f"{type(error).__name__}: {error}\n")
-        world = Attempt(self.shell, output=recording.output, statuses=recording.statuses)
-        if step.gap is not None:
-            world.typed = step.gap.text if BLANK in source else step.typed_in(source)
+        world = self._attempt(step, source, recording)
         # An answer whose command should have failed is for the requirements to explain.
         failed = [
             entry for entry in step.unexpected(recording.statuses) if entry[1] or not step.gap
@@ -429,6 +461,12 @@ class Guide:
             self._show_explanation(step)
         elif step.read_outcome is not None:
             self._show_outcome(step, "")
+
+    def _attempt(self, step: Step, source: str, recording: Recording) -> Attempt:
+        world = Attempt(self.shell, output=recording.output, statuses=recording.statuses)
+        if step.gap is not None:
+            world.typed = step.gap.text if BLANK in source else step.typed_in(source)
+        return world
 
     def _complete(self, step: Step) -> None:
         self._unsolved.discard(step.id)
@@ -573,11 +611,8 @@ class Guide:
         report = None
         with self.state.acting(f"{step.id}/check"):
             # Some requirements are about what the answer prints.
-            if (cell := self._added_cell) and cell.recording:
-                output, statuses = cell.recording.output, cell.recording.statuses
-                world = Attempt(self.shell, output=output, statuses=statuses)
-                world.typed = step.typed_in(cell.source)
-                report = judge_gap(gap, world, wait=False)
+            if self._added_cells:
+                report = judge_gap(gap, self._attempt(step, *self._added_cells[-1]), wait=False)
             if report is None or report.outcome != "met":
                 world = self._evidence.get(step.id) or Attempt(self.shell)
                 report = judge_gap(gap, world, wait=wait)

@@ -107,9 +107,8 @@ class PersistentState(ChapterState):
         """Put the plain values that the chapter's cells have set into the journal."""
         journal = self.journal
         sources = [part.preamble for part in self.lesson.parts[: journal.part]]
-        for step in self.lesson.steps:
-            if step.id in journal.attempted and not step.resumes and step.source[:2] != "%%":
-                sources.append(step.source)
+        steps = [step for step in self.lesson.steps if step.id in journal.attempted]
+        sources += [step.source for step in steps if not step.resumes and step.source[:2] != "%%"]
         code = "\n".join(sources)
         journal.variables, journal.outputs, journal.environment = {}, {}, {}
         for name in re.findall(r"\w+", " ".join(_ASSIGNED.findall(code))):

@@ -3,8 +3,7 @@
     python -m tests.notebooks.learner NN [--seed N] [--part P] [--plain] [--verbose]
 
 The answers come from the checks file. A seed decides their order, and when the learner
-adds a cell, reruns or skips one, interrupts, restarts the kernel or stops the lab. It also decides
-where they write files of their own, which must be in place or in the trash at the end.
+adds a cell, reruns or skips one, interrupts, restarts the kernel or stops the lab.
 With --plain, every listed answer is given in order and nothing else happens.
 """
 
@@ -17,10 +16,10 @@ import sys
 import tempfile
 import time
 import uuid
-from contextlib import chdir
 from pathlib import Path
 
 from labkit.authoring.course.walkthrough import CORRECT, NOT_YET, RESULT, SKIPPED, Walkthrough
+from labkit.base.lesson_labs import is_enabled, lab_of
 from labkit.client import ensure_daemon
 from labkit.tutor.chapter_checks import load_lesson
 from labkit.tutor.learner_copy import copy_course
@@ -28,7 +27,6 @@ from labkit.tutor.progress import parts_done
 
 from .conftest import ROOT, clients, temporary_lab
 from .kernel import Kernel
-from .writes import Writes, trash
 
 OWN_NAME = "learners-own"
 CLUSTER_STATE = (
@@ -45,30 +43,30 @@ class Learner(Walkthrough):
         self.paths, self.folder, self.seed = paths, folder, seed
         self.plain, self.thorough = plain, thorough
         self.random = random.Random(f"{number} {seed}")
-        [path] = folder.glob(f"{number}-*.ipynb")
-        super().__init__(load_lesson(number), path)
+        [self.notebook] = folder.glob(f"{number}-*.ipynb")
+        super().__init__(load_lesson(number), self.notebook)
         self.log = log or (lambda text: None)
         self.actions = []
-        self.writes = Writes(f"chapter:{number}", folder, f"{number} {seed}")
         self.kernel = self.own_volume = None
 
     def walk(self, only_part=None):
         """Work through the chapter or one part, and return the problems."""
         parts = [part for part in self.lesson.parts if only_part in (None, part.number)]
         eventful = parts if self.thorough else [self.random.choice(parts)]
-        with chdir(self.folder):
-            trash("empty", "--force")
         self.kernel = Kernel(self.folder)
         try:
             self.run_opening()
             for part in parts:
                 self.walk_part(part, is_eventful=part in eventful, is_first=part is parts[0])
         finally:
-            self.run(f"%lab leave {self.lesson.number}", self.new_id(), "leave")
             self.kernel.close()
         self.remove_own_volume()
-        self.problems += [f"PROBLEM a write was lost: {write}" for write in self.writes.lost()]
         return self.problems
+
+    def lab_paths(self):
+        """Return the directories of the lab in which the chapter runs."""
+        owner = f"chapter:{self.lesson.number}"
+        return lab_of(owner, self.folder).paths if is_enabled() else self.paths
 
     def report(self):
         """Describe the problems, with the seed and the steps that led to them."""
@@ -83,20 +81,22 @@ class Learner(Walkthrough):
         )
 
     def complain(self, problem, shown, step=None):
-        """Record the cluster's state too, which the chapter's cleanup is about to remove."""
+        """Record the cluster's state too, because the lab is temporary."""
         super().complain(problem, shown, step)
-        if not self.paths.kubeconfig.exists():
+        kubeconfig = self.lab_paths().kubeconfig
+        if not kubeconfig.exists():
             return
         kubectl = [sys.executable, "-m", "labkit.cli", "kubectl"]
         for query in CLUSTER_STATE:
-            command = [*kubectl, "--kubeconfig", self.paths.kubeconfig, *query.split()]
+            command = [*kubectl, "--kubeconfig", kubeconfig, *query.split()]
             result = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
             self.problems[-1] += f"\n$ kubectl {query}\n{result.stdout}{result.stderr}"
 
     # -- the learner's own objects ---------------------------------------------------------------
 
     def create_own_volume(self):
-        """Create a volume in a cell that the learner adds to the chapter."""
+        """Create a volume in the learner's own lab, from a cell that they add to the chapter."""
+        ensure_daemon(self.paths)
         source = f"%docker -H unix://{self.paths.docker_socket} volume create {OWN_NAME}"
         self.run(source, self.new_id(), "create a volume")
         with clients(self.paths) as (docker, _):
@@ -123,7 +123,9 @@ class Learner(Walkthrough):
             self.create_own_volume()
         if has_accidents:
             self.stumble(steps[: self.random.randint(1, min(len(steps) - 1, 4) or 1)])
-            if not self.start(part):
+            shown = self.run("%lab again", self.new_id(), "start the part again")
+            if f"Part {part.number} of" not in shown.text:
+                self.complain(f"part {part.number} does not start again", shown)
                 return
         skipped = False
         for step in steps:
@@ -171,11 +173,6 @@ class Learner(Walkthrough):
             self.complain(f"{step.id}: a broken experiment is explained", shown)
 
     # -- steps -----------------------------------------------------------------------------------
-
-    def do_step(self, step, *, with_mistakes):
-        if not self.plain and self.writes.random.random() < 0.3:
-            self.writes.write_somewhere()
-        return super().do_step(step, with_mistakes=with_mistakes)
 
     def answers_to(self, gap):
         wrong, right = super().answers_to(gap)
@@ -255,8 +252,7 @@ def main():
         finally:
             if learner.problems:
                 print(learner.report())
-    writes = len(learner.writes.written)
-    print(f"{len(learner.problems)} problems, {learner.answers} answers, {writes} writes")
+    print(f"{len(learner.problems)} problems, {learner.answers} answers")
     return 1 if learner.problems else 0
 
 

@@ -1,7 +1,7 @@
 """The hooks that recognize a lesson's cell before any cell has loaded labkit, as after a restart.
 
-IPython installs them through magics/_ipython_startup.py. They read notebooks, but run none of a
-course's code and start no lab.
+IPython installs them through magics/_ipython_startup.py. A lesson with its own lab is resumed
+(resume_chapter.py, resume_exercise.py). For any other, they only change into its directory.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from labkit.client.ownership import files
 from labkit.client.ownership.actor import CHAPTER_VARIABLE
 from labkit.coursefiles.files import chapter_document
 from labkit.coursefiles.notebook_file import read_document
+from labkit.notebook.magics.resume_chapter import ChapterResumer
 from labkit.notebook.magics.resume_exercise import load_before_first_cell
 from labkit.tutor.lesson import Lesson, read_lesson, source_of
 from labkit.tutor.lesson_entry import LessonEntry, current_directory
@@ -44,6 +45,7 @@ class _FirstCells:
         self._entry = LessonEntry(directory)
         self._entry.attach(shell)
         self._kind = "chapter" if directory.name == "notebooks" else "exercise"
+        self._resumer = ChapterResumer(shell) if self._kind == "chapter" else None
         self._has_lesson_started = False
         self._failure = ""
         self._cell = ExitStack()
@@ -52,6 +54,7 @@ class _FirstCells:
         cell_id = getattr(info, "cell_id", None)
         if self._kind == "exercise":
             self._has_lesson_started = bool(getattr(self._shell, "_labkit_notebook", None))
+        self._has_lesson_started |= bool(self._resumer and self._resumer.has_resumed)
         if self._has_lesson_started or not cell_id:  # papermill begins with the first cell
             return
         try:
