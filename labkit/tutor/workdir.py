@@ -14,7 +14,7 @@ __all__ = ["workdir"]
 def workdir() -> Path:
     """Change into the chapter's scratch directory and return it. The first call creates it.
 
-    `%lab leave` changes back, and moves its files to the trash.
+    Starting a part again moves its files to the trash.
     """
     actor = current()
     if actor is None:

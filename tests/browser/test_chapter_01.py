@@ -33,8 +33,6 @@ def chapter(notebook, tmp_path):
             step = LESSON.step_like(source_of(cell)) if cell["cell_type"] == "code" else None
             if filled and step is not None and step.gap:
                 cell["source"] = source_of(cell).replace(BLANK, step.gap.text)
-        # The last cell takes everything away again; it is run when the pictures were looked at.
-        form["cells"] = [cell for cell in form["cells"] if "%lab leave" not in source_of(cell)]
         path = tmp_path / "chapter.ipynb"
         path.write_text(json.dumps(form))
         return notebook(f"chapter-01-{filled}.ipynb", path)

@@ -15,8 +15,10 @@ import pytest
 from traitlets.config import Config
 
 from labkit.base.errors import Conflict, LabkitError
+from labkit.base.lesson_labs import all_labs
 from labkit.base.paths import LabPaths
 from labkit.client import Client, LabClient, ensure_daemon
+from labkit.client.shutdown import remove_lab, take_down
 from labkit.kubeapi.programs import DIRECTORY_VARIABLE, installed_programs
 from tests.online.control import is_behind_mock
 
@@ -85,6 +87,7 @@ def over_unix_sockets() -> Iterator[Config]:
 
 def objects(paths: LabPaths) -> set[str]:
     """Names of all containers and boxes."""
+    ensure_daemon(paths)  # `labkit down` in a lesson stops every lab
     with clients(paths) as (docker, lab):
         containers = docker.json("GET", "/containers/json", query={"all": "1"})
         boxes = lab.json("GET", "/v1/boxes")
@@ -124,6 +127,11 @@ def need_images(paths: LabPaths, notebook: Path) -> None:
 
 def remove_everything(paths: LabPaths) -> None:
     """Exercises leave their work to the student; the next test must not see them."""
+    for lesson in all_labs(paths):
+        if not lesson.is_temporary:  # that one removes itself
+            take_down(lesson.paths, remove_data=True)
+            remove_lab(lesson.paths)
+    ensure_daemon(paths)
     with clients(paths) as (docker, lab):
         if docker.json("GET", "/info")["Swarm"]["LocalNodeState"] != "inactive":
             docker.request("POST", "/swarm/leave", query={"force": "1"})

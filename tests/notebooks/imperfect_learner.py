@@ -3,9 +3,9 @@
     python -m tests.notebooks.imperfect_learner [--seed N] [--verbose] [ITEM...]
 
 An item is chapter:NN, chapter:NN.P (up to that part), exercise:NN or drill:TOPIC. The seed decides
-where the learner makes a typo, tries an answer first, uses a terminal or %%bash, skips a cell, opens
-a second tab, restarts, or has the kernel or the lab killed. The exit status is 1 if anything was
-refused or lost. As root, tests/rootless/as_user.py runs this as an ordinary user.
+where the learner makes a typo, tries an answer first, uses a terminal or %%bash, skips a cell,
+opens a second tab, restarts, or has the kernel or the lab killed. The exit status is 1 if anything
+was refused or lost. As root, tests/rootless/as_user.py runs this as an ordinary user.
 """
 
 import argparse
@@ -197,7 +197,7 @@ class ImperfectLearner(Learner):
         subprocess.run([*LABKIT, "down"], check=True, capture_output=True)
 
     def kill_lab(self):
-        os.kill(int(self.lab_paths().pid_file.read_text().split()[0]), signal.SIGKILL)
+        os.kill(json.loads(self.lab_paths().pid_file.read_text())["pid"], signal.SIGKILL)
 
 
 class Route:
@@ -210,9 +210,8 @@ class Route:
     def take(self, item):
         kind, _, name = item.partition(":")
         before = self.own_objects()
-        problems = {"chapter": self.chapter, "exercise": self.exercise, "drill": self.drill}[kind](
-            name
-        )
+        kinds = {"chapter": self.chapter, "exercise": self.exercise, "drill": self.drill}
+        problems = kinds[kind](name)
         if self.own_objects() != before:
             problems.append(f"the learner's own lab has changed: {self.own_objects()}")
         return problems

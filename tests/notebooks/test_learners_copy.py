@@ -33,7 +33,6 @@ def cells(folder: Path, chapter: str) -> list[str]:
 def kernel(lab, folder):
     kernel = Kernel(folder)
     yield kernel
-    kernel.run("%lab leave 01")
     kernel.close()
 
 
@@ -69,7 +68,6 @@ def test_a_part_starts_although_the_chapter_selected_a_node_that_is_gone(kernel,
     kernel.run(start)
     assert "DOCKER_CONTEXT=worker-1" in kernel.run(select).text  # `%swarm up` was skipped
     shown = kernel.run(start)
-    kernel.run("%lab leave 13")
     assert not shown.errors, shown.text
 
 

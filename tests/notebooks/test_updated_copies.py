@@ -93,14 +93,15 @@ def finished(request, tmp_path):
     return run_release(request.param, FINISH_COURSE, tmp_path)
 
 
-def run_release(commit, script, tmp_path):
-    archive = ["git", "archive", commit, "labkit", "native", "notebooks", "exercises"]
+def run_release(commit, script, tmp_path, home=None):
+    archive = ["git", "archive", commit, ":!tests", ":!docs"]
     release = subprocess.run(archive, cwd=ROOT, capture_output=True, check=False)
     if release.returncode:
         pytest.skip("needs the repository's history")
     subprocess.run(["tar", "x"], cwd=tmp_path, input=release.stdout, check=True)
     # Without site, the editable install cannot redirect the imports to today's code.
-    paths = {"PYTHONPATH": sysconfig.get_path("purelib"), "LABKIT_HOME": str(tmp_path / "home")}
+    home = home or tmp_path / "home"
+    paths = {"PYTHONPATH": sysconfig.get_path("purelib"), "LABKIT_HOME": str(home)}
     command = [sys.executable, "-S", "-c", script, tmp_path / "course"]
     return json.loads(subprocess.check_output(command, cwd=tmp_path, env=os.environ | paths))
 

@@ -4,7 +4,7 @@
 
 An item is chapter:NN, solution:NN, rehearsal:NN, milestone:N, drill or containers. Without its
 number, it stands for all of that kind; the last two may be followed by a colon and an expression of
-`pytest -k`. Without items, everything runs. Chapters and exercises share one lab, as a student's
+`pytest -k`. Without items, everything runs. Chapters and exercises share one home, as a student's
 do. An item may be skipped only for a stated reason; the exit status is 1 if any fails.
 
 Behind the mock internet, the table also has each item's counted pulls and downloaded megabytes, and
@@ -24,6 +24,7 @@ import time
 import traceback
 from pathlib import Path
 
+from labkit.base.lesson_labs import all_labs
 from labkit.client import ensure_daemon
 from labkit.grading.reports.report import MIME_TYPE
 from labkit.host.isolation.cgroups import find_layout
@@ -172,7 +173,9 @@ def run_item(item, paths, is_online):
         try:
             result = IN_THE_LAB[kind](argument, paths, Path(directory))
             if is_online:  # a failed pull falls back to a stand-in, with which the item would pass
-                assert not stand_ins(paths), f"stand-ins were used: {stand_ins(paths)}"
+                lessons = [lab.paths for lab in all_labs(paths) if not lab.is_temporary]
+                for lab in map(ensure_daemon, [paths, *lessons]):
+                    assert not stand_ins(lab), f"stand-ins were used: {stand_ins(lab)}"
             return result
         finally:
             remove_everything(paths)

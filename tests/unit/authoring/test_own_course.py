@@ -105,7 +105,7 @@ def test_a_mistake_in_the_course_file_is_named(old, new, message):
         (CHAPTER, '"explanation"', '"Instructors-only"', "write `instructor`"),
         (EXERCISE / "30-first.ipynb", "## Level 2", "=== END MARK SCHEME ===", "cannot tell"),
         ("course.toml", "01-06", "01-06\ndue = 2020-01-05", "before it is released"),
-        (CHAPTER, "leave 30", "leave 31", "must be `%lab leave 30`"),
+        (CHAPTER, "#| name: twice", "%lab leave 31\\n#| name: twice", "must be `%lab leave 30`"),
         (EXERCISE / "checks.py", "level-2", "level-3", "names the cell 'level-3'"),
         (EXERCISE / "30-first.ipynb", "1000", "2000", "solution.ipynb differs"),
         (CHECKS, "@task", "# ", "Task 30.1 has no check"),

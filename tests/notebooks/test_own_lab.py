@@ -1,0 +1,149 @@
+"""A chapter in its own lab: coming back, going on, starting again, and upgrading."""
+
+import json
+from contextlib import closing
+
+import pytest
+
+from labkit.base.lesson_labs import all_labs
+from labkit.tutor.chapter_checks import load_lesson
+from labkit.tutor.learner_copy import copy_course
+from labkit.tutor.lesson import BLANK, source_of
+
+from .conftest import objects, remove_everything
+from .imperfect_learner import Route, open_notebook
+from .test_updated_copies import run_release
+
+pytestmark = pytest.mark.namespaces
+
+CELLS = {
+    "p1": '#| lab: own\nimport labkit; labkit.part("99.1")\nlabkit.workdir()',
+    "page": "#| gap: Hello\n%%writefile page.txt\nHello",
+    "volume": "volume = %docker volume create data\n%env SHOP=bakery",
+    "function": "def shout(text):\n    return text.upper()",
+    "use": "print(shout(str(volume)))\n!echo $SHOP; cat page.txt",
+    "task": "# Task 99.1\n%docker network create front",
+    "p2": 'import labkit; labkit.part("99.2")',
+    "look": "%docker volume ls -q\n%docker network ls\n!cat page.txt",
+    "last": "%docker volume create last",
+}
+TAGS = {"page": ["keep"], "volume": ["keep"], "function": ["resume"]}
+CHECKS = """
+from labkit.checks import Chapter, expect_in
+chapter = Chapter()
+page, task = chapter.step("page", hint="Greet."), chapter.step("task", hint="Create it.")
+page.check(title="greets")(lambda w: expect_in("H", w.read("cat page.txt")))
+task.check(title="exists")(lambda w: bool(w.details("network", "front")))
+"""
+HALF_OF_CHAPTER_02 = """
+import contextlib, json, os, pathlib, sys
+sys.path[0] = os.getcwd()
+from IPython import InteractiveShell
+from labkit.tutor.chapter_checks import load_lesson
+from labkit.tutor.learner_copy import copy_course
+
+os.chdir(copy_course(pathlib.Path(sys.argv[1])).folder / "notebooks")
+lesson, shell = load_lesson("02"), InteractiveShell.instance()
+task = next(step for step in lesson.steps if step.task)
+with contextlib.redirect_stdout(sys.stderr):
+    shell.run_cell('import labkit; labkit.learn("02.1")', cell_id=lesson.parts[0].id).raise_error()
+    shell.run_cell(task.source.replace("--name", "--label mine --name"), cell_id=task.id)
+print(json.dumps(lesson.steps[-1].source))
+"""
+
+
+class Tab:
+    """A learner's notebook with its kernel."""
+
+    def __init__(self, path):
+        self.path, self.kernel = path, open_notebook(path)
+
+    def run(self, *cell_ids, typed=BLANK):
+        cells = {cell["id"]: source_of(cell) for cell in json.loads(self.path.read_text())["cells"]}
+        return "".join(self.kernel.run(cells[i].replace(BLANK, typed), i).text for i in cell_ids)
+
+    def add(self, source):
+        return self.kernel.run(source, "added").text
+
+    def restart(self):
+        self.close()
+        self.kernel = open_notebook(self.path)
+
+    def close(self):
+        self.kernel.close()
+
+
+@pytest.fixture
+def tab(lab, tmp_path, monkeypatch):
+    course = tmp_path / "source"
+    (course / "notebooks").mkdir(parents=True)
+    (course / "course.toml").write_text('id = "cs"\ntitle = "T"\n[[weeks]]\nchapters = ["99-test"]')
+    cells = [{"cell_type": "markdown", "id": "title", "source": "# 99 · Test", "metadata": {}}]
+    for name, source in CELLS.items():
+        metadata = {"tags": TAGS.get(name, [])}
+        cells.append({"cell_type": "code", "id": name, "source": source, "metadata": metadata})
+    (course / "notebooks/99-test.ipynb").write_text(json.dumps({"cells": cells}))
+    (course / "notebooks/99-test.checks.py").write_text(CHECKS)
+    monkeypatch.setenv("LABKIT_COURSE", str(course))
+    with closing(Tab(copy_course(tmp_path / "copy").folder / "notebooks/99-test.ipynb")) as tab:
+        yield tab
+
+
+@pytest.mark.parametrize("setting", [pytest.param("on", marks=pytest.mark.quick), "off"])
+def test_work_outlasts_typos_kernels_and_parts(setting, request, monkeypatch):
+    monkeypatch.setenv("LABKIT_LESSON_LABS", setting)
+    tab = request.getfixturevalue("tab")
+    assert "Not yet" in tab.run("p1", "page", typed="ello")
+    assert "was not run" in tab.run("volume")
+    assert "Greet." in tab.add("%hint")
+    assert "Correct." in tab.run("page", typed="Howdy")
+    assert "skipped a cell above, which this one may need: `def shout" in tab.run("volume", "use")
+    tab.run("function")
+    tab.restart()
+    assert tab.run("use").split() == ["DATA", "bakery", "Howdy"]
+    assert "Correct." in tab.run("task", typed="%%bash\ndocker network create front")
+    assert "as you left it in part 1, at task 99.1" in tab.run("p1")
+    assert {"data", "front", "Howdy"} <= set(tab.run("look", "last").split())
+
+    words = tab.run("p2", "look").splitlines()  # the part again, from its top
+    assert {"data", "Howdy", "last"}.intersection(words) == {"data", "Howdy"}
+    assert bool(all_labs()) == (setting == "on")
+
+
+def test_a_task_is_judged_by_the_state_and_missing_state_is_built(tab):
+    tab.run("p1", "page", "volume", "function", "use", typed="Howdy")
+    assert "Not yet: task 99.1" in tab.add("%check")
+    tab.add("for name in front back; do docker network create $name; done")
+    assert "Correct." in tab.run("task", typed="%docker network create front")
+    assert "Correct." in tab.add("%check")
+    assert "data" in tab.add("%docker volume prune -af")
+    assert "Part 2 needs volume data" in tab.run("p2")
+    assert {"data", "Howdy", "back"}.intersection(tab.run("look").split()) == {"data", "Howdy"}
+    assert "chapter-99" in tab.add("%lab trash")
+    tab.run("last")
+    assert "Part 2 of 2" in tab.add("%lab again")
+    assert "last" not in tab.run("look").split()
+
+
+def test_an_upgrade_in_mid_chapter_loses_nothing(private_lab, tmp_path, request):
+    request.addfinalizer(lambda: remove_everything(private_lab))
+    last_cell = run_release("25150eff", HALF_OF_CHAPTER_02, tmp_path, private_lab.home)
+    assert last_cell == "%lab leave 02"
+    [old] = tmp_path.glob("course/notebooks/08-*.ipynb")
+    with closing(Tab(old)) as tab:  # the copy has not been updated yet
+        tab.run(load_lesson("08").parts[0].id)
+        assert "prepared" in tab.add("%docker ps -a")
+    [path] = copy_course(tmp_path / "course").folder.glob("notebooks/02-*.ipynb")
+    with closing(Tab(path)) as tab:
+        assert "Part 2 of" in tab.run(load_lesson("02").parts[1].id)
+        assert "prepared" in tab.add("%docker ps -a --filter label=mine")
+        tab.add("%lab again")
+        assert "/lessons/chapter-02" in tab.add("%env LABKIT_HOME")
+    assert objects(private_lab) == set()
+
+
+def test_an_imperfect_learner_is_never_refused(lab, tmp_path):
+    route = Route(lab, tmp_path, seed=1)
+    for item in ("chapter:02", "drill:volumes", "exercise:02"):
+        if problems := route.take(item):
+            pytest.fail("\n".join([item, *problems]), pytrace=False)
