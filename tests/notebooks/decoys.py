@@ -11,7 +11,6 @@ from io import BytesIO
 from pathlib import Path
 from typing import Any
 
-from labkit import IPRoute
 from labkit.base.paths import LabPaths
 from labkit.client import Client, LabClient
 from labkit.commands import docker_cli, kubectl
@@ -117,22 +116,6 @@ class Decoys:
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_text("mine")
             self._watch(str(path), lambda: path.is_file() and path.read_text())
-
-    def files_named_in(self, source: str, directory: Path) -> None:
-        for name in {"Dockerfile", *_FILE.findall(source + "\n")}:
-            self.file(directory / name)
-
-    def node(self, name: str) -> None:
-        """Add a node with a network of the course's name, and watch what is on it."""
-        lab_api("POST", "/v1/nodes", {"names": [name]})
-        self.docker(
-            "network",
-            "shop",
-            "network create -o com.docker.network.bridge.name=shop0 shop",
-            on=name,
-        )
-        self._watch(f"node {name}", lambda: terminal(f"docker on {name} ps -aq"))
-        self._watch(f"the links of {name}", lambda: IPRoute(name).link_lookup(ifname="tunnel0"))
 
     def swarm(self) -> None:
         succeed("docker swarm init")

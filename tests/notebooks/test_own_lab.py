@@ -39,8 +39,8 @@ HALF_OF_CHAPTER_02 = """
 import contextlib, json, os, pathlib, sys
 sys.path[0] = os.getcwd()
 from IPython import InteractiveShell
-from labkit.tutor.chapter_checks import load_lesson
-from labkit.tutor.learner_copy import copy_course
+from labkit.notebook.course.chapter_checks import load_lesson
+from labkit.notebook.course.learner_copy import copy_course
 
 os.chdir(copy_course(pathlib.Path(sys.argv[1])).folder / "notebooks")
 lesson, shell = load_lesson("02"), InteractiveShell.instance()
@@ -74,8 +74,8 @@ class Tab:
 
 
 @pytest.fixture
-def tab(lab, tmp_path, monkeypatch):
-    course = tmp_path / "source"
+def tab(lab, tmp_path):
+    course = tmp_path / "copy/.course"
     (course / "notebooks").mkdir(parents=True)
     (course / "course.toml").write_text('id = "cs"\ntitle = "T"\n[[weeks]]\nchapters = ["99-test"]')
     cells = [{"cell_type": "markdown", "id": "title", "source": "# 99 · Test", "metadata": {}}]
@@ -84,7 +84,6 @@ def tab(lab, tmp_path, monkeypatch):
         cells.append({"cell_type": "code", "id": name, "source": source, "metadata": metadata})
     (course / "notebooks/99-test.ipynb").write_text(json.dumps({"cells": cells}))
     (course / "notebooks/99-test.checks.py").write_text(CHECKS)
-    monkeypatch.setenv("LABKIT_COURSE", str(course))
     with closing(Tab(copy_course(tmp_path / "copy").folder / "notebooks/99-test.ipynb")) as tab:
         yield tab
 

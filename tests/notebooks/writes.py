@@ -84,21 +84,6 @@ class Writes:
         for place in self.places():
             self.write(place)
 
-    def write_somewhere(self) -> None:
-        """Write in the middle of a part, when a database may still be about to initialize."""
-        if places := self.places():
-            place = self.random.choice(places)
-            if not self.is_empty_volume(place):  # initdb refuses a directory with any file in it
-                self.write(place)
-
-    def is_empty_volume(self, place: Path | tuple[str, str]) -> bool:
-        if isinstance(place, Path):
-            return place.name.startswith("pvc-") and not any(place.iterdir())
-        if place[1] == NODE_DIRECTORY:
-            return False
-        with archive_of(*place) as tar:
-            return len(tar.getmembers()) == 1
-
     def write(self, place: Path | tuple[str, str]) -> None:
         name = f"{PREFIX}{self.random.getrandbits(48):x}"
         if isinstance(place, Path):
