@@ -20,6 +20,7 @@ from typing import Any
 from labkit.base.errors import InvalidParameter
 from labkit.base.sanitize import replace_surrogates
 from labkit.coursefiles.markup import source_of
+from labkit.coursefiles.pictures import pasted_pictures
 from labkit.coursefiles.private_content import public_document
 
 __all__ = [
@@ -57,6 +58,8 @@ class Cell:
     id: str = ""
     points: str = ""
     """What a written answer is worth, unchecked: from a tag `points-N`, or from nbgrader."""
+    pictures: Mapping[str, str] = field(default_factory=dict, repr=False, compare=False)
+    """The data URL of each pasted picture, by name."""
 
     @property
     def normal(self) -> str:
@@ -217,6 +220,7 @@ def _cell(raw: dict[str, Any]) -> Cell:
         tags=tags,
         id=str(raw.get("id", "")),
         points=points[0] if points else "",
+        pictures=pasted_pictures(raw),
     )
 
 

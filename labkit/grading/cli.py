@@ -51,7 +51,6 @@ from labkit.grading.runner import Cancelled, Grader, open_grader
 from labkit.grading.seeds import with_seed_doubts
 from labkit.grading.self_check import format_duration, run_self_check
 from labkit.grading.submissions.discovery import Submission, find_submissions
-from labkit.grading.submissions.written import written_answers, written_solutions
 from labkit.judging.exercise import Exercise
 
 __all__ = ["TABLE", "Options", "main", "open_grader", "read_options"]
@@ -431,8 +430,10 @@ class _GradingRun:
             self._grader.conditions,
             due,
             {submission.student: asdict(submission.origin) for submission in ungraded},
-            written_solutions(self._grader.exercise),
             is_course_due=is_course_due,
+            solutions=self._grader.written_solutions(),
+            given_code=self._grader.given_code(),
+            solution_code=self._grader.solution_code(),
         )
         self._directory.save_settings(settings)
         for submission in submissions:
@@ -504,17 +505,15 @@ class _GradingRun:
 
     def _described(self, result: Result, submission: Submission) -> Result:
         """Return a result with the facts about its submission that no points depend on."""
-        notebook = submission.notebook
-        code = "\n\n".join(self._grader.exercise.own_code(notebook)) if notebook else ""
         work = hashlib.sha256(submission.data)
         for attachment in submission.attachments:
             work.update(attachment.data)
         return replace(
             result,
             origin=submission.origin,
-            code=code[:_MAX_CODE],
+            code=self._grader.own_code(submission)[:_MAX_CODE],
             work=work.hexdigest(),
-            written=written_answers(self._grader.exercise, notebook),
+            written=self._grader.written_answers(submission),
         )
 
     def _collect_result(self, future: Future[Result], submission: Submission) -> None:

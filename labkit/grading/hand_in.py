@@ -8,7 +8,7 @@ import sys
 import time
 import zipfile
 from collections.abc import Sequence
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from pathlib import Path
 
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, SystemFailure, Unavailable
@@ -155,6 +155,8 @@ def _write(target: Path, work: Work, records: Sequence[Attachment], receipt: Rec
             f"cannot write {target}: it exists, and labkit did not pack it",
             hint="rename or remove that file, and hand in again",
         )
+    executables = tuple(file.path for file in work.files if file.is_executable)
+    receipt = replace(receipt, executables=executables)
     archive = work.archive([*records, Attachment(RECEIPT_FILE, receipt.encode())])
     try:
         replace_file(target, archive)

@@ -25,7 +25,6 @@ from labkit.grading.reports.marks import (
     write_marks,
 )
 from labkit.grading.reports.page import render_message
-from labkit.grading.reports.resemblance import similar_pairs
 from labkit.grading.reports.result import Result
 from labkit.grading.reports.review_page import case_key, render_review
 from labkit.grading.reports.written_marks import WrittenMarks
@@ -58,7 +57,7 @@ class ReviewServer(ThreadingHTTPServer):
         """Return the page for the grades as they are now."""
         directory = self.directory
         results = sorted(directory.store.load_all(), key=lambda result: result.student)
-        grades, pairs = directory.grades(results), similar_pairs(results)
+        grades, pairs = directory.grades(results), directory.pairs(results)
         return render_review(
             directory.settings.title, directory.path, grades, pairs, is_served=True
         )

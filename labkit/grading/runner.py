@@ -7,6 +7,7 @@ import ast
 import contextlib
 import importlib.util
 import logging
+import os
 import re
 import sys
 import time
@@ -20,6 +21,7 @@ from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.paths import LabPaths
 from labkit.coursefiles.notebook_file import Attachment, Notebook
 from labkit.grading.cell_runner import Journal, session_engine
+from labkit.grading.replay.confirmations import reply_files
 from labkit.grading.replay.difference import first_difference
 from labkit.grading.replay.exclusive import RunLock
 from labkit.grading.replay.exported_manifests import portable_file
@@ -54,6 +56,7 @@ from labkit.grading.reports.result import (
 from labkit.grading.reports.status import Evidence, Suspicions, decide
 from labkit.grading.submissions.discovery import Submission
 from labkit.grading.submissions.given_cells import notebook_seed
+from labkit.grading.submissions.written import WrittenAnswer, written_answers, written_solutions
 from labkit.judging.checks import Check
 from labkit.judging.exercise import Exercise, Limits
 from labkit.judging.state.images import image_ids
@@ -65,6 +68,7 @@ from labkit.sandbox.plan import STUDENT_HOME
 __all__ = ["Cancelled", "Grader", "default_seed", "open_grader"]
 
 _OWN_NAMES = frozenset({"check", "expect", "World", "Verdict", "run_checks", "run_all"})
+_MAX_GIVEN_BYTES = 64 << 10
 _MAX_QUOTE = 4000
 _MAX_TROUBLE = 2000
 _MAX_OUTPUT_TAIL = 1000
@@ -213,6 +217,35 @@ class Grader:
         twins = ", ".join(submission.seed_twins)
         return [f"the same seed, {seed}, as: {twins}"] if twins else []
 
+    def own_code(self, submission: Submission) -> str:
+        """Return the cells that a student wrote, and the editable text files that they changed."""
+        exercise = self.exercise
+        texts = list(exercise.own_code(submission.notebook)) if submission.notebook else []
+        for file in submission.attachments:
+            is_new = not os.path.exists(exercise.folder / file.path)
+            is_work = is_new or exercise.is_edited(file.path, file.data)
+            if exercise.is_editable(file.path) and is_work and b"\0" not in file.data:
+                texts.append(f"# {file.path}\n{file.data.decode(errors='replace')}")
+        return "\n\n".join(texts)
+
+    def given_code(self) -> str:
+        """Return what every student got, which is therefore no sign of copying."""
+        texts = [cell.source for cell in self.exercise.notebook.cells]
+        for path in self.exercise.given_files:
+            if path.is_file() and path.stat().st_size <= _MAX_GIVEN_BYTES:
+                texts.append(path.read_text("utf-8", "replace"))
+        return "\n".join(texts)
+
+    def solution_code(self) -> list[str]:
+        """Return the code of each edition's solution."""
+        return ["\n\n".join(cells) for cells in self.exercise.solutions]
+
+    def written_answers(self, submission: Submission) -> list[WrittenAnswer]:
+        return written_answers(self.exercise, submission.notebook, submission.attachments)
+
+    def written_solutions(self) -> dict[str, str]:
+        return written_solutions(self.exercise)
+
     def warm_up(self) -> None:
         """Import papermill in advance, so that the first notebook does not wait for it."""
         with warnings.catch_warnings():
@@ -255,7 +288,7 @@ class Grader:
     ) -> Evidence:
         """Fill in `result` from one run, and return the facts about that run."""
         evidence = Evidence()
-        files = tuple(map(portable_file, files))
+        files = (*map(portable_file, files), *reply_files(notebook))
         try:
             lab = self.factory.open(
                 self.exercise, limits=self.limits, attachments=files, cancelled=self.cancelled

@@ -323,7 +323,7 @@ class Exercise:
     def is_solution(self, submitted: Notebook) -> bool:
         """Return whether the code is a published solution, apart from comments and names."""
         code = self.own_code(submitted)
-        return any(is_same_code(code, solution) for solution in self._solutions)
+        return any(is_same_code(code, solution) for solution in self.solutions)
 
     def shares_text(self, submitted: Notebook) -> bool:
         """Return whether `submitted` has enough of the texts that only this exercise has."""
@@ -428,7 +428,8 @@ class Exercise:
         return frozenset(texts)
 
     @cached_property
-    def _solutions(self) -> list[tuple[str, ...]]:
+    def solutions(self) -> list[tuple[str, ...]]:
+        """Return the answer cells of each edition's solution, the current one last."""
         solutions = [solution for name, _, solution, _ in self._earlier if name == self.name]
         with suppress(InvalidParameter):  # the self-check reports a missing solution
             solutions.append(read_notebook(self.solution_path))

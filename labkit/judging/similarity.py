@@ -15,6 +15,18 @@ _BINDING = re.compile(
     r"|--name (\w+)|\b(?:def|class) (\w+(?:\([^)]{0,200}\))?)|\blambda ([\w, ]{1,200}):",
     re.MULTILINE,
 )
+_DISTINCTIVE_TOKENS = 40
+
+
+def is_distinctive(cells: Iterable[str]) -> bool:
+    """Return whether code is too long for two students to write it alike by chance."""
+    return len(_TOKEN.findall(_COMMENT.sub("", "\n".join(cells)))) >= _DISTINCTIVE_TOKENS
+
+
+def max_unusual_holders(class_size: int) -> int:
+    """Return how many students can share code before it counts as the natural solution."""
+    tenth = min(max(class_size // 10, 4), 30)
+    return min(tenth, max(class_size // 2, 2))
 
 
 def is_same_code(cells: Iterable[str], original_cells: Iterable[str]) -> bool:

@@ -28,6 +28,7 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
 from labkit.coursefiles.markup import read_marks, source_of
+from labkit.coursefiles.pictures import source_with_pictures
 
 if TYPE_CHECKING:
     from labkit.judging.checks import Check
@@ -409,7 +410,7 @@ def _step(
             outcome_id = str(later.get("id", ""))
             expected = _labkit_metadata(later).get("expected", "")
         else:
-            explanation.append(source_of(later))
+            explanation.append(source_with_pictures(later))
     gap = _labkit_metadata(cell).get("gap")
     if label := _TASK.search(source_of(cell)):
         gap = {"text": source_of(cell)[label.end() :], **(gap or {})}

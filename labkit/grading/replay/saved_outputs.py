@@ -75,6 +75,18 @@ def saved_ids(notebook: Notebook) -> list[dict[str, Any]] | None:
     return [record for records in lists for record in _dicts(records)] if lists else None
 
 
+def saved_replies(notebook: Notebook) -> dict[str, list[str]]:
+    """Return what the student replied to each yes-or-no question, in the notebook's order."""
+    replies: dict[str, list[str]] = {}
+    for cell in _dicts(notebook.document.get("cells")):
+        for output in _dicts(cell.get("outputs")):
+            record = _dict(_dict(output.get("metadata")).get("labkit"))
+            if "reply" in record:
+                question = _text(record.get("question")).strip()
+                replies.setdefault(question, []).append(_text(record["reply"]))
+    return replies
+
+
 def saved_texts(notebook: Notebook) -> dict[str, list[str]]:
     """Return the text that each code cell printed, by source; equal sources share a list."""
     return {

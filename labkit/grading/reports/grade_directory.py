@@ -19,7 +19,7 @@ from labkit.grading.reports.marks import read_marks
 from labkit.grading.reports.merging import merge
 from labkit.grading.reports.output_files import OutputFiles
 from labkit.grading.reports.policy import Policy, parse_policy
-from labkit.grading.reports.resemblance import similar_pairs
+from labkit.grading.reports.resemblance import Pair, similar_pairs, solution_pairs
 from labkit.grading.reports.result import (
     Result,
     ResultStore,
@@ -30,6 +30,7 @@ from labkit.grading.reports.result import (
 )
 from labkit.grading.reports.review_page import render_review
 from labkit.grading.reports.written_marks import WrittenMarks
+from labkit.grading.submissions.attempts import HAS_SOLUTION
 
 __all__ = ["GradeDirectory", "Publication", "RunSettings"]
 
@@ -37,6 +38,7 @@ _OUTDATED = (
     "graded in an earlier run, with another version of the exercise or other options: "
     "grade this submission again"
 )
+_LIKE_SOLUTION = "the code overlaps with the reference solution"
 
 
 @dataclass(frozen=True)
@@ -51,6 +53,8 @@ class RunSettings:
     """The solution's written answers, by the ID of the question."""
     is_course_due: bool = False
     """Whether `due` came from course.toml, so that it follows a change there."""
+    given_code: str = ""
+    solution_code: list[str] = field(default_factory=list)
 
 
 @dataclass(frozen=True)
@@ -62,6 +66,16 @@ class Publication:
     spreadsheet: Path
     review_page: Path
     similar: int
+
+
+def _with_solution_doubts(results: Sequence[Result], settings: RunSettings) -> list[Result]:
+    listed = {}
+    for pair in solution_pairs(results, settings.solution_code, settings.given_code):
+        result = pair.results[0]
+        if not any(reason.endswith(HAS_SOLUTION) for reason in result.review):
+            reason = f"{_LIKE_SOLUTION}; it has {pair.share:.0%} of its unusual code"
+            listed[result.student] = replace(result, review=[*result.review, reason])
+    return [listed.get(result.student, result) for result in results]
 
 
 class GradeDirectory:
@@ -167,6 +181,7 @@ class GradeDirectory:
             else result
             for result in (self.store.load_all() if results is None else results)
         ]
+        results = _with_solution_doubts(results, settings)
         graded = {result.student for result in results}
         pending = [
             replace(results[0], student=student, status="partial", origin=Origin(**origin))
@@ -196,10 +211,20 @@ class GradeDirectory:
             written=WrittenMarks(self.path),
         )
 
+    def pairs(self, results: Sequence[Result]) -> list[Pair]:
+        """Return the submissions to show beside the solution, or beside each other."""
+        settings = self.settings
+        pairs = solution_pairs(results, settings.solution_code, settings.given_code)
+        explained = {pair.results[0].student for pair in pairs}
+        for pair in similar_pairs(results, settings.given_code):
+            if not explained.issuperset(result.student for result in pair.results):
+                pairs.append(pair)
+        return sorted(pairs, key=lambda pair: -pair.share * len(pair.lines[0]))
+
     def publish(self, files: OutputFiles) -> Publication:
         """Write the tables, the students' reports and the review page."""
         results = sorted(self.store.load_all(), key=lambda result: result.student)
-        grades, pairs = self.grades(results), similar_pairs(results)
+        grades, pairs = self.grades(results), self.pairs(results)
         title = self.settings.title or (results[0].exercise if results else "")
         book = Gradebook(self.path, title, files)
         for row in grades:

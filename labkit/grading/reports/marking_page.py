@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from string import ascii_lowercase
 
+from labkit.coursefiles.pictures import DATA_URL
 from labkit.grading.reports.page import render_page
 from labkit.grading.reports.result import Result
 from labkit.grading.reports.written_marks import WrittenMarks
@@ -76,5 +77,6 @@ def render_marking(
         earlier=next(filter(None, (marks.get(row, answer) for row in group.rows)), None),
         rubric=rubric,
         rubric_json=json.dumps(rubric),
-        reference=reference,
+        reference=DATA_URL.sub("", reference).strip(),
+        reference_pictures=DATA_URL.findall(reference),
     )

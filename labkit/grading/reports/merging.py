@@ -156,7 +156,7 @@ def _absent(other: Result, label: str, person: Person) -> Result:
     row = Result(
         label, other.exercise, "missing", ABSENT, None, other.max, "none", 0.0, "", origin=origin
     )
-    row.written = [replace(answer, text="") for answer in other.written]
+    row.written = [replace(answer, text="", pictures=[]) for answer in other.written]
     return row
 
 

@@ -1,75 +1,117 @@
-"""Pairs of submissions that share unusual code, whatever the names in it.
+"""Submissions that share unusual code with each other or with the solution, whatever its names.
 
-Code is compared by its runs of tokens. A run that many students have is the natural solution and
-is ignored, which also keeps the comparison linear in the size of the class.
+Code is compared by its runs of tokens. A run that was given, or that many students have, is
+ignored, which also keeps the comparison linear in the size of the class. Overlap is measured
+against the smaller side, so added lines hide nothing.
 """
 
 from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from functools import lru_cache
 from itertools import combinations
 
 from labkit.grading.reports.result import Result
-from labkit.judging.similarity import anonymous_tokens
+from labkit.judging.similarity import anonymous_tokens, max_unusual_holders
 
 __all__ = ["Pair", "similar_pairs"]
 
 _RUN_TOKENS = 8
-_MIN_RUNS = 16
-_MIN_SHARE = 0.6
-_HOLDERS = (4, 12)
-"""The bounds on the number of students who may have an unusual run: a tenth of the class."""
+_MIN_RUNS = 24
+_MIN_SHARE = 0.75
 
 
 @dataclass(frozen=True)
 class Pair:
-    """Two results, the share of their unusual code that both have, and the lines with it."""
+    """Two results, the share of one's unusual code that the other has, and the lines with it."""
 
     results: tuple[Result, Result]
     share: float
     lines: tuple[set[int], set[int]]
 
 
-def similar_pairs(results: Sequence[Result]) -> list[Pair]:
-    """Return the pairs that resemble each other, those with the most in common first."""
+def similar_pairs(results: Sequence[Result], given: str = "") -> list[Pair]:
+    """Return the students who resemble each other, those with the most in common first.
+
+    Each is paired with the closest other, so that a group of 20 makes at most 19 pairs.
+    """
+    results = [result for result in results if result.code]
     holders: dict[int, list[int]] = defaultdict(list)
     for index, result in enumerate(results):
-        for run in _runs(result.code):
+        for run in _own_runs(result.code, given):
             holders[run].append(index)
-    limit = min(max(len(results) // 10, _HOLDERS[0]), _HOLDERS[1])
+    limit = max_unusual_holders(len(results))
+    groups = Counter(tuple(indices) for indices in holders.values() if len(indices) <= limit)
     unusual, shared = Counter[int](), Counter[tuple[int, int]]()
-    for indices in holders.values():
-        if len(indices) <= limit:
-            unusual.update(indices)
-            shared.update(combinations(indices, 2))
-    pairs = []
-    for (left, right), count in shared.items():
-        share = count / max(unusual[left], unusual[right])
-        if count >= _MIN_RUNS and share >= _MIN_SHARE:
-            first, second = results[left], results[right]
-            common = _runs(first.code).keys() & _runs(second.code).keys()
-            common = {run for run in common if len(holders[run]) <= limit}
-            lines = _covered_lines(first.code, common), _covered_lines(second.code, common)
-            pairs.append(Pair((first, second), share, lines))
-    return sorted(
-        pairs, key=lambda pair: (-pair.share * len(pair.lines[0]), pair.results[0].student)
-    )
+    for indices, count in groups.items():
+        unusual.update(dict.fromkeys(indices, count))
+        shared.update(dict.fromkeys(combinations(indices, 2), count))
+    pairs, paired = [], set[int]()
+    for (left, right), count in sorted(shared.items(), key=lambda item: (-item[1], item[0])):
+        share = count / min(unusual[left], unusual[right])
+        if count < _MIN_RUNS or share < _MIN_SHARE or {left, right} <= paired:
+            continue
+        paired.update((left, right))
+        first, second = results[left], results[right]
+        common = _own_runs(first.code, given) & _own_runs(second.code, given)
+        rare = {run for run in common if len(holders[run]) <= limit}
+        pairs.append(_pair(first, second, share, rare, given))
+    return pairs
 
 
-def _runs(code: str) -> dict[int, list[int]]:
-    """Return the hash of each run of tokens, with the indices at which it starts."""
-    tokens = [token for _, token in anonymous_tokens(code)]
-    runs: dict[int, list[int]] = defaultdict(list)
-    for start in range(len(tokens) - _RUN_TOKENS + 1):
-        runs[hash(tuple(tokens[start : start + _RUN_TOKENS]))].append(start)
-    return runs
+def solution_pairs(results: Sequence[Result], solutions: Sequence[str], given: str) -> list[Pair]:
+    """Return each student who has most of a solution's unusual code, beside that solution."""
+    results = [result for result in results if result.code]
+    majority = max(len(results) // 2, 2)
+    pairs: dict[str, Pair] = {}
+    for solution in solutions:
+        runs = _own_runs(solution, given)
+        overlaps = [runs & _own_runs(result.code, given) for result in results]
+        holders = Counter(run for overlap in overlaps for run in overlap)
+        unusual = {run for run in runs if holders[run] <= majority}
+        for result, overlap in zip(results, overlaps, strict=True):
+            common = unusual & overlap
+            if len(common) >= max(_MIN_RUNS, _MIN_SHARE * len(unusual)):
+                reference = replace(result, student="The reference solution", code=solution)
+                share = len(common) / len(unusual)
+                pairs[result.student] = _pair(result, reference, share, common, given)
+    return list(pairs.values())
 
 
-def _covered_lines(code: str, common: set[int]) -> set[int]:
-    """Return the lines all of whose tokens are in the `common` runs."""
-    starts = [start for run, indices in _runs(code).items() if run in common for start in indices]
-    covered = {start + offset for start in starts for offset in range(_RUN_TOKENS)}
-    lines = [line for line, _ in anonymous_tokens(code)]
-    return set(lines) - {line for index, line in enumerate(lines) if index not in covered}
+def _pair(first: Result, second: Result, share: float, common: set[int], given: str) -> Pair:
+    lines = _covered_lines(first.code, common, given), _covered_lines(second.code, common, given)
+    return Pair((first, second), share, lines)
+
+
+@lru_cache(maxsize=1024)  # the review server compares the class again after each decision
+def _own_runs(code: str, given: str) -> frozenset[int]:
+    runs = frozenset(_runs(_tokens(code, given)))
+    return runs - _own_runs(given, "") if given else runs
+
+
+def _tokens(code: str, given: str) -> list[tuple[int, str]]:
+    """Return (line index, token) pairs for the lines that were not given."""
+    given_lines = set(map(str.strip, given.split("\n")))
+    is_own = [line.strip() not in given_lines for line in code.split("\n")]
+    return [(index, token) for index, token in anonymous_tokens(code) if is_own[index]]
+
+
+def _runs(tokens: Sequence[tuple[int, str]]) -> list[int]:
+    """Return the hash of the run that starts at each token."""
+    texts = tuple(text for _, text in tokens)
+    starts = range(len(texts) - _RUN_TOKENS + 1)
+    return [hash(texts[start : start + _RUN_TOKENS]) for start in starts]
+
+
+def _covered_lines(code: str, common: set[int], given: str) -> set[int]:
+    """Return the lines most of whose tokens are in the `common` runs."""
+    tokens = _tokens(code, given)
+    covered: set[int] = set()
+    for start, run in enumerate(_runs(tokens)):
+        if run in common:
+            covered.update(range(start, start + _RUN_TOKENS))
+    lengths = Counter(line for line, _ in tokens)
+    matches = Counter(tokens[index][0] for index in covered)
+    return {line for line, count in matches.items() if 2 * count > lengths[line]}

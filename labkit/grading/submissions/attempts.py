@@ -17,11 +17,13 @@ from labkit.grading.lms.origin import Origin
 from labkit.grading.submissions.given_cells import restore_given_cells
 from labkit.grading.submissions.receipt import Receipt
 from labkit.judging.exercise import Exercise
+from labkit.judging.similarity import is_distinctive
 
 __all__ = ["DUPLICATES", "CandidateFile", "Submission", "choose_submission"]
 
 DUPLICATES = r"[ _-]?\(\d+\)|[ _-]+(copy|kopie|copie)[ _-]?\d*|-checkpoint"
 """The suffixes that browsers and users add to the name of a duplicate file."""
+HAS_SOLUTION = "has the code of the exercise's own solution"
 _SOLUTION = re.compile(rf"solution({DUPLICATES})*\.ipynb", re.IGNORECASE)
 
 
@@ -237,8 +239,8 @@ def _doubts(
         doubts.append(f"{selected.file} has the exercise's name, but none of its cells")
     elif not selected.shares_text and not selected.is_named:
         doubts.append(f"{selected.file} has the exercise's cell IDs, but not its name or texts")
-    if selected.is_solution:
-        doubts.append(f"{selected.file} has the code of the exercise's own solution")
+    if selected.is_solution and is_distinctive(exercise.own_code(selected.notebook)):
+        doubts.append(f"{selected.file} {HAS_SOLUTION}")
     if selected.is_blank:
         doubts += [
             f"{selected.file} is untouched, and {attempt.file} cannot be read"

@@ -9,14 +9,14 @@ from __future__ import annotations
 import os
 import re
 import zipfile
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path, PurePosixPath
 
 from labkit.base.errors import InvalidParameter
-from labkit.coursefiles.notebook_file import Notebook
+from labkit.coursefiles.notebook_file import Attachment
 from labkit.grading.lms.origin import Origin
 from labkit.grading.submissions.archives import expand_archives
 from labkit.grading.submissions.attempts import (
@@ -41,6 +41,7 @@ from labkit.grading.submissions.uploads import (
     read_attachments,
 )
 from labkit.judging.exercise import Exercise
+from labkit.judging.similarity import is_distinctive, max_unusual_holders
 
 __all__ = ["Submission", "find_submissions", "submission_of"]
 
@@ -236,6 +237,7 @@ def _submission(student: str, files: _StudentFiles, source: Path, exercise: Exer
     attachments, problems = read_attachments(
         [(path, upload) for path, upload in beside.items() if not exercise.provides(path)]
     )
+    attachments = tuple(_with_mode(file, submission.receipt, exercise) for file in attachments)
     doubts = (*files.doubts, *submission.doubts, *problems)
     discarded = tuple(
         path
@@ -245,6 +247,17 @@ def _submission(student: str, files: _StudentFiles, source: Path, exercise: Exer
     return replace(
         submission, attachments=attachments, doubts=doubts, origin=origin, discarded=discarded
     )
+
+
+def _with_mode(file: Attachment, receipt: Receipt | None, exercise: Exercise) -> Attachment:
+    """Restore the executable bit, which Windows and some unpackers drop."""
+    if receipt is not None and receipt.executables is not None:
+        was_executable = file.path in receipt.executables
+    elif os.path.isfile(exercise.folder / file.path):
+        was_executable = os.access(exercise.folder / file.path, os.X_OK)
+    else:
+        was_executable = file.data.startswith((b"#!", b"\x7fELF"))
+    return replace(file, is_executable=file.is_executable or was_executable)
 
 
 def _with_records(submission: Submission, beside: dict[str, Upload]) -> Submission:
@@ -328,12 +341,19 @@ def _student_from_name(name: str, exercise: Exercise) -> str:
 
 
 def _mark_twins(submissions: list[Submission], exercise: Exercise) -> list[Submission]:
-    """Record which students set the same seed, and which wrote identical code."""
+    """Record which students set the same seed, and which wrote identical, unusual code."""
     notebooks = {s.student: s.notebook for s in submissions if s.notebook is not None}
     seeds = _twins({name: notebook_seed(book) for name, book in notebooks.items()})
-    code = _twins(
-        {name: _code_of(book) for name, book in notebooks.items() if exercise.own_code(book)}
-    )
+    written = {name: exercise.own_code(book) for name, book in notebooks.items()}
+    holders = Counter(cells for cells in written.values() if cells)
+    limit = max_unusual_holders(holders.total())
+    given = {line for cell in exercise.notebook.code for line in cell.normal.splitlines()}
+    unusual = {}
+    for name, cells in written.items():
+        own_lines = [line for line in "\n".join(cells).splitlines() if line not in given]
+        if holders[cells] <= limit and is_distinctive(own_lines):
+            unusual[name] = cells
+    code = _twins(unusual)
     return [
         replace(s, twins=code.get(s.student, ()), seed_twins=seeds.get(s.student, ()))
         for s in submissions
@@ -353,7 +373,3 @@ def _twins(keys: Mapping[str, Hashable]) -> dict[str, tuple[str, ...]]:
         for group in groups.values()
         for student in group
     }
-
-
-def _code_of(notebook: Notebook) -> tuple[str, ...]:
-    return tuple(cell.normal for cell in notebook.code if cell.does_something)

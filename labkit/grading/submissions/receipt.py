@@ -6,7 +6,8 @@ A student can forge it, so it never earns points. A difference from it is a reas
 from __future__ import annotations
 
 import json
-from dataclasses import asdict, dataclass
+import unicodedata
+from dataclasses import asdict, dataclass, field
 from datetime import UTC, datetime
 
 from labkit.base.errors import InvalidParameter
@@ -26,6 +27,8 @@ class Receipt:
 
     score: float | None = None
     max: float = 0.0
+    executables: tuple[str, ...] | None = field(default=None, repr=False, compare=False)
+    """The packed files that were executable. Earlier releases did not record them."""
 
     def encode(self) -> bytes:
         packed_at = datetime.now(UTC).isoformat(timespec="seconds")
@@ -38,7 +41,10 @@ class Receipt:
         try:
             fields = json.loads(data)
             score = None if fields["score"] is None else _points(fields["score"])
-            return cls(score, _points(fields["max"]))
+            paths = fields.get("executables")
+            if paths is not None:
+                paths = tuple(unicodedata.normalize("NFC", path) for path in paths)
+            return cls(score, _points(fields["max"]), paths)
         except (ValueError, LookupError, TypeError, RecursionError):
             raise InvalidParameter(f"{RECEIPT_FILE} is damaged") from None
 

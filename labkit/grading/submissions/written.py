@@ -4,16 +4,28 @@ from __future__ import annotations
 
 import hashlib
 import math
-from dataclasses import dataclass, replace
+import mimetypes
+import posixpath
+import re
+from base64 import b64encode
+from collections.abc import Sequence
+from dataclasses import dataclass, field, replace
 from itertools import takewhile
+from urllib.parse import unquote
 
 from labkit.base.errors import InvalidParameter
-from labkit.coursefiles.notebook_file import Cell, Notebook, read_notebook
+from labkit.coursefiles.notebook_file import Attachment, Cell, Notebook, read_notebook
+from labkit.coursefiles.pictures import DATA_URL
 from labkit.judging.exercise import Exercise
 
 __all__ = ["WrittenAnswer", "written_answers", "written_questions", "written_solutions"]
 
 _MAX_TEXT = 20_000
+_MAX_PICTURE_CHARACTERS = 11 << 20
+"""The limit on one answer's pictures: about 8 MiB, in base64."""
+_PICTURE = re.compile(
+    r"""!\[[^\]]{0,500}\]\(<?([^)>"]{1,500})|<img\b[^>]{0,500}?src=["']([^"']{1,500})"""
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,11 +38,13 @@ class WrittenAnswer:
     text: str = ""
     score: float | None = None
     comment: str = ""
+    pictures: list[str] = field(default_factory=list, repr=False, hash=False)
+    """The data URLs of the pictures in the answer."""
 
     @property
     def digest(self) -> str:
         """A digest of what a mark is given for. Equal answers share it."""
-        marked = (self.id, self.points, self.text)
+        marked = (self.id, self.points, self.text, *self.pictures)
         return hashlib.sha256(ascii(marked).encode()).hexdigest()[:24]
 
 
@@ -65,7 +79,9 @@ def written_questions(notebook: Notebook) -> list[WrittenAnswer]:
     return list(questions.values())
 
 
-def written_answers(exercise: Exercise, submitted: Notebook | None) -> list[WrittenAnswer]:
+def written_answers(
+    exercise: Exercise, submitted: Notebook | None, files: Sequence[Attachment] = ()
+) -> list[WrittenAnswer]:
     """Return an answer, possibly empty, for each question of the exercise.
 
     Students also write in new cells. Those below an answer's cell belong to it, and if it is
@@ -75,12 +91,17 @@ def written_answers(exercise: Exercise, submitted: Notebook | None) -> list[Writ
     if submitted is None or not questions:
         return questions
     editions = exercise.editions(submitted)
-    given_texts = {cell.normal for edition in editions for cell in edition.cells}
+    given = [cell for edition in editions for cell in edition.cells]
+    given_texts = {cell.normal for cell in given}
+    given_pictures = {url for cell in given for url in cell.pictures.values()}
     question_ids = {question.id for question in questions}
+
+    def is_given(cell: Cell) -> bool:
+        return cell.normal in given_texts and given_pictures.issuperset(cell.pictures.values())
 
     def is_added(cell: Cell) -> bool:
         is_answer = (cell.grade_id or cell.id) in question_ids
-        return not cell.is_code and not is_answer and cell.normal not in given_texts
+        return not cell.is_code and not is_answer and not is_given(cell)
 
     answers = []
     for question in questions:
@@ -88,19 +109,50 @@ def written_answers(exercise: Exercise, submitted: Notebook | None) -> list[Writ
         for index, cell in enumerate(submitted.cells):
             if (cell.grade_id or cell.id) == question.id:
                 cells += [cell, *takewhile(is_added, submitted.cells[index + 1 :])]
-        texts = [cell.normal for cell in cells if cell.normal not in given_texts]
-        if not any(texts):
-            texts = [cell.normal for cell in submitted.cells if is_added(cell)]
-        text = "\n\n".join(texts).strip()
-        if len(text) > _MAX_TEXT:
-            text = text[:_MAX_TEXT] + "\n… (the rest is in the notebook)"
-        answers.append(replace(question, text=text))
+        cells = [cell for cell in cells if not is_given(cell)]
+        if not any(cell.normal for cell in cells):
+            cells = [cell for cell in submitted.cells if is_added(cell)]
+        answers.append(_answer(question, cells, files))
     return answers
 
 
+def _answer(
+    question: WrittenAnswer, cells: Sequence[Cell], files: Sequence[Attachment]
+) -> WrittenAnswer:
+    """Return the answer in `cells`, with the pictures that they hold or take from `files`."""
+    text = "\n\n".join(cell.normal for cell in cells).strip()
+    urls = DATA_URL.findall(text)
+    for cell in cells:  # an editor may keep a picture whose link was deleted
+        links = cell.source + unquote(cell.source)
+        urls += [url for name, url in cell.pictures.items() if f"attachment:{name}" in links]
+    text = DATA_URL.sub("…", text)
+    if len(text) > _MAX_TEXT:
+        text = text[:_MAX_TEXT] + "\n… (the rest is in the notebook)"
+    paths = {posixpath.normpath(unquote("".join(link).strip())) for link in _PICTURE.findall(text)}
+    for file in files:
+        if file.path in paths:
+            media_type = mimetypes.guess_type(file.path)[0]
+            urls += DATA_URL.findall(f"data:{media_type};base64,{b64encode(file.data).decode()}")
+    pictures, size = [], 0
+    for url in urls:
+        size += len(url)
+        if size > _MAX_PICTURE_CHARACTERS:
+            # The digest keeps two such answers from sharing a mark.
+            digest = hashlib.sha256("".join(urls).encode()).hexdigest()[:12]
+            text += f"\n… (pictures beyond 8 MiB are only in the submitted file; {digest})"
+            break
+        pictures.append(url)
+    return replace(question, text=text, pictures=pictures)
+
+
 def written_solutions(exercise: Exercise) -> dict[str, str]:
-    """Return the answers of solution.ipynb that the students' notebook lacks, by question."""
+    """Return the answers of solution.ipynb that the students' notebook lacks, by question.
+
+    The data URLs of an answer's pictures follow its text.
+    """
     if not written_questions(exercise.notebook) or not exercise.solution_path.is_file():
         return {}
     answers = written_answers(exercise, read_notebook(exercise.solution_path))
-    return {answer.id: answer.text for answer in answers if answer.text}
+    return {
+        answer.id: " ".join([answer.text, *answer.pictures]) for answer in answers if answer.text
+    }

@@ -379,7 +379,20 @@ class NotebookSurface(Surface):
         self._bars = None
 
     def ask(self, question: str, *, flag: str) -> str:
-        return self._ask(question, flag, input)
+        """Prompt for input. A yes or no is saved with the cell, and the grader repeats it."""
+        from IPython.core.getipython import get_ipython
+
+        if os.environ.get("LABKIT_GRADING"):
+            from labkit.grading.replay.confirmations import next_reply
+
+            if (saved := next_reply(question)) is not None:
+                return saved
+        reply = self._ask(question, flag, input)
+        shell: Any = get_ipython()
+        if hasattr(shell, "kernel") and reply.strip().lower() in ("y", "yes", "n", "no", ""):
+            metadata = {"labkit": {"question": question, "reply": reply}}
+            shell.display_pub.publish({"text/plain": ""}, metadata=metadata)
+        return reply
 
     def _ask(self, question: str, flag: str, read: Callable[[str], str]) -> str:
         self._end_bars()

@@ -170,7 +170,7 @@ def test_a_link_is_not_followed(tmp_path: Path, exercise: Exercise) -> None:
 
 def test_identical_code_is_flagged_for_both_students(tmp_path: Path, exercise: Exercise) -> None:
     for name in ("ann", "ben"):
-        put(tmp_path / "s" / name / f"{NAME}.ipynb", notebook("x = 42"))
+        put(tmp_path / "s" / name / f"{NAME}.ipynb", notebook(f"x = {list(range(30))}"))
     put(tmp_path / "s" / "cat" / f"{NAME}.ipynb", notebook("x = 43"))
     put(tmp_path / "s" / "dan" / f"{NAME}.ipynb", notebook("# write here"))
     put(tmp_path / "s" / "eve" / f"{NAME}.ipynb", notebook("# write here"))

@@ -34,7 +34,7 @@ def choose(exercise, files):
         ({NAMED: UNTOUCHED, f"{NAME} (1).ipynb": b"{"}, NAMED, "(1).ipynb cannot be read"),
         ({NAMED: ONLY_CODE}, NAMED, "none of its cells"),
         ({f"{NAME}/walls.ipynb": ONLY_CODE}, f"{NAME}/walls.ipynb", "none of its cells"),
-        ({NAMED: notebook(SOLUTION)}, NAMED, "the exercise's own solution"),
+        ({NAMED: notebook(SOLUTION)}, NAMED, ""),
     ],
     ids=[
         "the newest",

@@ -106,9 +106,9 @@ def test_a_notebook_in_the_exercises_directory_needs_only_its_subject_in_the_nam
     assert [student.notebook is not None for student in students.values()] == [True, False]
 
 
-def test_students_with_identical_code_name_each_other(find):
+def test_an_identical_short_answer_is_no_copy(find):
     students = find({"ada.ipynb": WORK, "bo.ipynb": WORK, "cy.ipynb": notebook("own_work()")})
-    assert [student.twins for student in students.values()] == [("bo",), ("ada",), ()]
+    assert [student.twins for student in students.values()] == [(), (), ()]
 
 
 def test_a_name_in_latin_1_or_with_separate_accents_is_the_same_student(find):
