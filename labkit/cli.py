@@ -8,11 +8,14 @@ import sys
 from collections.abc import Sequence
 
 from labkit.base.errors import LabkitError
+from labkit.base.exam_journal import refuse_during_exam, running_exam
 from labkit.commands.subcommands import ENTRIES, load_handler
 
 __all__ = ["COMMANDS", "main"]
 
 _ALLOCATIONS_PER_COLLECTION = 100_000
+_RECORDED = ("docker", "compose", "kubectl", "kube", "swarm", "nodes", "host", "chaos", "load")
+"""The commands that count as work in a supervised exam."""
 
 COMMANDS: dict[str, tuple[str, str]] = {
     name: (entry.summary, entry.terminal) for name, entry in ENTRIES.items() if entry.terminal
@@ -44,6 +47,12 @@ def main(argv: Sequence[str] | None = None) -> int:
         return 1
     try:
         run, first_args = load_handler("labkit", COMMANDS[name][1])
+        if name in _RECORDED and (exam := running_exam()):
+            from labkit.grading.exam.recorder import run_recorded
+
+            return run_recorded(exam, arguments, lambda: run([*first_args, *rest]))
+        if name in ("drill", "review", "project", "handin", "rehearse"):
+            refuse_during_exam(f"labkit {name}")
         return run([*first_args, *rest])
     except LabkitError as error:
         from labkit.commands.terminal import print_error

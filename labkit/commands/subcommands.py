@@ -63,7 +63,7 @@ GROUPS = {
             operands="[CHOICE]",
         ),
         "exam": Entry(
-            "Take a timed practice exam",
+            "Take a timed exam, or write a supervised one",
             terminal="practice.drills.exam:run_in_terminal",
             magic="kernel_lab:run_practice exam",
             operands="COMMAND",

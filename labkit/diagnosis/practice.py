@@ -6,6 +6,7 @@ import time
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from labkit.base.exam_journal import running_exam
 from labkit.base.paths import LabPaths
 from labkit.base.stored_file import replace_file
 
@@ -20,6 +21,8 @@ def exam_file() -> Path:
 
 def is_advice_paused() -> bool:
     """Return whether an exam's clock is running."""
+    if running_exam():
+        return True
     try:
         return time.time() < int(exam_file().read_text())
     except (OSError, ValueError):

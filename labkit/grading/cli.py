@@ -38,6 +38,8 @@ from labkit.commands.grammar.tree import Command
 from labkit.commands.terminal import TerminalSurface
 from labkit.coursefiles.schedule import exercise_dates
 from labkit.grading.dask_cluster import DaskCluster
+from labkit.grading.exam.definition import Exam, is_exam
+from labkit.grading.exam.grader import ExamGrader, with_exam_doubts
 from labkit.grading.lms.matching import RosterIndex
 from labkit.grading.lms.roster import Roster, read_roster
 from labkit.grading.reports.grade_directory import GradeDirectory, Publication, RunSettings
@@ -65,8 +67,8 @@ TABLE = Command(
     "[OPTIONS] --submissions PATH --out DIR EXERCISE",
     """Run each submission in a lab of its own and check the resulting state
 
-EXERCISE is the name or the directory of an exercise. If interrupted, the same command resumes
-where it stopped.""",
+EXERCISE is the name or the directory of an exercise, or an exam's directory. If interrupted, the
+same command resumes where it stopped.""",
     "",
     operands=(1, 1),
     flags="""
@@ -206,8 +208,20 @@ def _in_own_kernel(argv: Sequence[str], out: Path) -> int:
     return process.returncode
 
 
+def _load_exam(options: Options) -> Exam | None:
+    if not is_exam(options.exercise):
+        return None
+    if options.scheduler or options.seeds_differ or options.seed is not None:
+        raise InvalidParameter(
+            "an exam cannot be graded with --seed or --scheduler",
+            hint="leave it out: it is graded on this machine, with the seed of each student's name",
+        )
+    return Exam.load(options.exercise)
+
+
 def _grade(options: Options) -> int:
-    exercise = Exercise.load(options.exercise)
+    exam = _load_exam(options)
+    exercise = exam.as_exercise() if exam else Exercise.load(options.exercise)
     submissions_dir, out = options.submissions.resolve(), options.out.resolve()
     if out == submissions_dir or out.is_relative_to(submissions_dir):
         raise InvalidParameter(
@@ -218,6 +232,8 @@ def _grade(options: Options) -> int:
         raise InvalidParameter("--jobs must be at least 1")
     _check_disks(out)
     submissions = find_submissions(submissions_dir, exercise)
+    if exam:
+        submissions = with_exam_doubts(submissions, exam)
     roster = _read_roster(options.roster, submissions) if options.roster else None
     if options.due:
         _report_undated(submissions, "--due")
@@ -244,7 +260,7 @@ def _grade(options: Options) -> int:
     ):
         options = replace(options, jobs=cluster.threads) if cluster else options
         grader = replace(
-            grader,
+            ExamGrader.of(grader) if exam else grader,
             limits=limits,
             seed=options.seed,
             seeds_differ=options.seeds_differ,
@@ -296,7 +312,8 @@ def _read_roster(path: Path, submissions: Sequence[Submission]) -> Roster:
 def _self_check(grader: Grader, options: Options, count: int) -> bool:
     """Run the self-check, print its findings and return whether grading may start."""
     progress = _ProgressLine()
-    self_check = run_self_check(grader, jobs=options.jobs, count=count, say=progress.show)
+    run = grader.self_check if isinstance(grader, ExamGrader) else partial(run_self_check, grader)
+    self_check = run(jobs=options.jobs, count=count, say=progress.show)
     progress.clear()
     for text in self_check.lines:
         print(f"✔ {text}")

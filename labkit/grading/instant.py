@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any, cast
 
 from labkit.base.errors import InvalidParameter
+from labkit.base.exam_journal import refuse_during_exam
 from labkit.base.paths import LabPaths
 from labkit.coursefiles.answers import answers_for
 from labkit.coursefiles.course_location import exercise_files
@@ -144,6 +145,7 @@ def local_world(exercise: str, *, seed: int | None = None) -> World:
 
 def find_exercise(exercise: str | None = None, directory: Path | None = None) -> Path:
     """Return an exercise's directory, given its name or number or the notebook's directory."""
+    refuse_during_exam("a check, a hint or a rehearsal")
     requested = exercise or os.environ.get("LABKIT_EXERCISE") or ""
     here = directory or Path.cwd()
     if not requested:

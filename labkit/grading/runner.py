@@ -231,9 +231,8 @@ class Grader:
     def given_code(self) -> str:
         """Return what every student got, which is therefore no sign of copying."""
         texts = [cell.source for cell in self.exercise.notebook.cells]
-        for path in self.exercise.given_files:
-            if path.is_file() and path.stat().st_size <= _MAX_GIVEN_BYTES:
-                texts.append(path.read_text("utf-8", "replace"))
+        paths = [p for p in self.exercise.given_files if p.stat().st_size <= _MAX_GIVEN_BYTES]
+        texts += [path.read_text("utf-8", "replace") for path in paths]
         return "\n".join(texts)
 
     def solution_code(self) -> list[str]:
@@ -309,7 +308,7 @@ class Grader:
         result.status, result.reason = decide(evidence, self.limits)
         result.reason = _scrub(result.reason)
         if evidence.report is not None:
-            result.report = _report_json(evidence.report)
+            result.report = report_json(evidence.report)
             result.score = evidence.report.score
         result.__post_init__()
         if result.status != "ok":
@@ -551,7 +550,8 @@ def _redefinitions(notebook: Notebook) -> list[str]:
     ]
 
 
-def _report_json(report: Report) -> dict[str, Any]:
+def report_json(report: Report) -> dict[str, Any]:
+    """Return a report as a Result stores it."""
     table = report.to_json()
     for entry, result in zip(table["checks"], report.results, strict=True):
         for loss in entry["losses"]:

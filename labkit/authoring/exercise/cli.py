@@ -7,13 +7,16 @@ from pathlib import Path
 from shlex import quote
 
 from labkit.authoring.exercise.editions import record_edition
+from labkit.authoring.exercise.exam_release import release_exam
 from labkit.authoring.exercise.release import release_exercise
 from labkit.authoring.exercise.template import create_exercise
 from labkit.authoring.exercise.validation import validate_exercise
 from labkit.base.course_directory import builtin_course
+from labkit.base.errors import InvalidParameter
 from labkit.base.sanitize import for_terminal
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.grading.command_line import run_subcommand
+from labkit.grading.exam.definition import Exam, is_exam
 from labkit.grading.lms.roster import read_roster
 from labkit.grading.runner import open_grader
 from labkit.judging.exercise import Exercise
@@ -73,7 +76,17 @@ def new(call: Call) -> None:
 
 def validate(call: Call) -> int:
     """Run `labkit exercise validate`."""
-    exercise = Exercise.load(Path(call.args[0]))
+    folder = Path(call.args[0])
+    if not is_exam(folder):
+        return _validate(call, Exercise.load(folder))
+    status = 0
+    for exercise in Exam.load(folder).exercises:
+        call.surface.out(f"{exercise.name}\n")
+        status |= _validate(call, exercise)
+    return status
+
+
+def _validate(call: Call, exercise: Exercise) -> int:
     is_valid = True
     with open_grader(exercise) as grader:
         grader.private = (exercise.folder, Path.home())
@@ -87,6 +100,15 @@ def validate(call: Call) -> int:
 
 def release(call: Call) -> None:
     """Run `labkit exercise release`."""
+    if is_exam(Path(call.args[0])):
+        if call.flags["roster"]:
+            raise InvalidParameter(
+                "an exam takes no --roster: each student's name selects a variant",
+                hint="leave it out",
+            )
+        folder = release_exam(Exam.load(Path(call.args[0])), Path(call.flags["out"]))
+        call.surface.out(f"{folder}: give each student a copy when the exam begins\n")
+        return
     exercise = Exercise.load(Path(call.args[0]))
     people = read_roster(Path(call.flags["roster"])).people if call.flags["roster"] else ()
     folder = release_exercise(exercise, Path(call.flags["out"]), people)

@@ -12,6 +12,7 @@ import re
 from collections.abc import Callable, Iterable, Sequence
 from shlex import quote
 
+from labkit.base.exam_journal import running_exam
 from labkit.commands.advice.typed_line import closest
 
 __all__ = ["ADVICE", "advise", "first_match"]
@@ -160,7 +161,7 @@ def advise(text: str, names: Callable[[str], Iterable[str]] = lambda _: ()) -> s
 
     `names(kind)` returns the existing names of that kind.
     """
-    if not _DOCKERS_WORDS.search(text):
+    if not _DOCKERS_WORDS.search(text) or running_exam():
         return None
     for pattern, advice, kind in _COMPILED:
         match = pattern.search(text)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 
+from labkit.base.exam_journal import running_exam
 from labkit.commands.advice.connections import explain_from_machine
 from labkit.commands.advice.evidence import EngineEvidence, networks_of
 from labkit.diagnosis.mentions import in_command
@@ -18,7 +19,7 @@ _DATA_PATH = re.compile(r"/var/lib/docker[\w./-]*")
 
 def advise_on_shell(command: str, engine: EngineEvidence) -> str | None:
     """Return advice for a shell command that failed on the machine that runs the notebook."""
-    if _RUNS_ELSEWHERE.match(command):
+    if _RUNS_ELSEWHERE.match(command) or running_exam():
         return None
     subject = _lab_host_path(command) or _lab_host_address(command, engine)
     if not engine.client.lab_node:

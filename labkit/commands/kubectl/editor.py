@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import shlex
 import subprocess
@@ -11,6 +12,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from labkit.base.errors import CommandError
+from labkit.base.exam_journal import STEP_VARIABLE, note
 from labkit.base.text_files import read_text
 from labkit.base.types import JsonDict
 from labkit.commands.kubectl.call import Call
@@ -42,6 +44,7 @@ def edit_document(
     if call.flags["output"] not in ("yaml", "json"):
         raise CommandError("error: --output must be yaml or json")
     name = live["metadata"]["name"]
+    exam_step = os.environ.get(STEP_VARIABLE)
 
     def save(text: str) -> str:
         nonlocal document
@@ -57,6 +60,12 @@ def edit_document(
             )
         finally:
             saving.client.close()
+        # An exam's replay cannot operate the editor, so it sends the same patch.
+        patch = ["kubectl", "patch", kind.display_name(name), "-p", json.dumps(changes)]
+        patch += ["--type", "strategic" if "strategic" in content else "merge"]
+        patch += ["-n", live["metadata"].get("namespace", "default")]
+        patch += ["--subresource", subresource] if subresource else []
+        note("edit", exam_step, line=shlex.join(patch))
         document = edited
         return f"{kind.display_name(name)} edited"
 

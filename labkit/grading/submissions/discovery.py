@@ -335,6 +335,7 @@ def _student_from_name(name: str, exercise: Exercise) -> str:
     for exercise_name in (exercise.name, exercise.name.partition("-")[2]):
         if exercise_name and exercise_name in stem and stem != exercise_name:
             stem = stem.replace(exercise_name, "")
+            break  # the subject of week-1 is also a digit of a student's number
     # A word like "final" marks a copy only if the exercise is named too; otherwise it is ambiguous.
     marks = _COPY if stem != whole else _DUPLICATE
     return marks.sub("", stem).strip(" _-.") or whole

@@ -33,6 +33,7 @@ class _Loaded:
 
     def __init__(self, shell: Any) -> None:
         from labkit.notebook.magics.bare_lines import BareLines
+        from labkit.notebook.magics.exam_cells import ExamCells
         from labkit.notebook.magics.exercise_setup import ExerciseSetup
         from labkit.notebook.magics.kernel_lab import KernelLab
         from labkit.notebook.magics.outdated_kernel import UpdateWatcher
@@ -41,6 +42,7 @@ class _Loaded:
 
         self.session = Session()
         self.shell_escapes = ShellEscapes()
+        self.exam_cells = ExamCells(shell)
         self.bare_lines = BareLines(shell)
         self.exercise_setup = ExerciseSetup(shell)
         self.kernel_lab = KernelLab(shell)
@@ -130,9 +132,13 @@ def load_ipython_extension(ipython: Any) -> None:
         # An alias, because earlier copies of the course redefine it with `%alias`.
         helm = shlex.join([sys.executable, "-m", "labkit.client.ownership.helm"])
         ipython.alias_manager.define_alias("helm", helm.replace("%", "%%"))
+    # An exam selects the lab before any other hook uses it.
+    ipython.events.register("pre_run_cell", loaded.exam_cells.before_cell)
     ipython.events.register("pre_run_cell", loaded.shell_escapes.before_cell)
     ipython.events.register("post_run_cell", loaded.shell_escapes.after_cell)
     ipython.events.register("post_run_cell", show_cell_advice)
+    ipython.events.register("post_run_cell", loaded.exam_cells.after_cell)
+    loaded.exam_cells.begin_loading_cell()
     loaded.shell_escapes.install(ipython)
     ipython.input_transformers_cleanup.append(loaded.bare_lines)
     loaded.update_watcher.install()
@@ -163,6 +169,9 @@ def unload_ipython_extension(ipython: Any) -> None:
     ipython.events.unregister("pre_run_cell", loaded.shell_escapes.before_cell)
     ipython.events.unregister("post_run_cell", loaded.shell_escapes.after_cell)
     ipython.events.unregister("post_run_cell", show_cell_advice)
+    ipython.events.unregister("pre_run_cell", loaded.exam_cells.before_cell)
+    ipython.events.unregister("post_run_cell", loaded.exam_cells.after_cell)
+    loaded.exam_cells.after_cell()
     loaded.shell_escapes.uninstall(ipython)
     ipython.input_transformers_cleanup.remove(loaded.bare_lines)
     loaded.update_watcher.uninstall()

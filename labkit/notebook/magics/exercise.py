@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import CommandError, InvalidParameter
+from labkit.base.exam_journal import running_exam
 from labkit.base.lesson_labs import current_lab, is_enabled
 from labkit.base.polling import wait_until
 from labkit.coursefiles.notebook_file import parse_document
@@ -63,6 +64,8 @@ def _outside_exercise(notebook: Notebook, action: str) -> Callable[[NotebookSurf
     """Return what `check`, `hint` or `again` does in a drill, an exam or a chapter."""
     if os.environ.get("LABKIT_GRADING"):
         return None
+    if running_exam():
+        return partial(_refuse_in_supervised_exam, action)
     from labkit.tutor.guide import guide_of
 
     hooks, guide = kernel_lab_of(notebook), guide_of(notebook.shell)
@@ -98,6 +101,13 @@ def _finds_exercise() -> bool:
     return False
 
 
+def _refuse_in_supervised_exam(action: str, _: NotebookSurface) -> int:
+    raise InvalidParameter(
+        f"`{action}` is not available during a supervised exam",
+        hint="your work is recorded; %lab exam task NUMBER --again starts a task again",
+    )
+
+
 def _refuse_in_exam(_: NotebookSurface) -> int:
     raise InvalidParameter(
         "an exam gives no verdict, hint or second attempt before it ends",
@@ -109,7 +119,8 @@ def run_begin(notebook: Notebook, words: list[str], _surface: NotebookSurface) -
     """Run `%lab begin EXERCISE`."""
     if len(words) != 1:
         raise InvalidParameter("%lab begin needs an exercise's name", hint="%lab begin 07-volumes")
-    notebook.shell._labkit_notebook[0].exercise_setup.begin(words[0])
+    if not running_exam():  # there, the exercise is a task, which has its lab already
+        notebook.shell._labkit_notebook[0].exercise_setup.begin(words[0])
     return 0
 
 

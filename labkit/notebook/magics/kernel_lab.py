@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from html import escape
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import InvalidParameter, LabkitError
+from labkit.base.exam_journal import refuse_during_exam, running_exam
 from labkit.base.lesson_labs import PRACTICE, current_lab, is_enabled
 from labkit.client import lab_selection
 from labkit.client.lab_selection import current_name, find_lab, title_of
@@ -114,13 +116,17 @@ def run_env(notebook: Notebook, words: list[str], surface: NotebookSurface) -> i
 def run_practice(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
     """Run `%lab drill` or `%lab exam`, and keep the notebook in its lab for as long as it lasts."""
     from labkit.client import LabClient
+    from labkit.grading.exam.definition import is_exam
     from labkit.practice.drills.location import stored_lab
     from labkit.tutor.progress import TOPICS
 
     command, *args = words
     run, _ = load_handler("labkit.practice.drills", "cli:run" if command == "drill" else "exam:run")
     first = args[0] if args else "start" if command == "drill" else "--help"
-    if first in ("list", "assign") or {"-h", "--help"} & {first, *args}:
+    if command == "drill" and "--assigned" not in args:
+        refuse_during_exam("%lab drill")
+    is_supervised = command == "exam" and (running_exam() or is_exam(Path()))
+    if is_supervised or first in ("list", "assign") or {"-h", "--help"} & {first, *args}:
         return run(args, LabClient(), surface, prog="%lab")
     hooks, lab = kernel_lab_of(notebook), current_lab()
     if first not in ("start", *TOPICS) and not first.startswith("-"):

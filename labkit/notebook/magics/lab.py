@@ -9,6 +9,7 @@ from html import escape
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import InvalidParameter, LabkitError
+from labkit.base.exam_journal import refuse_during_exam
 from labkit.commands.subcommand_help import HELP_WORDS, help_arguments, overview, suggest
 from labkit.commands.subcommands import ENTRIES, load_handler
 from labkit.commands.surface import Table
@@ -210,6 +211,7 @@ def run_cluster_command(notebook: Notebook, words: list[str], surface: NotebookS
 
 def run_practice(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
     module, *args = words
+    refuse_during_exam("practice")
     run, _ = load_handler("labkit.practice", f"{module}:run")
     return run(args, _lab_for(notebook, args), surface, prog="%lab")
 

@@ -6,6 +6,7 @@ import sys
 from collections.abc import Sequence
 
 from labkit.base.errors import LabkitError
+from labkit.base.exam_journal import running_exam
 
 __all__ = ["main"]
 
@@ -20,8 +21,16 @@ def main(argv: Sequence[str] | None = None) -> int:
 
     arguments = list(sys.argv[1:] if argv is None else argv)
     set_command(["docker", *arguments])
-    try:
+
+    def run() -> int:
         return run_docker(arguments, Session().docker(), Path.cwd())
+
+    try:
+        if exam := running_exam():
+            from labkit.grading.exam.recorder import run_recorded
+
+            return run_recorded(exam, ["docker", *arguments], run)
+        return run()
     except LabkitError as error:
         print(error, file=sys.stderr)
         if error.hint:

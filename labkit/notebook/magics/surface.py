@@ -20,6 +20,7 @@ from html import escape
 from typing import TYPE_CHECKING, Any, BinaryIO
 
 from labkit.base.errors import CommandError
+from labkit.base.exam_journal import STEP_VARIABLE, note
 from labkit.commands.advice import OUTPUT_CHARACTERS_MAX
 from labkit.commands.advice.exam_mode import is_advice_paused
 from labkit.commands.surface import FOREGROUND_NOTICE, Surface, Table
@@ -392,6 +393,7 @@ class NotebookSurface(Surface):
         if hasattr(shell, "kernel") and reply.strip().lower() in ("y", "yes", "n", "no", ""):
             metadata = {"labkit": {"question": question, "reply": reply}}
             shell.display_pub.publish({"text/plain": ""}, metadata=metadata)
+            note("reply", os.environ.get(STEP_VARIABLE), question=question, reply=reply)
         return reply
 
     def _ask(self, question: str, flag: str, read: Callable[[str], str]) -> str:

@@ -6,6 +6,7 @@ import shlex
 from dataclasses import dataclass, replace
 from functools import cached_property
 from itertools import combinations, permutations
+from pathlib import Path
 from random import Random
 
 from labkit.base.errors import Conflict, InvalidParameter
@@ -54,6 +55,8 @@ class Drill:
     names: tuple[str, ...]
     suffix: str = ""
     shows_all_files: bool = False
+    parent: Path | None = None
+    """Where the directory of its files is, if not in the usual place."""
 
     @property
     def scenario(self) -> Scenario:
@@ -88,7 +91,8 @@ class Drill:
             for companion in companions_of(values):
                 del values[companion.role]
             paths = LabPaths.from_environment()
-            values["files"] = shlex.quote(str(paths.home / "drills" / values["directory"]))
+            parent = self.parent or paths.home / "drills"
+            values["files"] = shlex.quote(str(parent / values["directory"]))
             values["kubeconfig"] = shlex.quote(str(paths.kubeconfig))
         return values
 

@@ -12,12 +12,13 @@ from random import Random
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, NotFound
+from labkit.base.exam_journal import running_exam
 from labkit.client.lab_selection import current_name
 from labkit.commands.advice.exam_mode import pause_advice, resume_advice
 from labkit.commands.grammar.dispatch import dispatch, whole_number
 from labkit.commands.grammar.tree import Call, Command, Tree
-from labkit.commands.surface import Table
 from labkit.commands.terminal import run_for_lab
+from labkit.grading.exam.definition import is_exam
 from labkit.judging.checklist import Checklist
 from labkit.judging.checks import CannotJudge, Check, CheckResult, Verdict
 from labkit.practice.drills import session
@@ -27,6 +28,7 @@ from labkit.practice.drills.location import announce, in_lab_of
 from labkit.practice.drills.runner import Runner
 from labkit.practice.drills.session import open_runner, program, say
 from labkit.practice.drills.solution import replay, show_solution, solve
+from labkit.practice.drills.supervised import checked_minutes
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
@@ -65,7 +67,8 @@ _NOTICE = (
 )
 TABLE = Tree(
     program="exam",
-    description=f"A timed practice exam, weighted like the CKAD curriculum\n\n{_NOTICE}",
+    description="A timed practice exam, weighted like the CKAD curriculum, or a supervised one"
+    f"\n\n{_NOTICE}",
     commands=(
         Command(
             "start",
@@ -77,9 +80,17 @@ TABLE = Tree(
 --minutes int | Time limit (default 120)
 --replace     | Remove the tasks of the finished exam first
 --seed int    | The same seed gives the same exam
+--student string | Your name, to start the supervised exam in this directory
 """,
         ),
-        Command("task", "NUMBER", "Submit the open task, and open another", "exam:task", (1, 1)),
+        Command(
+            "task",
+            "[OPTIONS] NUMBER",
+            "Submit the open task, and open another",
+            "exam:task",
+            (1, 1),
+            flags="--again | In a supervised exam, give up your work on it and start again\n",
+        ),
         Command("submit", "", "Record the state of the open task", "exam:submit", (0, 0)),
         Command("status", "", "Show the tasks and the remaining time", "exam:status", (0, 0)),
         Command("finish", "", "Show the score, and explain what was missed", "exam:finish", (0, 0)),
@@ -88,12 +99,37 @@ TABLE = Tree(
             "solution", "NUMBER", "After the exam, solve a copy of a task", "exam:solution", (1, 1)
         ),
         Command("remove", "", "After the exam, remove its tasks", "exam:remove", (0, 0)),
+        Command(
+            "assign",
+            "[OPTIONS] DIR TASK...",
+            "Write a supervised exam for labkit grade\n\nA TASK is a kind, a topic or a domain of "
+            "drills, or the directory of an exercise.",
+            "exam_assignment:assign",
+            operands=(2, 51),
+            flags="--minutes int | Time limit (default 120)\n",
+        ),
+        Command(
+            "extend",
+            "--minutes N",
+            "As the supervisor, give this student more time",
+            "supervised:extend",
+            operands=(0, 0),
+            flags="--minutes int | The additional time\n",
+        ),
     ),
     groups=(),
 )
 _STATE = "exam"
 _LAST = "last-exam"
-_MAX_MINUTES = 24 * 60
+_SUPERVISED = {
+    "exam:start": "supervised:start",
+    "exam:task": "supervised:task",
+    "exam:submit": "supervised:submit",
+    "exam:status": "supervised:status",
+    "exam:finish": "supervised:finish",
+    **dict.fromkeys(("exam:check", "exam:solution", "exam:remove"), "supervised:refuse"),
+}
+"""The handlers that take over during a supervised exam, and in its directory."""
 _SERIES = 3
 _BUILD_TASKS = 2
 """How many of a domain's tasks ask to create or find something; the others are repairs."""
@@ -102,6 +138,12 @@ _BUILD_TASKS = 2
 def run(words: Sequence[str], lab: LabClient, surface: Surface, prog: str = "labkit") -> int:
     """Run `exam …`."""
     tree = replace(TABLE, program=f"{prog} exam")
+    has_own_flag = any(word.startswith(("--student", "--again")) for word in words)
+    if has_own_flag or running_exam() or is_exam(Path()):
+        commands = (
+            replace(c, handler=_SUPERVISED.get(c.handler, c.handler)) for c in tree.commands
+        )
+        tree = replace(tree, commands=tuple(commands))
     validators = dict.fromkeys(("minutes", "seed"), whole_number)
     return dispatch(tree, words, lab, surface, validators, package=__package__, misuse=2)
 
@@ -270,18 +312,12 @@ def _ensure_built(call: Call, drill: Drill, number: int, state: dict[str, Any]) 
     state["results"].setdefault(str(number), False)
 
 
-def _show_table(call: Call, columns: tuple[str, ...], rows: list[tuple[str, ...]]) -> None:
-    records = [dict(zip(columns, row, strict=True)) for row in rows]
-    call.surface.table(Table.aligned(columns, rows, records))
-
-
 @session.build_lock()
 def start(call: Call) -> None:
     """Run `exam start`."""
     if (previous := _stored()) and not previous.get("finished"):
         raise Conflict("an exam is in progress", hint=f"{program(call)} exam status, or finish")
-    if not 0 < call.flags["minutes"] <= _MAX_MINUTES:
-        raise InvalidParameter(f"--minutes must be from 1 to {_MAX_MINUTES}")
+    checked_minutes(call.flags["minutes"])
     if previous and (previous["results"] or previous.get("building")):
         if not call.flags["replace"]:
             raise Conflict(
@@ -322,7 +358,7 @@ def status(call: Call) -> None:
             progress = "not judged"
         progress = "open" if number == state["open"] else progress
         rows.append((str(number), f"{weight / count:.1f}%", title, progress))
-    _show_table(call, ("TASK", "WEIGHT", "DOMAIN", "STATE"), rows)
+    session.show_table(call, ("TASK", "WEIGHT", "DOMAIN", "STATE"), rows)
     say(call, "", f"{_time_left(state).capitalize()}.")
 
 
@@ -402,7 +438,7 @@ def finish(call: Call) -> None:
         for domain, (title, weight, count) in DOMAINS.items()
     ]
     say(call, "")
-    _show_table(call, ("DOMAIN", "SOLVED", "POINTS"), rows)
+    session.show_table(call, ("DOMAIN", "SOLVED", "POINTS"), rows)
     total = sum(value for _, value in points.values())
     summary = f"{total:.0f}%"
     if left_out:

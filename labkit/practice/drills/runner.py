@@ -96,16 +96,16 @@ def _file_text(name: str, text: str, owner: str) -> str:
 class Runner:
     """One drill in this lab. Its files are in `directory`."""
 
-    def __init__(self, drill: Drill, parent: Path) -> None:
+    def __init__(self, drill: Drill, parent: Path, world: World | None = None) -> None:
         self.drill = drill
         self._paths = LabPaths.from_environment()
         self._docker = Client(f"unix://{self._paths.docker_socket}")
         self._lab = LabClient(timeout_s=None)
         self._kube_clients: dict[Any, Any] = {}
-        self.world = local_world("drill", seed=drill.seed)
+        self.world = world or local_world("drill", seed=drill.seed)
         if not drill.scenario.redeploy:
             parent = self._paths.home / "drills"
-        self.directory = parent / drill.values["directory"]
+        self.directory = (drill.parent or parent) / drill.values["directory"]
         self.observation = ""
         """What a visitor got in place of the page, once the drill was built."""
 

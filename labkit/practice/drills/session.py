@@ -19,6 +19,7 @@ from labkit.base.polling import wait_until
 from labkit.base.sanitize import for_terminal
 from labkit.client import Client
 from labkit.commands.grammar.tree import Call
+from labkit.commands.surface import Table
 from labkit.coursefiles.answers import answers_file, read_answers, record, update
 from labkit.coursefiles.files import course_files
 from labkit.judging.checklist import Checklist
@@ -125,6 +126,12 @@ def say(call: Call, *paragraphs: str) -> None:
         )
     else:
         call.surface.out(text)
+
+
+def show_table(call: Call, columns: tuple[str, ...], rows: list[tuple[str, ...]]) -> None:
+    """Show rows as a table."""
+    records = [dict(zip(columns, row, strict=True)) for row in rows]
+    call.surface.table(Table.aligned(columns, rows, records))
 
 
 def chapter_title(number: str) -> str:

@@ -1,10 +1,12 @@
 """Written answers, from the exercise's notebook to the returned marks (docs/reviewing.md)."""
 
 import json
+import re
 from pathlib import Path
 
 import pytest
 
+from labkit.coursefiles.pictures import source_with_pictures
 from labkit.grading.reports.grade_directory import GradeDirectory
 from labkit.grading.review_server import ReviewServer
 from tests.system.grading import tiny
@@ -146,3 +148,20 @@ def test_the_table_has_the_rosters_name_for_a_clone(classroom):
     Path("class.csv").write_text("identifier,github_username,github_id,name\nJohn Doe,vader,11,\n")
     classroom.grade("--roster", "class.csv")
     assert [row["name"] for row in rows(Path("grades/grades.csv"))] == ["John Doe"]
+
+
+def test_different_pictures_are_shown_and_marked_separately(classroom):
+    def pasted(data):
+        cell = markdown("![](attachment:my%20path.png)", "why", TAG)
+        return [{**cell, "attachments": {"my path.png": {"image/png": data}}}]
+
+    ask(classroom)
+    hand_in(classroom, ada=pasted("AAAA"), bo=pasted(["BB\n", "BB"]), cy=pasted('"><script>'))
+    mark("ada", points="3")
+    assert [answer.score for answer in answers().values()] == [3, None, None]
+    page = Path("grades/review.html").read_text()
+    assert re.findall('<img src="data:image/png;base64,(.*?)"', page) in (
+        ["AAAA", "BBBB"],
+        ["BBBB", "AAAA"],
+    )
+    assert source_with_pictures(pasted("AAAA")[0]) == "![](data:image/png;base64,AAAA)"

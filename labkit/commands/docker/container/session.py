@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, BinaryIO
 
 from labkit.base.errors import CommandError, LabkitError
+from labkit.base.exam_journal import note_input
 
 if TYPE_CHECKING:
     from labkit.client import Client, HijackedStream
@@ -133,6 +134,7 @@ class _StdinCopier:
             data = os.read(descriptor, _CHUNK)
             if not data:
                 return
+            note_input(data)
             yield data
 
     def run(self) -> None:

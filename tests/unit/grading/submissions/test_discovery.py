@@ -6,6 +6,7 @@ import zipfile
 
 import pytest
 
+from labkit.grading.submissions.receipt import RECEIPT_FILE, Receipt
 from tests.unit.grading.submissions.walls import NAME, OTHER_TEXTS, notebook
 from tests.unit.grading.test_submissions import by_student, put
 
@@ -114,3 +115,11 @@ def test_an_identical_short_answer_is_no_copy(find):
 def test_a_name_in_latin_1_or_with_separate_accents_is_the_same_student(find):
     names = (os.fsdecode(b"Jos\xe9"), "Jose\u0301", "José")
     assert list(find({f"{name}/{NAMED}": WORK for name in names})) == ["José"]
+
+
+def test_a_lost_executable_bit_comes_from_the_receipt_or_else_the_shebang(find):
+    files = {NAMED: WORK, "run.sh": b"#!/bin/sh", "plain": b"true"}
+    receipt = {RECEIPT_FILE: Receipt(executables=("plain",)).encode()}
+    students = find({"ada.zip": zipped(files | receipt), "bo.zip": zipped(files)})
+    executables = [[f.path for f in s.attachments if f.is_executable] for s in students.values()]
+    assert executables == [["plain"], ["run.sh"]]

@@ -1,0 +1,34 @@
+"""`labkit exercise release` for a supervised exam: one directory for all, without any check."""
+
+from __future__ import annotations
+
+import shutil
+import tempfile
+from pathlib import Path
+
+from labkit.authoring.exercise.release import release_exercise
+from labkit.base.errors import Conflict, InvalidParameter
+from labkit.grading.exam.definition import EXAM_FILE, UNOPENED, Exam
+from labkit.judging.exercise import HANDOUT
+
+
+def release_exam(exam: Exam, out: Path) -> Path:
+    """Write OUT/NAME and return it. Raises LabkitError."""
+    target, prefix = out / exam.name, f"cannot release {exam.name}"
+    if target.exists():
+        raise Conflict(f"{prefix}: {target} exists", hint="remove it, or give another --out")
+    if target.resolve().is_relative_to(exam.folder):
+        raise InvalidParameter(f"{prefix} into its own directory", hint="give another --out")
+    out.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(dir=out, prefix=".releasing-") as staging:
+        handout = Path(staging, exam.name)
+        handout.mkdir()
+        for name in (EXAM_FILE, f"{exam.name}.ipynb"):
+            shutil.copy(exam.folder / name, handout)
+        for task, exercise in zip(exam.tasks, exam.exercises, strict=True):
+            if not task.kinds:
+                folder = release_exercise(exercise, handout / UNOPENED)
+                shutil.rmtree(folder / HANDOUT)
+                for name in ("checks.py", "exercise.toml"):
+                    (folder / name).unlink(missing_ok=True)
+        return handout.rename(target)

@@ -1,0 +1,96 @@
+"""One student's attempt at an exam, read from the entries of its journal."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from labkit.base.errors import InvalidParameter
+
+Entry = dict[str, Any]
+METADATA_KEY = "labkit_exam"
+"""The key under which the handed-in notebook's metadata holds the journal."""
+
+_STEP = {"task": str, "id": str, "cwd": str, "pasted": list}
+_FIELDS: dict[str, dict[str, type]] = {
+    "start": {"student": str, "exam": str},
+    "extend": {"minutes": int},
+    "again": {"task": str},
+    "open": {"task": str},
+    "built": {
+        "task": str,
+        "lab": str,
+        "seed": int,
+        "given": str,
+        "variant": str,
+        "text": str,
+        "files": dict,
+        "paths": dict,
+    },
+    "command": {**_STEP, "line": str, "environment": dict, "is_terminal": bool},
+    "cell": {**_STEP, "source": str, "cell_id": str},
+    "file": {"task": str, "path": str, "digest": str, "data": str, "is_executable": bool},
+    "written": {"task": str, "cells": list},
+    "skipped": {"task": str, "path": str},
+    "input": {"id": str, "data": str},
+    "reply": {"id": str, "question": str, "reply": str},
+    "edit": {"id": str, "line": str},
+    "gap": {"id": str, "reason": str},
+    "end": {"id": str, "status": int},
+    "finish": {},
+}
+"""The fields of each kind of entry. A `file` without a digest was deleted."""
+_MAX_NUMBER = 2**32
+
+
+def _is_valid(entry: Any) -> bool:
+    if not isinstance(entry, dict) or str(entry.get("kind")) not in _FIELDS:
+        return False
+    for name, kind in {"at": float, **_FIELDS[entry["kind"]]}.items():
+        if not isinstance(entry.get(name), kind):
+            return False
+        if kind in (int, float) and not abs(entry[name]) < _MAX_NUMBER:
+            return False
+    return True
+
+
+class Attempt:
+    """An untrusted journal of an exam of `minutes`. Raises InvalidParameter if it is damaged."""
+
+    def __init__(self, entries: Any, minutes: int) -> None:
+        is_valid = isinstance(entries, list) and entries and all(map(_is_valid, entries))
+        if not is_valid or entries[0]["kind"] != "start":
+            raise InvalidParameter("the exam's journal is missing or damaged")
+        self.entries: list[Entry] = entries
+        self.student: str = entries[0]["student"]
+        self.exam_id: str = entries[0]["exam"]
+        self.started_at: float = entries[0]["at"]
+        self.ends_at = self.started_at + 60 * minutes
+        for entry in self.of_kind("extend"):
+            self.ends_at = max(self.ends_at, entry["at"]) + 60 * entry["minutes"]
+
+    def of_kind(self, *kinds: str) -> list[Entry]:
+        return [entry for entry in self.entries if entry["kind"] in kinds]
+
+    @property
+    def open_task(self) -> str:
+        opened = self.of_kind("open")
+        return opened[-1]["task"] if opened else ""
+
+    def work_on(self, task: str) -> list[Entry]:
+        """Return a task's entries from its last `built`, or none if it was never opened."""
+        work: list[Entry] = []
+        steps: set[str] = set()
+        for entry in self.entries:
+            fields = _FIELDS[entry["kind"]]
+            if "task" not in fields:
+                if "id" in fields and entry["id"] in steps:
+                    work.append(entry)
+            elif entry["task"] == task and entry["kind"] == "built":
+                work, steps = [entry], set()
+            elif entry["task"] == task and entry["kind"] == "again":
+                work, steps = [], set()
+            elif entry["task"] == task and work:
+                work.append(entry)
+                if "id" in fields:
+                    steps.add(entry["id"])
+        return work

@@ -1,0 +1,276 @@
+"""The recording of a student's commands, cells and files, before each takes effect."""
+
+from __future__ import annotations
+
+import hashlib
+import io
+import os
+import re
+import shlex
+import stat
+import sys
+import time
+from base64 import b64encode
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from functools import partial
+from itertools import pairwise
+from pathlib import Path
+from typing import Any
+
+from labkit.base import exam_journal
+from labkit.base.errors import Conflict, InvalidParameter
+from labkit.base.exam_journal import STEP_VARIABLE
+from labkit.base.lesson_labs import LessonLab, lab_of
+from labkit.client.lab_selection import selected
+from labkit.client.lesson_labs import hold, release
+from labkit.coursefiles.given_files import is_leftover
+from labkit.coursefiles.notebook_file import parse_document
+from labkit.grading.exam.attempt import Attempt
+from labkit.grading.exam.definition import EXAM_FILE, Exam
+from labkit.grading.exam.steps import is_query
+from labkit.grading.replay.recorded_ids import describe_pasted
+from labkit.judging.state.bounded_http import BoundedHttpClient, connect_unix
+from labkit.judging.state.inventory import take_inventory
+
+_MAX_FILE_BYTES = 1 << 20
+_MAX_JOURNAL_BYTES = 40 << 20
+_MAX_FILES = 1000
+_FILE_FLAGS = re.compile(r"-[fk]|--(filename|kustomize|(from-)?(env-)?file|patch-file)")
+_SELECTORS = ("DOCKER_HOST", "DOCKER_CONTEXT", "KUBECONFIG", "COMPOSE_FILE", "COMPOSE_PROJECT_NAME")
+
+
+@contextmanager
+def task_lab(lab: LessonLab) -> Iterator[None]:
+    """Select a task's lab, also over an engine or a cluster that the student normally uses."""
+    with selected(lab):
+        for name in ("DOCKER_HOST", "KUBECONFIG"):
+            if str(lab.paths.run) not in os.environ.get(name, ""):
+                os.environ.pop(name, None)
+        yield
+
+
+class Recorder:
+    """The exam that a student has started in `directory`. Raises InvalidParameter."""
+
+    def __init__(self, directory: Path) -> None:
+        self.exam = Exam.load(directory)
+        self.directory = self.exam.folder
+        self.attempt = Attempt(exam_journal.read_entries(directory), self.exam.minutes)
+
+    def add(self, kind: str, **fields: Any) -> None:
+        self.attempt.entries.append(exam_journal.append(self.directory, kind, **fields))
+
+    def ensure_time(self) -> None:
+        if time.time() >= self.attempt.ends_at:
+            raise Conflict("the exam's time is up", hint="%lab exam finish")
+
+    def task_at(self, directory: Path) -> str:
+        """Return the task whose directory this is or is in, or ""."""
+        for task in self.exam.tasks:
+            if directory.is_relative_to(self.directory / task.name):
+                return task.name
+        return ""
+
+    def lab(self, task: str) -> LessonLab:
+        """Return an opened task's lab. Raises Conflict if it has none on this machine."""
+        work, number = self.attempt.work_on(task), task.removeprefix("task-")
+        if not work:
+            raise Conflict("no task of the exam is open", hint=f"%lab exam task {number or 1}")
+        lab = lab_of(work[0]["lab"], self.directory)
+        if not lab.used_at():
+            raise Conflict(
+                f"the lab of task {number} is not on this machine; its recorded work still counts",
+                hint=f"to replace that work by a new attempt: %lab exam task {number} --again",
+            )
+        return lab
+
+    def files(self, task: str) -> Iterator[tuple[str, os.stat_result]]:
+        """Yield the files that a task can use: those of the exam's directory, but no other's."""
+        others = {other.name for other in self.exam.tasks} - {task}
+        for parent, folders, names in os.walk(self.directory):
+            folders[:] = [f for f in folders if not f.startswith((".", "__")) and f not in others]
+            for name in sorted(names):
+                is_own = name in (EXAM_FILE, exam_journal.JOURNAL) or name.endswith(".ipynb")
+                path = Path(parent, name)
+                if not is_own and not is_leftover(name):
+                    with suppress(FileNotFoundError):  # an editor is replacing it
+                        yield path.relative_to(self.directory).as_posix(), path.lstat()
+
+    def given_digests(self, task: str) -> dict[str, str]:
+        """Return the digests of a new task's files, which the grader has too."""
+        return {
+            path: _digest(self._read(path, status), status)
+            for path, status in self.files(task)
+            if path.startswith(f"{task}/")
+        }
+
+    def _read(self, path: str, status: os.stat_result) -> bytes | None:
+        if stat.S_ISREG(status.st_mode) and status.st_size <= _MAX_FILE_BYTES:
+            with suppress(OSError):
+                return (self.directory / path).read_bytes()
+        return None
+
+    def record_files(self, task: str) -> None:
+        """Record the files that have changed before the deadline, however they were edited."""
+        work = self.attempt.work_on(task)
+        digests = work[0]["files"] | {e["path"]: e["digest"] for e in work if e["kind"] == "file"}
+        skipped = {entry["path"] for entry in work if entry["kind"] == "skipped"}
+        for count, (path, status) in enumerate(self.files(task)):
+            data = self._read(path, status) if count < _MAX_FILES else None
+            digest = _digest(data, status)
+            if digests.pop(path, "") == digest or status.st_mtime > self.attempt.ends_at:
+                continue
+            is_full = (self.directory / exam_journal.JOURNAL).stat().st_size > _MAX_JOURNAL_BYTES
+            if data is not None and not is_full:
+                self._add_file(task, path, digest, data, status.st_mode)
+            elif path not in skipped and count <= _MAX_FILES:
+                self.add("skipped", task=task, path=path)
+                limits = f"{_MAX_FILES} regular files of 1 MiB each, and 30 MiB in all"
+                print(f"{path} is not recorded: an exam takes {limits}", file=sys.stderr)
+        for path, digest in digests.items():
+            if digest and time.time() < self.attempt.ends_at:
+                self._add_file(task, path, "", b"", 0)
+        self._record_written(task)
+
+    def _add_file(self, task: str, path: str, digest: str, data: bytes, mode: int) -> None:
+        content = {"data": b64encode(data).decode(), "is_executable": bool(mode & stat.S_IXUSR)}
+        self.add("file", task=task, path=path, digest=digest, **content)
+
+    def _record_written(self, task: str) -> None:
+        """Record the Markdown cells of a task's notebook, and when they were saved."""
+        path = self.directory / task / f"{task}.ipynb"
+        with suppress(OSError, InvalidParameter):  # a drill has none, and Jupyter may be writing
+            cells = [
+                {"cell_type": "code"} if cell["cell_type"] == "code" else cell
+                for cell in parse_document(path.read_bytes())["cells"]
+            ]
+            earlier = [e["cells"] for e in self.attempt.work_on(task) if e["kind"] == "written"]
+            if earlier[-1:] != [cells]:
+                self.add("written", task=task, cells=cells, at=path.stat().st_mtime)
+
+    @contextmanager
+    def step(self, kind: str, task: str, text: str, **fields: Any) -> Iterator[str]:
+        """Record a cell or a command, and select its task's lab for the block. Provide its ID.
+
+        The IDs and generated names in `text` are recorded with the objects that they stand for.
+        """
+        self.ensure_time()
+        cwd = self.working_directory()
+        lab = self.lab(task)
+        with task_lab(lab):
+            self.record_files(task)
+            hold(lab)
+            step = os.urandom(6).hex()
+            pasted = _pasted(text, lab) if text else []
+            self.add(kind, task=task, id=step, cwd=cwd.as_posix(), pasted=pasted, **fields)
+            os.environ[STEP_VARIABLE] = step
+            try:
+                yield step
+            finally:
+                os.environ.pop(STEP_VARIABLE, None)
+                release()
+
+    def working_directory(self) -> Path:
+        """Return the working directory within the exam's. Raises Conflict outside it."""
+        with suppress(OSError, ValueError):
+            relative = Path.cwd().relative_to(self.directory)
+            if not any(part.startswith(".") for part in relative.parts):
+                return relative
+        raise Conflict(
+            "an exam is running, and only work in its directory is recorded",
+            hint=f"cd {shlex.quote(str(self.directory))}; or, to end the exam: %lab exam finish",
+        )
+
+
+def _digest(data: bytes | None, status: os.stat_result) -> str:
+    content = hashlib.sha256(data or b"").hexdigest()[:16]
+    return f"{content} {status.st_size} {status.st_mode & stat.S_IXUSR}"
+
+
+def _pasted(text: str, lab: LessonLab) -> list[dict[str, Any]]:
+    docker, api = (
+        BoundedHttpClient(partial(connect_unix, socket), timeout_s=3.0)
+        for socket in (lab.paths.docker_socket, lab.paths.lab_socket)
+    )
+    return describe_pasted(text, take_inventory(docker, api).items.values())
+
+
+class _RecordedInput(io.RawIOBase):
+    """Standard input, recorded as far as the command reads it: the rest may be a shell loop's."""
+
+    def readable(self) -> bool:
+        return True
+
+    def fileno(self) -> int:
+        return 0
+
+    def isatty(self) -> bool:
+        return os.isatty(0)
+
+    def readinto(self, buffer: Any) -> int:
+        data = os.read(0, len(buffer))
+        exam_journal.note_input(data)
+        buffer[: len(data)] = data
+        return len(data)
+
+
+def run_recorded(directory: Path, argv: Sequence[str], run: Callable[[], int]) -> int:
+    """Record `labkit ARGV`, and `run` it in the open task's lab. Raises LabkitError."""
+    if os.environ.get(STEP_VARIABLE) or "__complete" in argv:
+        return run()
+    recorder = Recorder(directory)
+    task = recorder.attempt.open_task
+    _ensure_files_are_recorded(recorder, task, argv)
+    line = shlex.join(argv)
+    with task_lab(recorder.lab(task)):
+        environment = _used_variables(recorder, task, argv)
+    fields = {"line": line, "environment": environment, "is_terminal": os.isatty(0)}
+    with recorder.step("command", task, "" if is_query(argv) else line, **fields) as step:
+        exam_journal.input_room[step] = exam_journal.MAX_INPUT_BYTES
+        stdin, sys.stdin = sys.stdin, io.TextIOWrapper(io.BufferedReader(_RecordedInput()), "utf-8")
+        status = 1
+        try:
+            status = run()
+        except KeyboardInterrupt:
+            status = 130
+        finally:
+            sys.stdin = stdin
+            del exam_journal.input_room[step]
+            recorder.add("end", id=step, status=status)
+        return status
+
+
+def _ensure_files_are_recorded(recorder: Recorder, task: str, argv: Sequence[str]) -> None:
+    """Raise Conflict for a command that would read files which the grader will not have."""
+    other = recorder.task_at(recorder.directory / recorder.working_directory())
+    if task and other not in ("", task):
+        raise Conflict(
+            f"this is the directory of {other}, but {task} is open",
+            hint=f"cd {shlex.quote(str(recorder.directory))}",
+        )
+    if "exec" in argv or "run" in argv or argv[0] == "host":
+        return  # the paths may be a container's
+    for word, following in pairwise([*argv, ""]):
+        flag, _, value = word.partition("=")
+        name = (value or following).rpartition("=")[2]
+        if _FILE_FLAGS.fullmatch(flag) and os.path.exists(name):
+            path = Path(name).resolve()
+            is_inside = path.is_relative_to(recorder.directory)
+            if not is_inside or recorder.task_at(path) not in ("", task):
+                raise Conflict(
+                    f"cannot use {name}: it is not among the files that are recorded for {task}",
+                    hint=f"copy it to {recorder.directory / task}",
+                )
+
+
+def _used_variables(recorder: Recorder, task: str, argv: Sequence[str]) -> dict[str, str]:
+    """Return the variables that `-e NAME` or a Compose file reads. Others may hold secrets."""
+    names = {*argv, *_SELECTORS}
+    if "compose" in argv or "stack" in argv:
+        for path, status in recorder.files(task):
+            if path.endswith((".yaml", ".yml")) and stat.S_ISREG(status.st_mode):
+                text = (recorder.directory / path).read_text("utf-8", "replace")
+                names.update(re.findall(r"\$\{?(\w+)", text))
+    names -= {"PATH", "HOME"}
+    return {name: value for name, value in os.environ.items() if name in names}

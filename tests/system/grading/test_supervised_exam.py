@@ -1,0 +1,149 @@
+"""A supervised exam from `assign` to its marks, in real labs, terminals, kernels and sandboxes."""
+
+from __future__ import annotations
+
+import csv
+import json
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+import pexpect
+import pytest
+
+from labkit.base.exam_journal import JOURNAL
+from labkit.coursefiles.notebook_file import notebook_cell, notebook_text
+from labkit.grading.exam.definition import Exam
+from labkit.practice.drills.supervised import variant
+
+pytestmark = [
+    pytest.mark.namespaces,
+    pytest.mark.id_range,
+    pytest.mark.slow,
+    pytest.mark.timeout(600),
+]
+
+CHECKS = """\
+from labkit.checks import check, expect
+
+@check(title="the notes", points=4, cell="work", out_of=4)
+def notes(world):
+    for name in ("typed", "piped", "edited", "cell"):
+        text = world.exec("web", ["cat", f"/{name}"]).stdout.strip()
+        yield expect(text == str(world.seed), expected="the seed", found=text)
+"""
+SOLUTION = """\
+for name in ("typed", "piped", "edited", "cell"):
+    %docker exec web sh -c "echo {seed} > /{name}"
+"""
+
+
+class Room:
+    """One machine, on which an exam is written, taken and graded."""
+
+    def __init__(self, root: Path) -> None:
+        self.root = root
+        self.environment = {
+            **os.environ,
+            "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
+            "LABKIT_HOME": str(root / "home"),
+            "LABKIT_RUN": str(root / "run"),
+        }
+
+    def run(self, script: str, where: str = "ada", status: int = 0) -> str:
+        process = subprocess.run(
+            ["sh", "-ec", script],
+            cwd=self.root / where,
+            env=self.environment,
+            input="",
+            capture_output=True,
+            text=True,
+            check=False,
+        )
+        assert process.returncode == status, process.stdout + process.stderr
+        return process.stdout + process.stderr
+
+    def begin(self, tasks: str) -> Exam:
+        self.run(f"labkit exam assign midterm {tasks}", ".")
+        path = self.root / "midterm/exam.json"
+        path.write_text(json.dumps({**json.loads(path.read_text()), "id": "seeded"}))
+        self.run("labkit exercise release midterm; cp -r release/midterm ada; mkdir in", ".")
+        self.run("labkit exam start --student ada; labkit exam task 1")
+        return Exam.load(path.parent)
+
+    def marks(self) -> tuple[dict[str, str], str]:
+        self.run("labkit grade midterm --submissions in --out grades", ".")
+        rows = csv.DictReader((self.root / "grades/grades.csv").read_text("utf-8-sig").splitlines())
+        review = (self.root / "grades/needs-review.csv").read_text()
+        print((self.root / "grades/grader/ada.json").read_text())
+        return {row["student"]: row["score"] for row in rows}, review
+
+
+@pytest.fixture
+def room():
+    # Not below pytest's directory, which is closed to the sandbox's user IDs.
+    with tempfile.TemporaryDirectory(prefix="exam-") as root:
+        os.chmod(root, 0o711)
+        room = Room(Path(root))
+        yield room
+        room.run("labkit reset --force", ".")
+
+
+def test_cells_and_terminal_work_count_in_an_instructors_exercise(room):
+    folder = room.root / "notes"
+    folder.mkdir()
+    for name, work in (("notes", "# YOUR CODE HERE"), ("solution", SOLUTION)):
+        cells = [
+            notebook_cell("code", "parameters", "seed = 0"),
+            notebook_cell("code", "load", "%load_ext labkit"),
+            notebook_cell("code", "scene", "%docker run -d --init --name web busybox sleep 1d"),
+            notebook_cell("code", "work", work, is_solution=True),
+        ]
+        (folder / f"{name}.ipynb").write_text(notebook_text(cells))
+    (folder / "checks.py").write_text(CHECKS)
+    (folder / "exercise.toml").write_text('images = ["busybox"]')
+    seed = room.begin("notes").seed("ada", "task-1")
+    assert not list((room.root / "ada").rglob("checks.py"))
+    notebook = room.root / "ada/task-1/task-1.ipynb"
+    work = "!docker exec web sh -c 'echo {seed} > /cell'\\n%hint"
+    notebook.write_text(notebook.read_text().replace("# YOUR CODE HERE", work))
+    room.run("jupyter execute --allow-errors --inplace task-1/task-1.ipynb")
+    assert "not available during a supervised exam" in notebook.read_text()
+    room.run(f"""
+        echo {seed} | labkit docker exec -i $(labkit docker ps -q) tee /piped
+        echo {seed} > note; labkit docker cp "$PWD/note" web:/edited; rm note
+    """)
+    line = "labkit docker exec -it web sh"
+    with pexpect.spawn(line, cwd=str(room.root / "ada"), env=room.environment) as terminal:
+        for keys in (f"echo {seed} > /typed", "exit"):
+            terminal.expect("# ")
+            terminal.sendline(keys)
+        terminal.expect(pexpect.EOF)
+    assert "only work in its directory" in room.run("labkit docker ps", ".", status=1)
+    room.run("labkit exam finish; cp *.zip ../in")
+    marks, review = room.marks()
+    assert (marks, "ada" in review) == ({"ada": "4"}, False)
+
+
+def test_drills_survive_a_restart_and_a_copied_journal_earns_nothing(room):
+    exam = room.begin("find-secret scaled-to-zero volume-read-only")
+    secret, shop, _ = (
+        variant(exam.seed("ada", task.name), task.kinds, Path(task.name)) for task in exam.tasks
+    )
+    room.run("labkit " + secret.fill(secret.faults[0].repair))
+    shutil.copytree(room.root / "ada", room.root / "bo")
+    journal = room.root / "bo" / JOURNAL
+    journal.write_text(journal.read_text().replace('"ada"', '"bo"'))
+    room.run(f"""labkit exam task 2; labkit down; printf '\\n{{"kind": "comm' >> {JOURNAL}""")
+    edit = "KUBE_EDITOR='sed -i s/replicas:.0/replicas:\\ <replicas>/' labkit kubectl -n <app> edit"
+    room.run("labkit exam extend --minutes 5; labkit exam task 2")
+    room.run(shop.fill(f"{edit} deployment <web> <api>"))
+    for student in ("ada", "bo"):
+        room.run("labkit exam finish; cp *.zip ../in", student)
+    marks, review = room.marks()
+    assert marks == {"ada": "20", "bo": "0"}
+    assert "extended by 5 min" in review
+    assert "the journal was copied or edited" in review
