@@ -75,7 +75,7 @@ def lab() -> Iterator[Lab]:
 
 
 @contextlib.contextmanager
-def running_lab() -> Iterator[Lab]:
+def running_lab(*, has_presenter: bool = False) -> Iterator[Lab]:
     """JupyterLab with private folders; everything it started is gone afterwards."""
     pytest.importorskip("jupyterlab", reason="JupyterLab is not installed")
     # Short: socket paths must fit a socket address.
@@ -84,6 +84,11 @@ def running_lab() -> Iterator[Lab]:
     for path in paths.values():
         path.mkdir(mode=0o700)
     _ask_nothing(base)
+    if not has_presenter:  # as for students
+        extensions = Path(sys.prefix).glob("share/jupyter/labextensions/@deathbeds/*")
+        config = {"disabledExtensions": {f"@deathbeds/{path.name}": True for path in extensions}}
+        (paths["config"] / "labconfig").mkdir()
+        (paths["config"] / "labconfig/page_config.json").write_text(json.dumps(config))
     port = _free_port()
     environment = {
         **os.environ,

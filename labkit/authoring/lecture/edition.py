@@ -26,7 +26,15 @@ _STYLES = {
     ":root": {
         "--jp-content-font-size1": "min(1.8vw, 3.2vh)",
         "--jp-code-font-size": "min(1.4vw, 2.5vh)",
+        "--jp-content-presentation-font-size1": "min(1.8vw, 3.2vh)",
+        "--jp-code-presentation-font-size": "min(1.4vw, 2.5vh)",
     },
+    # JupyterLab skips the layout of cells that it takes to be out of view, which blanks slides.
+    ".jp-Cell": {"content-visibility": "visible !important"},
+    ".jp-Cell.jp-deck-mod-onscreen": {"box-shadow": "none !important"},
+    ".jp-MarkdownOutput h2": {"font-size": "1.4em"},
+    ".jp-MarkdownOutput h3": {"font-size": "1.2em", "line-height": "1.3"},
+    ".jp-MarkdownOutput small": {"font-size": "0.5em"},
     ".jp-MarkdownOutput img": {"width": "100%", "max-height": "55vh", "object-fit": "contain"},
     ".jp-MarkdownOutput table": {"font-size": "0.8em"},
 }
@@ -78,12 +86,27 @@ def _files_beside(course: Course, chapter: Path) -> dict[str, Path]:
 def _notebook(slides: list[Slide], chapter: Mapping[str, Any]) -> dict[str, Any]:
     cells = []
     for number, slide in enumerate(slides, 1):
-        title = text_cell(f"## {slide.title} <sub><sup>{number}/{len(slides)}</sup></sub>")
-        title["metadata"] = {"slideshow": {"slide_type": "slide"}}
-        for position, cell in enumerate([title, *slide.cells]):
+        title = f"## {slide.title} <small>{number}/{len(slides)}</small>"
+        for position, cell in enumerate(_cells(slide, title)):
             cells.append({"id": f"slide-{number}-{position}", **cell})
     metadata = {**chapter.get("metadata", {}), "@deathbeds/jupyterlab-fonts": {"styles": _STYLES}}
     return {**chapter, "cells": cells, "metadata": metadata}
+
+
+def _cells(slide: Slide, title: str) -> list[dict[str, Any]]:
+    """Return a slide's cells. Each takes a key press, so adjacent texts are joined."""
+    cells = [{**text_cell(title), "metadata": {"slideshow": {"slide_type": "slide"}}}]
+    for cell in slide.cells:
+        previous = cells[-1]
+        if previous["cell_type"] == cell["cell_type"] == "markdown":
+            previous["source"] += f"\n\n{cell['source']}"
+            if "attachments" in cell:
+                previous["attachments"] = previous.get("attachments", {}) | cell["attachments"]
+        else:
+            cells.append(dict(cell))
+    if cells[-1]["cell_type"] == "code":  # Shift+Enter would leave the slide before its output
+        cells.append(text_cell("&nbsp;"))
+    return cells
 
 
 def _notes(slides: list[Slide], lesson: Lesson) -> str:

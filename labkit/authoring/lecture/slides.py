@@ -43,7 +43,7 @@ class Slide:
 
     def show(self, cell: Mapping[str, Any], *, is_fragment: bool = False) -> None:
         """Add a cell. A fragment appears only when the lecturer moves on."""
-        slideshow = {"slide_type": "fragment" if is_fragment else "-"}
+        slideshow = {"slide_type": "fragment"} if is_fragment else {}
         self.cells.append({**cell, "metadata": {**cell["metadata"], "slideshow": slideshow}})
         self.lines += _height(source_of(cell))
 
