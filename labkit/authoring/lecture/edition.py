@@ -32,6 +32,7 @@ _STYLES = {
     # JupyterLab skips the layout of cells that it takes to be out of view, which blanks slides.
     ".jp-Cell": {"content-visibility": "visible !important"},
     ".jp-Cell.jp-deck-mod-onscreen": {"box-shadow": "none !important"},
+    ".jp-OutputArea table": {"zoom": "1.25"},
     ".jp-MarkdownOutput h2": {"font-size": "1.4em"},
     ".jp-MarkdownOutput h3": {"font-size": "1.2em", "line-height": "1.3"},
     ".jp-MarkdownOutput small": {"font-size": "0.5em"},

@@ -1,7 +1,7 @@
 """A chapter divided into slides, each with its notes.
 
 A slide shows a diagram, a list or a table, or one code cell with the paragraph that leads to it. Of
-other prose it shows the sentences with bold terms. The notes have all of it.
+other prose it shows the sentences with bold terms, and the notes have the whole paragraph.
 
 Pure: nothing in here touches a kernel or a disk.
 """
@@ -26,6 +26,7 @@ _DISPLAY = re.compile(r"^(!\[|<img|\||[-*>] |\d+\. |```|~~~)", re.MULTILINE)
 _SENTENCE_END = re.compile(r"(?:(?<=[.?])|(?<=\.\)))\s+(?=[A-Z`*(])")
 # What fits below the title of a 16:9 slide.
 _MAX_LINES = 13
+_MAX_ROWS = 8
 _LINE_LENGTH = 85
 _PICTURE_LINES = 10
 
@@ -62,8 +63,15 @@ def _height(text: str) -> int:
     return sum(1 + len(line) // _LINE_LENGTH for line in text.splitlines())
 
 
-def _blocks(text: str) -> list[str]:
-    return [match[0].strip("\n") for match in _BLOCK.finditer(text)]
+def _blocks(text: str) -> Iterator[str]:
+    """Yield the paragraphs, lists and so on. A long table comes in pieces, each with the header."""
+    for match in _BLOCK.finditer(text):
+        lines = match[0].splitlines()
+        if lines[0].startswith("|") and lines[2:]:
+            for start in range(2, len(lines), _MAX_ROWS):
+                yield "\n".join(lines[:2] + lines[start : start + _MAX_ROWS])
+        else:
+            yield "\n".join(lines)
 
 
 def _key_points(paragraph: str) -> str:
@@ -164,9 +172,8 @@ class _Builder:
         for paragraph in lead:
             slide.show(paragraph)
         slide.weight += 1
-        answer = ""
         if step.question:
-            answer = self._ask(step)
+            self._ask(step)
             slide = self._slide()
         if step.gap:
             slide.weight += 3
@@ -175,11 +182,11 @@ class _Builder:
                 slide.show(text_cell(_code_block(step.shown)))
                 slide = self._slide()
         slide.show(cell, is_fragment=bool(step.task))
-        if answer:
-            slide.show(text_cell(answer), is_fragment=True)
+        if "%lab view" in step.source:
+            slide.lines += _MAX_LINES
 
-    def _ask(self, step: Step) -> str:
-        """Put a question to the room, and return its answer."""
+    def _ask(self, step: Step) -> None:
+        """Put a question to the room. The next slide's experiment answers it."""
         question, slide = read_question(step.question), self.slides[-1]
         lines, answer = [f"### {question.question}"], ""
         for letter, choice in zip(ascii_uppercase, question.choices, strict=False):
@@ -189,7 +196,6 @@ class _Builder:
         slide.show(text_cell("\n\n".join(lines)))
         slide.notes += [f"**Ask the room:** {question.question}", answer]
         slide.weight += 1
-        return answer
 
     def add_explanation(self, cell: Mapping[str, Any]) -> None:
         slide, points = self.slides[-1], []
@@ -199,8 +205,10 @@ class _Builder:
             else:
                 slide.notes.append(block)
                 points.append(_key_points(block))
-        if any(points):
-            slide.show(text_cell("\n\n".join(filter(None, points)), cell), is_fragment=True)
+        if text := "\n\n".join(filter(None, points)):
+            if slide.lines + _height(text) > _MAX_LINES:
+                slide = self._slide(_height(text))
+            slide.show(text_cell(text, cell), is_fragment=True)
 
     def finish(self) -> list[Slide]:
         self.flush()
