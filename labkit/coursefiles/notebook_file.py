@@ -142,7 +142,7 @@ def public_notebook(notebook: Notebook) -> Notebook:
     """Return an author's notebook without what is for instructors only."""
     if "cells" not in notebook.document:  # format 3
         return notebook
-    document = public_document(notebook.document)
+    document = public_document(_checked(notebook.document))
     return Notebook(tuple(map(_cell, document["cells"])), document)
 
 
@@ -158,7 +158,10 @@ def read_document(path: Path) -> dict[str, Any]:
 
 def parse_document(data: bytes) -> dict[str, Any]:
     """Return a notebook of format 4 as it was saved. Raises InvalidParameter."""
-    document = _decode(data)
+    return _checked(_decode(data))
+
+
+def _checked(document: dict[str, Any]) -> dict[str, Any]:
     if not isinstance(document.get("cells"), list):
         raise InvalidParameter(_NO_CELLS)
     if not isinstance(document.get("metadata", {}), dict):

@@ -29,7 +29,7 @@ def is_for_instructors(cell: Mapping[str, Any]) -> bool:
     """Return whether a cell has the instructors' tag, or is a slide's notes."""
     metadata = cell.get("metadata") or {}
     is_notes = (metadata.get("slideshow") or {}).get("slide_type") == "notes"
-    return is_notes or INSTRUCTOR_TAG in metadata.get("tags", ())
+    return is_notes or INSTRUCTOR_TAG in (metadata.get("tags") or ())
 
 
 def public_markdown(text: str) -> str:

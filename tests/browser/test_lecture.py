@@ -21,7 +21,7 @@ def test_a_question_comes_before_its_live_answer(lab, notebook):
             main(line.split())
     page = notebook("lectures/30-a.ipynb", lab.folder / "lectures/30-a.ipynb").page
     shown = page.locator(".jp-deck-mod-visible")
-    page.get_by_title("Start Deck").first.click()
+    page.get_by_title("Toggle Deck").first.click()
     shown.locator("h2").click()
 
     def press(keys, until):
@@ -35,3 +35,12 @@ def test_a_question_comes_before_its_live_answer(lab, notebook):
     assert "printenv" not in "".join(shown.all_inner_texts())
     press(["Shift+Enter"] * 3, until="Result: the last")
     press(["ArrowUp"] * 3, until="Which value wins?")
+    press(["ArrowDown"] * 4, until="Start a busybox container")
+    assert "COLOR=blue" not in "".join(shown.all_inner_texts())
+    page.set_viewport_size({"width": 1280, "height": 720})
+    shown.first.evaluate("cell => cell.style.minHeight = '2000px'")  # as with a tall view
+    page.mouse.move(600, 300)
+    page.mouse.wheel(0, 500)
+    page.wait_for_function(
+        "document.querySelector('.jp-deck-mod-visible').getBoundingClientRect().top < -100"
+    )

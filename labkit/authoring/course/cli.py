@@ -266,7 +266,7 @@ def lecture(call: Call) -> None:
     if not find_spec("jupyterlab_deck"):
         _say(call, "To present slides, install labkit's extra [lecture], which is jupyterlab-deck.")
     root = quote(os.path.relpath(course.root))
-    _say(call, f"next: labkit lab {root}, open the slides, and click Start Deck in their toolbar")
+    _say(call, f"next: labkit lab {root}, open the slides, and click Toggle Deck in their toolbar")
 
 
 def _count_errors(call: Call, problems: list[Problem]) -> int:

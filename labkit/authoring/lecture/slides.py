@@ -24,6 +24,7 @@ _BLOCK = re.compile(r"^#{1,6} .*|(?:^ *(```|~~~)(?s:.*?)^ *\1.*\n?|^.*\S.*\n?)+"
 _HEADING = re.compile(r"#{1,6} (.*)")
 _DISPLAY = re.compile(r"^(!\[|<img|\||[-*>] |\d+\. |```|~~~)", re.MULTILINE)
 _SENTENCE_END = re.compile(r"(?:(?<=[.?])|(?<=\.\)))\s+(?=[A-Z`*(])")
+_REFERS_BACK = re.compile(r"(It|Its|This|That|These|They|There|Such)\b")
 # What fits below the title of a 16:9 slide.
 _MAX_LINES = 13
 _MAX_ROWS = 8
@@ -78,7 +79,13 @@ def _key_points(paragraph: str) -> str:
     sentences = _SENTENCE_END.split(" ".join(paragraph.splitlines()))
     if paragraph.startswith("**") or any(text.count("**") % 2 for text in sentences):
         return paragraph
-    return "\n".join(f"- {text}" for text in sentences if "**" in text)
+    points: list[str] = []
+    for sentence in sentences:
+        if points and _REFERS_BACK.match(sentence) and "**" in sentence:
+            points[-1] += f" {sentence}"
+        else:
+            points.append(sentence)
+    return "\n".join(f"- {point}" for point in points if "**" in point)
 
 
 def _code_block(code: str) -> str:

@@ -106,7 +106,7 @@ class Secrets:
         append(path, f"    return '{self.new(listed_as)}'  # {self.new()}\n")
 
 
-@pytest.mark.parametrize("seed", range(2))
+@pytest.mark.parametrize("seed", [0, pytest.param(1, marks=pytest.mark.slow)])
 def test_a_secret_is_published_only_where_the_list_says(seed, capsys):
     secrets = Secrets(seed)
     give("app/data", secrets.new(f"{EXERCISE}/app/data"))

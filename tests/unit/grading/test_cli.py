@@ -129,6 +129,21 @@ def test_the_deadline_is_stored_and_a_new_time_of_submission_needs_no_regrade(cl
     assert "late, at 2026-11-03 13:00:00" in classroom.review["ada"]
 
 
+def test_the_deadline_follows_the_course_until_one_is_given(classroom):
+    classroom.exercise = shutil.copytree(classroom.exercise, f"cs/exercises/{tiny.NAME}")
+    classroom.write(f"handed-in/Sums_ada_attempt_2026-11-03-10-00-00_{tiny.NAME}.ipynb", WRONG_SUM)
+    course = f'id = "cs"\ntitle = "cs"\n[[weeks]]\nexercises = ["{tiny.NAME}"]\n'
+    for due, options, is_late in (
+        ("2026-11-03 09:00:00", (), True),
+        ("2026-11-03", (), False),
+        ("2026-11-03", ("--due", "2026-11-02"), True),
+        ("2026-11-04", (), True),
+    ):
+        Path("cs/course.toml").write_text(f"{course}due = {due}")
+        classroom.grade(*options)
+        assert ("late" in classroom.review.get("ada", "")) == is_late
+
+
 def test_the_roster_is_stored_and_shows_who_handed_in_nothing(classroom):
     classroom.hand_in("Ada Quill_1_assignsubmission_file")
     classroom.hand_in("Gil Hart_3_assignsubmission_file")
