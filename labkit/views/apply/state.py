@@ -170,6 +170,8 @@ def _pod_consequence(
     change: JsonDict, before: JsonDict | None, actor: str
 ) -> tuple[str, str] | None:
     name, facts = name_of(change), change["facts"]
+    if change["verb"] == "deleted" and "kubelet" not in actor:
+        return "remove Pod", f"{actor} deletes the object {name}."
     if change["verb"] == "deleted":
         return "remove Pod", f"{actor} reports that {name} has stopped: the object is deleted."
     if change["verb"] == "created":
@@ -177,7 +179,7 @@ def _pod_consequence(
     if before is None:
         return None
     if change["is_ending"] and not before["is_ending"]:
-        return "delete Pod", f"{actor} counts too many pods: {name} is terminated."
+        return "delete Pod", f"{actor} deletes {name}, which begins to terminate."
     if facts["node"] != before["facts"]["node"]:
         return "bind to node", f"{actor} selects node {facts['node']} and binds {name} to it."
     if not facts["node"] and change["by"].endswith("scheduler"):

@@ -24,7 +24,7 @@ _LANE_PX, _TOP = 40, 64
 def describe(state: Mapping[str, Any]) -> str:
     """Return the events as text, oldest first."""
     if not state["rows"]:
-        return "Events: nothing has happened yet"
+        return "Events: nothing is recorded yet"
     lines = [
         f"  {row['time']}  {row['kind']:<9} {row['name']:<20} {row['action']}"
         + (f" ({row['details']})" if row["details"] else "")
@@ -55,7 +55,7 @@ def draw(state: Mapping[str, Any]) -> str:
         drawing.text(x + 11, 27, entry["name"], size=11.5, classes="s")
         x += 26 + 6.4 * len(entry["name"])
     if not state["rows"]:
-        drawing.text(16, 62, "nothing has happened yet", classes="s")
+        drawing.text(16, 62, "nothing is recorded yet", classes="s")
         return drawing.document(84)
     width = _WIDTH - _LEFT - _RIGHT
     span = max(1.0, state["until"] - state["since"])

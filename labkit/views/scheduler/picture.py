@@ -92,7 +92,7 @@ def _sentence(evaluation: Mapping[str, Any], nodes: list[JsonDict]) -> str:
         for node in nodes
     ]
     if evaluation["node"]:
-        begin = f"The pod runs on {evaluation['node']}. The nodes are evaluated as they are now"
+        begin = f"The pod is bound to {evaluation['node']}. Nodes are evaluated as they are now"
     elif evaluation["waits"]:
         begin = f"The pod is Pending: {evaluation['waits']}. The nodes are evaluated without that"
     elif all(node["filter"] for node in nodes):

@@ -46,8 +46,8 @@ def test_lanes_are_those_of_the_last_objects_in_order_of_appearance() -> None:
 
 def test_an_empty_timeline_has_a_message() -> None:
     state = events_state([], 100)
-    assert "nothing has happened yet" in describe(state)
-    assert "nothing has happened yet" in draw(state)
+    assert "nothing is recorded yet" in describe(state)
+    assert "nothing is recorded yet" in draw(state)
 
 
 @given(

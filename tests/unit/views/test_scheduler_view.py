@@ -51,7 +51,7 @@ def test_a_scheduled_pod_is_explained_as_if_it_were_unscheduled():
     assert [node["filter"] for node in explanation["nodes"]] == ["", ""]
     first, second = (node["total"] for node in explanation["nodes"])
     assert first == second
-    assert "The pod runs on one" in view_state(view, value, "one")
+    assert "The pod is bound to one" in view_state(view, value, "one")
 
 
 def test_the_drawn_terms_add_up_to_the_total_and_name_their_plugins():
