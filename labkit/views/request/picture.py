@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import NotFound
 from labkit.base.types import JsonDict
+from labkit.diagnosis.diagnose import failure_of
 from labkit.kubeapi.endpoint_slices import SLICES, endpoints_in, group_by_service
 from labkit.kubeapi.gateway_api import HTTP_ROUTES
 from labkit.views.common import diagram
@@ -91,7 +92,24 @@ def read(client: LabClient, words: list[str]) -> JsonDict:
     routed = by_service[routes[0][1]] if routes else endpoints
     backends = endpoints_of(legs, response["flows"], routed, by_address)
     outcome = outcome_of(legs[-1], response["flows"])
+    if outcome.has_failed:
+        outcome = outcome._replace(cause=_current_cause(legs[-1], pods))
     return request_story(legs, by_address, response["names"], backends, gateway, routes, outcome)
+
+
+def _current_cause(request: JsonDict, pods: Sequence[JsonDict]) -> str:
+    """Return why a pod's request would fail in the cluster as it is now, or ""."""
+    headers = request["hops"][0]["headers"]
+    sender = request["hops"][0]["place"]["name"].partition("/")[2], headers["ip"]["src"]
+    protocol = "/udp" if request["protocol"] == "UDP" else ""
+    destination = f"{headers['ip']['dst']}:{headers['l4']['dst_port']}{protocol}"
+    for pod in pods:
+        name, address = pod["metadata"]["name"], (pod.get("status") or {}).get("podIP")
+        # A pod that began after the capture is known only by its address.
+        if sender in ((name, address), ("", address)) and not pod["spec"].get("hostNetwork"):
+            hop = failure_of(f"pod/{name}", destination, pod["metadata"]["namespace"])
+            return f"The cluster now: {hop.finding}. Check with: {hop.command}" if hop else ""
+    return ""
 
 
 def _named(objects: Sequence[JsonDict], namespace: str, name: str) -> JsonDict | None:
