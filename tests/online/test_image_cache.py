@@ -60,6 +60,11 @@ def test_a_lesson_takes_an_image_from_under_the_learners_running_container(inter
     assert internet.hub.pulls == ["busybox"]
 
 
+def test_cached_files_belong_to_the_root_of_a_remapped_container(internet):
+    labkit_in(internet, "1", "up --userns-remap=default")
+    assert labkit_in(internet, "1", "docker run -q --rm busybox stat -c %u /etc/passwd") == "0\n"
+
+
 def test_a_lessons_lab_starts_with_the_options_of_labkit_up_until_labkit_down(internet):
     internet.labkit("up", "--mode=hollow", "--offline")
     assert "(hollow," in labkit_in(internet, "1", "up")

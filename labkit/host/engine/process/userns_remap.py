@@ -132,7 +132,12 @@ class UserRemapping:
         if remapping is None or not self.applies_to(host):
             return spec
         data_prefix = f"{self._data}/"
-        shared = [layer for layer in spec.root.lowers if not str(layer).startswith(data_prefix)]
+        # A layer of the image cache is reached through a link, which leads out of the data's mount.
+        shared = [
+            layer
+            for layer in spec.root.lowers
+            if not str(layer).startswith(data_prefix) or layer.parent.is_symlink()
+        ]
         remap = Remap(remapping.users, (self._data, *dict.fromkeys(shared)))
         return replace(spec, uid_map=remapping.uids, gid_map=remapping.gids, remap=remap)
 
