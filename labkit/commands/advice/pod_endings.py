@@ -59,9 +59,9 @@ def explain_kill(pod: Json, read: Read) -> str | None:
                 f"{spec['name']} {cause}, and the kernel killed it: "
                 f"`kubectl describe pod {name}` shows OOMKilled"
             )
-        if cause := _kubelet_reason(pod, spec, ended, read):
+        if reason := _kubelet_reason(pod, spec, ended, read):
             return (
-                f"the kubelet has killed {spec['name']} because {cause}: "
+                f"the kubelet has killed {spec['name']} because {reason}: "
                 f"`kubectl describe pod {name}` shows the events"
             )
     return None
