@@ -129,6 +129,7 @@ HOME = Layout(
         labkitd.start labkitd.log.[0-9] labkitd.log labkitd.lock lesson.json
     """,
     unmistakable=f"""
+        load-results.json
         kernel-names.json open-exercise lesson-scratch/ last-cell.json labkit-clients-{_HEX * 8}/
         advice-paused-until client-errors.log commands*:command.lock drills.lock
         unsolved-drill supervised-exam

@@ -76,6 +76,20 @@ def test_an_exercise_keeps_its_lab_and_names_until_it_is_started_again(course, o
         assert "ledger" not in kernel.run("%docker ps -a", "added").text
 
 
+@pytest.mark.slow
+def test_a_load_test_still_counts_after_its_lab_has_stopped(course):
+    directory = "exercises/14-rollouts"
+    with closing(Kernel(course / directory)) as kernel:
+        for cell in nbformat.read(ROOT / directory / "solution.ipynb", 4).cells:
+            if cell.cell_type == "code":
+                kernel.run(cell.source, cell.id)
+            if cell.metadata.nbgrader.solution:
+                break
+    shell("labkit down", course)
+    with closing(Kernel(course / directory)) as kernel:
+        assert score(kernel.run("%check", "added").outputs) == 5
+
+
 def test_an_earlier_edition_keeps_the_learners_lab(course):
     path = course / EXERCISE / "07-volumes.ipynb"
     path.write_text(path.read_text().replace("%lab begin 07-volumes", ""))

@@ -93,7 +93,9 @@ class Lab:
         if self._loads is None:
             from labkit.daemon.nodes.load_generator import Loads
 
-            self._loads = Loads(self)
+            self._loads = Loads(
+                self, self.paths.home / "load-results.json" if self.lesson else None
+            )
         return self._loads
 
     @property

@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 import asyncio
+import json
 from collections.abc import Sequence
+from contextlib import suppress
 from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
 from labkit.base.errors import InvalidParameter, LabkitError, NotFound, Unsupported
+from labkit.base.stored_file import replace_file
 from labkit.base.types import JsonDict
 from labkit.load.run import LOADS_MAX, Load, start_load
 from labkit.load.subject import DeploymentSubject, LoadSubject, ServiceSubject
@@ -33,18 +37,45 @@ class Clusters(Protocol):
     async def kubernetes(self) -> KubernetesManager: ...
 
 
+class StoredLoad:
+    """The results of a load run from before the lab last stopped."""
+
+    def __init__(self, record: JsonDict) -> None:
+        self._summary, self._timeline = dict(record["summary"]), dict(record["timeline"])
+        self.id, self.ended_at = str(self._summary["id"]), float(self._summary["ended_at"])
+
+    async def stop(self) -> None:
+        """Do nothing: the run has ended."""
+
+    def summary(self) -> JsonDict:
+        """Return the totals and latency percentiles."""
+        return self._summary
+
+    def timeline(self) -> JsonDict:
+        """Return the summary with the timeline."""
+        return self._timeline
+
+
 class Loads:
-    """The eight most recent load runs of a lab."""
+    """The eight most recent load runs of a lab.
 
-    def __init__(self, lab: Clusters) -> None:
+    With `file`, their results outlast a stop, because a lesson's checks judge them.
+    """
+
+    def __init__(self, lab: Clusters, file: Path | None = None) -> None:
         self._lab = lab
-        self._loads: dict[str, Load] = {}
+        self._file = file
+        self._loads: dict[str, Load | StoredLoad] = {}
+        if file:
+            with suppress(OSError, ValueError, KeyError, TypeError):  # they can be run again
+                stored = map(StoredLoad, json.loads(file.read_bytes()))
+                self._loads = {load.id: load for load in stored}
 
-    def every(self) -> list[Load]:
+    def every(self) -> list[Load | StoredLoad]:
         """Return the load runs in the order in which they started."""
         return list(self._loads.values())
 
-    def get(self, identifier: str) -> Load:
+    def get(self, identifier: str) -> Load | StoredLoad:
         """Return a load run by id. Raises NotFound."""
         try:
             return self._loads[identifier]
@@ -63,6 +94,12 @@ class Loads:
     async def close(self) -> None:
         """Stop every load run."""
         await asyncio.gather(*(load.stop() for load in self.every()))
+        if self._file:
+            records = [
+                {"summary": load.summary(), "timeline": load.timeline()} for load in self.every()
+            ]
+            with suppress(OSError):  # a lab on a full disk must still stop
+                await asyncio.to_thread(replace_file, self._file, json.dumps(records))
 
 
 async def find_subject(lab: Clusters, word: str, space: str) -> LoadSubject:
