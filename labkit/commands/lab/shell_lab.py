@@ -14,7 +14,8 @@ from labkit.kubeapi.programs import TERMINAL_SCRIPTS
 LAB_VARIABLE = "LABKIT_LAB"
 """The name of a shell's lab, for its prompt. It selects nothing."""
 
-# A function can move its shell to the practice lab, and scripts do not inherit it.
+# A function can move its shell to the practice lab, and scripts do not inherit it. In a pipeline
+# it would move only a subshell, so there the drill stays with the shell.
 _SH = """\
 case $- in *i*)
 PS1="($LABKIT_LAB) ${PS1#"${_labkit_prompt-}"}"; _labkit_prompt="($LABKIT_LAB) ";
@@ -22,7 +23,7 @@ alias labkit >/dev/null 2>&1 || eval 'labkit() {
     case "${1-} ${2-}" in
         *" "check|*" "hint|*" "show|*" "again|*" "solution|*" "stop) ;;
         *" "list|*" "assign|*" "-h|*" "--help) ;;
-        "drill "*|"exam start") eval "$(command labkit env --builtin practice)" ;;
+        "drill "*|"exam start") [ -t 1 ] && eval "$(command labkit env --builtin practice)" ;;
     esac;
     command labkit "$@";
 }';

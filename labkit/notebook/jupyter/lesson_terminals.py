@@ -71,7 +71,7 @@ def start_in_lessons(manager: Any, root: Path, scripts: Path) -> None:
             name, directory = _location(root, options.pop("lab", None), options.get("cwd"))
             lab = find_lab(name)
         except LabkitError as error:
-            raise web.HTTPError(404, "%s", error.message) from error
+            raise web.HTTPError(404, error.message) from error
         environment = {**variables, **(lab.environment() if lab else {}), LAB_VARIABLE: name}
         environment.update(options.get("extra_env") or {})
         options.update(cwd=str(directory), shell_command=command, extra_env=environment)
