@@ -65,7 +65,10 @@ def test_an_exercise_keeps_its_lab_and_names_until_it_is_started_again(course, o
         kernel.run("password = 'hunter2'", "added")
         assert score(kernel.run("%check", "added").outputs) == 10
     assert objects(own_lab) == set()
-    shell('eval "$(labkit env --builtin exercise-07)"; labkit down; docker volume create notes', course)
+    shell(
+        'eval "$(labkit env --builtin exercise-07)"; labkit down; docker volume create notes',
+        course,
+    )
     with closing(Kernel(directory)) as kernel:
         assert "ledger" in kernel.run("docker ps\ndocker volume ls", "added").text
         assert kernel.run("seed, 'password' in dir()", "added").text.strip() == "(5, False)"
