@@ -127,6 +127,7 @@ def _journey(flow: JsonDict, answer: JsonDict | None, names: Mapping[str, str]) 
         "answer": "" if answer is None else answer["payload"]["opening"] or answer["summary"],
         "outcome": _outcome(flow, answer),
         "lost": not flow["arrived"],
+        "has_caveat": bool(flow["why"]),
         "stations": stations,
         "steps": steps,
     }
@@ -188,7 +189,7 @@ def _steps(flow: JsonDict, names: Mapping[str, str]) -> Iterator[JsonDict]:
                 "both were on one local network."
                 if out
                 else f"The container {container} receives an ordinary Ethernet frame. It never "
-                "sees the outer headers."
+                "sees any outer headers."
             )
             yield _step(station, hop, say, flow, lost=lost)
             continue

@@ -94,8 +94,9 @@ class PacketsView {
     }
     const ladder = headerLadder(picture(route.ladder, root), steps);
     stage.setAttribute("viewBox", route.scene.box);
-    details.replaceChildren(this.summary, list, ...(route.lost ? [] : [outcome]), ladder);
-    return [...(route.lost ? [outcome] : []), stage, steps.bar, details];
+    const isProminent = route.lost || route.has_caveat;
+    details.replaceChildren(this.summary, list, ...(isProminent ? [] : [outcome]), ladder);
+    return [...(isProminent ? [outcome] : []), stage, steps.bar, details];
   }
 
   // Updates only the elements that change between steps.

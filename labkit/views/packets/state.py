@@ -117,6 +117,7 @@ def _journey(
         "stations": [*stations, *_never_reached(flow, names)],
         "steps": steps,
         "lost": not flow["arrived"],
+        "has_caveat": bool(flow["why"]),
         "outcome": _outcome(flow, answer),
         "duration": _micros(flow["duration_ns"]),
     }

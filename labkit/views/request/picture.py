@@ -81,7 +81,7 @@ def read(client: LabClient, words: list[str]) -> JsonDict:
     if not legs:
         raise NotFound(
             f"the newest capture has no request to {name or 'a pod'}; a client that cannot resolve "
-            "the name sends none",
+            "the name sends none, and a pod that starts during a capture is not captured",
             hint=_RECORD,
         )
     by_address = services_at(services)
@@ -205,7 +205,7 @@ def request_story(
         left = x - diagram.pill_width(label) / 2
         shapes.rect(left, chosen_y - 9, diagram.pill_width(label), 18, fill="var(--back)", radius=9)
         diagram.pill(shapes, left, chosen_y - 9, label, diagram.PLAIN)
-        stops.append((x, chosen_y - 9))
+        stops.append((x, chosen_y - 16))
     stops.append((right + 6, chosen_y - _ENDPOINT_H / 2) if is_seen else stops[-1])
     background, frames = Placed("path", pool.add(shapes), 0, 0), []
     for number, (step, (x, y)) in enumerate(zip(steps, stops, strict=False)):
