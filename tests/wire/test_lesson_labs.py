@@ -190,6 +190,8 @@ def test_a_lesson_resumes_and_gives_way_after_a_move_to_its_own_kernel(own, monk
     assert first_page(port) == "second"
     use(lab)
     assert page(port) == "first"
+    enter(own, 3)
+    assert wait_until(lambda: not second.paths.pid_file.exists(), 90, every_s=0.1)
 
 
 def test_a_discarded_lab_is_restored_whole_and_repaired_with_the_others(own, tmp_path):
@@ -240,10 +242,12 @@ def test_a_swarm_comes_back_with_the_same_tasks_and_faults(own):
     lab, port = enter(own, 1), unused_port()
     run(lab.paths, "swarm up --managers 1 --workers 1")
     options = f"--name web --replicas 2 --restart-condition none --init -p {port}:8000"
-    run(lab.paths, f"docker service create -q {options} busybox {server('task')}")
+    options += " --health-cmd 'wget -qO- 127.0.0.1:8000' --health-interval 1s --health-retries 30"
+    slow_server = server("task").replace("exec", "sleep 1; exec")
+    run(lab.paths, f"docker service create -q {options} busybox {slow_server}")
     run(lab.paths, "nodes add broken")
     run(lab.paths, "chaos kill broken")
-    run(lab.paths, "chaos isolate broken")
+    run(lab.paths, "chaos partition broken")
     run(lab.paths, "docker context use manager-1")
     tasks = "docker service ps web --format '{{.ID}} {{.DesiredState}} {{.Error}}'"
     before = run(lab.paths, tasks)
@@ -254,6 +258,7 @@ def test_a_swarm_comes_back_with_the_same_tasks_and_faults(own):
     task = before.split()[0]
     container = run(lab.paths, "docker inspect -f {{.Status.ContainerStatus.ContainerID}} " + task)
     assert any(lab.paths.home.glob(f"hosts/*/docker/containers/{container.strip()}"))
+    assert "broken now" in run(lab.paths, "chaos ls")
     assert re.search("broken.*dead", run(lab.paths, "nodes ls"))
     assert "not everything" not in lab.paths.daemon_log.read_text()
     for number in (2, 3):

@@ -28,11 +28,13 @@ if TYPE_CHECKING:
     from labkit.daemon.labkitd.boxes import BoxRegistry
     from labkit.daemon.nodes.kubernetes import KubernetesManager
     from labkit.host.engine.engine import Engine
+    from labkit.host.engine.model.container import Container
 
 _LOG = logging.getLogger("labkit.daemon")
 _CHECK_EVERY_S = 1.0
 _POLL_S = 0.05
 _RESUME_TIMEOUT_S = 20.0
+_HEALTH_WAIT_NS = 3 * 10**9
 _SIBLING_TIMEOUT_S = 5.0
 
 
@@ -195,4 +197,14 @@ def _has_resumed(engine: Engine) -> bool:
     containers = engine.table.by_id.values()
     started = {workload_of(container) for container in containers if container.state.started_at_ns}
     tasks = {workload for workload in engine.suspension.workloads if "/" not in workload}
-    return tasks <= started and not any(map(is_starting, containers))
+    return tasks <= started and not any(map(_is_loading, containers))
+
+
+def _is_loading(container: Container) -> bool:
+    state = container.state
+    if state.status == "running" and (state.health or {}).get("Status") == "starting":
+        # Only a task depends on its first health check, which may be half a minute away.
+        is_new = time.time_ns() - state.started_at_ns < _HEALTH_WAIT_NS
+        if is_new or workload_of(container):
+            return True
+    return is_starting(container)

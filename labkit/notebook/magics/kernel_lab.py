@@ -11,7 +11,7 @@ from labkit.base.exam_journal import refuse_during_exam, running_exam
 from labkit.base.lesson_labs import PRACTICE, current_lab, is_enabled
 from labkit.client import lab_selection
 from labkit.client.lab_selection import current_name, find_lab, title_of
-from labkit.client.lesson_labs import select, use
+from labkit.client.lesson_labs import hold, release, select, use
 from labkit.commands.subcommands import load_handler
 from labkit.tutor.lesson_entry import current_directory
 from labkit.tutor.unattended import is_attended
@@ -74,11 +74,12 @@ class KernelLab:
     def _before_cell(self, _info: Any) -> None:
         if self.is_visiting and is_attended(self._shell) and (lab := current_lab()):
             try:
-                use(lab)
+                hold(lab)
             except LabkitError as error:
                 _show_note(f"cannot resume {title_of(lab.name)}: {error.message}")
 
     def _after_cell(self, _result: Any = None) -> None:
+        release()
         if not is_attended(self._shell):
             return
         lab_selection.record_last_cell()

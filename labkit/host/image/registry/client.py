@@ -141,7 +141,7 @@ class RegistryClient:
                 context_for, host, self._options.certificates, verify=endpoint.verify
             )
             async with asyncio.timeout(timeout_s):
-                async with session.get(url, ssl=ssl_context) as response:
+                async with session.get(_local_url(URL(url), {}), ssl=ssl_context) as response:
                     if response.status == 429:
                         raise rate_limited((await read_error(response))[1])
                     if response.status == 403:
