@@ -359,12 +359,13 @@ def verify(call: Call) -> int:
 
 def bundle(call: Call) -> int:
     """Run `images bundle`. Return 1 if an image had to be skipped."""
-    from labkit.client import Client
+    from labkit.client import Client, ensure_daemon
 
     target = Path(call.flags["output"])
     validate_output_path(target)  # before anything is pulled
     names = call.args or call.client.json("GET", "/v1/images/catalog")["bundle"]
     docker = Client(f"unix://{LabPaths.from_environment().docker_socket}")
+    docker.wake = ensure_daemon
     available = [name for name in names if _ensure_image(docker, name, call.surface)]
     if not available:
         raise CommandError("none of these images is available; nothing was written")

@@ -99,6 +99,7 @@ class ImageCache:
         """Add an image to a store under its digest, without a tag. Return False if that fails."""
         digests = [digest for digest, _, _ in image.blobs]
         diff_ids = [layer.diff_id for layer in image.layers]
+        is_restored = False
         with _logging_failure(f"restore {reference}"), store.lease(*digests, *diff_ids):
             try:
                 for digest, role, _ in image.blobs:
@@ -117,8 +118,8 @@ class ImageCache:
                 store.add_image(store.blobs.read(image.id), blobs=image.blobs, origin=image.origin)
                 store.index.set_digest(reference.name, image.digest, image.id)
             self._take_layers(store, diff_ids)
-            return True
-        return False
+            is_restored = True
+        return is_restored  # noqa: RET504 - a failure is logged and leaves it False
 
     def lend_layers(self, store: ImageStoreCore, layers: Iterable[tuple[str, str]]) -> None:
         """Give a store what the cache has of these (diff ID, digest), which must be leased."""
@@ -290,7 +291,7 @@ class ImageCache:
             unused = set(links.all())
             for path in indexes:
                 with closing(ImageIndex(path, readonly=True)) as index:
-                    unused -= set(filter(index.blob_users, unused))
+                    unused -= {digest for digest in unused if index.blob_users(digest)}
             for digest in unused:
                 links.remove(digest)
             store.layers.drain()
