@@ -103,7 +103,15 @@ class Facts:
                 address = None if node == DEFAULT_NODE else node_address(node)
                 services = _read_services(self._owned(Client(address)), _MANAGER_TIMEOUT_S)
         is_unseen = services is None
-        return Engines(containers, networks, services or (), self._nodes, self.observe, is_unseen)
+        return Engines(
+            containers,
+            networks,
+            services or (),
+            self._nodes,
+            self.observe,
+            is_unseen,
+            lambda: self.machine.sockets,
+        )
 
     def _other_engine(self) -> Engines:
         def get(path: str, **query: Any) -> Any:

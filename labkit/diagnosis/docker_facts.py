@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from typing import NamedTuple
 
 from labkit.base.types import Json
 from labkit.diagnosis.hops import Nodes, Server
-from labkit.diagnosis.model import Observer
+from labkit.diagnosis.model import Observer, Sockets
 from labkit.targets.selection import DEFAULT_NODE
 
 PROJECT, COMPOSE_SERVICE = "com.docker.compose.project", "com.docker.compose.service"
@@ -173,6 +173,8 @@ class Engines:
     observe: Observer = field(default=lambda _node, _id: None)
     is_swarm_unseen: bool = False
     """True if no manager has listed the services."""
+    machine: Callable[[], Sockets | None] = field(default=lambda: None)
+    """The sockets of the machine that runs the lab."""
 
     @cached_property
     def names(self) -> set[str]:

@@ -15,15 +15,17 @@ from labkit.diagnosis.docker_facts import (
     Service,
 )
 from labkit.diagnosis.docker_ports import reach_container, reach_published, reach_tasks, unpublished
-from labkit.diagnosis.hops import check_backends, check_listener, fixed_addresses
+from labkit.diagnosis.hops import Server, check_backends, check_listener, fixed_addresses
 from labkit.diagnosis.model import (
     Destination,
     Diagnosis,
+    Sockets,
     alternatives,
     is_local,
     is_public_name,
     listed,
 )
+from labkit.targets.selection import DEFAULT_NODE
 
 _EMBEDDED_DNS = "127.0.0.11"
 _ICC = "com.docker.network.bridge.enable_icc"
@@ -209,22 +211,28 @@ class _Walk:
         nodes |= dict.fromkeys(self._gateways(), source.node)
         if address in nodes and not engines.is_isolated(source):
             self._node_port(nodes[address], address)
+        elif address in nodes:
+            finding = f"{address} is the host, and {self._client.name} has only internal networks"
+            self.result.unknown("network", finding, self._inspect)
+            self.result.probe = None
         else:
-            self._unassigned(address, is_of_host=address in nodes)
+            self._unassigned(address)
 
-    def _unassigned(self, address: str, *, is_of_host: bool) -> None:
+    def _unassigned(self, address: str) -> None:
         lead = self._hosts_lead(address)
         for holder in self._engines.containers if lead else ():
             if self._host in holder.names:
                 actual = f"has {listed(holder.addresses())}" if holder.is_live else holder.condition
                 command = f"{self._client.shell} cat /etc/hosts"
+                if ipaddress.ip_address(address).is_global:
+                    break  # the line may be meant to lead elsewhere
                 self.result.fail("address", f"{lead}{holder.title} {actual}", command)
                 return
         for network, endpoint in self._source.endpoints.items():
             # Another engine shows only its own node's part of an overlay.
             driver = self._engines.network(self._source, network).get("Driver")
             is_complete = driver == "bridge" or (self._engines.nodes.rows and not self._is_unseen())
-            if is_of_host or not is_complete or not endpoint.get("IPAddress"):
+            if not is_complete or not endpoint.get("IPAddress"):
                 continue
             subnet = f"{endpoint['IPAddress']}/{endpoint['IPPrefixLen']}"
             if ipaddress.ip_address(address) in ipaddress.ip_network(subnet, strict=False):
@@ -235,18 +243,31 @@ class _Walk:
         self._outside(address)
 
     def _node_port(self, node: str, address: str) -> None:
-        engines, to = self._engines, self._to._replace(host=address)
-        if not to.port or reach_published(self.result, engines, self._source.node, node, to):
+        engines, result, to = self._engines, self.result, self._to._replace(host=address)
+        if not to.port:
             return
+        # The lab host passes the ports that it does not serve itself on to the user's machine.
+        leads_out = not is_local(address) and (node == DEFAULT_NODE or address in self._gateways())
+        if not reach_published(result, engines, self._source.node, node, to):
+            self._host_program(node, to, leads_out=leads_out)
+        if leads_out and result.failure and not result.proxy:
+            result.probe = None
+
+    def _host_program(self, node: str, to: Destination, *, leads_out: bool) -> None:
+        engines = self._engines
         for container in engines.containers:
             if container.node == node and container.is_live and "host" in container.endpoints:
                 server = engines.server(container)._replace(name="the host")
-                ports = [item.port for item in server.sockets.listeners] if server.sockets else []
-                if not server.sockets or to.port in ports:
-                    check_listener(self.result, server, [address], to)
+                if _has_port(server.sockets, to):
+                    check_listener(self.result, server, [to.host], to)
                     return
-        finding = f"nothing publishes port {to.port} at {address}{unpublished(engines, to)}"
-        self.result.fail("published port", finding, "docker ps; docker service ls")
+        machine = Server("your machine", "", engines.machine())
+        if machine.sockets is None or (leads_out and _has_port(machine.sockets, to)):
+            check_listener(self.result, machine, [to.host], to)
+            self.result.probe = None
+        else:
+            finding = f"nothing publishes port {to.port} at {to.host}{unpublished(engines, to)}"
+            self.result.fail("published port", finding, "docker ps; docker service ls")
 
     def _outside(self, host: str) -> None:
         if self._engines.is_isolated(self._source):
@@ -350,6 +371,10 @@ class _Walk:
                 finding += " (a service of the Compose file has its name only once it is started)"
             finding += f": did you mean {first}?" if first in names else alternatives(first, names)
         self.result.fail("name", finding, self._lookup, "lookup")
+
+
+def _has_port(sockets: Sockets | None, to: Destination) -> bool:
+    return sockets is not None and any(listener.port == to.port for listener in sockets.listeners)
 
 
 def _published_lead(port: int, name: str) -> str:

@@ -113,7 +113,7 @@ def check_listener(
     result: Diagnosis, server: Server, addresses: Sequence[str], to: Destination, lead: str = ""
 ) -> None:
     """Record whether a socket accepts the connection. `lead` says how it got to this port."""
-    name, sockets, command = server.name, server.sockets, f"{server.shell} netstat -ltun"
+    name, sockets, command = server.name, server.sockets, f"{server.shell} netstat -ltun".strip()
     if not to.port:
         return
     if sockets is None:

@@ -2,19 +2,24 @@
 
 from __future__ import annotations
 
+import re
+from collections.abc import Iterator
 from functools import partial
+from itertools import product
 from urllib.parse import unquote
 
 from labkit.base.types import Json
+from labkit.cluster.kube.controllers.gateway_service import service_key
 from labkit.cluster.kube.gateway.attachment import Attachments, Server, attach_routes
 from labkit.cluster.kube.gateway.listeners import gateways_of
 from labkit.cluster.kube.gateway.nginx import matching_rule, matching_server
+from labkit.cluster.kube.ingress.manifests import SERVICE as INGRESS_SERVICE
 from labkit.cluster.kube.ingress.nginx import matching_host, matching_route
 from labkit.cluster.kube.ingress.routes import INGRESS_CLASS, hosts_of, is_managed_ingress
 from labkit.cluster.kube.service_pods import slices_of
 from labkit.diagnosis.kube_facts import INGRESSES, Cluster, kubectl, name_of, namespace_of
 from labkit.diagnosis.model import Destination, Diagnosis, listed
-from labkit.kubeapi.gateway_api import GATEWAY_NAME_LABEL, GATEWAYS
+from labkit.kubeapi.gateway_api import GATEWAY_NAME_LABEL, GATEWAYS, HTTP_ROUTES
 
 Backend = tuple[Json, Json]
 """A Service and one of its ports."""
@@ -147,3 +152,29 @@ def _route_alternatives(attachments: Attachments, server: Server, gateway: str, 
     if rules:
         clauses.append(f"the rules are for {listed(rules)}")
     return "".join(f"; {clause}" for clause in clauses[:3])
+
+
+def routed_requests(cluster: Cluster, namespace: str) -> Iterator[tuple[Json, Destination, str]]:
+    """Yield a request for each plain rule of a namespace's Ingresses and HTTPRoutes, between the
+    proxy's Service and the name of the backend.
+    """
+    proxy = cluster.view.value(INGRESS_SERVICE)
+    for ingress in cluster.all(INGRESSES, namespace) if proxy else ():
+        for rule in ingress["spec"].get("rules") or ():
+            for entry in rule.get("http", {}).get("paths") or ():
+                path, backend = entry.get("path") or "/", entry["backend"].get("service", {})
+                if re.fullmatch(r"[\w/.-]+", path):
+                    to = Destination(rule.get("host") or "localhost", 80, "tcp", "http", path)
+                    yield proxy, to, backend.get("name", "")
+    for route in cluster.all(HTTP_ROUTES, namespace):
+        spec = route["spec"]
+        for parent, rule in product(spec.get("parentRefs") or (), spec.get("rules") or ()):
+            proxy = cluster.view.value(
+                service_key({"metadata": {"namespace": namespace, **parent}})
+            )
+            match, hostnames = (rule.get("matches") or [{}])[0], spec.get("hostnames")
+            ports = proxy["spec"]["ports"] if proxy else ()
+            if len(ports) == 1 and hostnames and rule.get("backendRefs") and set(match) <= {"path"}:
+                path = match.get("path", {}).get("value", "/")
+                to = Destination(hostnames[0], ports[0]["port"], "tcp", "http", path)
+                yield proxy, to, rule["backendRefs"][0]["name"]

@@ -223,6 +223,8 @@ class Walk:
         known += [service["spec"].get("clusterIP") for service in self.cluster.all("services")]
         if address in known:
             result.unknown("listener", f"{address} is served by a node, whose sockets are not read")
+            if result.destination.host.partition(".")[0] != "kubernetes":
+                result.probe = None  # the lab host passes other ports on to the user's machine
         elif is_inside and self.cluster.is_lab:
             finding = f"{lead}no Pod or Service has the address {address}"
             result.fail("address", finding, "kubectl get pods,services -A -o wide")

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from labkit.base.errors import Conflict, InvalidParameter
 from labkit.commands.grammar.dispatch import parse_command_line
 from labkit.commands.grammar.tree import Command
-from labkit.commands.terminal import TerminalSurface
+from labkit.commands.terminal import TerminalSurface, resume_lesson
 from labkit.diagnosis.diagnose import diagnose
 from labkit.diagnosis.model import BROWSER, HOST_NAME, Diagnosis, parse_destination
 from labkit.diagnosis.practice import concerns_drill, is_advice_paused
@@ -69,6 +69,8 @@ def run_in_terminal(argv: Sequence[str]) -> int:
         raise InvalidParameter(
             "the start of a container is drawn only in a notebook", hint="%explain docker run …"
         )
+    if "--help" not in argv:
+        resume_lesson()
     result = explain(argv, surface, "labkit explain")
     if result is not None:
         surface.out(f"{describe(result)}\n")

@@ -57,6 +57,11 @@ def view_source(name: str, words: Sequence[str], lab: Callable[[], LabClient]) -
     args = list(words)
     operands = [word for word in args if word != "--still"]
     operation = f"the {name} view"
+    if name == "compose" and "-n" in operands:
+        cluster = selected_cluster()
+        if cluster is None or cluster.is_lab:
+            return ViewSource(lab(), args)
+        return ViewSource(cluster_source(cluster), args, _note(cluster, "sockets are not seen"))
     if name in _CLUSTER_VIEWS or name in _LAB_CLUSTER_VIEWS:
         cluster = selected_cluster()
         if cluster is None or cluster.is_lab:

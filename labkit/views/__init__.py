@@ -59,8 +59,8 @@ VIEWS: dict[str, ViewEntry] = {
     "mounts": ViewEntry("where the files of containers are stored", "[CONTAINER…]", 20),
     "disk": ViewEntry("disk usage, and how much can be reclaimed"),
     "compose": ViewEntry(
-        "applications of several containers: services, networks, volumes, traffic",
-        "[PROJECT…]",
+        "a whole Compose project, stack or namespace, with its failing connections",
+        "[PROJECT|STACK…] [-n NAMESPACE]",
         20,
     ),
     "packets": ViewEntry(

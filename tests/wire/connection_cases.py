@@ -1,12 +1,20 @@
 """Applications with broken and working connections, and the hop at which each should fail.
 
-A case is `SOURCE DESTINATION [HOST] | HOP | TEXT`. The hop `-` means that the connection works, and
-`?` that nothing can be confirmed. `<name>` is an address or port that the test reads from its lab.
+A case is `SOURCE DESTINATION [HOST] | HOP | TEXT`. The hop `-` means that the connection works,
+`?` that nothing can be confirmed, and `*` any hop.
+`<name>` is an address or port that the test reads from its lab.
 """
 
 from __future__ import annotations
 
 from typing import Any
+
+import pytest
+
+from labkit.base.polling import wait_until
+from labkit.diagnosis.diagnose import diagnose
+from labkit.diagnosis.model import parse_destination
+from labkit.views.connection.picture import describe
 
 RUN = "docker run -d --init --stop-timeout 0 --name"
 DOCKER = f"""
@@ -54,6 +62,7 @@ client frozen:80 | process | paused
 client http://halted | process | signal
 client side:80 | name | network of web
 client up:<web_port> | - |
+client up:18099 | published port | EXPOSE
 client host.docker.internal:80 | name | host-gateway
 client example.com:443 | ? | leave the lab
 gone web:80 | source | exited
@@ -239,3 +248,67 @@ visitor gate-nginx:18095 section.test | HTTPRoute | NoMatchingParent
 visitor gate-nginx:18095 deep.test | endpoints | readiness
 browser localhost:<gate-nginx_port> good.test | - | 200
 """
+
+CALLS = {
+    "gateway": "storefront accounts",
+    "storefront": "catalog cart checkout recommendations",
+    "checkout": "cart payments shipping notifications",
+    "recommendations": "catalog",
+    "accounts": "database",
+    "catalog": "database",
+    "cart": "cache",
+    **dict.fromkeys(("payments", "shipping", "notifications", "database", "cache"), ""),
+}
+
+
+def twelve_services() -> tuple[Any, list[Any]]:
+    """Return an application with three failing connections, for Compose and for Kubernetes."""
+    services: dict[str, Any] = {}
+    objects: list[Any] = [{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "mall"}}]
+    for name, calls in CALLS.items():
+        command = ["httpd", "-f", "-p", {"payments": "127.0.0.1:80", "cache": "81"}.get(name, "80")]
+        variables = {f"{other.upper()}_URL": f"http://{other}" for other in calls.split()}
+        variables |= {"DB_HOST": "databse"} if name == "shipping" else {}
+        common = {"image": "busybox", "command": command}
+        services[name] = common | {"environment": variables, "init": True}
+        env = [{"name": key, "value": value} for key, value in variables.items()]
+        pod = {"containers": [{"name": "main", "env": env, **common}]}
+        spec = {**pod, "terminationGracePeriodSeconds": 0}
+        template = {"metadata": {"labels": {"app": name}}, "spec": spec}
+        deployment = {"selector": {"matchLabels": {"app": name}}, "template": template}
+        objects.append(_object("Deployment", f"mall/{name}", deployment, "apps/v1"))
+        objects.append(_service(f"mall/{name}", name, 80))
+    services["gateway"]["ports"] = ["80"]
+    return {"services": services}, objects
+
+
+def mismatch(case: str) -> str:
+    """Return the diagnosis of a case if it is not the expected one."""
+    question, hop, text = (part.strip() for part in case.split("|"))
+    source, destination, *host = question.split()
+    namespace, _, source = source.rpartition(":")
+    to = parse_destination(destination)._replace(host_header="".join(host))
+    result = diagnose(source, to, namespace=namespace)
+    decisive = result.failure or result.hops[-1]
+    actual = {"ok": "-", "unknown": "?", "failed": decisive.name}[decisive.status]
+    is_right = (
+        hop in (actual, "*") and text in decisive.finding and "contradicts" not in describe(result)
+    )
+    return "" if is_right else f"{case}\n{describe(result)}\n"
+
+
+def check(table: str, values: dict[str, str], timeout_s: float = 15) -> None:
+    """Require every case to hold, once the servers have started."""
+    for name, value in values.items():
+        table = table.replace(f"<{name}>", value)
+    pending = dict.fromkeys(table.strip().splitlines(), "")
+
+    def settled() -> bool:
+        for case in list(pending):
+            pending[case] = mismatch(case)
+            if not pending[case]:
+                del pending[case]
+        return not pending
+
+    if not wait_until(settled, timeout_s, every_s=1):
+        pytest.fail("\n".join(pending.values()), pytrace=False)

@@ -3,25 +3,27 @@
 from __future__ import annotations
 
 import json
+import re
 import shlex
 import subprocess
 import sys
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from labkit.base.polling import wait_until
-from labkit.client import Client
+from labkit.client import Client, LabClient
 from labkit.commands.advice.docker import advise_on_docker
 from labkit.commands.advice.exam_mode import pause_advice, resume_advice
-from labkit.diagnosis.diagnose import diagnose, failure_of
-from labkit.diagnosis.model import parse_destination
-from labkit.views.connection.picture import describe
+from labkit.diagnosis.diagnose import failure_of
+from labkit.views import render_static
 
 from . import connection_cases as cases
 from .conftest import Lab, private_lab
+from .connection_cases import check
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.busybox]
 
@@ -50,36 +52,6 @@ def run(lab: Lab, script: str, stdin: str = "", code: int = 0) -> str:
         )
         assert result.returncode == code, (line, result.stdout, result.stderr)
     return (result.stdout + result.stderr).strip()
-
-
-def mismatch(case: str) -> str:
-    """Return the diagnosis of a case if it is not the expected one."""
-    question, hop, text = (part.strip() for part in case.split("|"))
-    source, destination, *host = question.split()
-    namespace, _, source = source.rpartition(":")
-    to = parse_destination(destination)._replace(host_header="".join(host))
-    result = diagnose(source, to, namespace=namespace)
-    decisive = result.failure or result.hops[-1]
-    actual = {"ok": "-", "unknown": "?", "failed": decisive.name}[decisive.status]
-    is_right = actual == hop and text in decisive.finding and "contradicts" not in describe(result)
-    return "" if is_right else f"{case}\n{describe(result)}\n"
-
-
-def check(table: str, values: dict[str, str], timeout_s: float = 15) -> None:
-    """Require every case to hold, once the servers have started."""
-    for name, value in values.items():
-        table = table.replace(f"<{name}>", value)
-    pending = dict.fromkeys(table.strip().splitlines(), "")
-
-    def settled() -> bool:
-        for case in list(pending):
-            pending[case] = mismatch(case)
-            if not pending[case]:
-                del pending[case]
-        return not pending
-
-    if not wait_until(settled, timeout_s, every_s=1):
-        pytest.fail("\n".join(pending.values()), pytrace=False)
 
 
 @pytest.fixture(scope="module")
@@ -139,6 +111,7 @@ def test_connections_in_a_swarm(lab: Lab) -> None:
     check("caller api:80 | node | partition", {})
     run(lab, "chaos heal\nchaos kill worker-1")
     check("caller api:80 | node | worker-1, which is dead", {})
+    run(lab, "chaos restart worker-1\nswarm down")
 
 
 def apply(lab: Lab, objects: list[Any], wait: str) -> dict[str, str]:
@@ -171,3 +144,38 @@ def test_connections_between_pods(pods: dict[str, str]) -> None:
 def test_requests_through_an_ingress_and_a_gateway(lab: Lab) -> None:
     run(lab, "kube gateway")
     check(cases.ROUTE_CASES, apply(lab, cases.ROUTES, "condition=programmed gateway/gate"))
+
+
+def assert_shows_the_application(view: str, *words: str) -> None:
+    def faults() -> list[str]:
+        return sorted(
+            re.findall(r"✗ (\w+) → (?:http://)?(\w+)", render_static(view, client, words)[1])
+        )
+
+    expected: list[Any] = [("cart", "cache"), ("checkout", "payments"), ("shipping", "databse")]
+    with closing(LabClient()) as client:
+        assert wait_until(lambda: faults() == expected, 40, every_s=1), faults()
+        svg = render_static(view, client, words)[0]
+    assert all(f">{name}</text>" in svg for name in cases.CALLS)
+    [(width, height)] = re.findall(r'viewBox="0 0 (\S+) (\S+)"', svg)
+    assert float(width) <= 940
+    assert float(height) <= 585  # the widget scrolls beyond that
+
+
+def test_the_view_of_a_compose_project_marks_its_failing_connections(lab: Lab) -> None:
+    run(lab, "compose -p mall -f - up -d", json.dumps(cases.twelve_services()[0]))
+    assert_shows_the_application("compose", "mall")
+
+
+@pytest.mark.slow
+def test_the_view_of_a_stack_marks_its_failing_connections(lab: Lab) -> None:
+    run(lab, "docker swarm init")
+    run(lab, "docker stack deploy -c - market", json.dumps(cases.twelve_services()[0]))
+    assert_shows_the_application("compose", "market")
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("pods")
+def test_the_view_of_a_namespace_marks_its_failing_connections(lab: Lab) -> None:
+    apply(lab, cases.twelve_services()[1], "condition=available deployment --all -n mall")
+    assert_shows_the_application("objects", "-n", "mall")

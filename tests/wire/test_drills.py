@@ -36,6 +36,7 @@ from labkit.tutor.review import cards
 from tests.rotation import SEED
 
 from .conftest import Lab, private_lab
+from .drill_connections import CONNECTION_FAULTS, assert_is_diagnosed
 from .drill_fakes import (
     FAKES,
     OTHER_REPAIRS,
@@ -161,6 +162,8 @@ def assert_shows_its_fault(runner: Runner) -> None:
         assert not passes_within(runner, seconds)
     if drill.scenario.url:
         assert kind_of(runner.observation) == kind_of(drill.judge(PAGE, runner.world).found)
+    if fault.name in CONNECTION_FAULTS:
+        assert_is_diagnosed(runner)
     if fault.in_state:
         given = {path.name: path.read_text() for path in runner.directory.iterdir()}
         assert given == drill.given_files(broken=False)

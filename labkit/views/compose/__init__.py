@@ -1,1 +1,1 @@
-"""The compose view: the services, networks and traffic of Compose projects."""
+"""The compose view: the services and connections of Compose projects, stacks and namespaces."""

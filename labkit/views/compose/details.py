@@ -65,7 +65,8 @@ def _facts(project: JsonDict, service: JsonDict) -> list[list[str]]:
         if link["from"] == service["name"] and link["ports"]:
             when = "now or within the last minute" if link["seen"] else "earlier"
             rows.append(["connects to", f"{link['to']}:{', '.join(link['ports'])}, {when}"])
-    return rows
+    faults = [row for row in project["faults"] if service["name"] in (row["from"], row["to"])]
+    return rows + [["fails", row["fault"]] for row in faults]
 
 
 def _container(container: JsonDict, networks: Mapping[str, str]) -> list[str]:

@@ -2,11 +2,13 @@
 
 Services are the nodes of a layered graph that flows from left to right, or downwards if it is too
 deep for the width. An arrow is solid if a connection was observed, and dashed otherwise. A
-service's networks and volumes are labels on its card.
+service's networks and volumes are labels on its card. A large application has small cards, which
+leave those to the details. A connection that fails is red, and is listed below the graph.
 """
 
 from __future__ import annotations
 
+import textwrap
 from collections import Counter
 from collections.abc import Hashable, Mapping
 from dataclasses import dataclass
@@ -18,6 +20,7 @@ from labkit.views.common import diagram
 from labkit.views.common.style import OKABE_ITO
 from labkit.views.common.svg import Drawing, fit
 from labkit.views.compose.layout import Layout, lay_out
+from labkit.views.compose.sources import ApplicationSource
 from labkit.views.compose.state import OUTSIDE, compose_state
 
 if TYPE_CHECKING:
@@ -28,10 +31,13 @@ __all__ = ["NARROW", "WIDE", "describe", "draw", "picture", "rate_key", "size_te
 WIDE, NARROW = 920, 480
 _PAD, _LINE, _PORT_W, _LABEL_W = 18, 21, 124, 66
 _CARD_MIN, _CARD_MAX = 132, 210
+_SMALL_CARD_MIN, _SMALL_GAP, _FULL_CARDS_MAX, _FAULTS_MAX = 96, 30, 5, 6
 _NETWORK_COLOURS = (diagram.NET, diagram.CONTROL, diagram.PLAIN, OKABE_ITO["sky"])
 _MARKS = {
     "healthy": OKABE_ITO["green"],
     "running": OKABE_ITO["green"],
+    "ready": OKABE_ITO["green"],
+    "not ready": OKABE_ITO["vermillion"],
     "starting": OKABE_ITO["orange"],
     "restarting": OKABE_ITO["vermillion"],
     "unhealthy": OKABE_ITO["vermillion"],
@@ -67,7 +73,8 @@ def describe(state: Mapping[str, Any]) -> str:
 
 def _text_project(project: Mapping[str, Any]) -> str:
     names = {network["id"]: network["name"] for network in project["networks"]}
-    lines = [f"Compose project {project['name']}"]
+    lines = [f"{project['kind']} {project['name']}"]
+    lines += [f"✗ {row['fault']}" for row in project["faults"]]
     for service in project["services"]:
         lines += ["", f"service {service['name']}: {service['summary']}"]
         lines += [f"  image     {service['image']}"] if service["image"] else []
@@ -77,6 +84,8 @@ def _text_project(project: Mapping[str, Any]) -> str:
         for link in project["links"]:
             if link["from"] == service["name"] and link["seen"]:
                 lines.append(f"  connects  to {link['to']}:{', '.join(link['ports'])}")
+            elif link["from"] == service["name"] and any(link.get("configured", ())):
+                lines.append(f"  names     {link['to']}:{max(link['configured'])}")
         if service["networks"]:
             lines.append(f"  networks  {', '.join(names[key] for key in service['networks'])}")
         lines += [
@@ -122,29 +131,38 @@ def _edge(link: Mapping[str, Any]) -> tuple[Hashable, Hashable]:
     return (OUTSIDE, link["to"]) if link["from"] == OUTSIDE else link["from"], link["to"]
 
 
+def _is_large(project: Mapping[str, Any]) -> bool:
+    return len(project["services"]) > _FULL_CARDS_MAX
+
+
 def _graph(project: Mapping[str, Any], width: int) -> _Graph:
     layers = {service["name"]: service["layer"] for service in project["services"]}
     columns, available = len(set(layers.values())), width - 2 * _PAD
     ports = {_edge(link)[0]: link["ports"] for link in project["links"] if link["from"] == OUTSIDE}
-    card = (available - (_PORT_W if ports else -_LABEL_W)) / max(1, columns) - _LABEL_W
-    is_horizontal = card >= _CARD_MIN
+    is_large = _is_large(project)
+    card_min, gap_min = (_SMALL_CARD_MIN, _SMALL_GAP) if is_large else (_CARD_MIN, _LABEL_W)
+    card = (available - (_PORT_W if ports else -gap_min)) / max(1, columns) - gap_min
+    is_horizontal = card >= card_min
     if not is_horizontal:
         card = available / max(Counter(layers.values()).values()) - 16
-    card = max(_CARD_MIN, min(_CARD_MAX, card))
-    sizes: dict[Hashable, tuple[float, float]] = {
-        service["name"]: (card, 62 + _LINE * (len(service["networks"]) + bool(service["volumes"])))
-        for service in project["services"]
-    }
+    card = max(card_min, min(_CARD_MIN + 24 if is_large else _CARD_MAX, card))
+    sizes: dict[Hashable, tuple[float, float]] = {}
+    for service in project["services"]:
+        height = 62 + _LINE * (len(service["networks"]) + bool(service["volumes"]))
+        if is_large:
+            height = 40 if is_horizontal else 22
+        sizes[service["name"]] = card, height
     sizes |= {node: (_PORT_W, 12 + 16 * len(published)) for node, published in ports.items()}
     layers |= dict.fromkeys(ports, -1)
     across = {node: size[is_horizontal] for node, size in sizes.items()}
-    layout = lay_out(layers, across, map(_edge, project["links"]), 16)
+    layout = lay_out(layers, across, map(_edge, project["links"]), 10 if is_large else 16)
     depths = {
         layer: max(sizes[node][not is_horizontal] for node in layers if layers[node] == layer)
         for layer in sorted(set(layers.values()))
     }
     spare = (available - sum(depths.values())) / max(1, len(depths) - 1)
-    gap, end = min(150.0, spare) if is_horizontal else _LABEL_W, 0.0
+    row_gap = max(16, 400 / len(depths) - 22) if is_large else _LABEL_W
+    gap, end = min(150.0, spare) if is_horizontal else row_gap, 0.0
     spans: dict[int, tuple[float, float]] = {}
     for layer, depth in depths.items():
         start = end + gap if spans else 0
@@ -172,17 +190,38 @@ def draw(state: Mapping[str, Any], width: int = WIDE, totals: bool = True) -> st
         if y:
             drawing.rect(_PAD, y + 4, width - 2 * _PAD, 1, fill="var(--line)", radius=0)
             y += 8
-        title = fit(f"Compose project {project['name']}", width - 2 * _PAD, 17)
+        title = fit(f"{project['kind']} {project['name']}", width - 2 * _PAD, 17)
         drawing.text(_PAD, y + 30, title, size=17, classes="b")
         graph.left, graph.top = (width - graph.width) / 2, y + 50
-        for link in sorted(project["links"], key=lambda link: bool(link["seen"])):
+        for link in sorted(project["links"], key=lambda link: ("fault" in link, link["seen"])):
             _link(drawing, project, graph, link)
             if link["from"] == OUTSIDE:
                 _published_ports(drawing, project, graph, link)
         for service in project["services"]:
             _service(drawing, project, graph, service, totals)
-        y = _legend(drawing, project, graph.top + graph.height + 18)
+        y = _legend(drawing, project, _faults(drawing, project, graph.top + graph.height + 18))
     return drawing.document(y + 6)
+
+
+def _faults(drawing: Drawing, project: Mapping[str, Any], y: float) -> float:
+    """List the connections that fail; return the next y."""
+    texts = [row["fault"].replace("`", "") for row in project["faults"]]
+    if len(texts) > _FAULTS_MAX:
+        texts[_FAULTS_MAX - 1 :] = [f"and {len(texts) - _FAULTS_MAX + 1} more: select a service"]
+    for text in texts:
+        _cross(drawing, _PAD + 7, y + 7)
+        for line in textwrap.wrap(text, int((drawing.width - 60) / 6.5), break_on_hyphens=False):
+            drawing.text(_PAD + 21, y + 11, line)
+            y += 15
+        y += 4
+    return y + 4 * bool(texts)
+
+
+def _cross(drawing: Drawing, x: float, y: float) -> None:
+    drawing.raw(
+        f'<circle cx="{x:g}" cy="{y:g}" r="7" fill="{diagram.BAD}"/><path stroke="#fff" '
+        f'stroke-width="1.8" d="M{x - 3:g},{y - 3:g} l6,6 m0,-6 l-6,6"/>'
+    )
 
 
 def _legend(drawing: Drawing, project: Mapping[str, Any], y: float) -> float:
@@ -197,11 +236,15 @@ def _legend(drawing: Drawing, project: Mapping[str, Any], y: float) -> float:
         x += diagram.pill(drawing, x, y, label, _network_colour(number)) + 8
         drawing.raw("</g>")
     y += 26 if project["networks"] else 0
-    if project["links"]:
+    if project["links"] and project["kind"] != "Compose project":
+        diagram.arrow(drawing, (_PAD, y + 8), (_PAD + 34, y + 8), weight=1.4, dashed=True)
+        drawing.text(_PAD + 40, y + 12, "named in a variable or a command", classes="s")
+        y += 22
+    elif project["links"]:
         diagram.arrow(drawing, (_PAD, y + 8), (_PAD + 34, y + 8), colour="var(--fg)", weight=2.2)
         drawing.text(_PAD + 40, y + 12, "connected in the last minute", classes="s")
         diagram.arrow(drawing, (_PAD + 232, y + 8), (_PAD + 266, y + 8), weight=1.4, dashed=True)
-        drawing.text(_PAD + 272, y + 12, "depends_on, or idle", classes="s")
+        drawing.text(_PAD + 272, y + 12, "configured, or idle", classes="s")
         y += 22
     unused = [volume["id"] for volume in project["volumes"] if not volume["used"]]
     notes = [f"{', '.join(unused)}: kept, not in use"] if unused else []
@@ -263,6 +306,8 @@ def _link(
     head = diagram.arrowhead(graph.point(tip - direction, across), graph.point(tip, across))
     colour = "var(--fg)" if link["seen"] else "var(--soft)"
     stroke = 'stroke-width="2.2"' if link["seen"] else 'stroke-width="1.4" stroke-dasharray="5 4"'
+    if "fault" in link:
+        colour, stroke = diagram.BAD, 'stroke-width="2.4"'
     ends = _ends(project, link["from"] or f":{link['to']}", link["to"])
     drawing.raw(
         f'<path {ends} fill="none" stroke="{colour}" {stroke} '
@@ -270,11 +315,11 @@ def _link(
         f"<title>{escape(_sentence(link))}</title></path>"
         f'<path {ends} fill="{colour}" d="{head}"/>'
     )
-    if link["from"] != OUTSIDE and link["ports"]:
-        along = (
-            graph.spans[route[0][0]][direction > 0] + graph.spans[route[1][0]][direction < 0]
-        ) / 2
-        x, y = graph.point(along - 6 * direction, (route[0][1] + route[1][1]) / 2)
+    along = (graph.spans[route[0][0]][direction > 0] + graph.spans[route[1][0]][direction < 0]) / 2
+    x, y = graph.point(along - 6 * direction, (route[0][1] + route[1][1]) / 2)
+    if "fault" in link:
+        _cross(drawing, x, y)
+    elif link["from"] != OUTSIDE and link["ports"] and not _is_large(project):
         label = fit(":" + ",".join(link["ports"]), _LABEL_W - 6, 11, mono=True)
         half = 3.4 * len(label) + 2
         drawing.raw(f"<g {ends}>")
@@ -309,6 +354,8 @@ def _ends(project: Mapping[str, Any], start: str, end: str) -> str:
 
 
 def _sentence(link: Mapping[str, Any]) -> str:
+    if "fault" in link:
+        return str(link["fault"])
     if link["from"] == OUTSIDE:
         return f"localhost:{', '.join(link['ports'])} leads to {link['to']}"
     phrases = []
@@ -317,7 +364,7 @@ def _sentence(link: Mapping[str, Any]) -> str:
     if link["ports"]:
         when = "connects" if link["seen"] else "has connected"
         phrases.append(f"{link['from']} {when} to {link['to']}:{', '.join(link['ports'])}")
-    return "; ".join(phrases)
+    return "; ".join(phrases) or f"the configuration of {link['from']} names {link['to']}"
 
 
 def _service(
@@ -335,13 +382,24 @@ def _service(
         (colour for colour in (diagram.BAD, diagram.WORK) if colour in colours), diagram.PLAIN
     )
     diagram.box(drawing, x, y, width, height, colour, dashed=not service["containers"], tint=0.12)
+    on_arrows = {link.get("fault") for link in project["links"]}
+    others = [
+        row["from"] or row["to"] for row in project["faults"] if row["fault"] not in on_arrows
+    ]
+    if service["name"] in others:
+        _cross(drawing, x + width, y)
+    if _is_large(project):
+        _small_card(drawing, service, x, y, width, height)
+        drawing.raw("</g>")
+        return
     marks = service["marks"][:_MARKS_MAX]
     for number, mark in enumerate(reversed(marks)):
         _mark(drawing, mark, x + width - 15 - 14 * number, y + 16)
     name = fit(service["name"], width - 22 - 14 * len(marks), 15)
     drawing.text(x + 10, y + 21, name, size=15, classes="b")
     drawing.text(x + 10, y + 38, fit(service["summary"], width - 16), size=12)
-    image = service["image"] if service["containers"] else "required by depends_on"
+    is_absent = not service["containers"] and project["kind"] == "Compose project"
+    image = "required by depends_on" if is_absent else service["image"]
     drawing.text(x + 10, y + 53, fit(image, width - 16, 11.5), size=11.5, classes="s")
     y += 60
     for number, network in enumerate(project["networks"]):
@@ -363,6 +421,19 @@ def _service(
     drawing.raw("</g>")
 
 
+def _small_card(
+    drawing: Drawing, service: Mapping[str, Any], x: float, y: float, width: float, height: float
+) -> None:
+    """Draw a service's name and worst state, and the summary if there is room for two lines."""
+    has_summary = height > 30
+    name = fit(service["name"], width - (10 if has_summary else 26), 13)
+    drawing.text(x + 7, y + 16, name, size=13)
+    if has_summary:
+        drawing.text(x + 7, y + 32, fit(service["summary"], width - 24, 11), size=11, classes="s")
+    for mark in sorted(service["marks"], key=lambda mark: _MARKS.get(mark) == diagram.WORK)[:1]:
+        _mark(drawing, mark, x + width - 12, y + height - 11)
+
+
 def _bytes_transferred(service: Mapping[str, Any], network: str) -> int:
     return sum(
         endpoint["received"] + endpoint["sent"]
@@ -375,9 +446,9 @@ def _bytes_transferred(service: Mapping[str, Any], network: str) -> int:
 def _mark(drawing: Drawing, mark: str, x: float, y: float) -> None:
     """Draw a container's state marker, distinguishable by shape as well as colour."""
     colour = _MARKS.get(mark, "var(--soft)")
-    if mark in ("unhealthy", "failed", "dead", "restarting"):
+    if mark in ("unhealthy", "failed", "dead", "restarting", "not ready"):
         shape = f'<path d="M{x:g},{y - 5:g} l5.5,10 h-11 z" fill="{colour}"/>'
-    elif mark == "healthy":
+    elif mark in ("healthy", "ready"):
         shape = (
             f'<circle cx="{x:g}" cy="{y:g}" r="6" fill="{colour}"/><path fill="none" stroke="#fff" '
             f'stroke-width="1.8" d="M{x - 3:g},{y:g} l2.2,2.3 l4,-4.4"/>'
@@ -395,5 +466,5 @@ def _mark(drawing: Drawing, mark: str, x: float, y: float) -> None:
 
 def picture(client: LabClient, words: list[str]) -> tuple[str, str]:
     """Return the SVG and text of the current state."""
-    state = compose_state(client.json("GET", "/v1/views/compose", query={"project": words}))
+    state = compose_state(ApplicationSource(client, words)())
     return draw(state), describe(state)

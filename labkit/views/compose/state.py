@@ -1,4 +1,4 @@
-"""The compose view's state, computed from GET /v1/views/compose.
+"""The compose view's state, computed from the data of sources.py.
 
 Services are sorted into layers, with dependencies further right. Arrows come from
 depends_on and from connections that the kernel saw in the last minute. For a client that does not
@@ -23,6 +23,7 @@ OUTSIDE = ""
 """The source of all connections through a published port."""
 
 _SERVICES_MAX = 60
+_LAYER_MAX = 6
 _BAD = ("unhealthy", "dead", "failed", "restarting")
 _CONDITIONS = {
     "service_healthy": "healthy",
@@ -37,6 +38,7 @@ def compose_state(data: Mapping[str, Any], remembered: Iterable[Link] = ()) -> J
     """
     names = {resource["project"] for resource in (*data["containers"], *data["volumes"])}
     names |= {resource["project"] for resource in data["networks"]}
+    names.update(dict(data.get("kinds", ())))
     active_links = links_of(data)
     return {
         "projects": [
@@ -89,15 +91,19 @@ def _project(
     for container in containers:
         for need in container["depends_on"]:
             services.setdefault(need["service"], [])
+    services |= {key: [] for project, key in data.get("idle", ()) if project == name}
     left_out = max(0, len(services) - _SERVICES_MAX)
     services = dict(list(services.items())[:_SERVICES_MAX])
-    links = _links(name, services, active_links, remembered_links)
-    layers = layers_of(services, links)
+    connections = [row for row in data.get("connections", ()) if row["project"] == name]
+    links = _links(name, services, active_links, remembered_links, connections)
+    layers = _narrowed(layers_of(services, links), links)
     order = _order(services, links, layers)
     networks = _networks(name, data, [container for key in order for container in services[key]])
     return {
         "name": name,
         "services": [_service(key, services[key], layers[key], networks) for key in order],
+        "kind": dict(data.get("kinds", ())).get(name, "Compose project"),
+        "faults": [row for row in connections if row["fault"]],
         "left_out": left_out,
         "links": links,
         "networks": networks,
@@ -148,6 +154,7 @@ def _links(
     services: Mapping[str, list[JsonDict]],
     active_links: set[Link],
     remembered_links: Iterable[Link],
+    connections: Iterable[JsonDict],
 ) -> list[JsonDict]:
     links: dict[tuple[str, str], JsonDict] = {}
 
@@ -180,6 +187,12 @@ def _links(
         entry["seen"] = entry["seen"] or (owner, source, target, port) in active_links
         if source != OUTSIDE and str(port) not in entry["ports"]:
             entry["ports"].append(str(port))
+    for row in connections:
+        ends = row["from"], row["to"]
+        if ends[0] != ends[1] and services.keys() >= set(ends):
+            link(*ends).setdefault("configured", []).append(row["port"])
+        if row["fault"] and ends in links:
+            links[ends]["fault"] = row["fault"]
     return [links[key] for key in sorted(links)]
 
 
@@ -223,6 +236,23 @@ def layers_of(services: Iterable[str], links: Iterable[Mapping[str, Any]]) -> di
             for other in others:
                 layers[other] = max(layers[other], layers[name] + 1)
     return layers
+
+
+def _narrowed(layers: Mapping[str, int], links: list[JsonDict]) -> dict[str, int]:
+    """Move what does not fit into a layer to a later one, and keep linked services apart."""
+    neighbours: dict[str, set[str]] = {name: set() for name in (OUTSIDE, *layers)}
+    for link in links:
+        neighbours[link["from"]].add(link["to"])
+        neighbours[link["to"]].add(link["from"])
+    limit, sizes = max(_LAYER_MAX, len(layers) // 3), Counter[int]()
+    placed: dict[str, int] = {}
+    for name in sorted(layers, key=lambda name: (layers[name], -len(neighbours[name]))):
+        layer = max((placed[other] + 1 for other in neighbours[name] if other in placed), default=0)
+        while sizes[layer] >= limit:
+            layer += 1
+        placed[name] = layer
+        sizes[layer] += 1
+    return placed
 
 
 def _order(

@@ -10,6 +10,7 @@ import traitlets
 from labkit.views.common.base import LiveView, view_module
 from labkit.views.compose.details import details
 from labkit.views.compose.picture import NARROW, describe, draw, rate_key, size_text
+from labkit.views.compose.sources import ApplicationSource
 from labkit.views.compose.state import Link, compose_state, links_of
 
 if TYPE_CHECKING:
@@ -69,13 +70,13 @@ class ComposeView(LiveView):
     """The traffic rates, as text for each active endpoint in the drawing."""
 
     def __init__(self, client: LabClient, words: list[str], **kwargs: Any) -> None:
-        meter = TrafficMeter()
+        source, meter = ApplicationSource(client, words), TrafficMeter()
         remembered_links: set[Link] = set()
         last_complete = LastCompleteState()
         self._displayed_state: dict[str, Any] = {}
 
         def fetch() -> dict[str, Any]:
-            data = client.json("GET", "/v1/views/compose", query={"project": words})
+            data = source()
             rates = meter.rates(data)
             if rates != self.live:
                 self.live = rates

@@ -5,10 +5,11 @@ It includes the Services that select the pods and the objects that the pods use.
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from labkit.base.errors import InvalidParameter
+from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.types import JsonDict
 from labkit.views.common.frames import WIDTH, Frame, Placed, ShapePool, describe, still
 from labkit.views.common.style import OKABE_ITO
@@ -23,6 +24,7 @@ __all__ = ["objects_state", "parse_workload_args", "picture"]
 
 
 _FRAMES_MAX = 600
+_FEW_DEPLOYMENTS = 3
 _EMPTY_MAX = 3
 """The most empty ReplicaSets to show; a Deployment keeps ten."""
 _MIDDLE_X, _MIDDLE_W = 232, 196
@@ -52,8 +54,25 @@ def parse_workload_args(words: Sequence[str]) -> tuple[str, str]:
     return rest[0] if rest else "", namespace
 
 
+def large_namespace(client: LabClient, words: Sequence[str]) -> str:
+    """Return the namespace if no workload is named and it has too many to mean one, or else ""."""
+    workload, namespace = parse_workload_args(words)
+    if workload:
+        return ""
+    with contextlib.suppress(LabkitError):  # the request for the history reports it
+        deployments = client.json("GET", "/v1/kube/objects/deployments.apps")
+        homes = [deployment["metadata"]["namespace"] for deployment in deployments]
+        if homes.count(namespace or "default") > _FEW_DEPLOYMENTS:
+            return namespace or "default"
+    return ""
+
+
 def picture(client: LabClient, words: list[str]) -> tuple[str, str]:
     """Return the SVG and text of the workload's current state and latest changes."""
+    if namespace := large_namespace(client, words):
+        from labkit.views.compose.picture import picture as application_picture
+
+        return application_picture(client, ["-n", namespace])
     workload, namespace = parse_workload_args(words)
     query = {"word": workload, "namespace": namespace}
     state = objects_state(client.json("GET", "/v1/kube/past", query=query))

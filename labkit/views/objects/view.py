@@ -6,7 +6,8 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from labkit.views.common.frames import FramesView
-from labkit.views.objects.picture import objects_state, parse_workload_args
+from labkit.views.compose.view import ComposeView
+from labkit.views.objects.picture import large_namespace, objects_state, parse_workload_args
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
@@ -49,7 +50,9 @@ class WorkloadHistory:
         return self._history
 
 
-def make(client: LabClient, words: list[str]) -> FramesView:
-    """Return the live view of the named workload, or of the most recently changed one."""
+def make(client: LabClient, words: list[str]) -> FramesView | ComposeView:
+    """Return the live view of the named workload, of the latest, or of a large namespace."""
+    if namespace := large_namespace(client, words):
+        return ComposeView(client, ["-n", namespace])
     past = WorkloadHistory(client, words)
     return FramesView(lambda: objects_state(past()))

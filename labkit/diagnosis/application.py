@@ -1,0 +1,115 @@
+"""The connections that an application's configuration names, each walked without an attempt."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING, NamedTuple
+
+from labkit.base.types import Json
+from labkit.diagnosis.docker_facts import Container, Engines
+from labkit.diagnosis.docker_ports import reach_published
+from labkit.diagnosis.docker_walk import walk_from_container
+from labkit.diagnosis.mentions import in_command, in_variables, variables_of
+from labkit.diagnosis.model import BROWSER, Destination, Diagnosis, is_local
+from labkit.dockerapi.compose_labels import parse_dependencies
+from labkit.targets.selection import DEFAULT_NODE
+
+if TYPE_CHECKING:
+    from labkit.diagnosis.kube_facts import Cluster
+
+_DESTINATIONS_MAX = 20
+
+
+class Connection(NamedTuple):
+    """A connection between two members of an application. "" is outside it, or unknown."""
+
+    source: str
+    target: str
+    diagnosis: Diagnosis
+
+
+def between_containers(
+    engines: Engines, members: Mapping[str, Sequence[Container]], stack: str = ""
+) -> Iterator[Connection]:
+    """Yield the connections of a Compose project or a stack, given its containers by service."""
+    owners = {name: name for name in members}
+    published: dict[str, set[tuple[int, str]]] = {name: set() for name in members}
+    for name, containers in members.items():
+        for container in containers:
+            owners |= dict.fromkeys(container.names, name)
+            if container.is_live and container.node == DEFAULT_NODE:
+                published[name] |= {(item.host_port, item.protocol) for item in container.bindings}
+    for service in engines.services:
+        if stack and service.stack == stack:
+            owners |= dict.fromkeys(service.names, service.short_name)
+            mesh = [port for port in service.ports if port.get("PublishMode") != "host"]
+            published[service.short_name] |= {(p["PublishedPort"], p["Protocol"]) for p in mesh}
+    for name, containers in members.items():
+        for port, protocol in sorted(published[name])[:_DESTINATIONS_MAX]:
+            to = Destination("127.0.0.1", port, protocol)
+            result = Diagnosis(BROWSER, to._replace(host="localhost"))
+            reach_published(result, engines, "", DEFAULT_NODE, to)
+            yield Connection("", name, result)
+        # One that has crashed may have done so for want of a connection.
+        sources = [item for item in containers if item.is_live]
+        sources += [item for item in containers if 0 < item.details["State"]["ExitCode"] < 128]
+        for to in _configured(sources[0], owners) if sources else ():
+            is_own_url = is_local(to.host) and (to.port, to.protocol) in published[name]
+            if not is_own_url:
+                result = walk_from_container(engines, sources[0], to)
+                yield Connection(name, owners.get(to.host, ""), result)
+
+
+def _configured(container: Container, owners: Mapping[str, str]) -> list[Destination]:
+    config = container.details["Config"]
+    argv = [*(config.get("Entrypoint") or ()), *(config.get("Cmd") or ())]
+    destinations = in_variables(variables_of(config.get("Env")), owners)
+    destinations += in_command(" ".join(argv), owners)
+    named = {owners.get(to.host) for to in destinations}
+    for need in parse_dependencies(container.label("com.docker.compose.depends_on")):
+        if need["service"] not in named and need["condition"] != "service_completed_successfully":
+            destinations += [Destination(need["service"].lower(), 0)]
+    return _distinct(destinations)
+
+
+def _distinct(destinations: Sequence[Destination]) -> list[Destination]:
+    return list({to[:3]: to for to in destinations}.values())[:_DESTINATIONS_MAX]
+
+
+def between_pods(
+    cluster: Cluster, namespace: str, members: Mapping[str, Sequence[Json]]
+) -> Iterator[Connection]:
+    """Yield the connections of a namespace, given its Pods by workload."""
+    from labkit.diagnosis.kube_facts import address_of, name_of
+    from labkit.diagnosis.kube_routes import routed_requests
+    from labkit.diagnosis.kube_walk import Walk, walk_from_pod
+
+    workloads = {name_of(pod): name for name, pods in members.items() for pod in pods}
+    services = {name_of(service): service for service in cluster.all("services", namespace)}
+    owners = {name: name for name in members}
+    for name, service in services.items():
+        for pod in cluster.pods_of(service)[:1]:
+            owners[name] = workloads.get(name_of(pod), "")
+    unvisited = dict(services)
+    for name, pods in members.items():
+        for pod in list(filter(address_of, pods))[:1]:
+            destinations = in_variables(cluster.variables(namespace, pod["spec"]), owners)
+            for spec in pod["spec"]["containers"]:
+                argv = [*spec.get("command", ()), *spec.get("args", ())]
+                destinations += in_command(" ".join(argv), owners)
+            for to in _distinct(destinations):
+                first, home = f"{to.host}.{namespace}".split(".")[:2]
+                target = first if home == namespace else ""
+                unvisited.pop(target, None)
+                yield Connection(name, owners.get(target, ""), walk_from_pod(cluster, pod, to))
+    entries = list(routed_requests(cluster, namespace))
+    for name, service in unvisited.items():
+        spec = service["spec"]
+        if spec.get("selector") and spec["type"] != "ExternalName":
+            for port in spec.get("ports") or ():
+                to = Destination(name, port["port"], port["protocol"].lower())
+                entries.append((service, to, name))
+    for service, to, backend in entries:
+        result = Diagnosis("a client", to)
+        Walk(cluster).to_service(result, service, to)
+        yield Connection("", owners.get(backend, ""), result)

@@ -1,0 +1,186 @@
+"""The view's data: Compose projects, and stacks and namespaces in the same form.
+
+To the response of GET /v1/views/compose it adds `kinds`, `idle` (the services without a container)
+and `connections` (those that the configuration names, each with its fault).
+"""
+
+from __future__ import annotations
+
+import contextlib
+import time
+from collections.abc import Iterable, Sequence
+from typing import TYPE_CHECKING, Any
+
+from labkit.base.errors import InvalidParameter, LabkitError, NotFound
+from labkit.base.types import Json, JsonDict
+from labkit.diagnosis.application import Connection, between_containers, between_pods
+from labkit.diagnosis.collect import Facts
+from labkit.diagnosis.docker_facts import COMPOSE_SERVICE, PROJECT, Container, Engines, Service
+from labkit.diagnosis.practice import is_withheld
+from labkit.targets.source import PublicApiSource
+
+if TYPE_CHECKING:
+    from labkit.client import LabClient
+    from labkit.diagnosis.kube_facts import Cluster
+
+_MIN_AGE_S, _CPU_SHARE_DIVISOR = 2.0, 15
+
+
+class ApplicationSource:
+    """The data for `[PROJECT|STACK…]` or `-n NAMESPACE`. Diagnoses are renewed less often."""
+
+    def __init__(self, client: LabClient, words: Sequence[str]) -> None:
+        if "-n" in words and (len(words) != 2 or words[0] != "-n"):
+            raise InvalidParameter(
+                f"cannot read '{' '.join(words)}'", hint="%lab view compose -n NAMESPACE"
+            )
+        self._client, self._names = client, list(words)
+        self._namespace = words[1] if "-n" in words else ""
+        self._additions: JsonDict = {}
+        self._states: list[object] = []
+        self._due_at = 0.0
+
+    def __call__(self) -> JsonDict:
+        """Return the current data. Raises LabkitError."""
+        data: JsonDict = {"taken_at_ns": time.time_ns(), "called": [], "volumes": []}
+        if not self._namespace:
+            data = self._client.json("GET", "/v1/views/compose", query={"project": self._names})
+        containers, started = data.get("containers", []), time.monotonic()
+        states: list[object] = [(row["id"], row["state"]) for row in containers]
+        if states != self._states or started >= self._due_at:
+            self._additions, self._states = self._read({row["id"] for row in containers}), states
+            cost_s = time.monotonic() - started
+            self._due_at = started + max(_MIN_AGE_S, _CPU_SHARE_DIVISOR * cost_s)
+        return data | {key: [*data.get(key, ()), *rows] for key, rows in self._additions.items()}
+
+    def _read(self, compose_ids: set[str]) -> JsonDict:
+        keys = "containers", "networks", "kinds", "idle", "connections"
+        data: JsonDict = {key: [] for key in keys}
+        with Facts(
+            lab=None if isinstance(self._client, PublicApiSource) else self._client
+        ) as facts:
+            if self._namespace:
+                _add_namespace(data, facts.cluster, self._namespace)
+                return data
+            with contextlib.suppress(LabkitError):  # the daemon of an earlier release
+                _add_projects(data, facts.engines, compose_ids)
+                stacks = {service.stack for service in facts.engines.services} - {""}
+                for stack in stacks.intersection(self._names or stacks):
+                    _add_stack(data, facts.engines, stack)
+        return data
+
+
+def _add_connections(data: JsonDict, project: str, connections: Iterable[Connection]) -> None:
+    for source, target, result in connections:
+        failure = None if is_withheld(result) else result.failure
+        title = f"{source or result.source} → {result.destination}"
+        data["connections"].append(
+            {
+                "project": project,
+                "from": source,
+                "to": target,
+                "port": result.destination.port,
+                "fault": f"{title}: {failure.finding}" if failure else "",
+            }
+        )
+
+
+def _add_projects(data: JsonDict, engines: Engines, identifiers: set[str]) -> None:
+    projects: dict[str, dict[str, list[Container]]] = {}
+    for container in engines.containers:
+        if container.id in identifiers and container.label("com.docker.compose.oneoff") != "True":
+            members = projects.setdefault(container.label(PROJECT), {})
+            members.setdefault(container.label(COMPOSE_SERVICE), []).append(container)
+    for project, members in projects.items():
+        _add_connections(data, project, between_containers(engines, members))
+
+
+def _replica(project: str, service: str, name: str, **fields: Any) -> JsonDict:
+    """Return a task or Pod in the form of a project's container."""
+    row: JsonDict = {"project": project, "service": service, "name": name, "id": name, "number": ""}
+    row |= {"exit_code": 0, "was_stopped": False, "error": "", "restarts": 0, "health": None}
+    row |= {key: [] for key in ("depends_on", "networks", "mounts", "talks", "heard")}
+    return row | {"network_mode": "", **fields}
+
+
+def _add_stack(data: JsonDict, engines: Engines, stack: str) -> None:
+    data["kinds"].append((stack, "Stack"))
+    containers = {item.label("com.docker.swarm.task.id"): item for item in engines.containers}
+    members, networks = {}, set[str]()
+    for service in engines.services:
+        if service.stack == stack:
+            own = [containers[task["ID"]] for task in service.tasks if task["ID"] in containers]
+            members[service.short_name] = own
+            networks.update(service.aliases)
+            tasks = [task for task in service.tasks if task["DesiredState"] in ("running", "ready")]
+            data["containers"] += [
+                _task(service, task, containers.get(task["ID"])) for task in tasks
+            ]
+            data["idle"] += [] if tasks else [(stack, service.short_name)]
+    for name in sorted(networks - {network["id"] for network in data["networks"]}):
+        key = name.removeprefix(f"{stack}_")
+        row = {"id": name, "name": name, "key": key, "project": "" if key == name else stack}
+        data["networks"].append(row | {"subnets": ["overlay"], "internal": False})
+    _add_connections(data, stack, between_containers(engines, members, stack))
+
+
+def _task(service: Service, task: Json, container: Container | None) -> JsonDict:
+    networks = []
+    for name in service.aliases:
+        address = ", ".join(container.addresses(name)) if container else ""
+        networks.append({"network": name, "address": address, "received": 0, "sent": 0})
+    ports: JsonDict = {}
+    for port in service.ports:
+        if port.get("PublishMode") != "host":
+            number = str(port["PublishedPort"])
+            ports[f"{number}/{port['Protocol']}"] = [{"HostPort": number}]
+    return _replica(
+        service.stack,
+        service.short_name,
+        f"{service.name}.{task.get('Slot') or task['NodeName']}",
+        image=task["Spec"]["ContainerSpec"]["Image"].partition("@")[0],
+        state=task["Status"]["State"].replace("ready", "starting"),
+        error=task["Status"].get("Err", ""),
+        networks=networks,
+        ports=ports,
+    )
+
+
+def _add_namespace(data: JsonDict, cluster: Cluster | None, namespace: str) -> None:
+    from labkit.cluster.kube.pods import has_ended, is_ready
+    from labkit.diagnosis.kube_facts import WORKLOADS, name_of, why_unready
+
+    if cluster is None:
+        raise NotFound("no Kubernetes cluster is running", hint="%lab kube start")
+    if cluster.view.get(f"namespaces/{namespace}") is None:
+        raise NotFound(f"there is no namespace '{namespace}'", hint="%kubectl get namespaces")
+    data["kinds"].append((namespace, "Namespace"))
+    members: dict[str, list[Json]] = {}
+    for resource in WORKLOADS:
+        members |= {name_of(obj): cluster.pods_of(obj) for obj in cluster.all(resource, namespace)}
+    owned = {name_of(pod) for pods in members.values() for pod in pods}
+    for pod in cluster.all("pods", namespace):
+        if name_of(pod) not in owned and not has_ended(pod):
+            members.setdefault(name_of(pod), []).append(pod)
+    ports: dict[str, JsonDict] = {}
+    for entrance in cluster.entrances:
+        service, number = (
+            cluster.view.value(f"services/{entrance['service']}"),
+            entrance["local_port"],
+        )
+        for pod in cluster.pods_of(service) if service else ():
+            published = ports.setdefault(pod["metadata"]["uid"], {})
+            published[f"{number}/{entrance['protocol']}"] = [{"HostPort": str(number)}]
+    for name, pods in members.items():
+        data["idle"] += [] if pods else [(namespace, name)]
+        for pod in pods:
+            statuses = pod["status"].get("containerStatuses") or ()
+            fields = {
+                "image": ", ".join(spec["image"] for spec in pod["spec"]["containers"]),
+                "state": "ready" if is_ready(pod) else "not ready",
+                "error": "" if is_ready(pod) else why_unready(pod),
+                "restarts": sum(status["restartCount"] for status in statuses),
+                "ports": ports.get(pod["metadata"]["uid"], {}),
+            }
+            data["containers"].append(_replica(namespace, name, name_of(pod), **fields))
+    _add_connections(data, namespace, between_pods(cluster, namespace, members))
