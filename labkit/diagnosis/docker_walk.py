@@ -367,9 +367,9 @@ class _Walk:
             return
         else:
             finding = f"no container or service on {where} is named {host}"
-            if source.label(PROJECT) and not domain:
-                finding += " (a service of the Compose file has its name only once it is started)"
-            finding += f": did you mean {first}?" if first in names else alternatives(first, names)
+            finding += alternatives(first, names) if not domain else f": did you mean {first}?"
+            if source.label(PROJECT) and not finding.endswith("?"):
+                finding += ". A service of the Compose file has its name only once it is started"
         self.result.fail("name", finding, self._lookup, "lookup")
 
 

@@ -92,6 +92,8 @@ class Walk:
                 return
         if node := self.cluster.node_addresses().get(address):
             self._to_node(result, node, address, to)
+        elif self.pod is not None and address == self.address:  # no policy sees this connection
+            check_listener(result, self.cluster.server(self.pod), [address], to, lead)
         else:
             self._to_pod(result, self.cluster.pod_at(address), address, to, lead)
 
@@ -197,8 +199,8 @@ class Walk:
     def _to_pod(
         self, result: Diagnosis, pod: Json | None, address: str, to: Destination, lead: str
     ) -> None:
-        cluster, is_to_itself = self.cluster, address == self.address
-        if self.pod is not None and not is_to_itself:
+        cluster = self.cluster
+        if self.pod is not None:
             peer = _described(pod) if pod else address
             result.hops.append(policy_hop(cluster, self.pod, "egress", peer, address, to))
         if pod is None:
@@ -206,10 +208,10 @@ class Walk:
             return
         if not check_nodes(result, cluster.nodes, self.node, node_of(pod), _NODES):
             return
-        if self.address and not is_to_itself:
+        if self.address:
             peer = _described(self.pod) if self.pod else "outside the cluster"
             result.hops.append(policy_hop(cluster, pod, "ingress", peer, self.address, to))
-        elif not self.address and cluster.all(POLICIES, namespace_of(pod)):
+        elif cluster.all(POLICIES, namespace_of(pod)):
             finding = "the source has no address against which to check the policies"
             result.unknown("ingress policy", finding, f"{kubectl(pod)} get networkpolicies")
         server = cluster.server(pod)

@@ -32,7 +32,7 @@ _CLIENT = re.compile(
 _CLIENT_PORTS = {"redis-cli": 6379, "psql": 5432, "pg_isready": 5432, "mysql": 3306}
 _TAKES_VALUE = re.compile(r"-[a-zA-Z]*[OoXdHUA]|--(header|output|noproxy|data|post-data|request)")
 _ABOUT_NETWORK = re.compile(
-    r"(?i)connect|conn(refused|reset)|dial |resolv|lookup|addr|host |name or"
+    r"(?i)connect|conn(refused|reset)|dial |resolv|lookup|getaddr|host not|name or"
 )
 _NAMED_HOST = re.compile(
     r"(?:(?:address|host name|upstream|resolve) ['\"‘]|lookup (?=\S+(?: on |:))|host: |ENOTFOUND "

@@ -188,7 +188,7 @@ visitor first.direct:8080 | - |
 visitor kubernetes:443 | - |
 shop bank:80 | - |
 shop shop.default:80 | - |
-bank bank.default:80 | - |
+bank bank.default:80 | ingress policy | moat
 bank bank:80 | listener | /etc/hosts
 visitor <node>:<shop_node_port> | - |
 visitor <node>:<bank_node_port> | ingress policy | moat

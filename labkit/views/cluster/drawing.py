@@ -18,8 +18,10 @@ __all__ = ["Piece", "describe", "draw"]
 
 _PAD, _GAP, _COLUMNS = 8, 10, 3
 _CARD_W = (WIDTH - 2 * _PAD - (_COLUMNS - 1) * _GAP) / _COLUMNS
-_HEAD_H, _LINE_H, _TWO_H = 46, 21, 36
-_SERVICE_H = 26
+_HEAD_H, _LINE_H, _TWO_H = 46, 19, 36
+_SERVICE_H, _DENSE_SERVICE_H, _SPACIOUS_MAX = 26, 17, 6
+_BOLD = 1.2
+"""How much wider bold text is than `fit` assumes."""
 _TASKS_MAX, _NODES_MAX, _SERVICES_MAX = 14, 60, 20
 _STRIPES = [OKABE_ITO[name] for name in ("blue", "orange", "purple", "sky", "green", "yellow")]
 _GOOD, _BUSY, _BAD = OKABE_ITO["green"], OKABE_ITO["orange"], OKABE_ITO["vermillion"]
@@ -52,7 +54,7 @@ def draw(moment: Moment) -> tuple[list[Piece], float]:
             break
         service_tasks = [task for task in tasks.values() if task["service"] == key]
         pieces.append(Piece(f"s{key}", _PAD, y, _service(service, service_tasks, stripes[key])))
-        y += _SERVICE_H
+        y += _SERVICE_H if len(services) <= _SPACIOUS_MAX else _DENSE_SERVICE_H
     if not services:
         y = _note(pieces, "No service yet: docker service create --replicas 3 nginx", y)
     y += 8
@@ -132,12 +134,12 @@ def _progress(service: Row, tasks: list[Row]) -> str:
 
 def _service(service: Row, tasks: list[Row], stripe: str) -> Shapes:
     drawing = Shapes()
-    drawing.rect(0, 4, 5, 17, fill=stripe, radius=2)
-    drawing.text(13, 18, fit(service["name"], 170, 14), size=14, classes="b")
-    drawing.text(190, 18, fit(service["image"], 190, 12), size=12, classes="s")
+    drawing.rect(0, 6, 5, 14, fill=stripe, radius=2)
+    drawing.text(13, 18, fit(service["name"], 245 / _BOLD, 13), size=13, classes="b")
+    drawing.text(266, 18, fit(service["image"], 170, 12), size=12, classes="s")
     desired = max(1, _desired_tasks(service, tasks))
     new = [task["version"] == service["version"] for task in tasks if task["state"] == "running"]
-    x, width = 390.0, 110.0
+    x, width = 450.0, 80.0
     drawing.rect(x, 8, width, 9, fill="var(--panel)", stroke="var(--line)", radius=4)
     for count, colour in ((len(new), OKABE_ITO["sky"]), (sum(new), _GOOD)):
         if count:
@@ -188,7 +190,7 @@ def _node(key: str, node: Row, tasks: list[Row], moment: Moment, height: float) 
         radius=9,
     )
     length = 7.0 * len(role) + 14
-    name = fit(node["name"], _CARD_W - length - 30, 14)
+    name = fit(node["name"], (_CARD_W - length - 30) / _BOLD, 14)
     drawing.text(12, 20, name, size=14, classes="b")
     leads = role == "leader"
     fill = OKABE_ITO["blue"] if leads else "var(--back)"
@@ -257,9 +259,9 @@ def _task(task: Row, rows: Rows, stripe: str) -> Shapes:
     drawing = Shapes()
     drawing.rect(8, 2, 4, _task_height(task) - 4, fill=stripe, radius=2)
     _mark(drawing, task["state"], 23, 10.5)
-    name = fit(task_name(task, rows), 130, 12.5)
+    name = fit(task_name(task, rows), 185, 12.5)
     drawing.text(34, 15, name, size=12.5, classes="b" if task["state"] != "running" else "")
-    text_width = _CARD_W - 50 - 7.2 * len(name)
+    text_width = _CARD_W - 50 - (7.4 if task["state"] == "running" else 8.4) * len(name)
     drawing.text(
         _CARD_W - 10, 15, fit(task["image"], text_width, 11), size=11, classes="s", anchor="end"
     )

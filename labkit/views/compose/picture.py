@@ -31,7 +31,7 @@ __all__ = ["NARROW", "WIDE", "describe", "draw", "picture", "rate_key", "size_te
 WIDE, NARROW = 920, 480
 _PAD, _LINE, _PORT_W, _LABEL_W = 18, 21, 124, 66
 _CARD_MIN, _CARD_MAX = 132, 210
-_SMALL_CARD_MIN, _SMALL_GAP, _FULL_CARDS_MAX, _FAULTS_MAX = 96, 30, 5, 6
+_SMALL_CARD_MIN, _SMALL_GAP, _FULL_CARDS_MAX, _FAULTS_MAX = 96, 32, 5, 6
 _NETWORK_COLOURS = (diagram.NET, diagram.CONTROL, diagram.PLAIN, OKABE_ITO["sky"])
 _MARKS = {
     "healthy": OKABE_ITO["green"],
@@ -145,7 +145,7 @@ def _graph(project: Mapping[str, Any], width: int) -> _Graph:
     is_horizontal = card >= card_min
     if not is_horizontal:
         card = available / max(Counter(layers.values()).values()) - 16
-    card = max(card_min, min(_CARD_MIN + 24 if is_large else _CARD_MAX, card))
+    card = max(card_min, min(_CARD_MIN + 4 if is_large else _CARD_MAX, card))
     sizes: dict[Hashable, tuple[float, float]] = {}
     for service in project["services"]:
         height = 62 + _LINE * (len(service["networks"]) + bool(service["volumes"]))
@@ -155,7 +155,7 @@ def _graph(project: Mapping[str, Any], width: int) -> _Graph:
     sizes |= {node: (_PORT_W, 12 + 16 * len(published)) for node, published in ports.items()}
     layers |= dict.fromkeys(ports, -1)
     across = {node: size[is_horizontal] for node, size in sizes.items()}
-    layout = lay_out(layers, across, map(_edge, project["links"]), 10 if is_large else 16)
+    layout = lay_out(layers, across, map(_edge, project["links"]), 14 if is_large else 16)
     depths = {
         layer: max(sizes[node][not is_horizontal] for node in layers if layers[node] == layer)
         for layer in sorted(set(layers.values()))
@@ -426,10 +426,10 @@ def _small_card(
 ) -> None:
     """Draw a service's name and worst state, and the summary if there is room for two lines."""
     has_summary = height > 30
-    name = fit(service["name"], width - (10 if has_summary else 26), 13)
-    drawing.text(x + 7, y + 16, name, size=13)
+    name = fit(service["name"], width - (10 if has_summary else 26))
+    drawing.text(x + 6, y + 16, name, size=12)
     if has_summary:
-        drawing.text(x + 7, y + 32, fit(service["summary"], width - 24, 11), size=11, classes="s")
+        drawing.text(x + 6, y + 32, fit(service["summary"], width - 24, 11), size=11, classes="s")
     for mark in sorted(service["marks"], key=lambda mark: _MARKS.get(mark) == diagram.WORK)[:1]:
         _mark(drawing, mark, x + width - 12, y + height - 11)
 

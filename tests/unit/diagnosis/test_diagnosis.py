@@ -1,0 +1,114 @@
+"""The parts of a diagnosis that need no lab. tests/wire/test_diagnosis.py has the faults."""
+
+from __future__ import annotations
+
+import os
+import socket
+
+import pytest
+
+from labkit.base.errors import InvalidParameter
+from labkit.base.socket_probe import Attempt, Listener, read_listeners, try_connection
+from labkit.diagnosis.docker_facts import Container, Engines
+from labkit.diagnosis.docker_walk import walk_from_container
+from labkit.diagnosis.mentions import after_failure
+from labkit.diagnosis.model import Diagnosis, Sockets, parse_destination
+from labkit.diagnosis.verdict import add_attempt, headline
+from labkit.views.connection.picture import describe, draw
+
+
+def walk(destination: str, *listeners: Listener, is_lab: bool = True) -> Diagnosis:
+    containers = []
+    for number, name in enumerate(("web", "db"), 2):
+        settings = {"Networks": {"app": {"IPAddress": f"172.18.0.{number}", "IPPrefixLen": 16}}}
+        details = {"Id": name, "Name": name, "Config": {}, "State": {"Status": "running"}}
+        containers.append(Container({**details, "NetworkSettings": settings}))
+    network = {"Driver": "bridge", "IPAM": {"Config": [{"Gateway": "172.18.0.1"}]}}
+    sockets = Sockets(listeners, nameservers=["127.0.0.11"]) if is_lab else None
+    engines = Engines(
+        containers,
+        {("default", "app"): network},
+        observe=lambda *_: sockets,
+        machine=lambda: sockets,
+    )
+    return walk_from_container(engines, containers[0], parse_destination(destination))
+
+
+@pytest.mark.parametrize(
+    ("listener", "finding"),
+    [
+        (Listener("tcp", "::", 80), ""),
+        (Listener("tcp", "172.18.0.3", 80), ""),
+        (Listener("tcp", "::", 80, is_v6_only=True), "IPv6 only"),
+        (Listener("tcp", "::1", 80), "loopback"),
+        (Listener("tcp", "172.19.0.3", 80), "only on 172.19.0.3:80"),
+        (Listener("udp", "::", 80), "for UDP"),
+    ],
+)
+def test_a_listener_must_have_the_address_and_protocol(listener: Listener, finding: str) -> None:
+    failure = walk("db:80", listener).failure
+    assert finding in str(failure) if finding else failure is None
+
+
+def test_another_engine_s_sockets_are_unknown() -> None:
+    result = walk("db:80", is_lab=False)
+    assert [hop.status for hop in result.hops] == ["ok", "ok", "unknown"]
+    assert "not confirmed" in headline(result)
+
+
+@pytest.mark.parametrize("to", ["example.com", "db.io", "192.0.2.1", "172.18.0.1", "172.18.0.1:81"])
+def test_what_leads_out_of_the_lab_is_not_tried(to: str) -> None:
+    assert walk(to, Listener("tcp", "::", 80)).probe is None
+
+
+@pytest.mark.parametrize("to", ["db:80", "absent:80"])
+def test_a_fault_that_the_attempt_disproves_is_withdrawn(to: str) -> None:
+    result = walk(to)
+    assert "cannot reach" in headline(result)
+    add_attempt(result, Attempt("connected", "172.18.0.3"), "")
+    assert headline(result) == f"web reaches {to}"
+    assert "contradicts" in describe(result)
+
+
+def test_a_failure_without_a_cause_is_reported_as_such() -> None:
+    result = walk("db:80", Listener("tcp", "::", 80))
+    add_attempt(result, Attempt("timeout", "172.18.0.3"), "<script>")
+    assert "no hop above shows why" in str(result.failure)
+    assert "<script>" not in draw(result)
+
+
+@pytest.mark.parametrize("text", ["", "db:0", "db:70000", "a b", "x://db", "[::1", "u:secret@;:1"])
+def test_a_malformed_destination_is_refused_without_its_password(text: str) -> None:
+    with pytest.raises(InvalidParameter) as error:
+        parse_destination(text)
+    assert "secret" not in str(error.value)
+
+
+@pytest.mark.parametrize(
+    ("command", "output", "expected"),
+    [
+        ("wget -T 3 -qO- api", "", ["http://api:80"]),
+        ("wget -q -O out.html api:81/x", "", ["http://api:81/x"]),
+        ("sh -c echo | nc -u -w 1 dns 53", "", ["dns:53/udp"]),
+        ("redis-cli -h cache ping", "", ["cache:6379"]),
+        ("sh -c psql $DB_URL", "", ["store:5432"]),
+        ("app", "[Errno 111] Connection refused", ["store:5432"]),
+        ("app", "HTTPConnectionPool(host='api', port=5000): Max retries", ["api:5000"]),
+        ("app", 'could not translate host name "pg" to address', ["pg"]),
+        ("nc -l -p 80", "nc: bind: Address already in use", []),
+        ("app", " * Running on http://127.0.0.1:5000\nmain.go:1234 at 12:30:45", []),
+    ],
+)
+def test_destinations_are_read_from_text(command: str, output: str, expected: list[str]) -> None:
+    variables = {"DB_URL": "postgres://user:secret@store/shop", "LISTEN_ADDR": "localhost:80"}
+    assert list(map(str, after_failure(command, variables, output, {"db"}))) == expected
+
+
+def test_an_attempt_agrees_with_the_table_of_listeners() -> None:
+    with socket.socket() as server, socket.socket() as early, socket.socket() as late:
+        server.bind(("127.0.0.1", 0))
+        address, port = server.getsockname()
+        assert try_connection(early, address, port).outcome == "refused"
+        server.listen()
+        assert Listener("tcp", address, port) in read_listeners(os.getpid())
+        assert try_connection(late, address, port).outcome == "connected"
