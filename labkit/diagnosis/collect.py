@@ -89,7 +89,8 @@ class Facts:
         """All engines of the lab, or the other engine that is selected."""
         if not self.engine.lab_node:
             return self._other_engine()
-        containers, networks, managers = [], {}, []
+        containers, managers = [], []
+        networks: dict[tuple[str, str], Json] = {}
         for node, row in self._nodes.rows.items():
             containers += [Container(details, node) for details in row.get("containers", ())]
             networks |= {(node, network["Name"]): network for network in row.get("networks", ())}

@@ -65,6 +65,17 @@ class Cluster:
                 variables[entry["name"]] = value
         return variables
 
+    def workloads(self, namespace: str) -> dict[str, list[Json]]:
+        """Return a namespace's Pods by workload. Any other Pod that has not ended is its own."""
+        members: dict[str, list[Json]] = {}
+        for resource in WORKLOADS:
+            members |= {name_of(obj): self.pods_of(obj) for obj in self.all(resource, namespace)}
+        owned = {name_of(pod) for pods in members.values() for pod in pods}
+        for pod in self.all("pods", namespace):
+            if name_of(pod) not in owned and not has_ended(pod):
+                members.setdefault(name_of(pod), []).append(pod)
+        return members
+
     def pod_at(self, address: str) -> Json | None:
         pods = [pod for pod in self.all("pods") if address_of(pod) == address]
         return next((pod for pod in pods if not pod["spec"].get("hostNetwork")), None)
@@ -110,10 +121,12 @@ def label_text(labels: Mapping[str, str]) -> str:
 
 
 def why_unready(pod: Json) -> str:
-    """Return why a Pod is not ready, as the predicate of a sentence."""
+    """Return why a Pod is not ready, as the predicate of a sentence, or "" if it is."""
     status = pod.get("status", {})
     if is_terminating(pod):
         return "is terminating"
+    if is_ready(pod):
+        return ""
     if has_ended(pod):
         return f"has ended ({status['phase']})"
     if not node_of(pod):

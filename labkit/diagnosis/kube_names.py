@@ -121,7 +121,8 @@ class Lookup:
         for pod in pods:
             spec = pod["spec"]
             if (spec.get("hostname"), spec.get("subdomain")) == (hostname, name):
-                return f"only a ready Pod has a name, and {name_of(pod)} {why_unready(pod)}"
+                state = why_unready(pod) or "is not an endpoint yet"
+                return f"only a ready Pod has a name, and {name_of(pod)} {state}"
             if hostname in (name_of(pod), spec.get("hostname")):
                 return (
                     f"Pod {name_of(pod)} needs the hostname {hostname} and the subdomain {name} (a "

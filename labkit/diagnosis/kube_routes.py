@@ -173,7 +173,7 @@ def routed_requests(cluster: Cluster, namespace: str) -> Iterator[tuple[Json, De
                 service_key({"metadata": {"namespace": namespace, **parent}})
             )
             match, hostnames = (rule.get("matches") or [{}])[0], spec.get("hostnames")
-            ports = proxy["spec"]["ports"] if proxy else ()
+            ports = proxy["spec"]["ports"] if proxy else []
             if len(ports) == 1 and hostnames and rule.get("backendRefs") and set(match) <= {"path"}:
                 path = match.get("path", {}).get("value", "/")
                 to = Destination(hostnames[0], ports[0]["port"], "tcp", "http", path)

@@ -147,21 +147,14 @@ def _task(service: Service, task: Json, container: Container | None) -> JsonDict
 
 
 def _add_namespace(data: JsonDict, cluster: Cluster | None, namespace: str) -> None:
-    from labkit.cluster.kube.pods import has_ended, is_ready
-    from labkit.diagnosis.kube_facts import WORKLOADS, name_of, why_unready
+    from labkit.diagnosis.kube_facts import name_of, why_unready
 
     if cluster is None:
         raise NotFound("no Kubernetes cluster is running", hint="%lab kube start")
     if cluster.view.get(f"namespaces/{namespace}") is None:
         raise NotFound(f"there is no namespace '{namespace}'", hint="%kubectl get namespaces")
     data["kinds"].append((namespace, "Namespace"))
-    members: dict[str, list[Json]] = {}
-    for resource in WORKLOADS:
-        members |= {name_of(obj): cluster.pods_of(obj) for obj in cluster.all(resource, namespace)}
-    owned = {name_of(pod) for pods in members.values() for pod in pods}
-    for pod in cluster.all("pods", namespace):
-        if name_of(pod) not in owned and not has_ended(pod):
-            members.setdefault(name_of(pod), []).append(pod)
+    members = cluster.workloads(namespace)
     ports: dict[str, JsonDict] = {}
     for entrance in cluster.entrances:
         service, number = (
@@ -177,8 +170,8 @@ def _add_namespace(data: JsonDict, cluster: Cluster | None, namespace: str) -> N
             statuses = pod["status"].get("containerStatuses") or ()
             fields = {
                 "image": ", ".join(spec["image"] for spec in pod["spec"]["containers"]),
-                "state": "ready" if is_ready(pod) else "not ready",
-                "error": "" if is_ready(pod) else why_unready(pod),
+                "state": "not ready" if why_unready(pod) else "ready",
+                "error": why_unready(pod),
                 "restarts": sum(status["restartCount"] for status in statuses),
                 "ports": ports.get(pod["metadata"]["uid"], {}),
             }
