@@ -43,6 +43,7 @@ nav:
   - Teach:
       - docs/teaching.md
       - docs/reviewing.md
+      - docs/exams.md
       - docs/writing-exercises.md
       - docs/grading.md
       - docs/jupyterhub.md

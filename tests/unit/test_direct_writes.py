@@ -25,6 +25,8 @@ ALLOWED = {
         kubeconfig._pipe_path original._without_answers publish._copy_page
         publish._write_source rehearsal.grade_archive release._write_handout release._write_notebook
         release.release_exercise sandbox._judge_in_own_kernel
+        exam_assignment._write_drill exam_assignment._write_task exam_assignment.assign
+        exam_assignment.judge_task exam_release.release_exam steps.write supervised._copy_exercise
         scaffold.repeat_course seeds.write_deliveries template.create_exercise
     """,
     "the path is the lab's (base/lab_files.py), or in another directory of labkit's own": """
@@ -37,6 +39,7 @@ ALLOWED = {
         move._choose_kernel practice.set_unsolved_drill tools.install_package unexpected._append
     """,
     "the file is one of labkit's records": """
+        supervised.start
         answers._write answers_directory._migrate grade_directory.save_policy
         grade_directory.save_progress grade_directory.save_roster grade_directory.save_settings
         grade_directory.save_statuses learner_copy.set_machine_notice origin.take_course
@@ -51,6 +54,7 @@ ALLOWED = {
         cleanup.remove_drill files.clear_directory hand_in._write learner_copy._remove_if_untouched
         learner_copy._follow_rename
         result.private_file runner._execute runner.run runner.write scaffold._create
+        supervised._build supervised.finish
         lab_trash._replace
     """,
     "the user asked for this file": """

@@ -74,14 +74,16 @@ class Recorder:
 
     def lab(self, task: str) -> LessonLab:
         """Return an opened task's lab. Raises Conflict if it has none on this machine."""
-        work, number = self.attempt.work_on(task), task.removeprefix("task-")
+        work, number = self.attempt.work_on(task), task.removeprefix("task-") or "1"
         if not work:
-            raise Conflict("no task of the exam is open", hint=f"%lab exam task {number or 1}")
+            raise Conflict(
+                "no task of the exam is open", hint=f"%lab exam task {shlex.quote(number)}"
+            )
         lab = lab_of(work[0]["lab"], self.directory)
         if not lab.used_at():
             raise Conflict(
                 f"the lab of task {number} is not on this machine; its recorded work still counts",
-                hint=f"to replace that work by a new attempt: %lab exam task {number} --again",
+                hint=f"to replace that work: %lab exam task {shlex.quote(number)} --again",
             )
         return lab
 

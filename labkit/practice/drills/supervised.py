@@ -8,6 +8,7 @@ import re
 import shutil
 import sys
 import time
+import zipfile
 from collections.abc import Sequence
 from contextlib import closing
 from pathlib import Path
@@ -243,6 +244,14 @@ def extend(call: Call) -> None:
     say(call, f"Now {_time_left(_running(call))}. The instructor will see this extension.")
 
 
+def _holds(path: Path, work: Work) -> bool:
+    try:
+        with zipfile.ZipFile(path) as archive:
+            return archive.read(f"{work.exercise}/{work.exercise}.ipynb") == work.notebook
+    except (OSError, KeyError, zipfile.BadZipFile):
+        return False
+
+
 def refuse(call: Call) -> None:
     """Run a command that only a practice exam has."""
     raise Conflict(
@@ -268,7 +277,13 @@ def finish(call: Call) -> None:
     }
     student = re.sub(r"[^\w.@ -]+", "_", attempt.student)[:60]
     target = recorder.directory / f"{name}-{student}.zip"
-    replace_file(target, Work(name, serialize(document).encode(errors="replace")).archive())
+    work = Work(name, serialize(document).encode(errors="replace"))
+    if os.path.lexists(target) and not _holds(target, work):
+        raise Conflict(
+            f"cannot write {target}: another file has this name",
+            hint=f"rename that file, and run {program(call)} exam finish again",
+        )
+    replace_file(target, work.archive())
     exam_journal.marker_file().unlink(missing_ok=True)
     say(call, "The exam is finished. Hand in this file:", f"    {target}")
     for lab in all_labs():

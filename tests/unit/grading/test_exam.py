@@ -60,6 +60,10 @@ def test_help_is_withheld_from_start_to_finish(exam, capfd):
         assert "supervised" in capfd.readouterr().err
     assert main(["exam", "finish"]) == 0
     assert not is_advice_paused()
+    with chdir("ada"):
+        assert main(["exam", "finish"]) == 0
+        Path("exam-1-ada.zip").write_text("mine")
+        assert main(["exam", "finish"]) != 0
 
 
 def test_a_torn_entry_loses_no_other_and_a_late_file_does_not_count(exam):
