@@ -197,6 +197,8 @@ class PersistentState(ChapterState):
         if not self.journal.part:
             return False
         required = self.lesson.kept_before(number)
+        if number == self.journal.part + 1:
+            self._catch_up(required)
         needed = [e for e in ownership.entries(self.owner) if e.id in self.journal.needed]
         if undone := [step for step in required if step.id not in self.journal.done]:
             reason = f"the result of {undone[0].title}"
@@ -206,6 +208,25 @@ class PersistentState(ChapterState):
             return True
         print(f"Part {number} needs {reason}, so its starting state is built again.")
         return False
+
+    def _catch_up(self, required: list[Step]) -> None:
+        """Run the last `keep` cells if the learner skipped them on the way to the part's task.
+
+        An earlier one could overwrite what a later one did.
+        """
+        journal = self.journal
+        steps = [step for step in self.lesson.steps if step.part == journal.part]
+        skipped = [step for step in required if step.id not in journal.done]
+        has_tried_task = any(step.task and step.id in journal.attempted for step in steps)
+        if not has_tried_task or skipped != required[-len(skipped) :]:
+            return
+        with suppress(CommandError):  # then the state is built
+            for step in skipped:
+                self.entry.enter(self.owner, needs_workdir=self.lesson.needs_workdir(step))
+                self.prepare_step(step)
+                self._rerun(step, step.source)
+                journal.done.add(step.id)
+                print(f"The next part needs {step.title}, so it was run for you.")
 
     def _build(self, number: int) -> list[Step]:
         extension = extension_of(self.shell)
