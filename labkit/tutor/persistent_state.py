@@ -60,6 +60,7 @@ class PersistentState(ChapterState):
         if not self._is_selected or stamp == self._journal_stamp:
             return
         self.journal = Journal.read(path) or self._journal_from_progress()
+        self._in_kernel.clear()  # another kernel may have replaced a box
         self.mark_disturbed()
         self._reset_kernel()
         if self.journal.part:
