@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from string import ascii_uppercase
 from typing import Any
 
-from labkit.coursefiles.markup import source_of, without_marks
+from labkit.coursefiles.markup import read_marks, source_of
 from labkit.coursefiles.private_content import is_for_instructors, public_document
 from labkit.tutor.lesson import Gap, Lesson, Step
 from labkit.tutor.questions import read_question
@@ -229,14 +229,12 @@ def slides_of(lesson: Lesson, document: Mapping[str, Any]) -> list[Slide]:
     steps = {step.id: step for step in lesson.steps}
     parts = {part.id: part.number for part in lesson.parts}
     uses_seed = any(re.search(r"\bseed\b", step.source) for step in lesson.steps)
-    for original in document["cells"]:
+    for original in read_marks(document)["cells"]:
         if is_for_instructors(original):
             builder.add_note(original)
             continue
         [cell] = public_document({"cells": [original]})["cells"]
         tags, cell_id = cell["metadata"].get("tags", ()), cell.get("id")
-        if cell["cell_type"] == "code":
-            cell["source"] = without_marks(source_of(cell))
         if "explanation" in tags:
             builder.add_explanation(cell)
         elif cell["cell_type"] == "markdown":
