@@ -19,6 +19,7 @@ PAGES = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/*.md")])
 # Set by labkit for its own processes.
 INTERNAL = {
     "CELL_RUN",
+    "EXAM_STEP",
     "START",
     "STANDS_IN_FOR",
     "COMPOSE_CELL",
