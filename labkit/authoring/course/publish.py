@@ -220,11 +220,13 @@ def _changed_files(published: WrittenFiles, old: Iterable[str], new: dict[str, P
 def _write_source(course: Course, root: Path) -> dict[str, str]:
     """Write a course that needs no other, without what is private. Return each file's reason."""
     files = supporting_files_with_reasons(course)
-    copied, reasons = dict(files), {}
+    copied = dict(files)
+    reasons: dict[str, str] = {}
     (root / "exercises").mkdir(parents=True)
     for week in course.sections:
         for path in week.chapters:
-            copied[f"notebooks/{path.name}"] = path, f"a chapter of {week.title}, with its answers"
+            reason = f"a chapter of {week.title}; .course has its answers"
+            copied[f"notebooks/{path.name}"] = path, reason
             checks = path.with_suffix(".checks.py")
             if checks.exists():
                 copied[f"notebooks/{checks.name}"] = checks, "the chapter's checks and hints"

@@ -169,7 +169,7 @@ class _Builder:
         if step.ends_chapter:
             self.flush()
             self._title = "The end"
-        lead = []
+        lead: list[dict[str, Any]] = []
         while self._pending and not _DISPLAY.search(self._pending[-1]["source"]):
             lead.insert(0, self._pending.pop())
             if not step.gap:
