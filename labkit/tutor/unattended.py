@@ -57,6 +57,8 @@ def isolate(owner: str, notebook_directory: Path) -> Path:
         directory = Path(parent).resolve() / source.name
         _copy_files(source, directory)
         select(stack.enter_context(temporary_lab(owner, directory)))
+        # Jupyter may kill the kernel while it waits for the lab to go, so the files go first.
+        stack.callback(shutil.rmtree, parent, ignore_errors=True)
         atexit.register(stack.pop_all().close)
     os.environ["LABKIT_COURSE"] = str(course)
     os.environ["LABKIT_ANSWERS"] = str(Path(parent, "answers.json"))
