@@ -32,9 +32,9 @@ class ChapterResumer:
         metadata = current_request(self._shell).get("metadata") or {}
         if self.has_resumed or not metadata.get("cellId"):  # papermill begins with the first cell
             return lines
-        match metadata:
-            case {"labkit": {"id": cell_id}} | {"cellId": cell_id}:  # VS Code, or Jupyter
-                number = chapter_of_cell(self._shell, cell_id)
+        ours = metadata.get("labkit")  # VS Code sends the cell's metadata, and a URI as its ID
+        cell_id = ours.get("id") if isinstance(ours, dict) else metadata["cellId"]
+        number = chapter_of_cell(self._shell, str(cell_id))
         if not number:
             return lines
         from labkit.tutor.parts import resume
