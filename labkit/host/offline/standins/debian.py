@@ -52,12 +52,16 @@ exit 100
 """
 
 
-def _add_accounts_tools(root: RootBuilder) -> None:
-    """Add the scripts and PAM files that `su`, `passwd` and `adduser` need."""
+def _add_adduser(root: RootBuilder) -> None:
     text = files("labkit.host.offline.standins").joinpath("files", "debian-accounts.sh").read_text()
     root.text("usr/sbin/adduser", text, 0o755)
     for name in ("addgroup", "delgroup", "deluser"):
         root.symlink(f"usr/sbin/{name}", "adduser")
+
+
+def _add_accounts_tools(root: RootBuilder) -> None:
+    """Add the scripts and PAM files that `su`, `passwd` and `adduser` need."""
+    _add_adduser(root)
     root.folder("etc/skel")
     modules = [path for directory in ("/lib", "/usr/lib") for name in _PAM_MODULES
                for path in sorted(Path(directory).glob(f"*-linux-*/security/{name}"))]  # fmt: skip
@@ -87,6 +91,8 @@ def _add_packages(root: RootBuilder) -> list[PackageSource]:
     records = base_records()
     add_debian_accounts(root)
     add_records(root, records)
+    if "usr/sbin/adduser" not in root:  # since Debian 13, apt does not depend on it
+        _add_adduser(root)
     add_pam_settings(root)
     add_apt_settings(root)
     return [package.source for package in records if package.name in BASE_PACKAGES]

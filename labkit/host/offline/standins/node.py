@@ -96,13 +96,13 @@ def _unpack(root: RootBuilder, tarball: Path, directory: str) -> None:
 def _finish(root: RootBuilder, packages: Sequence[DebianPackage]) -> None:
     top = next(package.root for package in packages if package.name == "nodejs")
     _add_builtins(root, packages)
-    _add_modules(root, top, "npm")
-    if f"{_MODULES}/npm/package.json" not in root:
-        # Debian's nodejs has no npm, and Debian's npm needs 400 packages.
-        tarball = _from_registry("npm", "10.9.2")
-        if tarball is not None:
-            _unpack(root, tarball, f"{_MODULES}/npm")
-    _add_modules(root, top, "corepack")
+    for name, version in (("npm", "10.9.2"), ("corepack", "0.32.0")):
+        _add_modules(root, top, name)
+        if f"{_MODULES}/{name}/package.json" not in root:
+            # Debian's nodejs has neither, and Debian's npm needs 400 packages.
+            tarball = _from_registry(name, version)
+            if tarball is not None:
+                _unpack(root, tarball, f"{_MODULES}/{name}")
     if f"{_MODULES}/corepack/dist/lib/corepack.cjs" in root:
         root.text(f"{_MODULES}/corepack/dist/corepack.js", _COREPACK % "", 0o755)
         for name in _MANAGERS:
