@@ -27,6 +27,7 @@ docker network create -o com.docker.network.bridge.enable_icc=false lonely
 docker network connect --alias site other web
 {RUN} shy --network app --network-alias pool -p 80 busybox httpd -f -p 127.0.0.1:80
 {RUN} far --network other busybox httpd -f
+{RUN} six --network app --sysctl net.ipv6.bindv6only=1 busybox httpd -f
 {RUN} old --expose 18099 busybox httpd -f
 {RUN} plain busybox sleep 1d
 {RUN} linked --link old:legacy busybox sleep 1d
@@ -54,6 +55,7 @@ client web:81 | listener | :80, not on port 81
 client web:<web_port> | listener | publishes on the host
 client web:80/udp | listener | for TCP
 client shy:80 | listener | 127.0.0.1:80
+client six:80 | listener | IPv6 only
 client pool:80 | listener | 1 of 2
 client localhost:80 | listener | that container itself
 client stale:80 | listener | /etc/hosts
