@@ -352,9 +352,11 @@ class _Walk:
         self.result.fail("name", finding, command, "lookup")
 
     def _unknown_name(self) -> None:
-        host, source, names = self._host, self._source, set()
+        host, source, names = self._host, self._source, set[str]()
         for network in self._dns_networks:
-            names |= {item.name for item in self._engines.services if network in item.aliases}
+            for service in self._engines.services:
+                if network in service.aliases:
+                    names.update(service.aliases[network] or [service.name])
             for other in self._engines.containers:
                 if self._engines.shares(source, other, network) and not other.label(SWARM_SERVICE):
                     names.add(other.label(COMPOSE_SERVICE) or other.name)

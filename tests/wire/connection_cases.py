@@ -42,7 +42,6 @@ docker network connect --alias site other web
 {RUN} gone --network app busybox false
 docker wait gone
 docker exec halted sh -c 'until nc 127.0.0.1 80 </dev/null; do :; done; killall -STOP httpd'
-docker pause frozen
 """
 DOCKER_CASES = """
 client web:80 | - | accepted
@@ -60,7 +59,6 @@ client pool:80 | listener | 1 of 2
 client localhost:80 | listener | that container itself
 client stale:80 | listener | /etc/hosts
 client gone:80 | name | exited with code 1
-client frozen:80 | process | paused
 client http://halted | process | signal
 client side:80 | name | network of web
 client up:<web_port> | - |

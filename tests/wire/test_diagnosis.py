@@ -179,3 +179,10 @@ def test_the_view_of_a_stack_marks_its_failing_connections(lab: Lab) -> None:
 def test_the_view_of_a_namespace_marks_its_failing_connections(lab: Lab) -> None:
     apply(lab, cases.twelve_services()[1], "condition=available deployment --all -n mall")
     assert_shows_the_application("objects", "-n", "mall")
+
+
+@pytest.mark.root  # an ordinary user may have no cgroup freezer
+@pytest.mark.usefixtures("containers")
+def test_a_paused_container_is_named_although_its_kernel_accepts(lab: Lab) -> None:
+    run(lab, "docker pause frozen")
+    check("client frozen:80 | process | paused", {})

@@ -136,7 +136,9 @@ def _stopped_pod(line: TypedLine, output: str, kubectl: _Kubectl) -> str | None:
 
 def _process(line: TypedLine, error: str, _: _Kubectl) -> str | None:
     """Explain the failure of a command in a Pod."""
-    if line.verb not in ("exec", "run") or not re.search("terminated|OCI runtime", error):
+    is_refused = re.search(r"(?m)^(error: |Error from server|The Pod )", error)
+    has_run = re.search("terminated|OCI runtime", error) or (line.verb == "run" and not is_refused)
+    if line.verb not in ("exec", "run") or not has_run:
         return None
     name, *argv = line.operands
     if advice := explain_failure(Process(argv, error)):
