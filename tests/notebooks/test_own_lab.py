@@ -122,6 +122,8 @@ def test_a_task_is_judged_by_the_state_and_missing_state_is_built(tab):
     tab.run("last")
     assert "Part 2 of 2" in tab.add("%lab again")
     assert "last" not in tab.run("look").split()
+    reply = tab.kernel.client.complete("%%kubectl apply -f -\nkind: De", reply=True, timeout=60)
+    assert "DeprecationWarning" not in reply["content"]["matches"]
 
 
 def test_an_upgrade_in_mid_chapter_loses_nothing(private_lab, tmp_path, request):

@@ -12,6 +12,7 @@ if TYPE_CHECKING:
 __all__ = ["candidates", "install", "uninstall"]
 
 _MAGIC = re.compile(r"(?:^|=\s*)\s*%{1,2}(docker|compose|kubectl|lab|explain)\b([^\n]*)\Z")
+_IN_BODY = re.compile(r"(#.*\n)*%%(docker|compose|kubectl)\b.*\n")
 _LAST_WORD = re.compile(r"(\S*)\Z")
 
 
@@ -21,6 +22,8 @@ def candidates(notebook: Notebook, before_cursor: str) -> tuple[str, list[tuple[
     Return None if the line is not a labkit magic. Errors yield no completions, because Tab must
     never print one.
     """
+    if _IN_BODY.match(before_cursor):  # a manifest or a Dockerfile, where Python has no place
+        return re.split(r"\s", before_cursor)[-1], []
     match = _MAGIC.search(before_cursor.rpartition("\n")[2])
     if match is None or not match[2][:1].isspace():
         return None
