@@ -85,6 +85,7 @@ def test_a_notebook_takes_a_seed(path: Path) -> None:
 def test_a_chapter_runs_from_top_to_bottom(path: Path, lab: LabPaths, tmp_path: Path) -> None:
     need_images(lab, path)
     result = execute(path, tmp_path / "out.ipynb", engine="labkit", seed=7, cwd=tmp_path)
+    remove_everything(lab)  # a chapter does not clean up
     assert any(cell.get("outputs") for cell in result.cells)
     for cell in result.cells:  # a failed command raises nothing
         assert "did not go as planned" not in str(cell.get("outputs")), cell
