@@ -6,7 +6,10 @@ from collections.abc import Mapping
 from typing import Any
 
 from labkit._compat.requirements import UNMET, Finding, Report
+from labkit.judging.card import Card
+from labkit.judging.checklist import Checklist
 from labkit.tutor.attempt import Attempt
+from labkit.tutor.banner import Note
 from labkit.tutor.gaps import judge_gap
 from labkit.tutor.lesson import Gap
 
@@ -21,3 +24,10 @@ def check_gap(shell: Any, gap: Gap, evidence: Mapping[str, Any]) -> Report:
             for result in judge_gap(gap, Attempt(shell, **known)).results
         )
     )
+
+
+def gap_note(text: str, *, good: bool = False, report: Checklist | Report | None = None) -> Note:
+    """Return a card as a Note."""
+    checklist = report.checklist if isinstance(report, Report) else report
+    card = Card("met" if good else "unmet", text, checklist.rows if checklist else ())
+    return Note(card.text, card.html)

@@ -44,7 +44,7 @@ from labkit.grading.replay.session import ReplaySession
 from labkit.grading.replay.settler import Settler
 from labkit.grading.replay.slowdown import SlowdownMeter
 from labkit.grading.reports.output_files import OutputFiles
-from labkit.grading.reports.report import Report, run_all
+from labkit.grading.reports.report import Report, first_code_line, run_all
 from labkit.grading.reports.result import (
     Result,
     conditions_digest,
@@ -498,7 +498,9 @@ def _troubles(journal: Any, notebook: Notebook) -> list[dict[str, Any]]:
             continue
         tail = _output_tail(outcome.outputs)
         text = _scrub(f"{text}\n{tail}" if tail else text)[:_MAX_TROUBLE]
-        errors.append({"cell": _number(notebook, index), "error": text})
+        number = _number(notebook, index)
+        source = first_code_line(_scrub(notebook.cells[number - 1].source)) if number else ""
+        errors.append({"cell": number, "error": text, "source": source})
     return errors[:20]
 
 

@@ -2,19 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from html import escape
-from textwrap import indent
 
-from labkit.base.sanitize import for_terminal
-from labkit.judging.checks import Check, CheckResult, Outcome, evaluate
-from labkit.views.common.style import OKABE_ITO, as_code, with_style
+from labkit.judging.card import Card, Remark, Row, printable, rows_html
+from labkit.judging.checks import Check, CheckResult, Outcome, Verdict, evaluate
 
 __all__ = ["Checklist", "evaluate_all", "result_text", "transcript"]
 
-_MARKS = {"met": "✓", "unmet": "✗", "not judged": "?", "not checked": "·"}
-_COLOURS = {"met": OKABE_ITO["green"], "unmet": OKABE_ITO["vermillion"]}
 _MAX_COMMANDS = 3
 
 
@@ -42,20 +37,26 @@ class Checklist:
         return next((result for result in self.results if result.outcome == "not judged"), None)
 
     @property
+    def rows(self) -> list[Row]:
+        return [row_of(result) for result in self.results]
+
+    def card(self, result: str, remarks: Sequence[Remark] = ()) -> Card:
+        """Return the card that states `result`, with these requirements as its evidence."""
+        return Card(self.outcome, result, self.rows, remarks=remarks)
+
+    @property
     def text(self) -> str:
-        return "\n".join(map(result_text, self.results))
+        return "\n".join(row.text for row in self.rows)
 
     @property
     def html(self) -> str:
-        items = "".join(map(_result_html, self.results))
-        style = "list-style:none;margin:.3em 0;padding:0"
-        return f'<ul class="mathjax_ignore" style="{style}">{items}</ul>'
+        return rows_html(self.rows)
 
     def __repr__(self) -> str:
         return self.text
 
     def _repr_html_(self) -> str:
-        return with_style(self.html)
+        return self.card(f"{self.outcome.capitalize()}.").html
 
 
 def evaluate_all(checks: Iterable[Check], world: object, *, stop: bool = False) -> Checklist:
@@ -83,50 +84,32 @@ def evaluate_all(checks: Iterable[Check], world: object, *, stop: bool = False) 
 
 def result_text(result: CheckResult) -> str:
     """Return one entry of a checklist: the requirement and, unless it is met, the evidence."""
-    lines = [f"  {_MARKS[result.outcome]} {for_terminal(result.check.title)}"]
-    hints = [f"Hint: {hint}" for hint in result.hints]
-    blocks = [*_observations(result), transcript(result), *hints]
-    lines += [indent(_printable(block), " " * 6) for block in blocks if block]
-    return "\n".join(lines)
+    return row_of(result).text
 
 
 def transcript(result: CheckResult) -> str:
     """Return the last commands of a check that is not met, with their output."""
     if result.outcome == "met":
         return ""
-    return _printable("\n".join(map(str, result.commands[-_MAX_COMMANDS:])))
+    return printable("\n".join(map(str, result.commands[-_MAX_COMMANDS:])))
 
 
-def _observations(result: CheckResult) -> list[str]:
-    if result.outcome == "not checked":
-        return ["not checked yet"]
+def row_of(result: CheckResult, points: str = "") -> Row:
+    """Return a check's result as a row of a card."""
+    title = result.check.title
+    observations = describe_losses(title, result.losses)
     if result.outcome == "not judged":
-        return [f"could not be judged, which is not your fault: {result.problem}"]
+        observations = [f"could not be judged, which is not your fault: {result.problem}"]
+    return Row(title, result.outcome, points, observations, transcript(result), result.hints)
+
+
+def describe_losses(title: str, losses: Iterable[Verdict]) -> list[str]:
+    """Return what the failed verdicts of the requirement `title` expected and observed."""
     rows = []
-    for loss in result.losses:
-        if loss.expected != result.check.title:
+    for loss in losses:
+        if loss.expected != title:
             rows.append(("expected:", loss.expected))
         rows.append(("observed:", loss.found or "nothing"))
         if loss.look:
             rows.append(("see with:", loss.look))
     return [f"{label} " + text.replace("\n", "\n" + " " * 10) for label, text in rows]
-
-
-def _printable(text: str) -> str:
-    """Escape the control characters in what may be a container's output."""
-    return "\n".join(for_terminal(line.expandtabs()) for line in text.splitlines())
-
-
-def _result_html(result: CheckResult) -> str:
-    style = f"color:{_COLOURS.get(result.outcome, 'inherit')};display:inline-block;width:1.3em"
-    parts = [
-        f'<b role="img" aria-label="{result.outcome}" style="{style}">{_MARKS[result.outcome]}</b>',
-        as_code(result.check.title),
-    ]
-    block = "margin:.1em 0 .1em 1.3em;white-space:pre-wrap"
-    rows = [as_code(_printable(row)) for row in _observations(result)]
-    parts += [f'<div style="{block};color:var(--lk-soft)">{row}</div>' for row in rows]
-    if commands := transcript(result):
-        parts.append(f'<pre style="{block}">{escape(commands)}</pre>')
-    parts += [f'<div style="{block}">Hint: {as_code(hint)}</div>' for hint in result.hints]
-    return f"<li>{''.join(parts)}</li>"

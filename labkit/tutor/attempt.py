@@ -21,7 +21,9 @@ __all__ = ["Attempt"]
 
 _MAGICS = ("docker", "compose", "kubectl", "host", "lab", "swarm")
 # These lines name objects and states, but are no evidence of what a command printed.
-_REMARK = re.compile(r"^(try next: |\(sent to ).*\n?", re.MULTILINE)
+_REMARK = re.compile(
+    r"^(try next: |\(sent to |\(\w+ in line \d+ missed the cache).*\n?", re.MULTILINE
+)
 _CONNECT_TIMEOUT_S = 10
 _CONTAINER_TIMEOUT_S = 20
 _TIMED_OUT = 124  # as timeout(1) reports it

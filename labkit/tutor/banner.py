@@ -1,16 +1,15 @@
-"""Lesson banners: the current part, feedback on a gap, and the revealed answer."""
+"""Lesson banners: the current part, a remark, and the revealed answer."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 from html import escape
 
-from labkit.judging.checklist import Checklist
 from labkit.tutor.lesson import Lesson, Part
 from labkit.tutor.progress import finished, part_progress
 from labkit.views.common.style import OKABE_ITO, as_code, with_style
 
-__all__ = ["Note", "answer_note", "gap_note", "notice", "part_banner"]
+__all__ = ["Note", "answer_note", "notice", "part_banner"]
 
 
 class Note:
@@ -27,25 +26,10 @@ class Note:
         return with_style(self._html)
 
 
-def _callout_html(colour: str, mark: str, inner: str) -> str:
-    return (
-        f'<div role="status" style="border-left:4px solid {colour};padding:.4em 1em;margin:.3em 0">'
-        f"<b>{mark}</b> {inner}</div>"
-    )
-
-
-def gap_note(text: str, *, good: bool = False, report: Checklist | None = None) -> Note:
-    """Return the feedback on a gap: a confirmation or a hint, and a report on requirements."""
-    colour, mark = (OKABE_ITO["green"], "✓") if good else (OKABE_ITO["orange"], "…")
-    if report is None:
-        return Note(f"{mark} {text}", _callout_html(colour, mark, as_code(text)))
-    html = _callout_html(colour, mark, as_code(text) + report.html)
-    return Note(f"{mark} {text}\n{report.text}", html)
-
-
 def notice(text: str) -> Note:
     """Return a remark that is no verdict on an answer."""
-    return Note(f"→ {text}", _callout_html(OKABE_ITO["blue"], "→", as_code(text)))
+    style = f"border-left:4px solid {OKABE_ITO['blue']};padding:.4em 1em;margin:.3em 0"
+    return Note(f"→ {text}", f'<div role="status" style="{style}"><b>→</b> {as_code(text)}</div>')
 
 
 def answer_note(answer: str, *, title: str = "Show a solution") -> Note:

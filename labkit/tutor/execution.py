@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Protocol
 
 from labkit.base.errors import InvalidParameter, LabkitError
-from labkit.tutor.statuses import collect_statuses, report_status
+from labkit.tutor.statuses import collect_advice, collect_statuses, report_status
 
 if TYPE_CHECKING:
     from labkit.client import Client, LabClient
@@ -129,8 +129,8 @@ def omit_traceback(error: BaseException | None) -> None:
 
 
 @contextmanager
-def record(shell: Any) -> Iterator[Recording]:
-    """Record what the block shows and runs. Its output is displayed as usual."""
+def record(shell: Any, *, advice: list[str] | None = None) -> Iterator[Recording]:
+    """Record what the block shows and runs. All is displayed, except what `advice` takes."""
     system = shell.system
 
     def run_escape(command: str) -> None:
@@ -142,6 +142,7 @@ def record(shell: Any) -> Iterator[Recording]:
 
     with ExitStack() as stack:
         recording = Recording(stack.enter_context(collect_statuses()))
+        stack.enter_context(collect_advice(advice))
         stack.enter_context(_replaced(shell, "system", run_escape))
         for obj, name, observer in (
             (sys.stdout, "write", recording.add_text),

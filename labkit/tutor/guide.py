@@ -18,14 +18,13 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from labkit.base.disk_space import require_free_space
 from labkit.base.errors import CommandError, InvalidParameter, LabkitError
-from labkit.base.paths import LabPaths
 from labkit.client import ownership
 from labkit.coursefiles.markup import without_marks
+from labkit.judging.card import Card, Remark
 from labkit.judging.checklist import Checklist
 from labkit.tutor.attempt import Attempt
-from labkit.tutor.banner import answer_note, gap_note, notice, part_banner
+from labkit.tutor.banner import answer_note, notice, part_banner
 from labkit.tutor.cells import Cell, CellMatcher
 from labkit.tutor.chapter_checks import load_lesson
 from labkit.tutor.chapter_state import ChapterState, describe_failure
@@ -39,6 +38,7 @@ from labkit.tutor.execution import (
     omit_traceback,
     record,
 )
+from labkit.tutor.feedback import broken_step_card, not_judged_card, wrong_answer_card
 from labkit.tutor.gaps import judge_gap
 from labkit.tutor.learner_copy import refresh_start_page
 from labkit.tutor.lesson import BLANK, Gap, Lesson, Step, without_task_label
@@ -64,11 +64,8 @@ __all__ = [
 _MISSES = 3
 _ADDED_CELLS = 10
 _ATTRIBUTE = "_labkit_guide"
-_NOT_JUDGED = "Your answer could not be judged, so it does not count as a mistake."
 _NO_GAP = "There is no unanswered gap or task below the cell that ran last."
-_STAYS = (
-    "Your attempt stays until you run this cell again. Examine it in a new cell, or ask `%hint`."
-)
+_STAYS = "Your attempt stays until you run this cell again. For help, click Hint or run `%hint`."
 _CONFLICT = re.compile(r"already ?(exists|in use)", re.IGNORECASE)
 _TAKEN = (
     "A name is already in use. If you tried this outside the cell, correct that object and run "
@@ -103,6 +100,8 @@ class _Run:
     failure: str = ""
     instead: Callable[[], None] | None = None
     """What happens in place of the cell's code."""
+    advice: list[str] = field(default_factory=list)
+    """The commands' advice on an answer, until a card has taken it."""
 
 
 class Guide:
@@ -314,7 +313,8 @@ class Guide:
             self.state.prepare_step(step)
             run.exit_stack.enter_context(self.state.acting(step.id))
             run_waits(self.shell, step, "before")
-            run.recording = run.exit_stack.enter_context(record(self.shell))
+            advice = run.advice if step.gap and self.tells else None
+            run.recording = run.exit_stack.enter_context(record(self.shell, advice=advice))
 
     def _judge_trial(self, step: Step, source: str) -> Checklist | None:
         """Return the report on an added cell with the same code, if that has solved the gap.
@@ -344,7 +344,7 @@ class Guide:
         self.state.journal.answers[step.id] = source
         record_attempt(self.lesson.number, step.id, report)
         self._complete(step)
-        _show(gap_note("Correct. You already ran this in another cell.", good=True, report=report))
+        _show(report.card("Correct. You already ran this in another cell."))
         self._show_explanation(step)
 
     def visit(self, tree: ast.Module) -> ast.Module:
@@ -390,14 +390,15 @@ class Guide:
             elif run.failure:
                 self._report_broken(run.cell.step, run.failure)
             elif self._is_unfilled(run.cell.step, run.source):
-                _show(gap_note(f"Replace {BLANK} with your answer, then run the cell again."))
+                _show(Card("unmet", f"Replace {BLANK} with your answer, then run the cell again."))
             elif run.recording is not None:
                 error = result and (result.error_before_exec or result.error_in_exec)
                 self._finish_step(run.cell.step, without_marks(run.source), run.recording, error)
         except (KeyboardInterrupt, LabkitError, OSError) as error:
             self.state.mark_disturbed()
             advice = getattr(error, "retry_advice", "Run it again.")
-            _show(notice(f"The cell was not checked: {describe_failure(error)}. {advice}"))
+            result = f"The cell was not checked: {describe_failure(error)}. {advice}"
+            self._show_card(Card("not judged", result))
         finally:
             self._run = None
             self.state.save()
@@ -490,24 +491,22 @@ class Guide:
             )
             _show(answer_note(step.source, title="Show the chapter's cell"))
 
-    def _report_broken(self, step: Step, reason: str) -> None:
-        self.state.mark_disturbed()
-        verdict = " Your prediction was not judged." if step.question else ""
-        advice = f"{self._skipped_cells(step)} {self.state.repair_advice}".strip()
-        try:
-            require_free_space("continue", LabPaths.from_environment().home)
-        except LabkitError:
-            advice = f"The disk is full: free some space first (`%lab view disk`). {advice}"
-        _show(notice(f"This step did not go as planned: {reason}.{verdict} {advice}"))
+    def _show_card(self, card: Card) -> None:
+        """Show the verdict on the running cell, with any advice that is still held back."""
+        if (run := self._run) and run.recording:
+            remarks = [*card.remarks, *(Remark(f"try next: {text}") for text in run.advice)]
+            run.advice.clear()
+            card = replace(card, remarks=remarks, output=run.recording.output)
+        _show(card)
 
-    def _skipped_cells(self, step: Step) -> str:
-        """Return a sentence that names the cells above `step` that have not run, or ""."""
+    def _report_broken(self, step: Step, reason: str, report: Checklist | None = None) -> None:
+        self.state.mark_disturbed()
+        skipped, repair = self._skipped(step), self.state.repair_advice
+        self._show_card(broken_step_card(step, reason, report, skipped=skipped, repair=repair))
+
+    def _skipped(self, step: Step) -> list[Step]:
         skipped = self.state.journal.skipped_before(self.lesson, step)
-        if not skipped or not self.state.has_started:
-            return ""
-        if len(skipped) == 1:
-            return f"You skipped a cell above, which this one may need: {skipped[0].title}."
-        return f"You skipped {len(skipped)} cells above, beginning with {skipped[0].title}."
+        return skipped if self.state.has_started else []
 
     def _check_gap(self, step: Step, gap: Gap, world: Attempt, failure: str) -> bool:
         """Show whether the gap is filled correctly, and return it.
@@ -525,19 +524,15 @@ class Guide:
         if report is not None and report.outcome == "met":
             record_attempt(self.lesson.number, step.id, report)
             remark = " The cell failed, but the lab is already as required." if failure else ""
-            _show(gap_note(f"Correct.{remark}", good=True, report=report))
+            self._show_card(report.card(f"Correct.{remark}"))
             return True
         self.state.mark_disturbed()
         if report is not None and report.outcome != "unmet":
-            _show(notice(f"{_NOT_JUDGED} {self.state.repair_advice}"))
-            _show(report)
+            self._show_card(not_judged_card(report, self.state.repair_advice))
         elif world.typed.strip() == gap.text.strip() and not is_taken:
             # The chapter's own answer fails, so the fault is in the lab.
-            self._report_broken(
-                step, failure or "your answer is right, but the lab is not as the cell assumes"
-            )
-            if report is not None:
-                _show(report)
+            reason = failure or "your answer is right, but the lab is not as the cell assumes"
+            self._report_broken(step, reason, report)
         else:
             world.require_engine()
             mistake = gap.explain(world.typed) or (_TAKEN if is_taken else "")
@@ -551,16 +546,14 @@ class Guide:
         self._unsolved.add(step.id)
         unmet = report.first_unmet if report else None
         self._unmet_hints[step.id] = unmet.check.hints if unmet else ()
-        if unmet is None:
-            _show(gap_note(f"Not yet: {failure}. {mistake}".strip()))
-        else:
-            if mistake:  # it is the more specific explanation
-                unmet.losses = tuple(replace(loss, hint=mistake) for loss in unmet.losses)
-            _show(gap_note("Not yet.", report=report))
-        if skipped := self._skipped_cells(step):
-            _show(notice(skipped))
+        advice = self._run.advice if self._run else []
+        result = "Not yet." if unmet else f"Not yet: {failure}."
+        card = wrong_answer_card(step, result, report, self._skipped(step), mistake, advice)
+        advice.clear()
+        self._show_card(replace(card, remarks=[*card.remarks, Remark(_STAYS)]))
         self._misses[step.id] = self._misses.get(step.id, 0) + 1
-        _show(answer_note(step.source) if self._misses[step.id] >= _MISSES else notice(_STAYS))
+        if self._misses[step.id] >= _MISSES:
+            _show(answer_note(step.source))
 
     def _run_outcome(self, step: Step, code: str) -> None:
         if step.id in self._evidence:
@@ -625,7 +618,7 @@ class Guide:
             return False
         is_met = self._judge_state(step, step.gap, wait=False).outcome == "met"
         if is_met:
-            _show(gap_note(f"You solved {step.title} outside its cell.", good=True))
+            _show(Card("met", f"You solved {step.title} outside its cell."))
         return is_met
 
     def check(self) -> None:
@@ -638,18 +631,16 @@ class Guide:
         report = self._judge_state(step, step.gap, wait=True)
         if report.outcome == "met":
             self.state.journal.last_gap = self.state.journal.last_step = step.id
-            _show(gap_note(f"Correct. You solved {step.title}.", good=True, report=report))
+            _show(report.card(f"Correct. You solved {step.title}."))
             if self.tells and not was_solved:
                 self._show_explanation(step)
         elif was_solved:
-            _show(notice(f"You solved {step.title} earlier, and that still counts. Now:"))
-            _show(report)
+            _show(report.card(f"You solved {step.title} earlier, and that still counts. Now:"))
         elif unmet := report.first_unmet:
             self._unmet_hints[step.id] = unmet.check.hints
-            _show(gap_note(f"Not yet: {step.title}.", report=report))
+            _show(wrong_answer_card(step, f"Not yet: {step.title}.", report, self._skipped(step)))
         else:
-            _show(notice(f"{_NOT_JUDGED} {self.state.repair_advice}"))
-            _show(report)
+            self._show_card(not_judged_card(report, self.state.repair_advice))
 
     def show_hint(self) -> None:
         """Show one more hint for the gap that the learner is at, and after the last a solution."""
@@ -666,9 +657,9 @@ class Guide:
         for hint in hints[:number]:
             _show(notice(f"Hint for {step.title}: {hint}"))
         if number < len(hints):
-            _show(notice("For another hint: `%hint` again."))
+            _show(notice("For another hint, click Hint or run `%hint` again."))
         elif number == len(hints):
-            _show(notice("For a solution: `%hint` again."))
+            _show(notice("For a solution, click Hint or run `%hint` again."))
         else:
             _show(answer_note(step.source))
 

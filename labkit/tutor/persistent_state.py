@@ -30,7 +30,7 @@ _SETS_ENVIRONMENT = re.compile(r"^(?:%env |os\.environ)[^#\n]*", re.MULTILINE)
 class PersistentState(ChapterState):
     """A state that is built only on request, or if a part needs what the lab does not have."""
 
-    repair_advice = "To start this part again, run `%lab again` in a new cell."
+    repair_advice = "To start this part again, click Start again or run `%lab again`."
 
     def __init__(self, shell: Any, lesson: Lesson, entry: LessonEntry) -> None:
         super().__init__(shell, lesson)

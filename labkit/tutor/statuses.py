@@ -1,4 +1,4 @@
-"""The exit statuses of a cell's commands.
+"""The exit statuses of a cell's commands, and their advice.
 
 A magic reports a failure and returns, so a cell succeeds whatever its commands do. They report
 their status here, for the tutor.
@@ -14,6 +14,7 @@ from types import FrameType
 __all__ = ["collect_statuses", "report_status", "running_magic"]
 
 _collections: list[list[tuple[str, int]]] = []
+_held_advice: list[list[str] | None] = []
 
 
 @contextmanager
@@ -30,6 +31,24 @@ def report_status(command: str, status: int) -> None:
     """Report that a command has ended."""
     if _collections:
         _collections[-1].append((command, status))
+
+
+@contextmanager
+def collect_advice(advice: list[str] | None) -> Iterator[None]:
+    """Put the block's advice into a list instead of showing it. With None, it is shown."""
+    _held_advice.append(advice)
+    try:
+        yield
+    finally:
+        _held_advice.pop()
+
+
+def hold_advice(text: str) -> bool:
+    """Return whether the tutor takes this advice, because a task may have a better hint."""
+    advice = _held_advice[-1] if _held_advice else None
+    if advice is not None and text not in advice:
+        advice.append(text)
+    return advice is not None
 
 
 def running_magic() -> str:

@@ -44,5 +44,15 @@ def test_a_question_is_visible_and_a_solution_leaves_the_answer_alone(notebook, 
     page.page.get_by_text("Show a solution").click()
     assert solution.inner_text() == task.source
     page.shoot(".jp-Notebook", "tutor-solution.png")
+
+    noisy = task.shown.replace(BLANK, "print(*range(200), sep='\\n')\n%docker crate alpine")
+    page.page.evaluate(RUN, [2, noisy])
+    cell = page.page.locator(".jp-CodeCell").nth(2)
+    switch, log = cell.locator(".lk-log-switch summary"), cell.locator(".jp-RenderedText").first
+    assert switch.bounding_box()["y"] < log.bounding_box()["y"]
+    assert cell.bounding_box()["height"] < 600
+    page.shoot(".jp-Notebook", "tutor-long-log.png")
+    switch.click()
+    assert log.bounding_box()["height"] > 2000
     page.execute("%lab leave 02")
     assert page.errors() == []

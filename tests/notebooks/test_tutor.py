@@ -113,17 +113,18 @@ def test_a_task_is_judged_by_status_and_requirements(notebook, lab):
     shown = notebook.cell("task", "%docker volume create notes\n%docker volumes")
     assert "Not yet: `docker volumes` exited with status" in shown.text
     assert "The command is <code>volume</code>." in shown.html
+    assert "try next" not in shown.text
     assert volumes(lab) == {"data", "notes"}
 
     shown = notebook.cell("task", "%docker volume create other")
     assert [line.strip() for line in shown.text.partition("Not yet.\n")[2].splitlines()[:8]] == [
-        "✗ the volume `notes` exists",
+        "Hint: Name it.",
+        "✗ the volume `notes` exists: not met",
         "expected: notes",
         "observed: data, other",
         "$ docker volume ls -q",
         "data",
         "other",
-        "Hint: Name it.",
         "· it is the only new one",
     ]
     assert "Hint for task 99.1: See `docker volume --help`" in notebook.run("%hint", "own").text
@@ -289,7 +290,8 @@ def test_a_part_is_restored_only_if_the_lab_has_changed(notebook, lab, accident)
 def test_a_reference_answer_that_fails_is_blamed_on_the_lab_state(notebook):
     notebook.cell("p1")
     shown = notebook.cell("task", "%docker volume create notes")
-    assert "your answer is right, but the lab is not as the cell assumes. You skip" in shown.text
+    assert "your answer is right, but the lab is not as the cell assumes." in shown.text
+    assert "Hint: You skip" in shown.text
     assert "✗ it is the only new one" in shown.text
     assert "Not yet" not in shown.text
 

@@ -34,7 +34,7 @@ def test_the_copy_made_by_save_as_is_packed(lab, tmp_path):
         kernel.client.execute_interactive("import ipywidgets", store_history=False, timeout=60)
         receipt = kernel.run("%handin").html
         assert "packed as you saved it" in receipt
-        assert f"Upload <b>{folder}/till.zip</b>" in receipt
+        assert f"Upload <code>{folder}/till.zip</code>" in receipt
         (folder / "my till.ipynb").rename(folder / "renamed.ipynb")
         assert "cannot hand in my till.ipynb: there is no such file" in kernel.run("%handin").text
     with zipfile.ZipFile(folder / "till.zip") as archive:

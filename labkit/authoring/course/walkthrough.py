@@ -9,6 +9,7 @@ from pathlib import Path
 from labkit.authoring.course.check import describe_step
 from labkit.authoring.course.kernel import Kernel, Shown
 from labkit.coursefiles.notebook_file import read_document
+from labkit.judging.card import NOT_MET
 from labkit.tutor.lesson import BLANK, Gap, Lesson, Part, Step, WrongAnswer, source_of
 
 __all__ = ["CORRECT", "NOT_YET", "RESULT", "SKIPPED", "Walkthrough"]
@@ -91,7 +92,7 @@ class Walkthrough:
         typed = attempt.typed
         self.answers += 1
         shown = self.run(_fill(step, typed), step.id, f"mistake {typed[:60]!r} in {step.id}")
-        unmet = re.search(r"(?m)^  ✗ (.*)$", shown.text.rpartition(NOT_YET)[2])
+        unmet = re.search(rf"(?m)^  ✗ (.*){NOT_MET}$", shown.text.rpartition(NOT_YET)[2])
         if NOT_YET not in shown.text or CORRECT in shown.text:
             self.complain(f"the wrong answer {typed!r} is not refused", shown, step)
         elif (unmet[1] if unmet else "") != attempt.unmet:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from labkit.grading.reports.report import format_points
+from labkit.grading.reports.report import format_points, name_cell
 
 __all__ = ["describe_rehearsal"]
 
@@ -35,7 +35,7 @@ def describe_rehearsal(view: dict[str, Any], live: dict[str, Any] | None) -> str
         for loss in entry["losses"]:
             lines += [f"    expected   {loss['expected']}", f"    found      {loss['found']}"]
     if any(entry["losses"] for entry in view["checks"]):
-        lines += [f"cell {cell['cell']} failed: {cell['error']}" for cell in view["cells"]]
+        lines += [f"{name_cell(cell)} failed: {cell['error']}" for cell in view["cells"]]
     lines += [f"note: {note}" for note in view["notes"]]
     if live is None:
         lines.append("your lab: not compared, because its checks could not run")

@@ -4,23 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from html import escape
 from pathlib import Path
 from textwrap import indent
 from typing import Any
-from urllib.parse import quote
 
-from labkit.base.sanitize import for_terminal
-from labkit.grading.reports.report import Report, Unsaved, format_points
-from labkit.views.common.style import with_style
+from labkit.grading.reports.report import Report, Unsaved, format_points, name_cell, unsaved_remarks
+from labkit.judging.card import Card, Remark, Row
+from labkit.judging.checklist import describe_losses
+from labkit.judging.checks import Verdict
 
 __all__ = ["HandIn"]
 
 _MAX_NAMES = 30
 _MAX_LINES = 8
 _MAX_FAILED_CELLS = 3
-_Section = tuple[str, str]
-"""A sentence, and the preformatted text below it."""
+_UNSAVED = "Your lab recorded this, which the notebook does not repeat:"
 
 
 @dataclass
@@ -57,121 +55,115 @@ class HandIn:
             self.notes.append(f"the notebook is packed as you saved it at {self.saved_at}")
 
     def text(self, live: Report, unsaved: Sequence[Unsaved]) -> str:
-        lines = [self._headline()]
-        for sentence, block in self._sections(live, unsaved):
-            lines += [sentence, *indent(block, "    ").expandtabs().splitlines()]
-        lines.append(f"Nothing has been sent. Upload this file: {self.archive}")
-        return "\n".join(map(for_terminal, lines))
+        upload = Remark(f"Nothing has been sent. Upload this file: {self.archive}")
+        return self._card(live, unsaved, upload).text
 
     def html(self, live: Report, unsaved: Sequence[Unsaved], *, in_vs_code: bool = False) -> str:
         """Return the summary for the notebook, beside which the archive is."""
-        parts = [f"<p><b>{escape(self._headline())}</b></p>"]
-        style = "margin:0 0 0 1.3em;white-space:pre-wrap"
-        for sentence, block in self._sections(live, unsaved):
-            parts.append(f'<p style="margin:.5em 0 .2em">{escape(sentence)}</p>')
-            if block:
-                parts.append(f'<pre style="{style}">{escape(block)}</pre>')
-        name, link = escape(Path(self.archive).name), quote(Path(self.archive).name)
         if in_vs_code:  # a link would open the archive in an editor
-            advice = (
-                f"Upload <b>{escape(self.archive)}</b> where your instructor collects work. If it "
-                "is on another machine, right-click it in the Explorer and choose Download."
+            upload = Remark(
+                f"Nothing has been sent. Upload `{self.archive}` where your instructor collects "
+                "work. If it is on another machine, right-click it in the Explorer and choose "
+                "Download."
             )
         else:
-            advice = (
-                f'<a href="{link}" download="{name}" style="text-decoration:underline">'
-                f"<b>Download {name}</b></a>, and upload it where your instructor collects work."
+            upload = Remark(
+                "Nothing has been sent. Upload the file where your instructor collects work:",
+                download=Path(self.archive).name,
             )
-        parts.append(f'<p style="margin-top:.8em">Nothing has been sent. {advice}</p>')
-        return with_style("".join(parts))
+        return self._card(live, unsaved, upload).html
 
-    def _headline(self) -> str:
+    def _card(self, live: Report, unsaved: Sequence[Unsaved], upload: Remark) -> Card:
         name = Path(self.archive).name
+        remarks = [Remark(f"⚠ {warning}") for warning in self.warnings]
+        remarks += [*self._causes(live, unsaved), *self._contents(), upload]
         if self.score is None:
-            return f"{name} is packed, but has no mark here"
-        return f"{name} gets {format_points(self.score)} of {format_points(self.max)}"
-
-    def _sections(self, live: Report, unsaved: Sequence[Unsaved]) -> list[_Section]:
-        sections = [(f"⚠ {warning}", "") for warning in self.warnings]
-        if self.score is None:
-            sections.append(("You can still upload it. It could not be graded:", self.reason))
-            sections += _outside_the_notebook(unsaved)
-        else:
-            sections += self._mark(self.score, live, unsaved)
-        sections += [(f"Note: {note}.", "") for note in self.notes]
-        if self.hidden_points:
-            sections.append((f"Hidden checks are worth another {self.hidden_points:g}.", ""))
-        if self.written_points:
-            points = format_points(self.written_points)
-            sections.append((f"Your instructor marks written answers worth another {points}.", ""))
-        sections.append(("Packed:", _first(self.packed, _MAX_NAMES)))
-        if self.left_out:
-            reasons = [f"{name}: {reason}" for name, reason in sorted(self.left_out.items())]
-            sections.append(("Left out:", _first(reasons, _MAX_NAMES)))
-        if self.progress:
-            sections.append(("The file also holds your progress:", self.progress))
-        return sections
-
-    def _mark(self, score: float, live: Report, unsaved: Sequence[Unsaved]) -> list[_Section]:
-        sections = []
-        is_below_live = score < live.score
-        if is_below_live:
-            sentence = (
-                f"⚠ Your lab has {format_points(live.score)}, but only the file counts. Its cells "
+            result = f"{name} is packed, but has no mark here"
+            return Card("not judged", result, remarks=remarks, is_score=True)
+        hint = ""
+        if self.score < live.score:
+            hint = (
+                f"Your lab has {format_points(live.score)}, but only the file counts. Its cells "
                 "run from the top in an empty lab without a network. Fix them, and hand in again."
             )
-            sections.append((sentence, ""))
-        if self.status not in ("ok", "partial"):
-            sections.append((f"⚠ {self.status}: {self.reason}", ""))
         live_scores = {
             result.check.name: result.score
             for result in live.results
             if result.outcome != "not judged"
         }
-        sections += [_check(entry, live_scores.get(entry["name"])) for entry in self.checks]
-        if is_below_live:
+        return Card(
+            "unmet" if self.score < self.max or self.warnings else "met",
+            f"{name} gets {format_points(self.score)} of {format_points(self.max)}",
+            [_row(entry, live_scores.get(entry["name"])) for entry in self.checks],
+            hint,
+            remarks,
+            is_score=True,
+        )
+
+    def _causes(self, live: Report, unsaved: Sequence[Unsaved]) -> list[Remark]:
+        """Return what may explain a mark that is missing or not full."""
+        if self.score is None:
+            reason = Remark("You can still upload it. It could not be graded:", self.reason)
+            return [reason, *unsaved_remarks(_UNSAVED, unsaved)]
+        remarks = []
+        has_ended_early = self.status not in ("ok", "partial")
+        if has_ended_early:
+            remarks.append(Remark(f"⚠ {self.status}: {self.reason}"))
+        if self.score < live.score:
             # The records come first: a cell may fail harmlessly, as in removing a first attempt.
-            sections += _outside_the_notebook(unsaved)
+            remarks += unsaved_remarks(_UNSAVED, unsaved)
             directory = str(Path(self.archive).parent)
             for cell in self.differences:
-                sections.append(_difference(cell))
+                remarks.append(_difference(cell))
                 if directory in cell["source"]:
                     advice = f"The grader has no {directory}: use a path that begins with ./"
-                    sections.append((advice, ""))
-        elif score < self.max:
+                    remarks.append(Remark(advice))
+        if has_ended_early or live.score <= self.score < self.max:
             for cell in self.failed_cells[:_MAX_FAILED_CELLS]:
-                sections.append((f"Cell {cell['cell']} failed:", _excerpt(cell["error"])))
-        return sections
+                error = _excerpt(cell["error"])
+                remarks.append(Remark(f"{name_cell(cell)} failed:", error, is_folded=True))
+        return remarks
+
+    def _contents(self) -> list[Remark]:
+        remarks = [Remark(f"Note: {note}.") for note in self.notes]
+        if self.hidden_points:
+            remarks.append(Remark(f"Hidden checks are worth another {self.hidden_points:g}."))
+        if self.written_points:
+            points = format_points(self.written_points)
+            remarks.append(Remark(f"Your instructor marks written answers worth another {points}."))
+        remarks.append(Remark("Packed:", _first(self.packed, _MAX_NAMES), is_folded=True))
+        if self.left_out:
+            reasons = [f"{name}: {reason}" for name, reason in sorted(self.left_out.items())]
+            remarks.append(Remark("Left out:", _first(reasons, _MAX_NAMES)))
+        if self.progress:
+            remarks.append(Remark("The file also holds your progress:", self.progress))
+        return remarks
 
 
-def _check(entry: dict[str, Any], live_score: float | None) -> _Section:
-    mark = "✘" if entry["losses"] else "✔"
+def _row(entry: dict[str, Any], live_score: float | None) -> Row:
     points = f"{format_points(entry['score'])} of {format_points(entry['max'])}"
-    sentence = f"{mark} {entry['title']}: {points}"
-    if live_score == entry["score"]:  # `%check` explains it
-        return sentence, ""
-    lines = [f"expected  {loss['expected']}\nfound     {loss['found']}" for loss in entry["losses"]]
-    if live_score is not None:
-        sentence += f", but {format_points(live_score)} in your lab"
-    return sentence, "\n".join(lines)
+    if live_score is not None and live_score != entry["score"]:
+        points += f", but {format_points(live_score)} in your lab"
+    if entry["state"] in ("broken", "ungradable"):
+        return Row(entry["title"], "not judged", points)
+    losses = [Verdict(False, loss["expected"], loss["found"]) for loss in entry["losses"]]
+    return Row(
+        entry["title"],
+        "met" if entry["state"] == "passed" else "unmet",
+        points,
+        describe_losses(entry["title"], losses),
+        entry.get("commands", ""),
+        entry.get("hints", ()),
+    )
 
 
-def _difference(cell: dict[str, Any]) -> _Section:
+def _difference(cell: dict[str, Any]) -> Remark:
     change = "fails only" if cell["is_failure"] else "prints something else"
     lines = [_excerpt(cell["source"])]
     for label, key in (("in your notebook:", "saved"), ("in the new lab:", "replay")):
         lines += [label, indent(_excerpt(cell[key]) or "(no output)", "    ")]
-    return f"Cell {cell['cell']} is the first that {change} in the new lab:", "\n".join(lines)
-
-
-def _outside_the_notebook(unsaved: Sequence[Unsaved]) -> list[_Section]:
-    if not unsaved:
-        return []
-    lines = [f"- {work.reason}\n{indent(work.code, '    ')}".rstrip() for work in unsaved]
-    sections = [("Your lab recorded this, which the notebook does not repeat:", "\n".join(lines))]
-    if any(work.code for work in unsaved):
-        sections.append(("%check --add puts that code into a new cell.", ""))
-    return sections
+    sentence = f"{name_cell(cell)} is the first that {change} in the new lab:"
+    return Remark(sentence, "\n".join(lines), is_folded=True)
 
 
 def _excerpt(text: str) -> str:

@@ -2,45 +2,25 @@
 
 from __future__ import annotations
 
-import html
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from textwrap import indent
 from typing import Any, NamedTuple, Self
 
-from labkit.judging.checklist import transcript
-from labkit.judging.checks import Check, CheckResult, Verdict, evaluate
+from labkit.judging.card import Card, Remark
+from labkit.judging.checklist import Checklist, row_of, transcript
+from labkit.judging.checks import Check, CheckResult, evaluate
 from labkit.judging.state.world import World
-from labkit.views.common.style import as_code
 
 __all__ = ["MIME_TYPE", "Report", "Unsaved", "format_points", "run_all"]
 
 MIME_TYPE = "application/vnd.labkit.check+json"
 
 _UNSAVED = "The grader runs only the saved notebook, so it will not see this, and may give less:"
-_UNSAVED_ADVICE = "%check --add puts the missing code into a new cell."
-_LIVE = "This judges your lab as it is now. %handin grades the file that you hand in, which counts."
+_LIVE = "This judges your lab as it is now. Hand in (`%handin`) grades your file, which counts."
+_MORE_HELP = "For more help, click Hint or run `%hint`."
+_LINE_WIDTH = 70
 _LATER = "checked from outside the notebook"
-_MARKS = {"passed": "✔", "partial": "◐", "failed": "✘", "broken": "!", "ungradable": "–"}
-# The Okabe-Ito palette. The symbols and labels carry the same information.
-_COLOURS = {"passed": "#009E73", "partial": "#E69F00", "failed": "#D55E00"}
-_STYLE = """
-.labkit-check ul{list-style:none;padding-left:.4em;margin:.4em 0}
-.labkit-check li{margin:.35em 0}
-.labkit-check table.labkit-losses{margin:.2em 0 .6em 1.3em;border-collapse:collapse}
-.labkit-check .labkit-losses :is(th,td){text-align:left;padding:.15em 1.2em .15em 0;
-vertical-align:top;max-width:none;border:0}
-.labkit-check .labkit-losses code{white-space:pre-line}
-.labkit-check .labkit-losses th{font-weight:normal;opacity:.75}
-.labkit-check .labkit-losses tr{background:none}
-"""
-_WORDS = {
-    "passed": "holds",
-    "partial": "holds in part",
-    "failed": "does not hold yet",
-    "broken": "could not be judged, which is not your fault",
-    "ungradable": "cannot be checked on this machine",
-}
 
 
 def format_points(value: float) -> str:
@@ -118,37 +98,24 @@ class Report:
             **({} if self.pasted is None else {"pasted": list(self.pasted)}),
         }
 
-    def __repr__(self) -> str:
+    @property
+    def card(self) -> Card:
         if not self.results:
-            return f"{self.exercise}: {_LATER}"
-        lines = [f"{self.exercise}: {format_points(self.score)} of {format_points(self.max_score)}"]
-        lines[0] += f" on {self.target}" if self.target else ""
-        for result in self.results:
-            lines.append(
-                f"{_MARKS[result.state]} {result.check.title} "
-                f"({_points(result)}): "
-                f"{_WORDS[result.state]}"
-            )
-            for loss in result.losses:
-                rows = (
-                    ("expected", loss.expected),
-                    ("found", loss.found),
-                    ("look with", loss.look),
-                )
-                lines += [f"    {name:<11}" + text.replace("\n", "\n" + " " * 15)
-                          for name, text in rows if text or name != "look with"]  # fmt: skip
-            if result.problem:
-                lines.append(f"    because    {result.problem}")
-            if commands := transcript(result):
-                lines.append(indent(commands, "    "))
-            lines += [f"    hint       {hint}" for hint in result.hints]
-        lines += [f"⚠ {_UNSAVED}"] if self.unsaved else []
-        for reason, code in self.unsaved:
-            lines.append(f"  - {reason}" + f":\n{code}".replace("\n", "\n      ") * bool(code))
-        return "\n".join([*lines, *self._remarks()])
+            return Card("not checked", f"{self.exercise}: {_LATER}", is_score=True)
+        score = f"{self.exercise}: {format_points(self.score)} of {format_points(self.max_score)}"
+        if self.target:
+            score += f" on {self.target}"
+        rows = [row_of(result, _points(result)) for result in self.results]
+        remarks = unsaved_remarks(f"⚠ {_UNSAVED}", self.unsaved)
+        remarks += map(Remark, self._remarks())
+        return Card(Checklist(self.results).outcome, score, rows, remarks=remarks, is_score=True)
+
+    def __repr__(self) -> str:
+        return self.card.text
 
     def _remarks(self) -> list[str]:
-        remarks = [_UNSAVED_ADVICE] if any(work.code for work in self.unsaved) else []
+        has_hints = any(result.check.hints for result in self.results if result.outcome == "unmet")
+        remarks = [_MORE_HELP] if has_hints else []
         if self.undecided:
             points = format_points(sum(result.check.points for result in self.undecided))
             remarks.append(
@@ -163,26 +130,7 @@ class Report:
         return [*remarks, _LIVE]
 
     def _repr_html_(self) -> str:
-        if not self.results:
-            return f"<div>{html.escape(self.exercise)}: {_LATER}</div>"
-        rows = "".join(_result_html(result) for result in self.results)
-        head = (
-            f"<b>{html.escape(self.exercise)}</b>: {format_points(self.score)} "
-            f"of {format_points(self.max_score)}"
-        )
-        head += f" on {html.escape(self.target)}" if self.target else ""
-        remarks = "".join(f"<p>{html.escape(remark)}</p>" for remark in self._remarks())
-        if self.unsaved:
-            items = "".join(
-                f"<li>{html.escape(reason)}" + f":<pre>{html.escape(code)}</pre>" * bool(code)
-                for reason, code in self.unsaved
-            )
-            remarks = f'<div role="alert"><b>⚠ {_UNSAVED}</b><ul>{items}</ul></div>{remarks}'
-        return (
-            f"<style>{_STYLE}</style>"
-            f'<div class="labkit-check mathjax_ignore" role="region" aria-label="check results">'
-            f"{head}<ul>{rows}</ul>{remarks}</div>"
-        )
+        return self.card.html
 
     def _repr_mimebundle_(self, **_: Any) -> dict[str, Any]:
         return {
@@ -195,6 +143,31 @@ class Report:
 def run_all(exercise: str, checks: Iterable[Check], world: World) -> Report:
     """Evaluate every check against `world`."""
     return Report(exercise, tuple(evaluate(check, world) for check in checks))
+
+
+def unsaved_remarks(sentence: str, unsaved: Sequence[Unsaved]) -> list[Remark]:
+    """Return the work that the grader will not see, below `sentence`."""
+    if not unsaved:
+        return []
+    lines = [f"- {work.reason}\n{indent(work.code, '    ')}".rstrip() for work in unsaved]
+    remarks = [Remark(sentence, "\n".join(lines))]
+    if any(work.code for work in unsaved):
+        remarks.append(Remark("`%check --add` puts the missing code into a new cell."))
+    return remarks
+
+
+def name_cell(cell: Mapping[str, Any]) -> str:
+    """Name a replayed cell by its code. Its position would be mistaken for a prompt's number."""
+    if line := first_code_line(cell.get("source", "")):
+        return f"The cell with `{line}`"
+    return f"Cell {cell['cell']} from the top"
+
+
+def first_code_line(source: str) -> str:
+    """Return the start of a cell's first line that is not a comment."""
+    lines = (line.strip() for line in source.splitlines())
+    line = next((line for line in lines if line and not line.startswith("#")), "").replace("`", "'")
+    return line if len(line) <= _LINE_WIDTH else f"{line[: _LINE_WIDTH - 1]}…"
 
 
 def _points(result: CheckResult) -> str:
@@ -217,37 +190,3 @@ def _result_json(result: CheckResult) -> dict[str, Any]:
         "commands": transcript(result),
         "hints": list(result.hints),
     }
-
-
-def _loss_html(loss: Verdict) -> str:
-    # Prefix docker commands with %, so that they can be pasted into a cell.
-    look = f"%{loss.look}" if loss.look.startswith("docker ") else loss.look
-    cells = (f"<td>{_code(text)}</td>" for text in (loss.expected, loss.found, look))
-    return f"<tr>{''.join(cells)}</tr>"
-
-
-def _result_html(result: CheckResult) -> str:
-    mark = (
-        f"<span style='color:{_COLOURS.get(result.state, 'inherit')}'>{_MARKS[result.state]}</span>"
-    )
-    title = f"<b>{html.escape(result.check.title)}</b>"
-    parts = [f"<li>{mark} {title} ({_points(result)}): {_WORDS[result.state]}"]
-    if result.losses:
-        rows = "".join(_loss_html(loss) for loss in result.losses)
-        head = (
-            "<th scope='col'>expected</th><th scope='col'>found</th><th scope='col'>look with</th>"
-        )
-        parts.append(
-            f"<table class='labkit-losses'><thead><tr>{head}</tr></thead>"
-            f"<tbody>{rows}</tbody></table>"
-        )
-    if result.problem:
-        parts.append(f"<div>{html.escape(result.problem)}</div>")
-    if commands := transcript(result):
-        parts.append(f"<pre>{html.escape(commands)}</pre>")
-    parts += [f"<div>Hint: {as_code(hint)}</div>" for hint in result.hints]
-    return "".join(parts) + "</li>"
-
-
-def _code(text: str) -> str:
-    return f"<code>{html.escape(text)}</code>" if text else ""

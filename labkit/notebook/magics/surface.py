@@ -28,6 +28,7 @@ from labkit.notebook.magics.layers import LayerBars, StepBar
 from labkit.notebook.magics.results import Lines, Rows
 from labkit.notebook.magics.stream import BoundedText
 from labkit.notebook.magics.tables import table_html
+from labkit.tutor.statuses import hold_advice
 from labkit.views.common.output import show
 from labkit.views.common.style import as_code, note_html, with_style
 
@@ -146,6 +147,8 @@ class NotebookSurface(Surface):
     def hint(self, text: str) -> None:
         """Show a hint about what to try after an error."""
         self.hinted = True
+        if hold_advice(text):
+            return
         self._flush()
         self._display(
             f"try next: {text}",

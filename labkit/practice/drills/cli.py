@@ -268,18 +268,23 @@ def check(call: Call) -> int:
     drill, state = _resume(call)
     with open_runner(call, drill, state["parent"]) as runner:
         checklist = runner.check()
-    session.show_checklist(call, checklist)
-    if checklist.first_unmet:
-        say(call, "", f"Not yet. For a hint: {program(call)} drill hint")
+    if checklist.outcome != "met":
+        how = (
+            "run `labkit drill hint`" if program(call) == "labkit" else "click Hint or run `%hint`"
+        )
+        session.show_checklist(call, checklist, f"For a hint, {how}.")
         return 1
     # A fault that needed a hint comes back for review. A task's only hint names the manual.
     revealed = [] if drill.faults[0].is_task else _revealed(drill, state)
     _record_once(drill, state, {name: name not in revealed for name in drill.names})
     set_unsolved_drill("")
-    say(call, "", "Solved.")
+    remarks = []
     if not state.get("assigned"):
-        say(call, *(lesson(drill, fault) for fault in drill.faults), "")
-        say(call, f"`{program(call)} drill solution` shows the shortest way, and `stop` cleans up.")
+        remarks = [lesson(drill, fault) for fault in drill.faults]
+        remarks.append(
+            f"`{program(call)} drill solution` shows the shortest way, and `stop` cleans up."
+        )
+    session.show_checklist(call, checklist, *remarks)
     return 0
 
 

@@ -476,7 +476,8 @@ def _debrief(call: Call, drill: Drill, key: str, state: dict[str, Any]) -> None:
     for title, found in unmet:
         loss = Verdict(False, expected.get(title, title), found)
         results.append(CheckResult(Check(title, bool, title), "failed", 0.0, (loss,)))
-    session.show_checklist(call, Checklist(tuple(results)))
+    card = Checklist(tuple(results)).card("Not solved.")
+    call.surface.rich(f"{card.text}\n", card.html)
     if key not in state["outputs"]:
         try:
             with _open_copy(call, drill) as runner:
@@ -511,12 +512,12 @@ def check(call: Call) -> int:
     session.save_state(_STATE, state)
     with open_runner(call, tasks[number], "") as runner:
         checklist = runner.check()
-    session.show_checklist(call, checklist)
-    if checklist.first_unmet:
-        say(call, "", f"Not yet. For the solution: {program(call)} exam solution {number}")
+    if checklist.outcome != "met":
+        remark = f"For the solution: {program(call)} exam solution {number}"
+        session.show_checklist(call, checklist, remark)
         return 1
     session.record_drill(tasks[number], is_right=True)
-    say(call, "", "Solved.")
+    session.show_checklist(call, checklist)
     return 0
 
 

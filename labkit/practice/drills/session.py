@@ -22,6 +22,7 @@ from labkit.commands.grammar.tree import Call
 from labkit.commands.surface import Table
 from labkit.coursefiles.answers import answers_file, read_answers, record, update
 from labkit.coursefiles.files import course_files
+from labkit.judging.card import Remark
 from labkit.judging.checklist import Checklist
 from labkit.judging.checks import CannotJudge
 from labkit.practice.drills.catalog import FAULTS
@@ -207,9 +208,12 @@ def becomes_solved(runner: Runner) -> bool:
     return runner.check().outcome == "met"
 
 
-def show_checklist(call: Call, checklist: Checklist) -> None:
+def show_checklist(call: Call, checklist: Checklist, *remarks: str) -> None:
     """Show the results of a check. Raises CannotJudge if they are neither success nor failure."""
-    call.surface.rich(f"{checklist.text}\n", with_style(checklist.html))
+    result = {"met": "Solved.", "unmet": "Not yet."}.get(checklist.outcome, "Not judged.")
+    below = [Remark(text) for text in remarks if text and checklist.outcome != "not judged"]
+    card = checklist.card(result, below)
+    call.surface.rich(f"{card.text}\n", card.html)
     if checklist.outcome == "not judged":
         raise CannotJudge(
             "your work could not be judged, and nothing was recorded",

@@ -19,11 +19,13 @@ from labkit.commands.grammar.dispatch import dispatch
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.lab.shell import wrappers_without
 from labkit.commands.terminal import run_for_lab
+from labkit.judging.card import EVIDENCE_INDENT, Card, Remark, Row
 from labkit.kubeapi.programs import tools_directory
 from labkit.practice.drills.session import program, say
 from labkit.practice.project import files
 from labkit.practice.project.assignment import write_exercise
 from labkit.practice.project.check import check_project
+from labkit.practice.project.findings import Findings
 from labkit.practice.project.milestones import MILESTONES, Milestone
 from labkit.tutor.learner_copy import refresh_start_page
 from labkit.tutor.progress import milestones_done, record_milestone
@@ -176,28 +178,36 @@ def check(call: Call) -> int:
         call,
         f"Checking milestone {milestone.number}, {milestone.title}. This can take a minute or two.",
     )
-    findings = check_project(milestone, directory, lambda text: say(call, _wrapped(text)))
+
+    def show_progress(entry: str) -> None:
+        for line in entry.splitlines():
+            if line.strip() and not line.startswith(EVIDENCE_INDENT):  # the card has the evidence
+                say(call, _wrapped(line))
+
+    card = _card(call, milestone, check_project(milestone, directory, show_progress))
+    if card.outcome == "met":
+        record_milestone(milestone.number)
+        refresh_start_page(directory.parent)
+    call.surface.rich(f"\n{_wrapped(card.text)}\n", card.html)
+    return {"met": 0, "unmet": 1}.get(card.outcome, _NOT_JUDGED)
+
+
+def _card(call: Call, milestone: Milestone, findings: Findings) -> Card:
+    """Return the verdict. The requirements that are met were listed as the check went."""
+    rows = [Row(**fields) for fields in findings.rows if fields["outcome"] != "met"]
     if findings.unmet:
-        say(call, "Not yet. Change your files, save them, and check again.")
-        return 1
+        return Card("unmet", "Not yet. Change your files, save them, and check again.", rows)
     if findings.undecided:
-        say(call, _wrapped(f"Could not judge: {findings.undecided}"))
-        return _NOT_JUDGED
-    record_milestone(milestone.number)
-    refresh_start_page(directory.parent)
-    say(call, f"Milestone {milestone.number} is done.")
+        return Card("not judged", f"Could not judge: {findings.undecided}")
     if milestone is MILESTONES[-1]:
-        say(
-            call,
+        outlook = (
             "That was the last one. Your project's README.md says how to run it on real Docker and "
-            f"Kubernetes. `{program(call)} kube delete` removes your cluster here.",
+            f"Kubernetes. `{program(call)} kube delete` removes your cluster here."
         )
     else:
         following = MILESTONES[milestone.number]
-        say(
-            call, f"Next, after chapter {following.chapter}: {following.number}, {following.title}."
-        )
-    return 0
+        outlook = f"Next, after chapter {following.chapter}: {following.number}, {following.title}."
+    return Card("met", f"Milestone {milestone.number} is done.", rows, remarks=[Remark(outlook)])
 
 
 def _wrapped(text: str) -> str:

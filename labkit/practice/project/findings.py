@@ -5,13 +5,14 @@ from __future__ import annotations
 import tempfile
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing
-from dataclasses import dataclass, field
+from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from textwrap import dedent
 from typing import Any
 
 from labkit.coursefiles.answers import record
-from labkit.judging.checklist import result_text
+from labkit.judging.card import Row
+from labkit.judging.checklist import row_of
 from labkit.judging.checks import evaluate
 from labkit.practice.project.milestones import MILESTONES, Milestone
 from labkit.practice.project.trial import is_lab_disposable
@@ -31,12 +32,14 @@ class Findings:
 
     problems: dict[str, str | None] = field(default_factory=dict)
     undecided: str = ""
+    rows: list[dict[str, Any]] = field(default_factory=list)
+    """The fields of each Row of the learner's card."""
 
     @classmethod
     def from_answers(cls, answers: Mapping[str, Any]) -> Findings:
         if not answers.get("findings"):
             return cls(undecided="the check of the project did not run to its end")
-        return cls(answers["findings"], answers.get("undecided", ""))
+        return cls(answers["findings"], answers.get("undecided", ""), answers.get("rows", []))
 
     @property
     def unmet(self) -> list[str]:
@@ -45,6 +48,7 @@ class Findings:
     def record(self) -> None:
         """Store the findings as the current exercise's answers."""
         record("undecided", self.undecided)
+        record("rows", self.rows)
         record("findings", self.problems)
 
 
@@ -70,16 +74,17 @@ def judge(
         while pending:
             requirement = pending.pop(0)
             result = evaluate(requirement, trial)
-            text = result_text(result)
+            row = row_of(result)
             if result.state == "ungradable" and not requirement.is_gate:
                 del findings.problems[requirement.title]
-                text = f"  - {requirement.title}\n      left out: {result.problem}"
+                row = Row(row.title, "not judged", observations=[f"left out: {result.problem}"])
             elif result.outcome == "not judged":
                 findings.undecided = findings.undecided or result.problem
             else:
-                evidence = dedent(text.partition("\n")[2])
+                evidence = dedent(row.text.partition("\n")[2])
                 findings.problems[requirement.title] = evidence[:_MAX_PROBLEM]
-            yield text
+            findings.rows.append(asdict(row))
+            yield row.text
             if requirement.is_gate and result.outcome != "met":
                 yield f"  · {len(pending)} more not checked yet"
                 break

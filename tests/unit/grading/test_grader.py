@@ -148,7 +148,9 @@ ERROR = {"output_type": "error", "ename": "KeyError", "evalue": "'port'", "trace
     ids=["exception", "shell-command", "magic"],
 )
 def test_the_report_has_what_a_failed_cell_printed(grader, source, text):
-    assert grader.grade(seeded(3, source, SOLVED)).troubles == [{"cell": 2, "error": text}]
+    [trouble] = grader.grade(seeded(3, source, SOLVED)).troubles
+    assert (trouble["cell"], trouble["error"]) == (2, text)
+    assert source.startswith(trouble["source"].removesuffix("…"))
 
 
 def test_a_slow_cell_is_a_timeout_that_runs_again_and_is_reviewed(grader):

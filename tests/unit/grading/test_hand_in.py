@@ -77,7 +77,7 @@ def test_a_mark_below_the_live_lab_names_the_first_cell_that_differs(desk, capsy
     record("words", ["cat", "dog"])
     hand_in.main([])
     output = capsys.readouterr().out
-    for text in ("Your lab has 4", "0 of 2, but 2 in your lab", "Cell 5 is the first", "two pets"):
+    for text in ("Your lab has 4", "0 of 2, but 2 in your lab", "` is the first", "two pets"):
         assert text in output
     assert "\x1b" not in output
 
@@ -140,7 +140,7 @@ def test_an_absolute_path_in_a_cell_that_differs_is_explained(path, is_named):
     cell = {"cell": 3, "source": source, "saved": "", "replay": "", "is_failure": True}
     outcome = HandIn("x", "/home/ada/x/x.zip", "", [], {}, 1, score=0, differences=[cell])
     text = outcome.text(SimpleNamespace(score=1, results=()), [Unsaved("a record")])
-    assert text.index("a record") < text.index("Cell 3")
+    assert text.index("a record") < text.index(f"The cell with `{source}`")
     assert ("The grader has no /home/ada/x:" in text) == is_named
 
 

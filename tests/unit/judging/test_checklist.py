@@ -101,7 +101,7 @@ def test_an_unmet_requirement_shows_its_evidence_as_text():
     checklist = evaluate_all([reaches(0, hint="No."), reaches(5, hint="Count on.")], count())
     assert [line.strip() for line in checklist.text.splitlines()] == [
         "✓ `n` reaches 0",
-        "✗ `n` reaches 5",
+        "✗ `n` reaches 5: not met",
         "expected: 5",
         "observed: 1",
         "$ count",
@@ -118,6 +118,7 @@ def test_an_exercises_report_has_the_evidence_and_no_zero_for_what_was_not_judge
     for text in (repr(report), report._repr_html_()):
         assert "$ count" in text
         assert "Count on." in text
-        assert "(? of 1): could not be judged" in text
+        assert "(? of 1)" in text
+        assert "could not be judged" in text
         assert "for review" in text
     assert "<b>0" not in report._repr_html_()

@@ -21,7 +21,7 @@ def test_nothing_is_waited_for_after_an_unmet_requirement():
     report = check_requirements(requirements, observations.__next__)
     assert next(observations) == 1
     assert report.first_unmet.title == "n >= 1"
-    assert report.text == "  ✗ n >= 1\n  · n >= 2\n      not checked yet\n  ✓ n >= 0"
+    assert report.text == "  ✗ n >= 1: not met\n  · n >= 2\n      not checked yet\n  ✓ n >= 0"
 
 
 def test_a_problem_stays_text_and_code_is_shown_as_code():

@@ -21,13 +21,15 @@ def describe(replayed=1, live=1, **changes):
 
 
 def test_a_loss_in_both_labs_is_listed_with_the_cells_that_failed():
-    lines = describe(troubles=[{"cell": 2, "error": "NameError"}]).splitlines()
+    lines = describe(
+        troubles=[{"cell": 2, "error": "NameError", "source": "# Task\nx"}]
+    ).splitlines()
     assert [" ".join(line.split()) for line in lines] == [
         "rehearsal of 03-walls: 1 of 4",
         "✘ web: 1 of 4",
         "expected running",
         "found exited",
-        "cell 2 failed: NameError",
+        "The cell with `x` failed: NameError",
         "your lab: 1 of 4, the same in every check",
     ]
 

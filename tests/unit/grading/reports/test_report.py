@@ -20,7 +20,7 @@ def show(request):
 
 def test_a_failed_check_has_its_points_and_both_values(show):
     shown = show(Report("01-x", (FAILED,)))
-    for part in ("✘ the server runs (0 of 2)", "running", "exited"):
+    for part in ("the server runs (0 of 2)", "not met", "running", "exited"):
         assert part in shown
 
 
@@ -36,7 +36,7 @@ def test_hidden_checks_are_mentioned_with_their_worth(show):
 
 
 def test_the_text_leaves_out_a_command_to_look_with_if_there_is_none():
-    assert "look with" not in repr(Report("01-x", (FAILED,)))
+    assert "see with" not in repr(Report("01-x", (FAILED,)))
 
 
 def test_work_that_the_grader_will_not_see_is_shown_with_its_code():

@@ -1,0 +1,227 @@
+"""The card that gives every verdict: the result, the one hint that fits, and then the evidence."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from html import escape
+from textwrap import indent
+from urllib.parse import quote
+
+from labkit.base.sanitize import for_terminal
+from labkit.judging.checks import Outcome
+from labkit.views.common.style import OKABE_ITO, as_code, with_style
+
+EVIDENCE_INDENT = " " * 6
+NOT_MET = ": not met"
+"""What follows an unmet requirement in plain text. Its title alone would read as a fact."""
+_RESULT_MARKS = {"met": "✓", "unmet": "…", "not judged": "→", "not checked": "→"}
+_ROW_MARKS = {"met": "✓", "unmet": "✗", "not judged": "?", "not checked": "·"}
+_LABELS = {
+    "unmet": "Required, but not met: ",
+    "not judged": "Not judged: ",
+    "not checked": "Not checked yet: ",
+}
+_OPEN_LINES = 4
+_OPEN_CHARACTERS = 400
+_OPEN_ROWS = 3
+_LONG_OUTPUT_LINES = 8
+# A verdict is a cell's last output. In JupyterLab, the last rules move it above a long log, and
+# clip that log to its end. Elsewhere the log stays as it is, and its switch is hidden.
+_CSS = """
+.lk-card{border:1px solid var(--lk-line);border-left:4px solid;border-radius:6px;
+padding:6px 12px;margin:4px 0;max-width:64em;overflow-wrap:anywhere}
+.lk-card .lk-result{font-size:14px;font-weight:600}
+.lk-card .lk-hint{margin:4px 0;padding:4px 8px;border-radius:4px;background:var(--lk-hover)}
+.lk-card .lk-mark{display:inline-block;width:1.3em}
+.lk-card .lk-evidence{margin-left:1.3em}
+.lk-card :is(.lk-line,.lk-hint){white-space:pre-wrap}
+.lk-card .lk-remark{margin-top:4px}
+.lk.lk .lk-card ul{list-style:none;margin:2px 0;padding:0}
+.lk.lk .lk-card pre{margin:2px 0;padding:2px 8px;border-left:2px solid var(--lk-line);
+font-size:12px;background:none;white-space:pre-wrap}
+.lk.lk .lk-card a{text-decoration:underline;font-weight:600}
+.lk-card summary{cursor:pointer;display:list-item}
+.lk-card .lk-log-switch{display:none}
+.jp-OutputArea .lk-card .lk-log-switch{display:block}
+.jp-OutputArea:has(.lk-above-log){display:flex;flex-direction:column}
+.jp-OutputArea:has(.lk-above-log)>*{flex:none}
+.jp-OutputArea-child:has(.lk-above-log){order:-1}
+.jp-OutputArea:has(.lk-log-switch:not([open])) .jp-RenderedText>pre{max-height:6lh;
+overflow:clip;align-content:unsafe end}
+"""
+
+
+@dataclass(frozen=True)
+class Row:
+    """A requirement with its evidence: what was expected and observed, and the commands' log."""
+
+    title: str
+    outcome: Outcome
+    points: str = ""
+    observations: Sequence[str] = ()
+    log: str = ""
+    hints: Sequence[str] = ()
+
+    @property
+    def _heading(self) -> str:
+        return for_terminal(self.title) + (f" ({self.points})" if self.points else "")
+
+    @property
+    def text(self) -> str:
+        suffix = NOT_MET if self.outcome == "unmet" else ""
+        lines = [f"  {_ROW_MARKS[self.outcome]} {self._heading}{suffix}"]
+        blocks = [*self.observations, self.log, *(f"Hint: {hint}" for hint in self.hints)]
+        if self.outcome == "not checked" and not self.observations:
+            blocks = ["not checked yet"]
+        lines += [indent(printable(block), EVIDENCE_INDENT) for block in blocks if block]
+        return "\n".join(lines)
+
+    def html(self, *, is_open: bool) -> str:
+        colours = {"met": OKABE_ITO["green"], "unmet": OKABE_ITO["vermillion"]}
+        heading = (
+            f'<b class="lk-mark" role="img" aria-label="{escape(self.outcome)}" '
+            f'style="color:{colours.get(self.outcome, "inherit")}">{_ROW_MARKS[self.outcome]}</b>'
+            f"{_LABELS.get(self.outcome, '')}{as_code(self._heading)}"
+        )
+        evidence = "".join(_line_html(f"Hint: {hint}") for hint in self.hints)
+        evidence += "".join(map(_observation_html, self.observations))
+        if self.log:
+            log = _block_html(self.log)
+            evidence += _folded("What the check ran", log) if _is_long(self.log) else log
+        if evidence and not is_open:
+            evidence = _folded("Details", evidence)
+        return f'<li>{heading}<div class="lk-evidence">{evidence}</div></li>'
+
+
+@dataclass(frozen=True)
+class Remark:
+    """A sentence below the evidence, and the preformatted text that it introduces."""
+
+    sentence: str
+    block: str = ""
+    is_folded: bool = False
+    download: str = ""
+    """A file beside the notebook, to which the HTML links."""
+
+    @property
+    def text(self) -> str:
+        return printable(f"{self.sentence}\n{indent(self.block, '    ')}".rstrip())
+
+    @property
+    def html(self) -> str:
+        block = _block_html(self.block) if self.block else ""
+        if self.download:
+            name = escape(self.download)
+            block += f'<a href="{quote(self.download)}" download="{name}">Download {name}</a>'
+        if self.is_folded:
+            return _folded(self.sentence.removesuffix(":"), block)
+        return f'<div class="lk-remark">{_line_html(self.sentence)}{block}</div>'
+
+
+@dataclass(frozen=True)
+class Card:
+    """A verdict, as plain text and as HTML. Every field is text, in which `…` marks code."""
+
+    outcome: Outcome
+    result: str
+    rows: Sequence[Row] = ()
+    hint: str = ""
+    """The hint that fits, if it is not that of the first unmet requirement."""
+    remarks: Sequence[Remark] = ()
+    is_score: bool = False
+    """Whether the result is a score, which scripts expect at the start of the text."""
+    output: str = ""
+    """What the judged cell has shown. If it is long, it makes room for the card."""
+
+    def _hint_and_rows(self) -> tuple[str, list[Row]]:
+        """Move the first unmet requirement's hint to the top. Its others wait for their turn."""
+        rows = list(self.rows)
+        for index, row in enumerate(rows):
+            if row.outcome == "unmet":
+                rows[index] = replace(row, hints=())
+                return self.hint or next(iter(row.hints), ""), rows
+        return self.hint, rows
+
+    @property
+    def text(self) -> str:
+        hint, rows = self._hint_and_rows()
+        mark = "" if self.is_score else f"{_RESULT_MARKS[self.outcome]} "
+        lines = [mark + printable(self.result)]
+        if hint:
+            lines.append(f"Hint: {printable(hint)}")
+        lines += [row.text for row in rows]
+        lines += [remark.text for remark in self.remarks]
+        return "\n".join(lines)
+
+    @property
+    def html(self) -> str:
+        hint, rows = self._hint_and_rows()
+        result, _, log = self.result.partition("\n")
+        heading = f"{_RESULT_MARKS[self.outcome]} {as_code(printable(result))}"
+        parts = [f'<div class="lk-result" role="status">{heading}</div>']
+        if hint:
+            parts.append(f'<div class="lk-hint"><b>Hint:</b> {as_code(printable(hint))}</div>')
+        if log:
+            parts.append(_observation_html(log))
+        parts += [rows_html(rows), *(remark.html for remark in self.remarks)]
+        classes = "lk-card"
+        if (count := len(self.output.splitlines())) > _LONG_OUTPUT_LINES:
+            classes += " lk-above-log"
+            if self.outcome != "met":  # a right answer's explanation may refer to any line
+                summary = f"<summary>Show all {count} lines of output</summary>"
+                parts.append(f'<details class="lk-log-switch">{summary}</details>')
+        colour = OKABE_ITO[{"met": "green", "unmet": "orange"}.get(self.outcome, "blue")]
+        card = f'<div class="{classes}" style="border-left-color:{colour}">{"".join(parts)}</div>'
+        return f"<style>{_CSS}</style>{with_style(card)}"
+
+    def __repr__(self) -> str:
+        return self.text
+
+    def _repr_html_(self) -> str:
+        return self.html
+
+
+def rows_html(rows: Sequence[Row]) -> str:
+    """Return requirements as a list, in which only the first problem's evidence is open."""
+    problems = [row for row in rows if row.outcome == "unmet"]
+    problems += [row for row in rows if row.outcome == "not judged"]
+    others = [row for row in rows if row not in problems]
+
+    def as_list(items: Sequence[Row]) -> str:
+        body = "".join(row.html(is_open=row in problems[:1]) for row in items)
+        return f'<ul class="mathjax_ignore">{body}</ul>' if body else ""
+
+    if not problems or len(others) <= _OPEN_ROWS:
+        return as_list(rows)
+    met = sum(row.outcome == "met" for row in others)
+    summary = f"{len(others)} other requirements, {met} of them met"
+    return as_list(problems) + _folded(summary, as_list(others))
+
+
+def printable(text: str) -> str:
+    """Escape the control characters in what may be a container's output."""
+    return "\n".join(for_terminal(line.expandtabs()) for line in text.splitlines())
+
+
+def _is_long(text: str) -> bool:
+    return text.count("\n") >= _OPEN_LINES or len(text) > _OPEN_CHARACTERS
+
+
+def _observation_html(text: str) -> str:
+    if not _is_long(text):
+        return _line_html(text)
+    start = text.partition("\n")[0][:_OPEN_CHARACTERS]
+    return _folded(f"{start} …", _block_html(text.removeprefix(start).lstrip("\n")))
+
+
+def _line_html(text: str) -> str:
+    return f'<div class="lk-line">{as_code(printable(text))}</div>'
+
+
+def _block_html(text: str) -> str:
+    return f"<pre>{escape(printable(text))}</pre>"
+
+
+def _folded(summary: str, html: str) -> str:
+    return f"<details><summary>{as_code(printable(summary))}</summary>{html}</details>"
