@@ -138,7 +138,7 @@ def test_a_milestone_written_for_release_3_runs_beside_the_learners_lab(
 def test_the_grader_agrees_with_the_check_and_lists_what_it_lacks(lab: Lab, tmp_path: Path) -> None:
     edits = {
         "as-root": ("Dockerfile", "USER 1000\n", ""),
-        "other-image": ("Dockerfile", "python:slim", "python:3.10-slim"),
+        "other-image": ("Dockerfile", "python:3.15-slim", "python:3.10-slim"),
         "other-package": ("requirements.txt", "flask", "waitress\nflask"),
     }
     exercise, out = tmp_path / "m3", tmp_path / "grades"

@@ -111,7 +111,9 @@ def write_exercise(milestone: Milestone, directory: Path) -> None:
         "checks.py": _CHECKS.format(**values),
         "exercise.toml": _SETTINGS.format(
             **values,
-            images=json.dumps([*milestone.tool_images, "python:slim", "redis:7"]),
+            images=json.dumps(
+                [*milestone.tool_images, "python:3.15-slim", "python:slim", "redis:7"]
+            ),
             limits=LIMITS,
             memory_mib=LIMITS.memory_bytes >> 20,
             disk_mib=LIMITS.disk_bytes >> 20,

@@ -54,8 +54,10 @@ def catch_up(
     files = WrittenFiles(directory)
     for step in steps:
         for name, data in step.items():
-            files.record(name, content_hash(data))
-            files.record(f"{name}.reference", content_hash(data))
+            # Earlier releases wrote the Dockerfiles without a version.
+            for version in (data, data.replace(b"python:3.15-slim", b"python:slim")):
+                files.record(name, content_hash(version))
+                files.record(f"{name}.reference", content_hash(version))
     try:
         for name, data in files_after(number).items():
             path = directory / name

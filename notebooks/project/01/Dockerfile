@@ -1,4 +1,4 @@
-FROM python:slim
+FROM python:3.15-slim
 RUN pip install flask
 COPY app.py /app/
 ENV GREETING="Good morning"

@@ -116,3 +116,9 @@ def test_a_reference_file_with_crlf_is_still_replaced(tmp_path: Path) -> None:
     path.write_bytes(path.read_bytes().replace(b"\n", b"\r\n"))
     catch_up(tmp_path, 2)
     assert "USER" in path.read_text()
+
+
+def test_an_earlier_releases_reference_is_replaced(tmp_path):
+    (tmp_path / "Dockerfile").write_bytes(files_of(1)["Dockerfile"].replace(b"3.15-", b""))
+    written, kept = catch_up(tmp_path, 2)
+    assert ("Dockerfile" in written, kept) == (True, [])

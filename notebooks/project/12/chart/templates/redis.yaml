@@ -22,6 +22,12 @@ spec:
         - name: redis
           image: redis:7
           args: [redis-server, --appendonly, "yes"]
+          resources:
+            requests: {cpu: 50m, memory: 32Mi}
+            limits: {memory: 256Mi}
+          livenessProbe:
+            tcpSocket: {port: 6379}
+            initialDelaySeconds: 15
           securityContext:
             readOnlyRootFilesystem: true
             allowPrivilegeEscalation: false

@@ -24,6 +24,12 @@ spec:
             - {name: REDIS_HOST, value: redis}
             - name: GREETING
               value: {{ .Values.greeting | quote }}
+          resources:
+            requests: {cpu: 50m, memory: 32Mi}
+            limits: {memory: 256Mi}
+          livenessProbe:  # not /healthz: restarting web does not bring Redis back
+            tcpSocket: {port: 5000}
+            initialDelaySeconds: 15
           readinessProbe:
             httpGet: {path: /healthz, port: 5000}
             periodSeconds: 2
