@@ -1,5 +1,6 @@
 """The check API, for chapters' tasks, exercises, drills, exam tasks and milestones."""
 
+from labkit.judging.availability import expect_available, expect_no_failures
 from labkit.judging.checklist import Checklist, evaluate_all
 from labkit.judging.checks import (
     CannotJudge,
@@ -63,10 +64,12 @@ __all__ = [
     "eventually",
     "expect",
     "expect_all",
+    "expect_available",
     "expect_command",
     "expect_equal",
     "expect_image",
     "expect_in",
+    "expect_no_failures",
     "expect_object",
     "expect_output",
     "expect_pod_running",

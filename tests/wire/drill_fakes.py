@@ -427,6 +427,8 @@ _MORE = [
     ("missing-variable", Wrong(("APIURL=", "API_URL=", "# A shop in two", "# My shop in two"), ("does not serve the original",))),
     after_repair("never-started", "docker rm -f <wiki>", "<wiki> is not running"),
     slips("kube-daemon-set", ("[sleep, 1d]", "[sleep, 1h]", "observed: `sleep 1h`")),
+    # Only some requests are answered
+    slips("kube-route-port", ("port: 80}", "port: 80, weight: 3}, {name: <web>, port: <port>}", "of 30 requests failed")),
     # "Only" and "nowhere", from other sides
     after_repair("forgotten-tunnel", "docker network create <app>-outside\ndocker run -d --name <app>-debug --network <back> --network <app>-outside -p 127.0.0.1::<wrong_port> busybox sleep 1d", "<app>-debug publishes"),
     slips("share-read-only", (":ro", ":ro -v <volume>:/work", "writable at /work")),
@@ -461,7 +463,7 @@ _MORE = [
     slips("kube-define-resource", ("Namespaced", "Cluster", "scope is Cluster")),
     ("kube-allow-client", Wrong(changed_repair("kube-allow-client", "}}}], ports", "}}}]}, {ports"), ("observed: <api> can connect", "observed: <client> can connect"))),
     slips("kube-ingress-path", ("/<item>*", "/*", "/ leads there")),
-    slips("kube-header-route", ("    - {backendRefs: [{name: <web>, port: 80}]}\n", "", "404"), ("{name: <api>", "{name: <web>", "observed: <first_order>")),
+    slips("kube-header-route", ("    - {backendRefs: [{name: <web>, port: 80}]}\n", "", "404"), ("{name: <api>", "{name: <web>", "another page: <first_order>")),
     slips("kube-build-image", ("-q", "-q --build-arg EDITION=<port>", "observed: root")),
     ("kube-build-image", Wrong("docker build -q -t <app>-tool:2.0 - <<EOF\nFROM busybox\nARG EDITION=<port>\nUSER <uid>\nEOF", ("no layer has its text", "✗ It sets EDITION"))),
     slips("kube-init-volume", ("[sleep, 1d]", "[sh, -c, echo <first_order> > /work/id; sleep 1d]", "not what writes")),

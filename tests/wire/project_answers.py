@@ -117,7 +117,7 @@ RIGHT = (
     Answer(6, "node", (*_NODE, ("stack.yaml", *_NODE_STACK_PROBE))),
     Answer(2, "gunicorn-on-a-pinned-python", (
         ("requirements.txt", "flask", "gunicorn\nflask"),
-        ("Dockerfile", "python:slim", "python:3.12-slim"),
+        ("Dockerfile", "python:3.15-slim", "python:3.12-slim"),
         ("Dockerfile", '"python", "app.py"', '"gunicorn", "-b", ":5000", "app:app"'),
     )),
     Answer(2, "root-starts-the-server-as-a-user", (
@@ -229,6 +229,9 @@ WRONG = (
     Answer(7, "target-port", ((_WEB, ", targetPort: 5000", ""),), ("answers on port 80",)),
     Answer(7, "indentation", ((_WEB, "  replicas", "\treplicas"),), ("describe",)),
     Answer(8, "untouched", unmet=("after its deletion", "during a rollout", "reach Redis"), base=7),
+    Answer(9, "a-second-backend-fails", (
+        (_ROUTE, "{name: web, port: 80}", "{name: web, port: 80}, {name: redis, port: 6379}"),
+    ), ("A Gateway",), shows="requests failed"),
     Answer(8, "tcp-probe", (
         (_WEB, "httpGet: {path: /healthz, port: 5000}", "tcpSocket: {port: 5000}"),
     ), ("reach Redis",)),

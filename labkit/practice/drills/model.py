@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from labkit.judging.availability import expect_available
 from labkit.judging.checks import Check, Missing, Verdict, verdicts_of
 from labkit.judging.state.world import ExecResult, World
 
@@ -197,3 +198,8 @@ class App:
     def run(self, role: str, script: str) -> list[ExecResult]:
         """Run a shell script in every running instance of a role."""
         return [shell(["sh", "-c", fill(script, self.values)]) for shell in self.shells(role)]
+
+    def expect_available(self, arguments: str, text: str) -> Verdict:
+        """Return whether each of the client's many requests gets a page with `text`."""
+        client = self.shells("client")[0]
+        return expect_available(client, fill(arguments, self.values), fill(text, self.values))

@@ -6,10 +6,13 @@ import secrets
 import shlex
 import time
 from collections.abc import Iterator
+from datetime import datetime
 from typing import Any
 from urllib.parse import urlencode
 
-from labkit.judging.checks import Verdict, check, eventually, expect, expect_all
+from labkit.base.polling import wait_until
+from labkit.judging.checks import CannotJudge, Verdict, check, eventually, expect, expect_all
+from labkit.judging.expectations import expect_output
 from labkit.judging.state.commands import recording
 from labkit.judging.state.reachability import other_sources
 from labkit.practice.project.image_checks import expect_page
@@ -39,7 +42,7 @@ __all__ = [
 
 GATEWAY_IMAGE = "nginx"
 _HOST = "poll.test"
-_DRAIN_S = 3.0
+_DRAIN_S = 3
 _ROLLOUT = "rollout status deployment/web --timeout=150s"
 _GATEWAYS = "gateways.gateway.networking.k8s.io"
 _ROUTES = "httproutes.gateway.networking.k8s.io"
@@ -59,7 +62,8 @@ def has_chart(trial: ChartTrial) -> bool:
 @check(title="The cluster accepts them, and the Service web answers on port 80")
 def service_answers(trial: KubeTrial) -> Verdict:
     trial.deploy()
-    return expect_page(trial)
+    hint = "Each Service must select only its own Pods, and each of those must answer."
+    return expect_page(trial) and trial.expect_available(trial.url, hint)
 
 
 # -- rollouts ------------------------------------------------------------------------------------
@@ -70,19 +74,46 @@ def drains(trial: KubeTrial) -> Verdict:
     trial.kubectl(_ROLLOUT)
     pod = trial.pods("web")[0]
 
-    def answers(*, expected: bool) -> Verdict:
-        has_answered = not trial.visit(f"timeout 3 wget -qO- {_url(pod)}/").exit_code
-        return expect(has_answered == expected, expected=expected, found=has_answered)
+    def answers() -> Verdict:
+        return expect_output(trial.visit(f"timeout 3 wget -qO- {_url(pod)}/"))
 
-    eventually(lambda: answers(expected=True), START_S)
-    trial.kubectl(f"delete pod {pod['metadata']['name']} --wait=false")
-    deleted_at = time.monotonic()  # a slow machine can only lengthen what is measured
-    eventually(lambda: answers(expected=False), _DRAIN_S)
-    elapsed_s = time.monotonic() - deleted_at
+    eventually(answers, START_S)
+    with trial.record_requests(f"{_url(pod)}/") as requests:
+        trial.kubectl(f"delete pod {pod['metadata']['name']} --wait=false")
+        if not wait_until(lambda: bool(_stop_times(trial, pod)), START_S, every_s=0.3):
+            raise CannotJudge("the kubelet did not begin to stop the Pod", hint="check again")
+        stopped_at = min(_stop_times(trial, pod))
+        time.sleep(_DRAIN_S + 1.5)
+    return expect_drained([(second - stopped_at, result) for second, result in requests])
+
+
+def _stop_times(trial: KubeTrial, pod: dict[str, Any]) -> list[int]:
+    """Return when the kubelet began to stop a Pod's containers, which a busy machine delays."""
+    return [
+        int(datetime.fromisoformat(event["lastTimestamp"]).timestamp())
+        for event in trial.world.objects("events", trial.namespace)
+        if event.get("message", "").startswith("Stopping container")
+        and event["involvedObject"].get("uid") == pod["metadata"]["uid"]
+    ]
+
+
+def expect_drained(requests: list[tuple[int, str]]) -> Verdict:
+    """Judge requests by the second of the Pod's shutdown in which each was sent.
+
+    Only a late request that is answered proves a hook. The time until one fails does not: it
+    may have waited for its timeout.
+    """
+    early = [result for second, result in requests if second < _DRAIN_S]
+    late = [result for second, result in requests if second >= _DRAIN_S]
+    has_hook = "answered" in late
+    if not has_hook and "failed" not in early and (_DRAIN_S, "failed") not in requests:
+        raise CannotJudge("the machine was too busy to send requests in time", hint="check again")
+    failed = [second for second, result in requests if result == "failed"]
     return expect(
-        elapsed_s >= _DRAIN_S,
+        has_hook and "failed" not in early,
         expected="answers for 5 s",
-        found=f"it stopped after {elapsed_s:.1f} s",
+        found=f"{len(failed)} of {len(requests)} requests failed, the first after "
+        f"{max(0, min(failed, default=0))} s",
         hint="Nodes learn late that a Pod is going. A preStop hook that sleeps for 5 seconds, "
         "within the grace period, covers that.",
     )
@@ -150,6 +181,7 @@ def routes(trial: KubeTrial) -> Verdict:
     trial.provide_images([GATEWAY_IMAGE])
     # A route is also rejected for a moment if it was created before its Service.
     settled_at = time.monotonic() + START_S / 4
+    routed: list[str] = []
 
     def is_routed() -> Verdict:
         listeners = [listener for listener in _listeners(trial) if listener.endswith(":80")]
@@ -167,8 +199,9 @@ def routes(trial: KubeTrial) -> Verdict:
         if not listeners:
             found = "no Gateway has an address and an HTTP listener on port 80"
             hint = "A Gateway needs that listener, and the gatewayClassName nginx."
+        routed.extend(item for item in listeners if _reaches_web(trial, item, _HOST, "/votes"))
         return expect(
-            any(_reaches_web(trial, listener, _HOST, "/votes") for listener in listeners),
+            routed,
             expected=f"web answers for {_HOST}",
             found="\n".join(rejections) or found,
             hint=hint,
@@ -176,6 +209,10 @@ def routes(trial: KubeTrial) -> Verdict:
         )
 
     verdict = eventually(is_routed, START_S * 1.5)
+    if not verdict.passed:
+        return verdict
+    hint = "Every item of backendRefs gets a share of the requests, so each must lead to web."
+    verdict = trial.expect_available(f"--header Host:{_HOST} http://{routed[0]}/votes", hint)
     if not verdict.passed:
         return verdict
     before = trial.votes()

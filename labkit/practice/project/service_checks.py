@@ -5,6 +5,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Iterator
 
+from labkit.judging.availability import expect_no_failures
 from labkit.judging.checks import CannotJudge, Verdict, check, eventually, expect
 from labkit.practice.project.compose import ComposeTrial, StackTrial
 from labkit.practice.project.image_checks import expect_page, expect_votes_survive
@@ -54,7 +55,7 @@ def publishes(trial: ComposeTrial) -> Verdict:
             hint=f'In `ports`, the host\'s port comes first: "8000:{PORT}".',
         )
     trial.deploy()
-    return expect_page(trial)
+    return expect_page(trial) and trial.expect_available(trial.url, "Each replica must answer.")
 
 
 @check(title="A vote is stored in Redis")
@@ -176,9 +177,4 @@ def expect_no_failure(results: list[str], hint: str) -> Verdict:
     """Judge the results of `Trial.record_traffic`."""
     if not results:
         raise CannotJudge("the check's visitor sent no request")
-    return expect(
-        "failed" not in results,
-        expected="every request is answered",
-        found=f"{results.count('failed')} of {len(results)} failed",
-        hint=hint,
-    )
+    return expect_no_failures(results.count("answered"), results.count("failed"), hint=hint)

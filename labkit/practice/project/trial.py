@@ -8,13 +8,14 @@ import re
 import shlex
 import subprocess
 import sys
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import cached_property, partial
 from pathlib import Path
 from urllib.parse import urlencode
 
 from labkit.base.paths import LabPaths
+from labkit.judging.availability import REQUESTS, expect_available
 from labkit.judging.checks import CannotJudge, Missing, Verdict, eventually, expect
 from labkit.judging.state.bounded_http import BoundedHttpClient, connect_unix
 from labkit.judging.state.commands import record_command, recording
@@ -36,8 +37,10 @@ TIMED_OUT = 124
 _COMMAND_S = 240.0
 _MAX_REFUSALS = 30
 _TRAFFIC = """rm -f /tmp/stop /tmp/done
-(until [ -e /tmp/stop ]; do
-    timeout 10 wget -qO /dev/null {url} && echo answered || echo failed; sleep 0.1
+(sent=0; until [ -e /tmp/stop ] && [ $sent -ge {minimum} ]; do
+    sent=$((sent + 1)); second=$(date +%s)
+    if timeout 10 wget -qO /dev/null {url}; then echo $second answered
+    else echo $second failed; sent={minimum}; fi; sleep 0.05
 done > /tmp/requests; touch /tmp/done) < /dev/null > /dev/null 2>&1 &"""
 
 
@@ -361,12 +364,34 @@ class Trial:
         with recording():
             self.page()
         results: list[str] = []
-        self.visit(_TRAFFIC.format(url=self.url))
-        try:
+        with self.record_requests(self.url) as requests:
             yield results
+        results += [result for _, result in requests]
+
+    @contextmanager
+    def record_requests(self, url: str) -> Iterator[list[tuple[int, str]]]:
+        """Request `url` during the block, and until enough were sent or one has failed.
+
+        The list then has the Unix time at which each was sent, and `answered` or `failed`.
+        """
+        requests: list[tuple[int, str]] = []
+        self.visit(_TRAFFIC.format(url=url, minimum=REQUESTS))
+        try:
+            yield requests
         finally:
-            script = "touch /tmp/stop; until [ -e /tmp/done ]; do sleep 0.1; done"
-            results += self.visit(f"{script}; cat /tmp/requests").stdout.split()
+            # The dots keep the connection from timing out while a slow page gets its requests.
+            script = "touch /tmp/stop; until [ -e /tmp/done ]; do echo . >&2; sleep 0.1; done"
+            for line in self.visit(f"{script}; cat /tmp/requests").stdout.splitlines():
+                second, result = line.split()
+                requests.append((int(second), result))
+
+    def expect_available(self, arguments: str, hint: str) -> Verdict:
+        """Return whether many requests in a row succeed, once all replicas could start."""
+
+        def shell(argv: Sequence[str]) -> ExecResult:
+            return self.visit(shlex.join(argv))
+
+        return eventually(lambda: expect_available(shell, arguments, hint=hint), START_S / 2)
 
 
 def _stdout(result: ExecResult) -> str:

@@ -43,6 +43,7 @@ __all__ = ["EXAM_TASKS"]
 
 _Json = dict[str, Any]
 _K = "kubectl -n <app>"
+_HOST = "--header 'Host: <app>.test'"
 _BUSYBOX = "image: busybox, imagePullPolicy: IfNotPresent"
 _SLEEPER = f"name: main, {_BUSYBOX}, command: [sleep, 1d]"
 _DEPLOYMENTS = "deployments.apps"
@@ -216,13 +217,9 @@ def _server(name: str, page: str, prepare: str = "true") -> str:
     return f"{pod}---\n{_service(name, f'app: {name}')}"
 
 
-def _request(arguments: str) -> str:
-    return f"timeout 2 wget -qO- --header 'Host: <app>.test' {arguments}"
-
-
 def _judge_path(app: App) -> Verdict:
     require_proxy_image(app)
-    return _expect_output(app, "client", _request("$NODE_IP/<item>/index.html"), "<first_order>")
+    return app.expect_available(f"{_HOST} $NODE_IP/<item>/index.html", "<first_order>")
 
 
 def _judge_other_paths(app: App) -> Iterator[Verdict]:
@@ -241,7 +238,7 @@ def _judge_other_paths(app: App) -> Iterator[Verdict]:
         describe=lambda path: f"{path} leads there",
         empty="no Ingress leads to <web>",
     )
-    page = app.run("client", _request("$NODE_IP/"))[0]
+    page = app.run("client", f"timeout 2 wget -qO- {_HOST} $NODE_IP/")[0]
     yield expect(
         app["first_order"] not in page.stdout, expected="an error for /", found="the page of <web>"
     )
@@ -253,7 +250,7 @@ def _routes(title: str, page: str, *options: str) -> Goal:
     def judge(app: App) -> Iterator[Verdict]:
         require_proxy_image(app)
         for option in options:
-            yield _expect_output(app, "client", _request(f"{option} {_EDGE}"), page)
+            yield app.expect_available(f"{_HOST} {option} {_EDGE}", page)
 
     return Goal(title, "", judge)
 
@@ -796,7 +793,7 @@ EXAM_TASKS = (
     _scenario("kube-expose", "17", "networking",
               "The pods of the Deployment <web> serve HTTP. Create a Service <api> that leads to them from its port <api_port>, and only inside the cluster.",
               "Find the port on which the pods listen, and see kubectl expose --help.",
-              _prints("The pod <client> gets the page from <api> on port <api_port>", "timeout 3 wget -qO- <api>.<app>.svc.cluster.local:<api_port>", "<first_order>", "client"),
+              Goal("The pod <client> gets the page from <api> on port <api_port>", "", lambda app: app.expect_available("<api>.<app>.svc.cluster.local:<api_port>", "<first_order>")),
               Goal("The Service selects the Deployment's pods, which are reachable only inside the cluster", "", _judge_internal),
               setup=_apply(_pod("<client>", f"containers: [{{{_SLEEPER}}}]"),
                            _deployment("<web>", f"name: main, {_BUSYBOX}, command: [sh, -c, echo <first_order> > /tmp/index.html; exec httpd -f -p <port> -h /tmp]")) + _ROLLOUT,

@@ -145,10 +145,11 @@ def require_proxy_image(app: App) -> None:
 
 
 def _visit(app: App, arguments: str) -> Verdict:
-    """Request the catalog from the client pod."""
+    """Request the catalog from the client pod: once, which fails quickly, and then many times."""
     page = app.run("client", f"timeout 3 wget -qO- {arguments}")[0]
     found = page.output.strip()[:200] or "no response"
-    return expect(app["item"] in page.stdout, expected="the catalog", found=found)
+    first = expect(app["item"] in page.stdout, expected="the catalog", found=found)
+    return first and app.expect_available(arguments, "<item>")
 
 
 def _judge_rollout(app: App) -> Iterator[Verdict]:

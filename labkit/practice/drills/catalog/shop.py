@@ -287,6 +287,7 @@ def _judge_page(app: App) -> Iterator[Verdict]:
             expected="the new order in the records of <api>",
             found="the order did not reach <api>",
         )
+    yield app.expect_available(entry_url(app.scenario.url, app.values), "<item> <price>")
 
 
 def _judge_program(app: App) -> Iterator[Verdict]:

@@ -10,12 +10,13 @@ import pytest
 
 from labkit import cli
 from labkit.base.errors import InvalidParameter
-from labkit.judging.checks import check_of, evaluate
+from labkit.judging.checks import CannotJudge, check_of, evaluate
 from labkit.practice.project import kubernetes_checks, service_checks
 from labkit.practice.project.builds import base_images, build_steps, download_failure
 from labkit.practice.project.check import check_project
 from labkit.practice.project.files import catch_up
 from labkit.practice.project.kubernetes import KubeTrial
+from labkit.practice.project.kubernetes_checks import expect_drained
 from labkit.practice.project.milestones import MILESTONES
 from labkit.tutor.progress import milestones_done
 
@@ -109,3 +110,11 @@ def test_a_machine_without_a_disposable_lab_blames_nobody(
     assert cli.main(["project", "check", "1", "--dir", str(project)]) == 3
     assert "labkit setup" in " ".join(capsys.readouterr().out.split())
     assert not milestones_done()
+
+
+def test_only_a_late_answer_proves_that_a_pod_drains():
+    assert expect_drained([(0, "answered"), (4, "answered"), (5, "failed")])
+    assert not expect_drained([(-9, "answered"), (0, "answered"), (0, "failed"), (10, "failed")])
+    assert not expect_drained([(1, "failed"), (4, "answered")])
+    with pytest.raises(CannotJudge, match="too busy"):
+        expect_drained([(0, "answered"), (8, "failed")])
