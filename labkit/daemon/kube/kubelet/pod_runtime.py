@@ -124,6 +124,11 @@ class PodRuntime:
         for container in await self._containers.find(self._label):
             with contextlib.suppress(NotFound):
                 inspected = await self._engine.containers.inspect(container.id)
+                state = inspected["State"]
+                if state["Status"] == "created" and not state["Error"]:
+                    # That kubelet died before it started it. Its exit code of 0 is no success.
+                    await self._containers.remove(container.id)
+                    continue
                 uid = container.labels.get("io.kubernetes.pod.uid", "")
                 by_pod.setdefault(uid, []).append(inspected)
         return {uid: self._recover_pod(uid, items) for uid, items in by_pod.items()}
