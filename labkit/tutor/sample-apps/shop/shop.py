@@ -15,12 +15,22 @@ PORT = int(os.environ.get("PORT", "8080"))
 VERSION = os.environ.get("VERSION", "1")
 MESSAGE = os.environ.get("MESSAGE", f"shop, version {VERSION}")
 DATA_DIR = Path(os.environ.get("DATA_DIR", "/data"))
+REDIS = (os.environ.get("REDIS_HOST", "redis"), 6379)
 DELAY = float(os.environ.get("DELAY", "0"))
 START_DELAY = float(os.environ.get("START_DELAY", "0"))
 FAULTS = ("none", "errors", "unready", "hang", "crash")
 
 fault = os.environ.get("FAULT", "none")
 stopping = False
+
+
+def count_visit():
+    with socket.create_connection(REDIS, timeout=2) as redis:
+        redis.sendall(b"INCR visits\r\n")
+        reply = redis.makefile().readline().strip()
+    if not reply.startswith(":"):
+        raise OSError(f"Redis answered {reply!r}")
+    return int(reply[1:])
 
 
 def get(path):
@@ -41,6 +51,8 @@ def get(path):
     if path == "/orders":
         orders = DATA_DIR / "orders.txt"
         return 200, orders.read_text() if orders.exists() else "no orders"
+    if path == "/visits":
+        return 200, f"{MESSAGE} from {socket.gethostname()}. Visits: {count_visit()}"
     return 404, "not found"
 
 
