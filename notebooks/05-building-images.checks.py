@@ -13,6 +13,7 @@ from labkit.checks import (
     Chapter,
     Verdict,
     dig,
+    eventually,
     expect,
     expect_equal,
     expect_in,
@@ -23,6 +24,7 @@ chapter = Chapter()
 chapter.retire("0fcb52c3")
 chapter.retire("00705938 0c86357d 186f40fa 2c80184e 2dcbbcf1 314b1a24 5a7c19e2 748f69dc 765f528e")
 chapter.retire("c372bf66 e9d23bd4 f2388157")
+chapter.retire("dc8ef5c3")
 
 
 def expect_busybox_base(world: Attempt, image: str) -> Verdict:
@@ -184,6 +186,9 @@ step = chapter.step(
         r"COPY\s+\./?\s": (
             "That copies `index.html` too, so a new price still invalidates the installation."
         ),
+        r"(COPY|ADD)\s+(\./)?shop/": (
+            "The source is relative to the build context, which is already the folder `shop`."
+        ),
         r"^\s*COPY\s+\S+\s*$": ("`COPY` also needs a destination. `.` is the working directory."),
     },
     right=["COPY *.txt /shop/", 'ADD ["packages.txt", "packages.txt"]'],
@@ -192,7 +197,7 @@ step = chapter.step(
 
 @step.check(
     title="the image has the packages of `packages.txt`",
-    wrong=["COPY packages.txt", "COPY packages.txt /tmp/"],
+    wrong=["COPY packages.txt", "COPY packages.txt /tmp/", "COPY shop/packages.txt ."],
 )
 def has_packages(world: Attempt) -> Verdict:
     result = world.run("docker build -q shop")
@@ -238,13 +243,14 @@ step = chapter.step(
     hint="Exclude the file that contains the password. `!ls -a shop` lists the build context.",
     mistakes={
         "^env$": "The dot is part of the file's name.",
+        r"^\.?/?shop/": "A pattern starts at the build context, so leave out `shop/`.",
         "^!": "A pattern that begins with `!` is an exception: it includes the file.",
     },
     right=[".env", "**/.env*", "*.env"],
 )
 
 
-@step.check(title="the password file is not in the image", wrong=["env", "!.env"])
+@step.check(title="the password file is not in the image", wrong=["env", "!.env", "shop/.env"])
 def omits_password(world: Attempt) -> Verdict:
     build = world.run("docker build -q -t shop:6 shop")
     if build.exit_code:
@@ -377,7 +383,8 @@ step = chapter.step(
     mistakes={
         r"(?im)^\s*COPY\s(?!.*--from)": (
             "Stages do not share files. Without `--from`, `COPY` reads the build context."
-        )
+        ),
+        r'RUN\s*\[.*">"': "The exec form has no shell, so `>` writes no file. Use the shell form.",
     },
     right=[
         """
@@ -480,82 +487,88 @@ def is_one_instruction(world: Attempt) -> Verdict:
     )
 
 
+SHOP = """\
+FROM python:3.15-slim
+ARG VERSION
+ENV VERSION="${VERSION}"
+COPY . /srv/
+USER 1000:1000
+ENTRYPOINT ["python3", "/srv/shop.py"]"""
+
 step = chapter.step(
     "Task 05.4",
-    hint="Use `ARG`, `ENV NAME=$OTHER` and `USER`. Test the image with `%docker run --rm app:1 "
-    "env`.",
+    hint="You need `FROM`, `WORKDIR`, `COPY`, `ARG`, `ENV NAME=$OTHER`, `USER` and `CMD`. Try the "
+    "file with `%docker build -t shop:7 app`.",
     mistakes={
         r"(?i)^\s*ARG(?![\s\S]*FROM[\s\S]*ARG)": (
             "An `ARG` before `FROM` is visible only in `FROM` lines. Declare it after `FROM`."
-        )
+        ),
+        r"ENV +\w+ +=": "Write `NAME=VALUE` without spaces. Here `=` became part of the value.",
+        r"COPY +(\./)?app/": "A source is relative to the build context, which is already `app`.",
     },
-    right=[
-        """
-        ARG VERSION=0
-        FROM busybox:latest
-        RUN echo app:x:1000:1000::/:/bin/sh >> /etc/passwd
-        ARG VERSION
-        ENV APP_VERSION="${VERSION}"
-        USER app
-        """
-    ],
+    right=[SHOP],
 )
 
 
-@step.check(
-    title="the base image is `busybox`",
-    wrong=["FROM alpine\nARG VERSION\nENV APP_VERSION=$VERSION\nUSER 1000"],
-)
-def app_has_base(world: Attempt) -> Verdict:
-    return expect_busybox_base(world, "app:1")
+@step.check(title="the image can be built", wrong=[SHOP.replace("COPY .", "COPY app/shop.py")])
+def shop_builds(world: Attempt) -> Verdict:
+    return expect_output(world.run("docker build -q -t shop:7 --build-arg VERSION=7 app"))
 
 
 @step.check(
-    title="a container has the variable `APP_VERSION=1.4`",
-    wrong=["ARG VERSION\nFROM busybox\nENV APP_VERSION=$VERSION\nUSER 1000"],
-)
-def has_variable(world: Attempt) -> Verdict:
-    return expect_in(
-        "APP_VERSION=1.4",
-        dig(world.image("app:1"), "Config", "Env", default=[]),
-        hint="Containers do not see build arguments. Declare `ARG VERSION` after `FROM`, and "
-        "copy its value with `ENV`.",
-    )
-
-
-@step.check(
-    title="another `VERSION` gives another `APP_VERSION`",
-    wrong=["FROM busybox\nENV APP_VERSION=1.4\nUSER 1000"],
+    title="the variable `VERSION` has the value of the build argument",
+    wrong=[SHOP.replace("VERSION=", "VERSION = "), SHOP.replace("ARG VERSION\n", "")],
 )
 def follows_argument(world: Attempt) -> Verdict:
-    if not world.typed:  # it was built in a terminal, so only the image tells
-        history = world.read("docker history --no-trunc --format {{.CreatedBy}} app:1")
-        return expect_in("ARG VERSION", history, hint="Declare the build argument with `ARG`.")
-    with tempfile.TemporaryDirectory() as context:
-        Path(context, "Dockerfile").write_text(world.typed, encoding="utf-8")
-        build = world.run(f'docker build -q --build-arg VERSION=2.7 "{context}"')
-    if build.exit_code:
-        return expect_output(build)
-    variables = world.image(build.stdout.split()[-1])["Config"]["Env"]
     return expect_in(
-        "APP_VERSION=2.7",
-        variables,
-        hint="Do not write the number in the Dockerfile. Declare the build argument with "
-        "`ARG`, and use it as `$VERSION`.",
+        "VERSION=7",
+        dig(world.image("shop:7"), "Config", "Env", default=[]),
+        hint="The check passed `--build-arg VERSION=7`. Declare it with `ARG` after `FROM`, and "
+        "below that copy `$VERSION` with `ENV`.",
+    )
+
+
+@step.check(title="a container runs with UID 1000", wrong=[SHOP.replace("USER 1000:1000\n", "")])
+def has_uid(world: Attempt) -> Verdict:
+    user = world.image("shop:7")["Config"].get("User", "").partition(":")[0]
+    return expect_equal(user or "root", "1000", hint="Give `USER` the number.")
+
+
+@step.check(
+    title="the command has the exec form",
+    wrong=[SHOP.replace('["python3", "/srv/shop.py"]', "python /srv/shop.py")],
+)
+def has_exec_form(world: Attempt) -> Verdict:
+    command = command_of(world, "shop:7")
+    return expect(
+        command[:2] != ["/bin/sh", "-c"],
+        expected="Python as the main process, so that it receives SIGTERM",
+        found=json.dumps(command),
+        hint="Write a JSON list, with each word in double quotes.",
+    )
+
+
+def expect_page(world: Attempt, container: str) -> Verdict:
+    client = f"docker run --rm --network container:{container} busybox"
+    result = world.run(f"{client} wget -T 5 -qO- --header 'Accept: text/html' 127.0.0.1:8080")
+    log = world.logs(container).strip()
+    return expect(
+        result.exit_code == 0,
+        expected="the page on port 8080",
+        found=log or "no page, and an empty log",
+        hint="The command must run `shop.py` where you copied it, with `index.html` beside it.",
+        final="error" in log or not world.container(container).running,
     )
 
 
 @step.check(
-    title="a container runs with UID 1000",
-    wrong=["FROM busybox\nARG VERSION\nENV APP_VERSION=$VERSION"],
+    title="a container serves the shop's page",
+    wrong=[SHOP.replace("/srv/shop.py", "shop.py"), SHOP.replace("COPY .", "COPY shop.py")],
 )
-def has_uid(world: Attempt) -> Verdict:
-    # Read from the image, because a lab with a single user ID cannot run it.
-    user = world.image("app:1")["Config"].get("User", "").partition(":")[0] or "root"
-    accounts = world.read("docker run --rm --user 0 --entrypoint cat app:1 /etc/passwd")
-    uids = dict(re.findall(r"(?m)^([^:]+):[^:]*:(\d+)", accounts))
-    return expect_equal(
-        uids.get(user, user),
-        "1000",
-        hint="Set the user with the instruction `USER`. It accepts a number.",
-    )
+def serves_page(world: Attempt) -> Verdict:
+    container = f"check-{secrets.token_hex(4)}"
+    try:
+        started = expect_output(world.run(f"docker run -d --name {container} shop:7"))
+        return started and eventually(lambda: expect_page(world, container), 20)
+    finally:
+        world.read(f"docker rm -f -v {container}")
