@@ -9,6 +9,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from labkit.base.course_panel import PANEL_CELL
 from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.paths import LabPaths
 from labkit.client.ownership import files, history, record
@@ -111,7 +112,8 @@ class ExerciseHistory:
         from labkit.grading.unsaved_work import current_cells
 
         saved = self._saved()
-        sources = current_cells(record.entries(self._owner), saved).values()
+        cells = current_cells(record.entries(self._owner), saved)
+        sources = [source for cell_id, source in cells.items() if cell_id != PANEL_CELL]
         return not {*saved.cells.values(), "%check", "%handin"}.issuperset(sources)
 
     def compare(self) -> tuple[list[Unsaved], list[dict[str, Any]]]:

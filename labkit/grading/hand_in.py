@@ -33,6 +33,7 @@ from labkit.grading.submissions.receipt import PROGRESS_FILE, RECEIPT_FILE, Rece
 from labkit.grading.submissions.written import written_questions
 from labkit.judging.checks import hidden_points
 from labkit.judging.exercise import Exercise
+from labkit.tutor.marks import record_mark
 from labkit.tutor.progress_export import progress_to_send
 
 __all__ = ["TABLE", "hand_in", "main"]
@@ -112,6 +113,7 @@ def hand_in(path: Path, exercise: Exercise) -> HandIn:
         records.append(Attachment(PROGRESS_FILE, data))
     # Written before the replay, so that an interrupt at the deadline leaves a file to upload.
     archive = _write(target, work, records, Receipt(None, outcome.max))
+    record_mark(path.parent, exercise.name, "handin", None, outcome.max)
     try:
         result = _grade(archive, exercise)
     except (LabkitError, OSError) as error:
@@ -123,6 +125,7 @@ def hand_in(path: Path, exercise: Exercise) -> HandIn:
     outcome.differences = result.evidence.get("cells", [])
     outcome.failed_cells, outcome.notes = result.troubles, result.notes
     _write(target, work, records, Receipt(outcome.score, outcome.max))
+    record_mark(path.parent, exercise.name, "handin", outcome.score, outcome.max)
     return outcome
 
 

@@ -30,6 +30,7 @@ from labkit.judging.state.images import image_ids
 from labkit.judging.state.selected_api import SelectedApi
 from labkit.judging.state.world import World
 from labkit.targets.selection import selected_engine
+from labkit.tutor.marks import record_mark
 from labkit.views.common.style import as_code, with_style
 
 __all__ = [
@@ -76,6 +77,7 @@ def check(exercise: str | None = None, *, seed: int | None = None) -> Report:
     folder = find_exercise(exercise)
     world = local_world(folder.name, seed=seed)
     report = run_checks(folder, world).visible()
+    record_mark(Path(), folder.name, "check", report.score, report.max_score)
     return replace(
         report,
         images=image_ids(world, _image_names(folder)),

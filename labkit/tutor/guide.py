@@ -18,6 +18,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from typing import Any
 
+from labkit.base.course_panel import PANEL_CELL
 from labkit.base.errors import CommandError, InvalidParameter, LabkitError
 from labkit.client import ownership
 from labkit.coursefiles.markup import without_marks
@@ -45,6 +46,7 @@ from labkit.tutor.lesson import BLANK, Gap, Lesson, Step, without_task_label
 from labkit.tutor.lesson_entry import entry_of
 from labkit.tutor.needs import missing_need
 from labkit.tutor.persistent_state import PersistentState
+from labkit.tutor.places import record_last_part
 from labkit.tutor.progress import complete_step, record_attempt, steps_done
 from labkit.tutor.questions import outcome_of, question_of
 from labkit.tutor.rejection import NotRunError
@@ -270,7 +272,8 @@ class Guide:
             self.state.load()
             self.state.resume()
         run.exit_stack.enter_context(self.state.watching_own_cell())
-        if self.is_persistent and run.source.strip() not in ("%check", "%hint"):
+        may_be_answer = cell_id != PANEL_CELL and run.source.strip() not in ("%check", "%hint")
+        if self.is_persistent and may_be_answer:
             self._added_cells.append((run.source, run.exit_stack.enter_context(record(self.shell))))
 
     def _repeats_outcome(self, source: str) -> bool:
@@ -472,7 +475,8 @@ class Guide:
     def _complete(self, step: Step) -> None:
         self._unsolved.discard(step.id)
         self.state.advance(step)
-        if complete_step(self.lesson, step):
+        has_moved = record_last_part(self.lesson.number, step.part)
+        if complete_step(self.lesson, step) or has_moved:
             refresh_start_page(self.entry.notebook_directory().parent)
 
     def _follows_wrong_answer(self, step: Step) -> bool:

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from functools import lru_cache
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter
 from labkit.coursefiles.course_config import Course, load_course
 from labkit.coursefiles.markup import source_of
 from labkit.coursefiles.notebook_file import read_document
+from labkit.tutor.lesson import Lesson, read_lesson
 
-__all__ = ["Chapter", "chapters", "chapters_of", "exercise_title"]
+__all__ = ["Chapter", "chapters", "chapters_of", "exercise_title", "lesson_of"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,6 +38,17 @@ def chapters_of(course: Course) -> list[Chapter]:
         if opening := _opening(path):
             result.append(Chapter(number, *opening, path, exercises.get(path.stem)))
     return result
+
+
+def lesson_of(chapter: Chapter) -> Lesson:
+    """Return a chapter's parts and steps. The course panel asks for all after every cell."""
+    status = chapter.notebook.stat()
+    return _read_lesson(chapter, (status.st_ctime_ns, status.st_size))
+
+
+@lru_cache(maxsize=128)
+def _read_lesson(chapter: Chapter, _version: tuple[int, int]) -> Lesson:
+    return read_lesson(chapter.number, read_document(chapter.notebook))
 
 
 def exercise_title(folder: Path) -> str:

@@ -182,9 +182,9 @@ def _learners_edition(name: str, path: Path, navigation: Navigation) -> dict[str
         raise InvalidParameter(f"{name}: {error.message}", hint=error.hint) from None
 
 
-def choose_route(name: str) -> str:
-    """Make the links of the current copy follow a route, and return a confirmation."""
-    folder = current_copy()
+def choose_route(name: str, folder: Path | None = None) -> str:
+    """Make the links of a copy, by default the current one, follow a route. Return a message."""
+    folder = folder or current_copy()
     if folder is None:
         raise InvalidParameter("you have no copy of a course yet", hint="labkit lab")
     routes = load_course(course_of(folder)).routes

@@ -13,9 +13,8 @@ from pathlib import Path
 from labkit.coursefiles.answers import answers_file, read_answers, update
 from labkit.coursefiles.course_config import load_course
 from labkit.coursefiles.files import course_files
-from labkit.coursefiles.notebook_file import read_document
-from labkit.tutor.index import chapters
-from labkit.tutor.lesson import Step, read_lesson
+from labkit.tutor.index import chapters, lesson_of
+from labkit.tutor.lesson import Step
 from labkit.tutor.predictions import stored_predictions
 from labkit.tutor.progress import TOPICS
 from labkit.tutor.questions import question_of
@@ -30,6 +29,7 @@ __all__ = [
     "due_cards",
     "record_result",
     "strengths",
+    "topic_results",
 ]
 
 FILE = "practice"
@@ -45,7 +45,8 @@ class Card:
 
     `streak` counts the right answers in a row. `due` is a Unix time, or None if the learner was
     never wrong or has passed every review. `has_recovered` marks a right answer that followed a
-    wrong one too soon to count for the streak.
+    wrong one too soon to count for the streak. `needed_hints` marks a drill that was solved, but
+    returns for review.
     """
 
     key: str
@@ -55,6 +56,7 @@ class Card:
     chapter: str = ""
     step: Step | None = None
     has_recovered: bool = False
+    needed_hints: bool = False
 
     @property
     def was_right(self) -> bool:
@@ -71,7 +73,8 @@ def _read_card(key: str, value: object) -> Card | None:
             **rest,
         }:
             if streak >= 0 and (due is None or 0 <= due < 1e11):
-                return Card(key, topic, streak, due, has_recovered=rest.get("recovered") is True)
+                card = Card(key, topic, streak, due, has_recovered=rest.get("recovered") is True)
+                return replace(card, needed_hints=rest.get("hints") is True)
     return None
 
 
@@ -88,8 +91,7 @@ def _stored_cards() -> dict[str, Card]:
 def _prediction_cards(course: Path) -> Iterator[Card]:
     predictions, topics = stored_predictions(), load_course(course).topics
     for chapter in chapters(course) if predictions else ():
-        document = read_document(chapter.notebook)
-        lesson = read_lesson(chapter.number, document)
+        lesson = lesson_of(chapter)
         for step in lesson.steps:
             if step.question and step.expected:
                 question = question_of(lesson, step)
@@ -117,14 +119,15 @@ def due_cards(now: float) -> list[Card]:
     return sorted(due, key=lambda card: card.due or 0)
 
 
-def record_result(card: Card, *, is_right: bool, now: float) -> Card:
+def record_result(card: Card, *, is_right: bool, now: float, needed_hints: bool = False) -> Card:
     """Store one result, and return the card with the time of its next review."""
 
     def change(_: object) -> dict[str, object]:
         nonlocal card
         card = _after_result(_stored_cards().get(card.key, card), is_right, now)
+        card = replace(card, needed_hints=needed_hints)
         stored = {"topic": card.topic, "streak": card.streak, "due": card.due}
-        return {**stored, "recovered": card.has_recovered}
+        return {**stored, "recovered": card.has_recovered, "hints": needed_hints}
 
     update(_PREFIX + card.key, change, exercise=FILE)
     return card
@@ -148,3 +151,16 @@ def strengths(known: list[Card]) -> dict[str, tuple[int, int]]:
         for topic, members in by_topic.items()
         if members
     }
+
+
+def topic_results(known: list[Card]) -> dict[str, tuple[float, str]]:
+    """Return each practiced topic's strength from 0 to 1, and its results in words.
+
+    A drill that was solved with hints counts half.
+    """
+    results = {}
+    for topic, (right, total) in strengths(known).items():
+        helped = sum(card.needed_hints for card in known if card.topic == topic)
+        remark = f" ({helped} with hints)" if helped else ""
+        results[topic] = (right + helped / 2) / total, f"{right + helped} of {total} right{remark}"
+    return results

@@ -13,18 +13,18 @@ from labkit.base.errors import InvalidParameter
 from labkit.base.text_files import read_text
 from labkit.coursefiles.course_config import Course, Section, load_course, number_of
 from labkit.coursefiles.links import GLOSSARY
-from labkit.coursefiles.notebook_file import read_document
 from labkit.coursefiles.published_list import LIST_FILE, read_list
 from labkit.coursefiles.schedule import week_dates
-from labkit.tutor.index import Chapter, exercise_title
-from labkit.tutor.lesson import Lesson, read_lesson
+from labkit.tutor.index import Chapter, exercise_title, lesson_of
+from labkit.tutor.lesson import Lesson
 from labkit.tutor.navigation import Navigation
+from labkit.tutor.places import last_part
 from labkit.tutor.progress import chosen_route, finished, milestones_done, steps_done
-from labkit.tutor.review import cards, strengths
+from labkit.tutor.review import cards, topic_results
 
 __all__ = ["Entry", "entries", "start_page"]
 
-_PROJECT = "notebooks/project.md"
+PROJECT = "notebooks/project.md"
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,14 +58,17 @@ def _on_route(contents: list[Entry], numbers: Sequence[str]) -> list[Entry]:
 
 
 def _upcoming(contents: list[Entry], numbers: Sequence[str]) -> Entry | None:
-    """Return the entry after the furthest finished one, because a learner may skip chapters."""
+    """Return the first unfinished entry from the last visited, or else the furthest finished."""
     route = _on_route(contents, numbers)
-    furthest = max((index for index, entry in enumerate(route) if entry.done), default=0)
-    return next((entry for entry in route[furthest:] + route if not entry.done), None)
+    start = max((index for index, entry in enumerate(route) if entry.done), default=0)
+    names, visited = [f"{entry.chapter.number}.{entry.part}" for entry in route], last_part()
+    if visited in names:
+        start = names.index(visited)
+    return next((entry for entry in route[start:] + route if not entry.done), None)
 
 
 def _chapter_entries(chapter: Chapter) -> Iterator[Entry]:
-    lesson = read_lesson(chapter.number, read_document(chapter.notebook))
+    lesson = lesson_of(chapter)
     done = steps_done(chapter.number)
     if not lesson.parts:
         yield Entry(chapter, _plain_title(chapter), 45, _is_mostly_done(lesson, done), False)
@@ -107,8 +110,8 @@ def start_page(course: Path, copy: Path | None = None, notice: str = "") -> str:
     ]
     if course.name == SOURCE:  # through nbgitpuller, nothing has said so yet
         lines += ["", "This course is code: its cells and checks run with your permissions."]
-    if course / _PROJECT in config.files:
-        project = f"**[Your project]({_PROJECT})** is one application of your own, which grows"
+    if course / PROJECT in config.files:
+        project = f"**[Your project]({PROJECT})** is one application of your own, which grows"
         lines += ["", f"{project} with the course. Milestones done: {len(milestones_done())}"]
     for section in config.sections:
         lines += _section(config, section, contents)
@@ -131,7 +134,7 @@ def _upgrade_lines(course: Path) -> list[str]:
 
 def _continue_lines(navigation: Navigation, contents: list[Entry]) -> list[str]:
     """Return where to go on: one line, or one for each route while they differ."""
-    verb = "Continue" if any(entry.done for entry in contents) else "Start"
+    verb = "Continue" if last_part() or any(entry.done for entry in contents) else "Start"
     upcoming = {route.title: _upcoming(contents, route.chapters) for route in navigation.routes}
     if len(set(upcoming.values())) == 1:
         upcoming = {"": upcoming.popitem()[1]}
@@ -162,8 +165,8 @@ def _routes_section(navigation: Navigation, contents: list[Entry]) -> list[str]:
         chosen = " (yours)" if navigation.routes == [route] else ""
         lines.append(f"- **{title}**{chosen}, {_duration(taken)}: {links}")
     if len(routes) > 1:
-        commands = " or ".join(f"`%lab route {name}`" for name in routes)
-        lines += ["", f"To see the links of one route only, run {commands} in the playground."]
+        commands = " or ".join(f"`labkit course route {name}`" for name in routes)
+        lines += ["", f"Choose your route in the course panel, or in a terminal: {commands}."]
     return lines if routes else []
 
 
@@ -194,17 +197,17 @@ def _practice_section(course: Path) -> list[str]:
     lines = [
         *("", "## Practice", ""),
         (
-            "In the [playground](playground.ipynb), `%lab drill` breaks an application for you to "
-            "repair, `%lab review` repeats what you got wrong, and `%lab exam start` begins a "
-            "timed practice exam."
+            "In the course panel, **New drill** breaks an application for you to repair, and "
+            "**Review** repeats what you got wrong. In a terminal, these are `labkit drill` and "
+            "`labkit review`, and `labkit exam start` begins a timed practice exam."
         ),
     ]
-    if by_topic := strengths(cards(course)):
-        lines += ["", "| Topic | Strength | Predictions and drills right | Practice |"]
-        lines += ["|:--|:--|--:|:--|"]
-    for topic, (right, total) in by_topic.items():
-        bar = ("●" * round(5 * right / total)).ljust(5, "○")
-        lines.append(f"| {topic.title()} | {bar} | {right} of {total} | `%lab drill {topic}` |")
+    if by_topic := topic_results(cards(course)):
+        lines += ["", "| Topic | Strength | Predictions and drills |"]
+        lines += ["|:--|:--|:--|"]
+    for topic, (strength, result) in by_topic.items():
+        bar = ("●" * round(5 * strength)).ljust(5, "○")
+        lines.append(f"| {topic.title()} | {bar} | {result} |")
     return lines
 
 

@@ -75,7 +75,9 @@ def lab() -> Iterator[Lab]:
 
 
 @contextlib.contextmanager
-def running_lab(*, has_presenter: bool = False) -> Iterator[Lab]:
+def running_lab(
+    *, has_presenter: bool = False, has_course: bool = False, prefix: str = ""
+) -> Iterator[Lab]:
     """JupyterLab with private folders; everything it started is gone afterwards."""
     pytest.importorskip("jupyterlab", reason="JupyterLab is not installed")
     # Short: socket paths must fit a socket address.
@@ -101,19 +103,23 @@ def running_lab(*, has_presenter: bool = False) -> Iterator[Lab]:
         "PYTHONPATH": str(ROOT),
     }
     environment.pop("LABKIT_START", None)
+    if has_course:
+        code = "import pathlib, labkit.tutor.learner_copy as c; c.copy_course(pathlib.Path.cwd())"
+        subprocess.run([sys.executable, "-c", code], env=environment, cwd=paths["work"], check=True)
     log = open(base / "jupyter.log", "wb")  # noqa: SIM115 - closed below
     server = subprocess.Popen(
         [
             sys.executable, "-m", "jupyterlab", "--no-browser", "--allow-root", "--ip=127.0.0.1",
             f"--port={port}", f"--IdentityProvider.token={TOKEN}", "--expose-app-in-browser",
             "--LabApp.check_for_updates_class=jupyterlab.NeverCheckForUpdate",
-            f"--ServerApp.root_dir={paths['work']}",
+            f"--ServerApp.root_dir={paths['work']}", f"--ServerApp.base_url={prefix}/",
         ],
         env=environment, stdout=log, stderr=log, cwd=paths["work"], start_new_session=True,
     )  # fmt: skip
     try:
-        _wait_for(f"http://127.0.0.1:{port}/api/status?token={TOKEN}", server, base / "jupyter.log")
-        yield Lab(f"http://127.0.0.1:{port}", paths["work"], paths["home"], paths["run"])
+        url = f"http://127.0.0.1:{port}{prefix}"
+        _wait_for(f"{url}/api/status?token={TOKEN}", server, base / "jupyter.log")
+        yield Lab(url, paths["work"], paths["home"], paths["run"])
     finally:
         with contextlib.suppress(ProcessLookupError):
             os.killpg(server.pid, signal.SIGINT)

@@ -15,6 +15,7 @@ from jupyter_server.utils import url_path_join
 from tornado import web
 
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, NotFound, Unavailable
+from labkit.notebook.jupyter.course_handlers import course_routes
 from labkit.notebook.jupyter.request import ROUTE, read_request
 from labkit.notebook.jupyter.sessions import Sessions
 from labkit.notebook.jupyter.terminal_clients import add_clients
@@ -112,5 +113,6 @@ def add_handlers(serverapp: Any) -> None:
             (url_path_join(base, "api", "terminals"), _TerminalCollectionHandler),
             (url_path_join(base, "api", "terminals", name), _TerminalHandler),
             (url_path_join(base, "api", "terminals", name, "leave"), _DetachHandler),
+            *course_routes(base),
         ],
     )

@@ -11,7 +11,7 @@ from labkit.base.errors import LabkitError
 
 __all__ = ["prepare_hub_user"]
 
-_COURSE = "labkit-course"
+COURSE_COPY = "labkit-course"
 
 
 def is_course_hub() -> bool:
@@ -30,7 +30,7 @@ def prepare_hub_user(root: Path, log: logging.Logger) -> threading.Thread | None
 
     try:
         if not os.environ.get("LABKIT_COURSE"):
-            result = copy_course(root / _COURSE)
+            result = copy_course(root / COURSE_COPY)
             for notice in result.kept_notices():
                 log.info("labkit: %s", notice)
             for name in result.unreadable:

@@ -15,6 +15,7 @@ from itertools import takewhile
 from pathlib import Path
 from typing import Any
 
+from labkit.base.course_panel import PANEL_CELL
 from labkit.base.errors import CommandError, InvalidParameter
 from labkit.base.exam_journal import running_exam
 from labkit.base.lesson_labs import current_lab, is_enabled
@@ -25,6 +26,7 @@ from labkit.notebook.jupyter import SERVER_VARIABLE
 from labkit.notebook.magics.kernel_lab import kernel_lab_of, run_practice
 from labkit.notebook.magics.line import Notebook
 from labkit.notebook.magics.surface import NotebookSurface
+from labkit.tutor.edition import current_request
 from labkit.tutor.unattended import is_unattended
 from labkit.views.common.output import in_vs_code, show
 
@@ -138,7 +140,9 @@ def run_again(notebook: Notebook, words: list[str], surface: NotebookSurface) ->
             hint="run it in a lesson; `labkit reset` empties all labs",
         )
     outcome = notebook.shell._labkit_notebook[0].exercise_setup.start_again()
-    surface.out(f"{outcome} Delete this cell, and run the others from the top.\n")
+    is_button = current_request(notebook.shell).get("metadata", {}).get("cellId") == PANEL_CELL
+    next_step = "Run the cells" if is_button else "Delete this cell, and run the others"
+    surface.out(f"{outcome} {next_step} from the top.\n")
     return 0
 
 

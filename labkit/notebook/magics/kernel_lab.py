@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import os
 from html import escape
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from labkit.base.course_panel import DRILL_NOTEBOOK
 from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.exam_journal import refuse_during_exam, running_exam
 from labkit.base.lesson_labs import PRACTICE, current_lab, is_enabled
@@ -83,7 +85,8 @@ class KernelLab:
         if not is_attended(self._shell):
             return
         lab_selection.record_last_cell()
-        if self.is_visiting:
+        notebook = Path(os.environ.get("JPY_SESSION_NAME", "")).name
+        if self.is_visiting and (notebook, self._visited) != (DRILL_NOTEBOOK, PRACTICE):
             _show_note(
                 f"This notebook uses {title_of(self._visited)}. "
                 f"Back to {title_of(self._origin)}: %lab env {self._origin}"

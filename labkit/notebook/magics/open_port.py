@@ -68,7 +68,7 @@ def open_port(notebook: Notebook, words: list[str]) -> int:
     port = _port_of(text, container, words[0])
     engine_host = urlsplit(client.address).hostname
     if engine_host and engine_host not in _LOOPBACKS:
-        url = _remote_url(engine_host, container, port)
+        url, state = _remote_url(engine_host, container, port), "warning"
         notes = [
             "this address is on the engine's machine; your browser must be able to reach it there"
         ]
@@ -79,12 +79,13 @@ def open_port(notebook: Notebook, words: list[str]) -> int:
         host_port = spare_ports().get(host_port, host_port)
         url, warning = _for_browser(host_port, host_name(str(container["Name"])))
         notes = [warning] if warning else []
-        if not _answers(host_port):
+        state = _link_state(host_port, warning)
+        if state == "silent":
             if error := exit_error(client, name, "%lab open"):
                 raise error
             cause = failure_at_port(container["Id"], port)
             notes.append(cause.finding if cause else f"nothing answers at {name}:{port} yet")
-    show("\n".join([url, *notes]) + "\n", _html(url, f"{name}:{port}", notes))
+    show("\n".join([url, *notes]) + "\n", _html(url, f"{name}:{port}", notes, state))
     return 0
 
 
@@ -142,10 +143,11 @@ def _show_port(port: int, host: str, title: str, notes: list[str]) -> int:
     url, warning = _for_browser(port, host)
     if warning:
         notes.append(warning)
-    if not _answers(port):
+    state = _link_state(port, warning)
+    if state == "silent":
         cause = failure_of(BROWSER, f"localhost:{port}")
         notes.append(f"nothing answers at {title} yet" + (f": {cause.finding}" if cause else ""))
-    show("\n".join([url, *notes]) + "\n", _html(url, title, notes))
+    show("\n".join([url, *notes]) + "\n", _html(url, title, notes, state))
     return 0
 
 
@@ -207,6 +209,13 @@ def _forwarded(notebook: Notebook, client: Client, identifier: str, port: int) -
     return int(answer["port"])
 
 
+def _link_state(port: int, warning: str) -> str:
+    """Return whether the course panel opens a link (`ready`), diagnoses it or only shows it."""
+    if not _answers(port):
+        return "silent"
+    return "warning" if warning else "ready"
+
+
 def _answers(port: int) -> bool:
     """Return whether the port responds within two seconds, allowing for server startup."""
     return wait_until(lambda: _answers_now(port), _PROBE_TIMEOUT_S, every_s=0.1)
@@ -259,11 +268,11 @@ def _for_browser(port: int, host: str) -> tuple[str, str]:
     )
 
 
-def _html(url: str, name: str, notes: list[str]) -> str:
+def _html(url: str, name: str, notes: list[str], state: str) -> str:
     link = escape(url, quote=True)
     label = escape(url if url.startswith("http") else f"{name} through Jupyter")
     text = "".join(f"<div class='lk-next'>{as_code(note)}</div>" for note in notes)
     return with_style(
-        f"<div><b>{escape(name)}</b> &nbsp; <a href='{link}' target='_blank' rel='noopener'>"
-        f"{label}</a></div>{text}"
+        f"<div data-page='{state}'><b>{escape(name)}</b> &nbsp; "
+        f"<a href='{link}' target='_blank' rel='noopener'>{label}</a></div>{text}"
     )

@@ -241,10 +241,16 @@ def _describe(call: Call, drill: Drill, state: dict[str, Any]) -> None:
         say(call, "Next: `%check` or `%hint`. There are also `%lab drill solution` and `stop`.")
 
 
-def _record_once(drill: Drill, state: dict[str, Any], results: dict[str, bool]) -> None:
+def _record_once(
+    drill: Drill, state: dict[str, Any], results: dict[str, bool], *, is_solved: bool = False
+) -> None:
     if not state.get("recorded"):
         for name, is_right in results.items():
-            session.record_drill(Drill(drill.seed, (name,)), is_right=is_right)
+            session.record_drill(
+                Drill(drill.seed, (name,)),
+                is_right=is_right,
+                needed_hints=is_solved and not is_right,
+            )
         session.change_state(_STATE, state, recorded=True)
 
 
@@ -276,7 +282,7 @@ def check(call: Call) -> int:
         return 1
     # A fault that needed a hint comes back for review. A task's only hint names the manual.
     revealed = [] if drill.faults[0].is_task else _revealed(drill, state)
-    _record_once(drill, state, {name: name not in revealed for name in drill.names})
+    _record_once(drill, state, {name: name not in revealed for name in drill.names}, is_solved=True)
     set_unsolved_drill("")
     remarks = []
     if not state.get("assigned"):

@@ -23,7 +23,7 @@ from labkit.practice.drills.session import (
     update_start_page,
 )
 from labkit.tutor.questions import read_question
-from labkit.tutor.review import DAY_S, Card, cards, due_cards, record_result, strengths
+from labkit.tutor.review import DAY_S, Card, cards, due_cards, record_result, topic_results
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
@@ -109,5 +109,5 @@ def _show_next(call: Call) -> None:
         say(call, f"Nothing is due. The next review is {_in_days(min(times))}.")
     else:
         say(call, "Nothing to review. Wrong predictions and unsolved drills come back here.")
-    for topic, (right, total) in strengths(known).items():
-        say(call, f"  {topic:<12}{right} of {total} right")
+    for topic, (_, result) in topic_results(known).items():
+        say(call, f"  {topic:<12}{result}")

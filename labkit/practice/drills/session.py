@@ -269,11 +269,11 @@ def describe(call: Call, drill: Drill, parent: str, observation: str = "") -> st
     return fill_for_learner(drill, parent, "\n".join(lines))
 
 
-def record_drill(drill: Drill, *, is_right: bool) -> None:
+def record_drill(drill: Drill, *, is_right: bool, needed_hints: bool = False) -> None:
     """Record the result of a drill for review, and update the start page."""
     for name in drill.names:
         card = Card(DRILL_KEY + name, topic_of_fault(name))
-        record_result(card, is_right=is_right, now=time.time())
+        record_result(card, is_right=is_right, now=time.time(), needed_hints=needed_hints)
     update_start_page()
 
 

@@ -201,7 +201,7 @@ def test_a_wrong_prediction_of_an_earlier_release_is_reviewed(
     question = read_question(step.question)
     wrong = next(choice for choice in question.choices if choice != step.expected)
     record(f"predicted:{question.key}", wrong, exercise="notebook")
-    assert "| Volumes | ○○○○○ | 0 of 1 |" in start_page(course_files())
+    assert "| Volumes | ○○○○○ | 0 of 1 right |" in start_page(course_files())
     assert cli.main(["review"]) == 0
     assert "1 due. From chapter 07" in capsys.readouterr().out
     assert cli.main(["review", "99"]) != 0
@@ -209,7 +209,7 @@ def test_a_wrong_prediction_of_an_earlier_release_is_reviewed(
     output = capsys.readouterr().out
     assert "Correct." in output
     assert "The next review is in 3 days" in output
-    assert "| Volumes | ●●●●● | 1 of 1 |" in start_page(course_files())
+    assert "| Volumes | ●●●●● | 1 of 1 right |" in start_page(course_files())
 
 
 @pytest.mark.parametrize("junk", [None, 3, {"topic": 1}, {"seed": 1, "names": [[]]}, "x", []])

@@ -1,0 +1,6 @@
+"""The names that kernels share with JupyterLab's course panel."""
+
+PANEL_CELL = "labkit-panel"
+"""The cell ID with which the panel's buttons run their commands."""
+DRILL_NOTEBOOK = "drills.ipynb"
+"""The notebook in which the panel starts drills."""

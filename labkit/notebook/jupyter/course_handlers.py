@@ -1,0 +1,147 @@
+"""The course panel's routes. `?path=` names a document or a directory below the server's root.
+
+They read state, and record the learner's place and route. The panel's other buttons run commands in
+a kernel or a terminal. The course's code is imported only once a course is found.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import os
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+from jupyter_server.auth.decorator import authorized
+from jupyter_server.base.handlers import APIHandler
+from jupyter_server.utils import url_path_join
+from tornado import web
+
+from labkit.base.course_copy import copy_around, last_copy
+from labkit.base.course_directory import is_course
+from labkit.base.errors import InvalidParameter, LabkitError
+from labkit.base.types import JsonDict
+from labkit.notebook.jupyter.hub import COURSE_COPY, is_course_hub
+
+_MAX_FIELD = 200
+
+
+def find_course(root: Path, path: Path) -> Path | None:
+    """Return the course copy or the author's directory around `path`, or else a hub's copy."""
+    candidates = [path, *path.parents]
+    if is_course_hub():
+        candidates += [last_copy() or root, root / COURSE_COPY]
+    for directory in candidates:
+        is_served = directory.is_relative_to(root)
+        if is_served and (copy_around(directory) == directory or is_course(directory)):
+            return directory
+    return None
+
+
+class _CourseHandler(APIHandler):
+    auth_resource = "contents"
+    _track_activity = False  # an open panel must not keep a hub from stopping an idle server
+
+    @property
+    def root(self) -> Path:
+        return Path(self.settings["server_root_dir"]).expanduser().resolve()
+
+    async def respond(self, work: Callable[[Path, Path], JsonDict]) -> None:
+        """Send what `work(course, path)` returns in a thread, or null outside a course."""
+
+        def run() -> JsonDict | None:
+            path = Path(os.path.normpath(self.root / self.get_query_argument("path", "")))
+            folder = find_course(self.root, path) if path.is_relative_to(self.root) else None
+            if folder is None:
+                return None
+            from labkit.coursefiles.answers_directory import answers_of_copy
+
+            with answers_of_copy(folder):
+                return work(folder, path)
+
+        try:
+            body = await asyncio.to_thread(run)
+        except (LabkitError, OSError) as error:
+            self.set_status(400 if isinstance(error, InvalidParameter) else 503)
+            body = {"message": str(error)}
+        self.finish(json.dumps(body))
+
+    def field(self, name: str) -> str:
+        """Return a short text from the request's body. Raises InvalidParameter."""
+        body = self.get_json_body()
+        value = body.get(name) if isinstance(body, dict) else None
+        if not isinstance(value, str) or len(value) > _MAX_FIELD:
+            raise InvalidParameter(f"'{name}' must be text of at most {_MAX_FIELD} characters")
+        return value
+
+
+class _OutlineHandler(_CourseHandler):
+    @web.authenticated
+    @authorized
+    async def get(self) -> None:
+        def work(folder: Path, _path: Path) -> JsonDict:
+            from labkit.notebook.jupyter.course_outline import outline, revision
+
+            prefix = "".join(f"{name}/" for name in folder.relative_to(self.root).parts)
+            return {"root": prefix, "revision": revision(folder), **outline(folder)}
+
+        await self.respond(work)
+
+
+class _LabHandler(_CourseHandler):
+    @web.authenticated
+    @authorized
+    async def get(self) -> None:
+        def work(folder: Path, path: Path) -> JsonDict:
+            from labkit.notebook.jupyter.course_outline import revision
+            from labkit.notebook.jupyter.workloads import lesson_workloads
+
+            try:
+                lab = lesson_workloads(folder.resolve(), path.resolve()) if path.is_file() else None
+            except LabkitError as error:
+                lab = {"state": "unknown", "groups": [], "message": error.message}
+            return {"revision": revision(folder), "lab": lab}
+
+        await self.respond(work)
+
+
+class _PlaceHandler(_CourseHandler):
+    @web.authenticated
+    @authorized
+    async def put(self) -> None:
+        def work(folder: Path, path: Path) -> JsonDict:
+            from labkit.tutor.places import record_visit
+
+            if not (path.is_relative_to(folder) and path.is_file()):
+                raise InvalidParameter("'path' must be a notebook of the course")
+            record_visit(path.relative_to(folder).as_posix(), self.field("cell"))
+            return {}
+
+        await self.respond(work)
+
+
+class _RouteHandler(_CourseHandler):
+    @web.authenticated
+    @authorized
+    async def put(self) -> None:
+        def work(folder: Path, _path: Path) -> JsonDict:
+            from labkit.tutor.learner_copy import choose_route
+
+            if is_course(folder):
+                raise InvalidParameter("only a learner's copy of the course can follow a route")
+            choose_route(self.field("name"), folder)
+            return {}
+
+        await self.respond(work)
+
+
+def course_routes(base: str) -> list[tuple[str, Any]]:
+    """Return the routes below the extension's URL."""
+    course = url_path_join(base, "api", "course")
+    return [
+        (course, _OutlineHandler),
+        (f"{course}/lab", _LabHandler),
+        (f"{course}/place", _PlaceHandler),
+        (f"{course}/route", _RouteHandler),
+    ]

@@ -1,0 +1,155 @@
+"""What the course panel shows of a course: its lessons, and the learner's progress in them."""
+
+from __future__ import annotations
+
+import time
+from contextlib import suppress
+from pathlib import Path
+
+from labkit.base.course_copy import STATE
+from labkit.base.course_directory import COURSE_FILE, course_of, is_course
+from labkit.base.course_panel import DRILL_NOTEBOOK
+from labkit.base.types import JsonDict
+from labkit.coursefiles.course_config import Course, Section, load_course, number_of
+from labkit.coursefiles.schedule import course_time, week_dates
+from labkit.practice.drills.catalog import FAULTS
+from labkit.practice.drills.location import stored_lab
+from labkit.practice.drills.session import DRILL_KEY
+from labkit.practice.project.milestones import MILESTONES
+from labkit.tutor import places
+from labkit.tutor.index import exercise_title, lesson_of
+from labkit.tutor.marks import latest_mark
+from labkit.tutor.progress import TOPICS, chosen_route, milestones_done, part_progress, steps_done
+from labkit.tutor.review import cards, topic_results
+from labkit.tutor.start_page import PROJECT, Entry, entries
+
+_DUE_INTERVAL_S = 600
+_PAGES = {
+    "Start page": "start.md",
+    "Playground": "playground.ipynb",
+    "Cheat sheet": "cheat-sheet.md",
+    "Glossary": "notebooks/glossary.md",
+}
+
+
+def _source(folder: Path) -> Path:
+    return folder if is_course(folder) else course_of(folder)
+
+
+def revision(folder: Path) -> str:
+    """Return a value that changes with the outline, and is much cheaper to compute."""
+    stamps = [int(time.time() / _DUE_INTERVAL_S)]  # reviews become due as time passes
+    for path in (_source(folder) / COURSE_FILE, *(folder / STATE / "answers").glob("*.json")):
+        if not path.name.startswith(places.FILE):
+            with suppress(OSError):
+                stamps.append(path.stat().st_mtime_ns)
+    return str(sum(stamps))
+
+
+def outline(folder: Path) -> JsonDict:
+    """Describe the course in `folder`, whose answers must be selected. Raises LabkitError."""
+    course = load_course(_source(folder))
+    contents = entries(course.root)
+    routes = {} if is_course(folder) else course.routes  # only a copy can follow one
+    return {
+        "title": course.title,
+        "route": chosen_route() if chosen_route() in routes else "",
+        "routes": [
+            {"name": name, "title": route.title, "about": route.about, "chapters": route.chapters}
+            for name, route in routes.items()
+        ],
+        "sections": [_section(course, section, contents) for section in course.sections],
+        "places": places.visited_cells(),
+        "pages": [
+            {"title": title, "path": path}
+            for title, path in _PAGES.items()
+            if (folder / path).is_file()
+        ],
+        "project": _project() if (folder / PROJECT).is_file() else None,
+        "practice": _practice(course),
+    }
+
+
+def _section(course: Course, section: Section, contents: list[Entry]) -> JsonDict:
+    chapters, unattached = [], list(section.exercises)
+    for number in map(number_of, section.chapters):
+        if parts := [entry for entry in contents if entry.chapter.number == number]:
+            chapter, exercise = _chapter(parts), parts[0].chapter.exercise
+            if exercise and exercise in unattached:
+                unattached.remove(exercise)
+                chapter["exercise"] = _exercise(exercise)
+            chapters.append(chapter)
+    dates = week_dates(course, section)
+    return {
+        "title": section.title,
+        "release": dates.release_text,
+        "due": dates.due_text,
+        "is_past_due": bool(dates.due and dates.due < course_time(course)),
+        "chapters": chapters,
+        "exercises": [_exercise(exercise) for exercise in unattached],
+    }
+
+
+def _chapter(contents: list[Entry]) -> JsonDict:
+    chapter = contents[0].chapter
+    lesson, done = lesson_of(chapter), steps_done(chapter.number)
+    by_number = {part.number: part for part in lesson.parts}
+    parts = []
+    for entry in contents:
+        part = by_number.get(entry.part)
+        parts.append(
+            {
+                "title": entry.title,
+                "minutes": entry.minutes,
+                "cell": part.id if part else "",
+                "progress": part_progress(lesson, part, done) if part else 0,
+                "is_done": entry.done,
+                "is_next": entry.next,
+            }
+        )
+    return {
+        "kind": "chapter",
+        "number": chapter.number,
+        "title": chapter.title,
+        "path": f"notebooks/{chapter.notebook.name}",
+        "parts": parts,
+    }
+
+
+def _exercise(directory: Path) -> JsonDict:
+    name = directory.name
+    return {
+        "kind": "exercise",
+        "title": exercise_title(directory),
+        "path": f"exercises/{name}/{name}.ipynb",
+        "check": latest_mark(name, "check"),
+        "handin": latest_mark(name, "handin"),
+    }
+
+
+def _project() -> JsonDict:
+    numbers = [milestone.number for milestone in MILESTONES]
+    done = milestones_done() & set(numbers)
+    return {
+        "kind": "project",
+        "title": "Your project",
+        "path": PROJECT,
+        "done": len(done),
+        "total": len(numbers),
+        "next": min(max(done, default=0) + 1, numbers[-1]),
+    }
+
+
+def _practice(course: Course) -> JsonDict:
+    known, now = cards(course.root), time.time()
+    due = [card for card in known if card.due is not None and card.due <= now]
+    results = {topic: text for topic, (_, text) in topic_results(known).items()}
+    return {
+        "kind": "drill",
+        "title": "Drills",
+        "path": DRILL_NOTEBOOK,
+        "has_drill": stored_lab("drill") is not None,
+        "due_questions": sum(card.step is not None for card in due),
+        "due_drills": sum(card.key.removeprefix(DRILL_KEY) in FAULTS for card in due),
+        "topics": [{"name": topic, "result": results.get(topic, "")} for topic in TOPICS],
+    }

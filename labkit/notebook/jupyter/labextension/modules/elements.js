@@ -1,0 +1,27 @@
+// DOM helpers of the course panel. Strings become text nodes, never markup.
+
+export function element(selector, attributes, ...children) {
+  const [tag, ...classes] = selector.split(".");
+  const node = document.createElement(tag);
+  node.classList.add(...classes.map((name) => `lkp-${name}`));
+  for (const [name, value] of Object.entries(attributes)) {
+    if (typeof value === "function") node.addEventListener(name, value);
+    else if (value !== undefined && value !== false) node.setAttribute(name, value);
+  }
+  node.append(...children.flat().filter(Boolean));
+  return node;
+}
+
+export const text = (selector, ...children) => element(selector, {}, ...children);
+
+// Replaces a node's content if it differs. The focus returns to the control with the same `data-key`.
+export function redraw(node, ...children) {
+  const content = text("div", ...children);
+  if (content.innerHTML === node.innerHTML) return;
+  const hadFocus = node.contains(document.activeElement);
+  const key = document.activeElement?.dataset.key;
+  node.replaceChildren(...content.childNodes);
+  if (!hadFocus) return;
+  const control = node.querySelector(`[data-key="${window.CSS.escape(key)}"]`) ?? node.closest("[tabindex]");
+  control?.focus({ preventScroll: true });
+}

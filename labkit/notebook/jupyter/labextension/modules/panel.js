@@ -1,0 +1,131 @@
+// The course panel in JupyterLab's left sidebar. Nothing is added to the page until a course is found.
+
+import { Actions } from "./actions.js";
+import { Course } from "./course.js";
+import { text } from "./elements.js";
+import { ICON, STYLE } from "./panel_style.js";
+import { BUTTONS, isAvailable, PanelView } from "./panel_view.js";
+
+const PACKAGES = ["application", "apputils", "notebook", "outputarea", "services", "ui-components"];
+
+class CoursePanel {
+  #lookups = new Map(); // by directory
+
+  constructor(app, jupyter, palette) {
+    Object.assign(this, { app, jupyter, palette });
+    this.course = new Course(jupyter.ServerConnection, app.serviceManager.serverSettings, () => this.#draw());
+    this.actions = new Actions(app, this.course, jupyter);
+  }
+
+  act(name, ...args) {
+    return async (event) => {
+      if (event?.detail > 1) return; // the second click of a double click
+      try {
+        await this.actions[name](...args);
+      } catch (error) {
+        this.jupyter.showErrorMessage("The course panel could not do that", error);
+      }
+      this.course.refresh();
+    };
+  }
+
+  #draw() {
+    if (!this.view) this.#install();
+    this.view.draw();
+  }
+
+  #install() {
+    const { app, course, jupyter } = this;
+    document.head.append(text("style", STYLE));
+    const widget = new jupyter.Widget();
+    widget.id = "labkit-course";
+    widget.addClass("lkp-panel");
+    widget.title.caption = "Course (Alt+Shift+L)";
+    widget.title.icon = new jupyter.LabIcon({ name: "labkit:course", svgstr: ICON });
+    Object.assign(widget.node, { role: "region", ariaLabel: "Course", tabIndex: -1 });
+    this.view = new PanelView(widget.node, course, this.actions, this.act.bind(this));
+    const watch = () => course.watch(widget.isVisible && !document.hidden);
+    widget.onAfterShow = widget.onAfterHide = watch;
+    document.addEventListener("visibilitychange", watch);
+    app.shell.add(widget, "left", { rank: 50 });
+    app.restored.then(() => app.shell.mode === "multiple-document" && app.shell.activateById(widget.id));
+
+    const focus = () => {
+      app.shell.activateById(widget.id);
+      widget.node.querySelector("button:enabled")?.focus();
+    };
+    this.#addCommand("course", "L", { label: "Show the Course Panel", execute: focus });
+    for (const entry of BUTTONS) {
+      const isEnabled = () => isAvailable(entry, course.lesson);
+      this.#addCommand(entry.action, entry.key, { label: entry.label, isEnabled, execute: this.act(entry.action) });
+    }
+  }
+
+  #addCommand(name, key, options) {
+    const command = `labkit:${name}`;
+    this.app.commands.addCommand(command, options);
+    this.palette?.addItem({ command, category: "Course" });
+    if (key) this.app.commands.addKeyBinding({ command, keys: [`Alt Shift ${key}`], selector: "body" });
+  }
+
+  // Loads the course of a document, unless it is in the present one.
+  async find(path) {
+    const { course } = this;
+    if (course.outline && path.startsWith(course.outline.root)) return;
+    const directory = path.slice(0, path.lastIndexOf("/") + 1);
+    if (!this.#lookups.has(directory)) this.#lookups.set(directory, course.load(directory));
+    try {
+      await this.#lookups.get(directory);
+    } catch (error) {
+      const isCourseError = [400, 503].includes(error.response?.status);
+      if (isCourseError) this.jupyter.Notification.warning(`Cannot show the course: ${error.message}`);
+    }
+    this.#lookups.delete(directory);
+  }
+
+  // A terminal or a file that is opened beside a lesson leaves that lesson selected.
+  async followCurrentWidget() {
+    const { shell } = this.app;
+    await this.find(shell.currentWidget?.context?.path ?? this.course.outline?.root ?? "");
+    const { course } = this;
+    if (!course.outline) return;
+    const path = shell.currentWidget?.context?.path;
+    const lessons = [...shell.widgets("main")].filter((widget) => course.lessonAt(widget.context?.path));
+    if (course.lessonAt(path)) course.select(path);
+    else if (path === `${course.outline.root}start.md` || path?.endsWith(".ipynb")) course.select("");
+    else if (!lessons.some((widget) => widget.context.path === course.path))
+      course.select(lessons.find((widget) => widget.isVisible)?.context.path ?? "");
+  }
+}
+
+export async function makePlugin(loadShared) {
+  const packages = [...PACKAGES.map((name) => `@jupyterlab/${name}`), "@lumino/widgets"];
+  const jupyter = Object.assign({}, ...(await Promise.all(packages.map(loadShared))));
+  return {
+    id: "labkit:panel",
+    autoStart: true,
+    requires: [jupyter.INotebookTracker],
+    optional: [jupyter.ILabShell, jupyter.ICommandPalette],
+    activate(app, tracker, shell, palette) {
+      if (!shell) return; // Jupyter Notebook has no sidebar
+      const panel = new CoursePanel(app, jupyter, palette);
+      const { course, actions } = panel;
+      const started = panel.find("");
+      const follow = () => started.then(() => panel.followCurrentWidget());
+      shell.currentChanged.connect(follow);
+      app.restored.then(follow);
+      tracker.widgetAdded.connect(async (_, notebook) => {
+        await Promise.all([started, notebook.context.ready]);
+        await panel.find(notebook.context.path);
+        if (!notebook.isDisposed && course.lessonAt(notebook.context.path)) actions.adopt(notebook);
+        notebook.disposed.connect(follow);
+      });
+      const { executionScheduled, executed } = jupyter.NotebookActions;
+      executionScheduled.connect((_, { notebook, cell }) => actions.beforeCell(notebook.parent, cell));
+      executed.connect(() => course.refresh());
+      document.addEventListener("keyup", ({ key, target }) => {
+        if (key === "Enter" && target.closest?.(".jp-Terminal")) course.refresh();
+      });
+    },
+  };
+}

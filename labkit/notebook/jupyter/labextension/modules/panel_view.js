@@ -1,0 +1,235 @@
+// Draws the course panel. `act(name, ...args)` returns a listener that calls a method of actions.js.
+
+import { element, redraw, text } from "./elements.js";
+
+const JUDGED = ["chapter", "exercise", "drill"];
+export const BUTTONS = [
+  { action: "check", label: "Check", about: "Judge your work: %check", key: "C", kinds: [...JUDGED, "project"] },
+  { action: "hint", label: "Hint", about: "Show the next hint: %hint", key: "H", kinds: JUDGED },
+  { action: "terminal", label: "Terminal", about: "Open a shell in this lesson's lab" },
+  { action: "again", label: "Start again", about: "Return to the starting state: %lab again", kinds: JUDGED },
+  { action: "handIn", label: "Hand in", about: "Pack and grade an exercise: %handin", kinds: ["exercise"] },
+];
+const LAB_STATES = {
+  new: "This lesson's lab starts with its first cell.",
+  stopped: "The lab has stopped, and has kept your work.",
+  running: "No containers, services or Pods yet.",
+};
+
+export function isAvailable({ kinds }, lesson) {
+  return Boolean(lesson) && (!kinds || (kinds.includes(lesson.kind) && lesson.has_drill !== false));
+}
+
+const points = ({ score, max }) => `${Number(score.toFixed(2))} of ${max}`;
+const countDone = (parts) => parts.filter((part) => part.is_done).length;
+const dueText = (section) => section?.due && `${section.is_past_due ? "Was due" : "Due"} ${section.due}`;
+
+function button(selector, label, click, attributes = {}) {
+  return element(`button.${selector}`, { click, "data-key": attributes["aria-label"] ?? label, ...attributes }, label);
+}
+
+function ring(share) {
+  const percent = Math.round(100 * share);
+  const attributes = { role: "img", "aria-label": `${percent}% done`, style: `--share:${percent}%` };
+  return element(share >= 1 ? "span.ring.done" : "span.ring", attributes);
+}
+
+function row(key, click, icon, title, remark) {
+  return element("button.row", { click, "data-key": key }, icon, text("span.name", title), text("span.muted", remark));
+}
+
+export class PanelView {
+  #folds = new Map(); // the chapters that the learner has opened or closed
+  #topic = "";
+
+  constructor(node, course, actions, act) {
+    Object.assign(this, { course, actions, act });
+    this.areas = { top: text("div.top"), lab: text("div.lab"), practice: text("div"), route: text("div") };
+    const section = (title, area) => element("details.section", { open: "" }, text("summary", title), area);
+    const { top, lab, practice, route } = this.areas;
+    const sections = [section("What runs", lab), section("Practice", practice), section("Chapters", route)];
+    node.append(top, text("div.sections", sections));
+  }
+
+  draw() {
+    const { lesson, problem } = this.course;
+    const { top, lab, practice, route } = this.areas;
+    const alert = problem && element("p.problem", { role: "alert" }, problem);
+    redraw(top, lesson ? this.#lesson(lesson) : this.#welcome(), alert);
+    lab.parentNode.hidden = !lesson;
+    redraw(lab, this.#lab());
+    redraw(practice, this.#practice());
+    redraw(route, this.#route());
+  }
+
+  #lead(verb, lesson, part = undefined) {
+    const attributes = { click: this.act("resume", lesson, part), "data-key": verb, title: part?.title };
+    const selector = this.course.lesson ? "button.button.lead" : "button.button.lead.primary";
+    return element(selector, attributes, text("strong", verb), " ", text("span", lesson.title));
+  }
+
+  #upcoming(verb) {
+    const chapter = this.course.chapters.find(({ parts }) => parts.some((part) => part.is_next));
+    const index = chapter?.parts.findIndex((part) => part.is_next);
+    return chapter && this.#lead(verb, chapter, index ? chapter.parts[index] : undefined);
+  }
+
+  #welcome() {
+    const { outline, lastVisited, chapters } = this.course;
+    const hasBegun = chapters.some(({ parts }) => parts.some((part) => part.progress || part.is_done));
+    const lead = lastVisited ? this.#lead("Continue", lastVisited) : this.#upcoming(hasBegun ? "Continue" : "Start");
+    return [text("h2", outline.title), lead];
+  }
+
+  #lesson(lesson) {
+    const buttons = BUTTONS.map((entry) => {
+      const title = entry.key ? `${entry.about} (Alt+Shift+${entry.key})` : entry.about;
+      const selector = entry.action === "check" ? "button.primary" : "button";
+      return button(selector, entry.label, this.act(entry.action), { title, disabled: !isAvailable(entry, lesson) });
+    });
+    if (lesson.has_drill) {
+      buttons.push(button("button", "Solution", this.act("solution"), { title: "%lab drill solution" }));
+      buttons.push(button("button", "End drill", this.act("endDrill"), { title: "%lab drill stop" }));
+    }
+    const isDone = lesson.parts?.every((part) => part.is_done) || lesson.handin;
+    const exercise = lesson.exercise && !lesson.exercise.handin && this.#lead("Practice", lesson.exercise);
+    return [
+      text("h2", lesson.title),
+      ...this.#facts(lesson).map((fact) => fact && text("p.muted", fact)),
+      text("div.buttons", buttons),
+      ...(isDone ? [exercise, this.#upcoming("Next")] : []),
+    ];
+  }
+
+  #facts(lesson) {
+    const { kind, parts, check, handin } = lesson;
+    if (kind === "chapter") return [`${countDone(parts)} of ${parts.length} parts done`];
+    if (kind === "project") return [`Check judges milestone ${lesson.next} of ${lesson.total}.`];
+    if (kind !== "exercise") return [];
+    const section = this.course.outline.sections.find(
+      ({ chapters, exercises }) => exercises.includes(lesson) || chapters.some(({ exercise }) => exercise === lesson),
+    );
+    const checked = check ? `Last check: ${points(check)}` : "Not checked yet";
+    return [checked, handin && `File to upload: ${points(handin)}`, dueText(section)];
+  }
+
+  #lab() {
+    const { lab, path, problem } = this.course;
+    if (this.actions.starting === path) return text("p.muted", "Starting the lab…");
+    if (!lab) return text("p.muted", problem ? "Unknown." : "Loading…");
+    if (!lab.groups.length) {
+      const resume = lab.state === "stopped" && text("p", button("button", "Continue", this.act("startLab")));
+      return [text("p.muted", LAB_STATES[lab.state] ?? `Cannot read the lab: ${lab.message}`), resume];
+    }
+    return lab.groups.flatMap(({ title, command, rows, note }) => [
+      text("div.group", text("h3", title), text("code", command)),
+      ...rows.map((workload) => this.#workload(workload)),
+      note && text("p.muted", note),
+    ]);
+  }
+
+  #workload({ name, state, health, detail, commands: { log, shell, view }, pages }) {
+    const link = (label, line, click) =>
+      line &&
+      button("link", label, click, { title: line, "aria-label": `${label} of ${name}`, "data-key": name + line });
+    const links = [
+      ...pages.map((page) => link(pages[1] ? `Page ${page.port}` : "Page", page.open, this.act("page", name, page))),
+      link("Log", log, this.act("show", `Log of ${name}`, log, { showsEnd: true })),
+      link("Shell", shell, this.act("terminal", shell)),
+      link("View", view, this.act("show", `View of ${name}`, view, { isLarge: true })),
+    ];
+    return text(
+      "div.workload",
+      text("div.line", text(`span.dot.${health}`), text("span.name", name), text("span.muted", state)),
+      text("div.links", links, element("span.muted.detail", { title: detail }, detail)),
+    );
+  }
+
+  #practice() {
+    const { practice, project } = this.course.outline;
+    const { topics, due_questions: questions, due_drills: drills } = practice;
+    const options = topics.map(({ name, result }) =>
+      element("option", { value: name }, name[0].toUpperCase() + name.slice(1), result && `: ${result}`),
+    );
+    const change = ({ target }) => {
+      this.#topic = target.value;
+    };
+    const topic = element("select", { "aria-label": "Topic of the drill", "data-key": "topic", change }, options);
+    topic.value = this.#topic || topics[0].name;
+    const start = button("button", "New drill", () => this.act("newDrill", topic.value)(), {
+      title: "Break an application for you to repair: %lab drill",
+    });
+    const due = (count) => (count ? text("span.badge", `${count} due`) : "nothing due");
+    return [
+      text("div.choice", topic, start),
+      practice.has_drill && row("drill", this.act("currentDrill"), null, "Current drill"),
+      drills && row("repeat", this.act("newDrill", "--review"), null, "Repeat a drill", due(drills)),
+      row("review", this.act("review"), null, "Review", due(questions)),
+      project &&
+        row(
+          "project",
+          this.act("open", project),
+          null,
+          project.title,
+          `${project.done} of ${project.total} milestones`,
+        ),
+    ];
+  }
+
+  #route() {
+    const { routes, route, sections, pages } = this.course.outline;
+    const numbers = routes.find(({ name }) => name === route)?.chapters;
+    const onRoute = (chapters) =>
+      numbers?.flatMap((number) => chapters.filter((chapter) => chapter.number === number)) ?? chapters;
+    const parts = onRoute(this.course.chapters).flatMap((chapter) => chapter.parts);
+    const choices = routes.map(({ name, title, about }) =>
+      button("button", title, this.act("chooseRoute", name), { title: about, "aria-pressed": String(name === route) }),
+    );
+    const bar = element("progress", { max: parts.length, value: countDone(parts), "aria-label": "Parts done" });
+    return [
+      choices.length > 1 && text("div.choice", choices),
+      text("div.choice", bar, text("span.muted", `${countDone(parts)} of ${parts.length} parts`)),
+      ...sections.flatMap((section) => this.#section(section, onRoute(section.chapters))),
+      text("div.pages", ...pages.map((page) => button("link", page.title, this.act("open", page)))),
+    ];
+  }
+
+  #section(section, chapters) {
+    if (section.chapters.length && !chapters.length && !section.exercises.length && !section.due) return [];
+    return [
+      text("div.group", text("h3", section.title), text("span.muted", section.release)),
+      section.due && text("p.muted", dueText(section)),
+      ...chapters.map((chapter) => this.#chapter(chapter)),
+      ...section.exercises.map((exercise) => this.#exercise(exercise, exercise.title)),
+    ];
+  }
+
+  #chapter(chapter) {
+    const { path, title, parts, exercise } = chapter;
+    const isCurrent = [chapter, exercise].includes(this.course.lesson ?? this.course.lastVisited ?? null);
+    const isOpen = this.#folds.get(path) ?? isCurrent;
+    const toggle = () => {
+      this.#folds.set(path, !isOpen);
+      this.draw();
+    };
+    const fold = button("fold", "", toggle, { "aria-label": `Parts of ${title}`, "aria-expanded": String(isOpen) });
+    const mark = exercise?.handin ?? exercise?.check;
+    const icon = ring(countDone(parts) / parts.length);
+    const link = row(path, this.act("open", chapter), icon, title, !isOpen && mark && points(mark));
+    const rows = parts.map((part) => {
+      const progress = ring(part.is_done ? 1 : part.progress);
+      return row(path + part.cell, this.act("open", chapter, part), progress, part.title, `${part.minutes} min`);
+    });
+    return text(
+      "div",
+      element("div.chapter", { "aria-current": isCurrent }, link, fold),
+      isOpen && text("div.parts", rows, exercise && this.#exercise(exercise, "Exercise")),
+    );
+  }
+
+  #exercise(exercise, title) {
+    const mark = exercise.handin ?? exercise.check;
+    const icon = ring(mark?.max ? mark.score / mark.max : 0);
+    return row(exercise.path, this.act("open", exercise), icon, title, mark && points(mark));
+  }
+}

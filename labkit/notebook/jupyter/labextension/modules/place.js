@@ -1,0 +1,67 @@
+// Keeps the learner's place in each lesson, across reloads, days and browsers.
+
+const SAVE_DELAY_MS = 700;
+
+export async function goToCell({ content }, index, align = "start") {
+  if (index < 0) return;
+  content.activeCellIndex = index;
+  content.deselectAll();
+  // The promise is rejected if another scroll replaces this one.
+  await content.scrollToItem(index, align).catch(() => {});
+}
+
+export const indexOfCell = (panel, id) => panel.content.widgets.findIndex((cell) => cell.model.id === id);
+
+// Returns the active cell, or the first one on screen if the learner has scrolled away from it.
+export function cellOnScreen({ content }) {
+  const frame = content.node.getBoundingClientRect();
+  return [content.activeCell, ...content.widgets].find((cell) => {
+    const box = cell?.node.getBoundingClientRect();
+    return box?.height && box.bottom > frame.top + 20 && box.top < frame.bottom;
+  });
+}
+
+// Cells get their real heights only as they render, which moves the active one. Follow it until the learner acts.
+function holdActiveCell({ content }, signal) {
+  const observer = new ResizeObserver(() => content.activeCell?.node.scrollIntoView({ block: "start" }));
+  observer.observe(content.viewportNode);
+  signal.addEventListener("abort", () => observer.disconnect());
+}
+
+// Returns a function that releases the restored cell, as input does.
+export function keepPlace(panel, course) {
+  const { path } = course.lessonAt(panel.context.path);
+  const { places } = course.outline;
+  const opening = new AbortController();
+  let timer = 0;
+
+  function save() {
+    timer = 0;
+    if (panel.isDisposed || course.path !== panel.context.path) return;
+    const cell = (opening.signal.aborted ? cellOnScreen(panel) : panel.content.activeCell)?.model.id;
+    if (!cell || (places[path] === cell && Object.keys(places).at(-1) === path)) return;
+    delete places[path];
+    places[path] = cell;
+    course.request("/place", panel.context.path, { cell }).catch(console.warn);
+  }
+  function saveSoon() {
+    clearTimeout(timer);
+    timer = setTimeout(save, SAVE_DELAY_MS);
+  }
+  const flush = () => timer && save();
+
+  if (panel.content.activeCellIndex <= 0) goToCell(panel, indexOfCell(panel, places[path]));
+  holdActiveCell(panel, opening.signal);
+  for (const type of ["wheel", "pointerdown", "keydown"])
+    panel.node.addEventListener(type, () => opening.abort(), { capture: true, passive: true, signal: opening.signal });
+  panel.model.cells.changed.connect(() => opening.abort());
+  panel.content.activeCellChanged.connect(saveSoon);
+  for (const type of ["scroll", "focusin"]) panel.content.node.addEventListener(type, saveSoon, true);
+  window.addEventListener("beforeunload", flush);
+  panel.disposed.connect(() => {
+    opening.abort();
+    window.removeEventListener("beforeunload", flush);
+  });
+  saveSoon();
+  return () => opening.abort();
+}

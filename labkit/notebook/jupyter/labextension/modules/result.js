@@ -1,0 +1,85 @@
+// The pane below a notebook that shows what a button of the course panel ran, so that an answer and its verdict share
+// the screen and the notebook stays as the learner wrote it.
+
+import { element, text } from "./elements.js";
+import { cellOnScreen } from "./place.js";
+
+const SHARE = { small: 0.45, large: 0.85 };
+
+export class ResultPane {
+  isBusy = false;
+
+  constructor({ Panel, Widget, SimplifiedOutputArea, OutputAreaModel }, notebook) {
+    this.notebook = notebook;
+    this.title = text("strong");
+    this.command = text("code");
+    this.status = element("span.muted", { role: "status" });
+    this.size = element("button.button", { click: () => this.resize(!this.isLarge) });
+    const close = element("button.button", { click: () => this.close(), title: "Close (Esc)" }, "Close");
+    this.head = text("div.result-head", this.title, this.command, this.status, this.size, close);
+    this.note = text("div.result-note");
+    const model = new OutputAreaModel({ trusted: true });
+    this.output = new SimplifiedOutputArea({ model, rendermime: notebook.content.rendermime });
+    this.body = new Panel();
+    this.body.addClass("lkp-result-body");
+    this.body.addWidget(this.output);
+    Object.assign(this.body.node, { tabIndex: 0, role: "region", ariaLabel: "Result" });
+    this.pane = new Panel();
+    this.pane.addClass("lkp-result");
+    for (const node of [this.head, this.note]) this.pane.addWidget(new Widget({ node }));
+    this.pane.addWidget(this.body);
+    this.pane.node.addEventListener("keydown", ({ key }) => key === "Escape" && this.close());
+    notebook.layout.addWidget(this.pane);
+    const observer = new ResizeObserver(() => requestAnimationFrame(() => this.#fit()));
+    for (const node of [this.output.node, this.note, notebook.node]) observer.observe(node);
+    notebook.disposed.connect(() => observer.disconnect());
+  }
+
+  open(title, command, { isLarge = false, showsEnd = false, note = "" }) {
+    this.title.textContent = title;
+    this.command.textContent = command;
+    this.note.textContent = note;
+    this.showsEnd = showsEnd;
+    this.body.node.ariaLive = isLarge ? "off" : "polite"; // a live view would never stop talking
+    this.output.model.clear();
+    this.pane.show();
+    this.resize(isLarge);
+    this.body.node.focus();
+  }
+
+  // JupyterLab gives a drawing no alternative text, though its output has one.
+  describePictures() {
+    this.output.widgets.forEach(({ node }, index) => {
+      node.querySelector("img:not([alt])")?.setAttribute("alt", this.output.model.get(index).data["text/plain"] ?? "");
+    });
+  }
+
+  close() {
+    this.output.model.clear();
+    this.pane.hide();
+    this.notebook.content.activate();
+  }
+
+  resize(isLarge) {
+    this.isLarge = isLarge;
+    this.size.textContent = isLarge ? "Smaller" : "Larger";
+    this.#fit();
+  }
+
+  // The notebook's box layout gives this pane its minimum height.
+  #fit() {
+    if (!this.pane.isVisible) return;
+    const wanted = this.head.offsetHeight + this.note.offsetHeight + this.output.node.offsetHeight + 20;
+    const available = this.notebook.node.offsetHeight;
+    this.size.hidden = wanted <= available * SHARE.small;
+    const height = Math.min(wanted, available * (this.isLarge ? SHARE.large : SHARE.small));
+    this.pane.node.style.minHeight = `${Math.round(height)}px`;
+    const { activeCell } = this.notebook.content;
+    const keepsCell = !this.isLarge && activeCell === cellOnScreen(this.notebook);
+    this.notebook.fit();
+    requestAnimationFrame(() => {
+      if (this.showsEnd) this.body.node.scrollTop = this.body.node.scrollHeight;
+      if (keepsCell) activeCell.node.scrollIntoView({ block: "nearest" });
+    });
+  }
+}

@@ -1,0 +1,252 @@
+"""What runs in a lesson's lab, with the commands that the course panel offers for each object.
+
+Only GET requests are sent, which neither start a lab nor keep it running.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from contextlib import closing, suppress
+from dataclasses import asdict, dataclass, field
+from pathlib import Path
+from typing import Any
+
+from labkit.base.course_panel import DRILL_NOTEBOOK
+from labkit.base.errors import LabkitError
+from labkit.base.lesson_labs import PRACTICE, all_labs, is_enabled
+from labkit.base.paths import LabPaths
+from labkit.base.types import JsonDict
+from labkit.client import ConnectFailed
+from labkit.client.engine_api import EngineApi, LabApi
+from labkit.client.lab_selection import OWN
+from labkit.coursefiles.exercise_mark import has_begin_line
+from labkit.coursefiles.notebook_file import read_document
+from labkit.targets.selection import DEFAULT_NODE
+from labkit.tutor.lesson import own_lab_chapter
+
+_TIMEOUT_S = 3.0
+_MAX_ROWS = 50
+_TAIL = "--tail 100"
+# A line goes to a magic or to the user's shell, whose rules for quoting differ.
+_PLAIN_WORD = re.compile(r"[\w.:/-]+", re.ASCII)
+
+
+@dataclass
+class Row:
+    """A container, a service or a Pod. `health` is `good`, `waiting`, `bad` or `none`."""
+
+    name: str
+    state: str
+    health: str
+    detail: str = ""
+    commands: dict[str, str] = field(default_factory=dict)
+    pages: list[JsonDict] = field(default_factory=list)
+
+    def offer(self, action: str, program: str, *args: str) -> None:
+        """Add the command for `log`, `shell` or `view`."""
+        if line := _line(program, *args):
+            self.commands[action] = line
+
+    def offer_page(self, port: int, target: list[str], connection: list[str]) -> None:
+        """Add a port's page, and the connection to diagnose if it does not answer."""
+        if line := _line("%lab open", *target):
+            self.pages.append({"port": port, "open": line, "why": _line("%explain", *connection)})
+
+
+def _line(program: str, *args: str) -> str:
+    return " ".join([program, *args]) if all(map(_PLAIN_WORD.fullmatch, args)) else ""
+
+
+def lesson_workloads(folder: Path, notebook: Path) -> JsonDict:
+    """Return the name, the state and the objects of a lesson's lab. Raises LabkitError."""
+    name, paths = _find_lab(folder, notebook)
+    if paths is None:
+        return {"name": name, "state": "new", "groups": []}
+    try:
+        with closing(LabApi(f"unix://{paths.lab_socket}", timeout_s=_TIMEOUT_S)) as lab:
+            groups = [group for group in _groups(lab, paths) if group["rows"] or group["note"]]
+    except ConnectFailed:
+        return {"name": name, "state": "stopped", "groups": []}
+    return {"name": name, "state": "running", "groups": groups}
+
+
+def _find_lab(folder: Path, notebook: Path) -> tuple[str, LabPaths | None]:
+    own = OWN, LabPaths.from_environment().own
+    is_drill = notebook == folder / DRILL_NOTEBOOK
+    if not is_enabled() or notebook.suffix != ".ipynb":
+        return own
+    for lab in all_labs():
+        is_owner = lab.owner == f"chapter:{notebook.name[:2]}" or lab.owner.startswith("exercise:")
+        is_lessons = is_owner and lab.directory == notebook.parent and not lab.is_temporary
+        if lab.name == PRACTICE if is_drill else is_lessons:
+            return lab.name, lab.paths
+    if is_drill or has_begin_line(notebook) or own_lab_chapter(read_document(notebook)):
+        return "", None
+    return own
+
+
+def _group(title: str, command: str, rows: list[Row], note: str = "") -> JsonDict:
+    if len(rows) > _MAX_ROWS:
+        note = f"The first {_MAX_ROWS} of {len(rows)} are shown."
+    shown = sorted(rows, key=lambda row: row.name)[:_MAX_ROWS]
+    return {"title": title, "command": command, "rows": list(map(asdict, shown)), "note": note}
+
+
+def _groups(lab: LabApi, paths: LabPaths) -> Iterator[JsonDict]:
+    inventory = lab.json("GET", "/v1/diagnosis/nodes")
+    nodes = inventory["nodes"]
+    managers = [name for name, node in nodes.items() if node["is_manager"]]
+    if managers:
+        running = [name for name in managers if nodes[name]["status"] == "running"]
+        # The manager with the fewest faulty links is on the majority's side of a partition.
+        running.sort(key=lambda name: sum(link["from"] == name for link in inventory["links"]))
+        yield _swarm_group(paths, running[:2])
+    for name, node in nodes.items():
+        rows = [container_row(details, name) for details in node.get("containers", ())]
+        title = "Containers" if name == DEFAULT_NODE else f"Containers on {name}"
+        note = "" if node["status"] == "running" else f"This node is {node['status']}."
+        yield _group(title, f"{_docker(name)} ps -a", rows, note)
+    if inventory["has_cluster"]:
+        try:
+            yield from _kube_groups(lab)
+        except LabkitError as error:
+            yield _group("Pods", "kubectl get pods", [], error.message)
+
+
+def _docker(node: str) -> str:
+    return "docker" if node == DEFAULT_NODE else _line("docker --context", node)
+
+
+def container_row(details: JsonDict, node: str) -> Row:
+    """Return the row for a container's inspect document."""
+    name, config = details["Name"].lstrip("/"), details["Config"]
+    row = Row(name, *_container_state(details["State"]), config["Image"].partition("@")[0])
+    is_running = details["State"]["Status"] == "running"
+    row.offer("log", f"{_docker(node)} logs {_TAIL}", name)
+    if is_running:
+        row.offer("shell", f"{_docker(node)} exec -it", name, "sh")
+    if project := (config.get("Labels") or {}).get("com.docker.compose.project"):
+        row.offer("view", "%lab view compose", project)
+    elif is_running:
+        row.offer("view", "%lab view namespaces", name)
+    elif node == DEFAULT_NODE:
+        row.offer("view", "%lab view lifecycle")
+    if is_running and node == DEFAULT_NODE:
+        _offer_container_pages(row, details["NetworkSettings"])
+    return row
+
+
+def _container_state(state: JsonDict) -> tuple[str, str]:
+    status, check = state["Status"], (state.get("Health") or {}).get("Status")
+    if status == "running":
+        return check or status, {"starting": "waiting", "unhealthy": "bad"}.get(check or "", "good")
+    if status in ("exited", "restarting"):
+        return f"{status} ({state['ExitCode']})", "bad" if state["ExitCode"] else "none"
+    return status, "none"
+
+
+def _offer_container_pages(row: Row, settings: JsonDict) -> None:
+    addresses = [network["IPAddress"] for network in (settings.get("Networks") or {}).values()]
+    address = next(filter(None, addresses), "localhost")
+    for spec, bindings in (settings.get("Ports") or {}).items():
+        port, _, protocol = spec.partition("/")
+        if protocol == "tcp":
+            connection = [row.name, f"{address}:{port}"]
+            if bindings:
+                connection = ["browser", f"localhost:{bindings[0]['HostPort']}"]
+            row.offer_page(int(port), [f"{row.name}:{port}"], connection)
+
+
+def _swarm_group(paths: LabPaths, managers: list[str]) -> JsonDict:
+    for node in managers:
+        socket = paths.run / "nodes" / node / "docker.sock"
+        address = f"unix://{paths.docker_socket if node == DEFAULT_NODE else socket}"
+        with suppress(LabkitError), closing(EngineApi(address, timeout_s=_TIMEOUT_S)) as engine:
+            services = engine.json("GET", "/services", query={"status": True})
+            rows = [_swarm_row(service, node) for service in services]
+            return _group("Swarm services", f"{_docker(node)} service ls", rows)
+    return _group("Swarm services", "docker service ls", [], "No manager answers.")
+
+
+def _swarm_row(service: JsonDict, manager: str) -> Row:
+    name, status = service["Spec"]["Name"], service["ServiceStatus"]
+    running, desired = status["RunningTasks"], status["DesiredTasks"]
+    image = service["Spec"]["TaskTemplate"]["ContainerSpec"]["Image"].partition("@")[0]
+    row = Row(name, f"{running}/{desired}", "good" if running == desired else "waiting", image)
+    row.offer("log", f"{_docker(manager)} service logs {_TAIL}", name)
+    row.offer("view", "%lab view cluster")
+    for port in service.get("Endpoint", {}).get("Ports") or ():
+        if port["Protocol"] == "tcp" and port.get("PublishedPort"):
+            connection = ["browser", f"localhost:{port['PublishedPort']}"]
+            row.offer_page(port["TargetPort"], [f"{name}:{port['TargetPort']}"], connection)
+    return row
+
+
+def _kube_groups(lab: LabApi) -> Iterator[JsonDict]:
+    pods, services = (_by_namespace(lab, resource) for resource in ("pods", "services"))
+    for namespace in sorted({*pods, *services}, key=lambda name: (name != "default", name)):
+        suffix = "" if namespace == "default" else f" in {namespace}"
+        flag = "" if namespace == "default" else f" -n {namespace}"
+        members = pods.get(namespace, [])
+        yield _group(f"Pods{suffix}", f"kubectl get pods{flag}", list(map(_pod_row, members)))
+        rows = [_service_row(service, members) for service in services.get(namespace, [])]
+        yield _group(f"Services{suffix}", f"kubectl get services{flag}", rows)
+
+
+def _by_namespace(lab: LabApi, resource: str) -> dict[str, list[Any]]:
+    """Return a resource's objects, without those of Kubernetes itself."""
+    objects: dict[str, list[Any]] = {}
+    for obj in lab.json("GET", f"/v1/kube/objects/{resource}"):
+        namespace, name = obj["metadata"]["namespace"], obj["metadata"]["name"]
+        is_api = (resource, namespace, name) == ("services", "default", "kubernetes")
+        if namespace != "kube-system" and not is_api:
+            objects.setdefault(namespace, []).append(obj)
+    return objects
+
+
+def _pod_row(pod: JsonDict) -> Row:
+    from labkit.cluster.kube.apiserver.printers.pods import pod_status
+
+    name, scope = pod["metadata"]["name"], ["-n", pod["metadata"]["namespace"]]
+    containers = pod["spec"]["containers"]
+    status, ready, *_ = pod_status(pod)
+    initial = pod["spec"].get("initContainers") or ()
+    total = len(containers) + sum(sidecar.get("restartPolicy") == "Always" for sidecar in initial)
+    health = {"Completed": "none", "Running": "good" if ready == total else "waiting"}.get(status)
+    if health is None:
+        is_passing = re.match(r"Pending|ContainerCreating|PodInit|Terminating|Init:\d", status)
+        health = "waiting" if is_passing else "bad"
+    images = ", ".join(container["image"] for container in containers)
+    row = Row(name, f"{ready}/{total} {status}", health, images)
+    all_containers = ["--all-containers", "--prefix"] if len(containers) > 1 else []
+    row.offer("log", f"kubectl logs {_TAIL}", name, *scope, *all_containers)
+    if pod["spec"].get("nodeName"):
+        row.offer("view", "%lab view objects", f"pod/{name}", *scope)
+    else:
+        row.offer("view", "%lab view scheduler", name, *scope)
+    if status == "Running":
+        row.offer("shell", "kubectl exec -it", name, *scope, "--", "sh")
+        for container in containers:
+            for port in _tcp_ports(container):
+                number = port["containerPort"]
+                connection = [f"pod/{name}", f"{pod['status'].get('podIP')}:{number}", *scope]
+                row.offer_page(number, [f"pod/{name}:{number}", *scope], connection)
+    return row
+
+
+def _service_row(service: JsonDict, pods: list[JsonDict]) -> Row:
+    name, scope = service["metadata"]["name"], ["-n", service["metadata"]["namespace"]]
+    spec = service["spec"]
+    row = Row(name, spec["type"], "none", spec.get("clusterIP", ""))
+    row.offer("view", "%lab view request", name, *scope)
+    running = [pod for pod in pods if pod.get("status", {}).get("phase") == "Running"]
+    for port in _tcp_ports(spec):
+        address = f"{name}:{port['port']}"
+        source = f"pod/{running[0]['metadata']['name']}" if running else f"service/{name}"
+        row.offer_page(port["port"], [f"service/{address}", *scope], [source, address, *scope])
+    return row
+
+
+def _tcp_ports(spec: JsonDict) -> list[JsonDict]:
+    return [port for port in spec.get("ports") or () if port.get("protocol", "TCP") == "TCP"]
