@@ -627,6 +627,9 @@ class Guide:
 
     def check(self) -> None:
         """Show whether the lab is as the current gap or task requires. Raises LabkitError."""
+        if self.is_persistent and not self.state.journal.part:
+            _show(notice("There is nothing to check yet. Run the cells in order with Shift+Enter."))
+            return
         step = self.state.journal.current_gap(self.lesson, prefers_task=True)
         if step is None or step.gap is None:
             _show(notice(_NO_GAP))

@@ -1,8 +1,9 @@
 """The CPU time of three open views on an idle lab, beside that of an earlier commit's views.
 
-    python -m tests.bench.bench_views [--against COMMIT] [--seconds N]
+    python -m tests.bench.bench_views [--against COMMIT] [--seconds N] [--panel]
 
 Both run in one JupyterLab, in Chromium without a GPU, and show the same swarm of three managers.
+The course panel is measured afterwards, or alone with --panel, beside the same page without it.
 """
 
 import argparse
@@ -20,9 +21,17 @@ import psutil
 
 from labkit.base.paths import LabPaths
 from tests.browser.conftest import ROOT, Page, running_browser, running_lab
+from tests.browser.test_course_panel import Learner
 
 SETUP = """%docker run -d --name web busybox sleep 1d
 %swarm up --managers 3"""
+PANEL_SETUP = """%load_ext labkit
+%docker run -d --name web busybox sleep 1d
+%docker swarm init
+%docker service create -q --name queue --replicas 3 busybox sleep 1d
+%lab kube start
+%kubectl create deployment shop --image busybox --replicas 5 -- sleep 1d
+%kubectl rollout status deployment shop"""
 # The finders of an editable installation and of released names would both load today's files.
 USE_OLD = """import sys
 from importlib.machinery import PathFinder
@@ -99,11 +108,7 @@ def extract_views(commit, target):
         path.write_text(path.read_text().replace("labkit.notebook.widgets", "labkit.views"))
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--against", default="3f2cb6b0")
-    parser.add_argument("--seconds", type=float, default=60)
-    options = parser.parse_args()
+def compare_views(options):
     with tempfile.TemporaryDirectory() as old, running_lab() as lab, running_browser() as browser:
         extract_views(options.against, Path(old, "views"))
         use_old = USE_OLD.format(old=old)
@@ -117,6 +122,40 @@ def main():
         for side, cost in now[state].items():
             earlier = before[state][side]
             print(f"{state:15}{side:17}{earlier:10.1f}{cost:8.1f}{cost / max(earlier, 0.01):8.2f}")
+
+
+def compare_panel(seconds):
+    with running_lab(has_course=True) as lab, running_browser() as browser:
+        learner = Learner(browser, lab)
+        learner.press("Playground")
+        learner.page.wait_for_function(
+            "jupyterapp.shell.currentWidget.sessionContext?.session?.kernel?.status === 'idle'"
+        )
+        learner.execute(PANEL_SETUP)
+        learner.panel.get_by_text("1/1 Running").nth(4).wait_for()
+        learner.page.wait_for_timeout(SETTLE_S * 1000)
+        shown = measure(learner, seconds)
+        learner.page.evaluate("jupyterapp.shell.collapseLeft()")
+        learner.page.wait_for_timeout(3000)
+        hidden = measure(learner, seconds)
+    print(f"{'CPU seconds a minute':32}{'hidden':>10}{'open':>8}{'ratio':>8}{'cost':>8}")
+    for costs in (shown, hidden):
+        costs["both"] = sum(costs.values())
+    for side, cost in shown.items():
+        base = hidden[side]
+        ratio = cost / max(base, 0.01)
+        print(f"{'course panel':15}{side:17}{base:10.2f}{cost:8.2f}{ratio:8.2f}{cost - base:8.2f}")
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--against", default="3f2cb6b0")
+    parser.add_argument("--seconds", type=float, default=60)
+    parser.add_argument("--panel", action="store_true")
+    options = parser.parse_args()
+    if not options.panel:
+        compare_views(options)
+    compare_panel(options.seconds)
 
 
 if __name__ == "__main__":

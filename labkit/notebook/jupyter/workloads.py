@@ -123,14 +123,19 @@ def container_row(details: JsonDict, node: str) -> Row:
     name, config = details["Name"].lstrip("/"), details["Config"]
     row = Row(name, *_container_state(details["State"]), config["Image"].partition("@")[0])
     is_running = details["State"]["Status"] == "running"
+    labels = config.get("Labels") or {}
     row.offer("log", f"{_docker(node)} logs {_TAIL}", name)
     if is_running:
         row.offer("shell", f"{_docker(node)} exec -it", name, "sh")
-    if project := (config.get("Labels") or {}).get("com.docker.compose.project"):
+    if node != DEFAULT_NODE:
+        row.offer("view", "%lab view namespaces", node)
+    elif "com.docker.swarm.task.id" in labels:
+        row.offer("view", "%lab view cluster")
+    elif project := labels.get("com.docker.compose.project"):
         row.offer("view", "%lab view compose", project)
     elif is_running:
         row.offer("view", "%lab view namespaces", name)
-    elif node == DEFAULT_NODE:
+    else:
         row.offer("view", "%lab view lifecycle")
     if is_running and node == DEFAULT_NODE:
         _offer_container_pages(row, details["NetworkSettings"])
@@ -188,8 +193,8 @@ def _kube_groups(lab: LabApi) -> Iterator[JsonDict]:
     for namespace in sorted({*pods, *services}, key=lambda name: (name != "default", name)):
         suffix = "" if namespace == "default" else f" in {namespace}"
         flag = "" if namespace == "default" else f" -n {namespace}"
-        members = pods.get(namespace, [])
-        yield _group(f"Pods{suffix}", f"kubectl get pods{flag}", list(map(_pod_row, members)))
+        members = [_pod_row(pod) for pod in pods.get(namespace, [])]
+        yield _group(f"Pods{suffix}", f"kubectl get pods{flag}", members)
         rows = [_service_row(service, members) for service in services.get(namespace, [])]
         yield _group(f"Services{suffix}", f"kubectl get services{flag}", rows)
 
@@ -221,10 +226,12 @@ def _pod_row(pod: JsonDict) -> Row:
     row = Row(name, f"{ready}/{total} {status}", health, images)
     all_containers = ["--all-containers", "--prefix"] if len(containers) > 1 else []
     row.offer("log", f"kubectl logs {_TAIL}", name, *scope, *all_containers)
-    if pod["spec"].get("nodeName"):
-        row.offer("view", "%lab view objects", f"pod/{name}", *scope)
-    else:
+    if not pod["spec"].get("nodeName"):
         row.offer("view", "%lab view scheduler", name, *scope)
+    elif pod["metadata"].get("ownerReferences"):
+        row.offer("view", "%lab view compose", *scope)
+    else:
+        row.offer("view", "%lab view objects", f"pod/{name}", *scope)
     if status == "Running":
         row.offer("shell", "kubectl exec -it", name, *scope, "--", "sh")
         for container in containers:
@@ -235,15 +242,15 @@ def _pod_row(pod: JsonDict) -> Row:
     return row
 
 
-def _service_row(service: JsonDict, pods: list[JsonDict]) -> Row:
+def _service_row(service: JsonDict, pods: list[Row]) -> Row:
     name, scope = service["metadata"]["name"], ["-n", service["metadata"]["namespace"]]
     spec = service["spec"]
     row = Row(name, spec["type"], "none", spec.get("clusterIP", ""))
-    row.offer("view", "%lab view request", name, *scope)
-    running = [pod for pod in pods if pod.get("status", {}).get("phase") == "Running"]
+    row.offer("view", "%lab view compose", *scope)
+    running = [pod for pod in pods if pod.health == "good"]
     for port in _tcp_ports(spec):
         address = f"{name}:{port['port']}"
-        source = f"pod/{running[0]['metadata']['name']}" if running else f"service/{name}"
+        source = f"pod/{running[0].name}" if running else f"service/{name}"
         row.offer_page(port["port"], [f"service/{address}", *scope], [source, address, *scope])
     return row
 

@@ -238,7 +238,8 @@ def _describe(call: Call, drill: Drill, state: dict[str, Any]) -> None:
     if program(call) == "labkit":
         say(call, "Next: `labkit drill check`. There are also `hint`, `solution` and `stop`.")
     else:
-        say(call, "Next: `%check` or `%hint`. There are also `%lab drill solution` and `stop`.")
+        say(call, "Next: press Check or Hint in the course panel, or run `%check` or `%hint`.")
+        say(call, "There are also `%lab drill solution` and `stop`.")
 
 
 def _record_once(

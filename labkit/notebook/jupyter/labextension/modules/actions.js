@@ -27,6 +27,7 @@ const execute = (kernel, code) => kernel.requestExecute({ code, stop_on_error: f
 
 export class Actions {
   #notebooks = new WeakMap();
+  #terminals = []; // those below a lesson
 
   constructor(app, course, jupyter) {
     Object.assign(this, { app, course, jupyter });
@@ -69,6 +70,7 @@ export class Actions {
 
   async open(lesson, part = undefined) {
     const path = this.course.outline.root + lesson.path;
+    this.stowTerminals(path);
     if (path.endsWith(".md"))
       return this.app.commands.execute("docmanager:open", { path, factory: "Markdown Preview" });
     if (lesson.kind === "drill") await this.#createDrillNotebook(path);
@@ -254,9 +256,9 @@ export class Actions {
     await app.serviceManager.terminals.refreshRunning();
     const lesson = [...app.shell.widgets("main")].find((widget) => widget.context?.path === path);
     const terminal = await app.commands.execute("terminal:create-new", { name });
-    const sibling = this.lastTerminal?.isAttached && this.lastTerminal;
+    const sibling = this.#terminals.find((entry) => entry.terminal.isAttached)?.terminal;
     app.shell.add(terminal, "main", { ref: (sibling || lesson)?.id, mode: sibling ? "tab-after" : "split-bottom" });
-    this.lastTerminal = terminal;
+    if (lesson) this.#terminals.push({ terminal, lesson });
     this.#notebooks.get(lesson)?.result?.pane.hide();
     if (!line) return;
     const { session } = terminal.content;
@@ -265,6 +267,18 @@ export class Actions {
       setTimeout(resolve, PROMPT_TIMEOUT_MS);
     });
     session.send({ type: "stdin", content: [`${line}\r`] });
+  }
+
+  // Turns the terminals of other lessons into tabs. Below this lesson, they would seem to reach its lab.
+  stowTerminals(path) {
+    const { shell } = this.app;
+    const current = shell.currentWidget;
+    const others = this.#terminals.filter(({ lesson }) => lesson.context.path !== path);
+    this.#terminals = this.#terminals.filter((entry) => !others.includes(entry));
+    for (const { terminal, lesson } of others) {
+      const ref = lesson.isAttached ? lesson.id : current?.id;
+      if (terminal.isAttached) shell.add(terminal, "main", { ref, mode: "tab-after", activate: false });
+    }
   }
 
   // A route changes the links in the chapters' files, so open ones are saved before and reloaded after.

@@ -95,6 +95,7 @@ class CoursePanel {
     else if (path === `${course.outline.root}start.md` || path?.endsWith(".ipynb")) course.select("");
     else if (!lessons.some((widget) => widget.context.path === course.path))
       course.select(lessons.find((widget) => widget.isVisible)?.context.path ?? "");
+    if (path && path === course.path) this.actions.stowTerminals(path);
   }
 }
 

@@ -6,7 +6,7 @@ export const ICON = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 24 24"
 export const STYLE = `
 .lkp-panel,.lkp-result{--accent:#1565c0;--on-accent:#fff;--good:#00795a;--muted:color-mix(in srgb,var(--jp-ui-font-color0) 68%,var(--jp-layout-color1));display:flex;flex-direction:column;background:var(--jp-layout-color1);color:var(--jp-ui-font-color1);font:var(--jp-ui-font-size1)/1.4 var(--jp-ui-font-family)}
 [data-jp-theme-light="false"] :is(.lkp-panel,.lkp-result){--accent:#82bdf7;--on-accent:#111;--good:#3cc79d;--muted:color-mix(in srgb,var(--jp-ui-font-color0) 76%,var(--jp-layout-color1));color-scheme:dark}
-#labkit-course{min-width:290px;outline:none}
+#labkit-course{--jp-sidebar-min-width:290px;min-width:290px;outline:none}
 .lkp-panel :focus-visible,.lkp-result :focus-visible{outline:2px solid var(--accent);outline-offset:-2px}
 .lkp-button.lkp-button:focus-visible{outline-offset:1px}
 .lkp-panel h2{margin:0 0 2px;font-size:var(--jp-ui-font-size2);font-weight:600;line-height:1.3;overflow-wrap:anywhere}
@@ -62,7 +62,7 @@ export const STYLE = `
 .lkp-links,.lkp-pages{display:flex;flex-wrap:wrap;align-items:center;padding-left:11px}
 .lkp-pages{padding:8px 7px 0}
 .lkp-link{min-height:24px;padding:0 5px;border-radius:4px;color:var(--accent);font-size:12px}
-.lkp-detail{flex:1;width:0;overflow:hidden;text-align:right;text-overflow:ellipsis;white-space:nowrap}
+.lkp-detail{margin-left:6px;flex:1;width:0;overflow:hidden;text-align:right;text-overflow:ellipsis;white-space:nowrap}
 .lkp-result{border-top:2px solid var(--accent)}
 .lkp-result-head,.lkp-result-note{flex:none;display:flex;align-items:center;gap:10px;padding:4px 12px;border-bottom:1px solid var(--jp-border-color2)}
 .lkp-result-head code{font-size:12px}

@@ -5,6 +5,7 @@ import { element, text } from "./elements.js";
 import { cellOnScreen } from "./place.js";
 
 const SHARE = { small: 0.45, large: 0.85 };
+const SMALL_PX_MIN = 220; // for a notebook that shares the screen with a terminal
 
 export class ResultPane {
   isBusy = false;
@@ -71,8 +72,9 @@ export class ResultPane {
     if (!this.pane.isVisible) return;
     const wanted = this.head.offsetHeight + this.note.offsetHeight + this.output.node.offsetHeight + 20;
     const available = this.notebook.node.offsetHeight;
-    this.size.hidden = wanted <= available * SHARE.small;
-    const height = Math.min(wanted, available * (this.isLarge ? SHARE.large : SHARE.small));
+    const small = Math.max(available * SHARE.small, SMALL_PX_MIN);
+    this.size.hidden = wanted <= small;
+    const height = Math.min(wanted, available * SHARE.large, this.isLarge ? wanted : small);
     this.pane.node.style.minHeight = `${Math.round(height)}px`;
     const { activeCell } = this.notebook.content;
     const keepsCell = !this.isLarge && activeCell === cellOnScreen(this.notebook);

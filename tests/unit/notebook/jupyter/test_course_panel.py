@@ -1,0 +1,86 @@
+"""What the server tells the course panel."""
+
+import pytest
+
+from labkit.coursefiles.answers_directory import answers_of_copy
+from labkit.coursefiles.files import course_files
+from labkit.notebook.jupyter.course_handlers import find_course
+from labkit.notebook.jupyter.course_outline import outline, revision
+from labkit.notebook.jupyter.workloads import container_row
+from labkit.tutor.marks import record_mark
+from labkit.tutor.places import record_last_part, record_visit
+from labkit.tutor.progress import record_part
+from labkit.tutor.review import Card, record_result
+from labkit.tutor.start_page import start_page
+
+
+@pytest.fixture
+def copy(tmp_path, monkeypatch):
+    monkeypatch.setenv("LABKIT_HOME", str(tmp_path / "home"))
+    monkeypatch.delenv("LABKIT_ANSWERS", raising=False)
+    folder = tmp_path / "labkit-course"
+    folder.mkdir()
+    (folder / ".labkit-course.json").write_text("{}")
+    with answers_of_copy(folder):
+        yield folder
+
+
+def chapter(copy, number):
+    return outline(copy)["sections"][0]["chapters"][number]
+
+
+def test_only_a_hub_shows_a_course_that_is_not_open(copy, monkeypatch):
+    root = copy.parent
+    assert find_course(root, copy / "notebooks") == copy
+    assert find_course(root, root) is None
+    assert find_course(copy / "notebooks", copy / "notebooks") is None
+    monkeypatch.setenv("JUPYTERHUB_USER", "learner")
+    assert find_course(root, root) == copy
+
+
+def test_continue_follows_the_last_visit_and_not_the_furthest_part(copy):
+    record_part("09", chapter(copy, 9)["parts"][0]["cell"])
+    record_last_part("02", 2)
+    assert chapter(copy, 9)["parts"][0]["is_done"]
+    assert chapter(copy, 2)["parts"][1]["is_next"]
+    assert "**Continue here:** [02" in start_page(course_files())
+    for notebook, cell_id in (("a", "1"), ("b", "2"), ("a", "3")):
+        record_visit(notebook, cell_id)
+    assert list(outline(copy)["places"].items()) == [("b", "2"), ("a", "3")]
+
+
+def test_a_mark_counts_only_from_the_exercises_directory(copy):
+    before = revision(copy)
+    record_mark(copy / "exercises/07-volumes", "07-volumes", "check", 7, 10)
+    record_mark(copy, "07-volumes", "check", 0, 10)
+    assert chapter(copy, 7)["exercise"]["check"] == {"score": 7, "max": 10}
+    assert revision(copy) != before
+
+
+def test_a_week_shows_its_dates(copy):
+    (copy / ".course").mkdir()
+    (copy / ".course/course.toml").write_text(
+        'id = "c"\ntitle = "C"\n[[weeks]]\ntitle = "One"\nchapters = ["labkit:07-volumes"]\n'
+        "date = 2020-01-06\ndue = 2020-01-13 12:00:00\n"
+    )
+    [week] = outline(copy)["sections"]
+    assert (week["release"], week["due"]) == ("2020-01-06", "2020-01-13 12:00")
+    assert week["is_past_due"]
+
+
+@pytest.mark.usefixtures("copy")
+def test_a_drill_that_needed_hints_counts_as_solved_and_returns():
+    assert record_result(Card("drill:x", "volumes"), is_right=False, now=0, needed_hints=True).due
+    assert "| ●●○○○ | 1 of 1 right (1 with hints) |" in start_page(course_files())
+
+
+@pytest.mark.parametrize("name", ["a b", "a;b", "{a}", "$(a)", "a\n"])
+def test_a_name_that_would_need_quoting_is_in_no_command(name):
+    details = {
+        "Name": "/web",
+        "Config": {"Image": "busybox", "Labels": {"com.docker.compose.project": name}},
+        "State": {"Status": "exited", "ExitCode": 3},
+    }
+    row = container_row(details, "default")
+    assert (row.state, row.health) == ("exited (3)", "bad")
+    assert row.commands == {"log": "docker logs --tail 100 web"}
