@@ -33,6 +33,7 @@ nav:
       - docs/students.md
       - docs/ownership.md
       - docs/lesson-labs.md
+      - docs/editing.md
       - docs/project.md
       - docs/practice.md
       - docs/troubleshooting.md

@@ -182,6 +182,18 @@ def _learners_edition(name: str, path: Path, navigation: Navigation) -> dict[str
         raise InvalidParameter(f"{name}: {error.message}", hint=error.hint) from None
 
 
+def given_cells(folder: Path, name: str) -> list[dict[str, Any]]:
+    """Return the course's version of the cells that a notebook of the copy `folder` was given."""
+    course = load_course(course_of(folder))
+    original = notebooks_of(course).get(name)
+    if original is None:
+        return []
+    with answers_of_copy(folder):
+        document = _learners_edition(name, original, Navigation(course, chosen_route()))
+    given = _read_manifest(folder / MARK).notebooks.get(name, {})
+    return [cell for cell in document["cells"] if cell.get("id") in given]
+
+
 def choose_route(name: str, folder: Path | None = None) -> str:
     """Make the links of a copy, by default the current one, follow a route. Return a message."""
     folder = folder or current_copy()

@@ -113,6 +113,11 @@ def expected_for(key: str) -> str | None:
     return answer if isinstance(answer, str) and answer else None
 
 
+def store_prediction(key: str, choice: str) -> None:
+    """Store the answer to a chapter's question."""
+    record(_PREFIX + key, choice, exercise="notebook")
+
+
 def stored_predictions() -> dict[str, object]:
     """Return the predictions that were made in the chapters, by key."""
     return _predictions(read_answers(answers_file("notebook")))

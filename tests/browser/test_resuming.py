@@ -27,13 +27,16 @@ def test_a_reopened_notebook_shows_its_saved_question_and_says_to_start_the_part
         "text/html": "<p>Saved question</p>",
     }
     saved = {"output_type": "display_data", "data": data, "metadata": {}}
+    picture = {WIDGET: data[WIDGET], "image/svg+xml": "<svg/>", "text/plain": "Saved view"}
     cells = [
         code_cell('labkit.learn("01.2")'),
         code_cell("%%ask", [saved]),
         code_cell("%docker ps"),
+        code_cell("%lab view disk", [{**saved, "data": picture}]),
     ]
     page = open_cells(notebook, tmp_path, "reopened.ipynb", cells)
     page.page.get_by_text("Saved question").wait_for()
+    page.page.get_by_text("This view is old").wait_for()
     assert page.page.get_by_text("model not found").count() == 0
     page.page.evaluate("window.jupyterapp.shell.currentWidget.content.activeCellIndex = 2")
     page.page.evaluate("window.jupyterapp.commands.execute('notebook:run-cell')")

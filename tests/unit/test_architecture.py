@@ -124,6 +124,13 @@ ALLOWED: dict[str, tuple[str, ...]] = {
         "labkit.host.image.builder.dockerfile",
         "labkit.host.image.builder.plan",
     ),
+    # The editor works without a lab, from the API server's schemas and the builder's parser.
+    "labkit.notebook.editing": (
+        "labkit.cluster.kube.apiserver",
+        "labkit.commands",
+        "labkit.host.image.builder.dockerfile",
+        "labkit.tutor.lesson",
+    ),
     "labkit.checks": TEACHING,
     "labkit.reference": (*TEACHING, "labkit.cli"),
     "labkit.completion": ("labkit.cli", "labkit.client", "labkit.commands", "labkit.views"),

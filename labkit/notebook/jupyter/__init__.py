@@ -26,9 +26,11 @@ def _load_jupyter_server_extension(serverapp: Any) -> None:
     """Register the extension's routes when the server starts, and prepare a hub's user."""
     from pathlib import Path
 
+    from labkit.notebook.jupyter.editing_handlers import add_editing_handlers
     from labkit.notebook.jupyter.handlers import add_handlers
     from labkit.notebook.jupyter.hub import prepare_hub_user
 
     os.environ[SERVER_VARIABLE] = "1"
     add_handlers(serverapp)
+    add_editing_handlers(serverapp)
     prepare_hub_user(Path(serverapp.root_dir), serverapp.log)

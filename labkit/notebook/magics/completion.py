@@ -1,4 +1,4 @@
-"""Tab completion for magics: subcommands, flags, containers, images and views."""
+"""Tab completion for magics: subcommands, flags, containers, images, views, and a cell's file."""
 
 from __future__ import annotations
 
@@ -12,7 +12,6 @@ if TYPE_CHECKING:
 __all__ = ["candidates", "install", "uninstall"]
 
 _MAGIC = re.compile(r"(?:^|=\s*)\s*%{1,2}(docker|compose|kubectl|lab|explain)\b([^\n]*)\Z")
-_IN_BODY = re.compile(r"(#.*\n)*%%(docker|compose|kubectl)\b.*\n")
 _LAST_WORD = re.compile(r"(\S*)\Z")
 
 
@@ -22,8 +21,6 @@ def candidates(notebook: Notebook, before_cursor: str) -> tuple[str, list[tuple[
     Return None if the line is not a labkit magic. Errors yield no completions, because Tab must
     never print one.
     """
-    if _IN_BODY.match(before_cursor):  # a manifest or a Dockerfile, where Python has no place
-        return re.split(r"\s", before_cursor)[-1], []
     match = _MAGIC.search(before_cursor.rpartition("\n")[2])
     if match is None or not match[2][:1].isspace():
         return None
@@ -108,7 +105,7 @@ def _matcher(get_notebook: Callable[[], Notebook]) -> Callable[..., Any]:
             return {"completions": []}
         completions = candidates(get_notebook(), before)
         if completions is None:
-            return {"completions": []}
+            return _match_file(context)
         current, words = completions
         if not words:
             if not current or current[0] in "./~" or "/" in current:
@@ -123,6 +120,35 @@ def _matcher(get_notebook: Callable[[], Notebook]) -> Callable[..., Any]:
 
     matcher: Callable[..., Any] = labkit_matcher
     return matcher
+
+
+def _match_file(context: Any) -> dict[str, Any]:
+    """Complete the manifest, Compose file or Dockerfile below a cell magic."""
+    if "%%" not in context.full_text:
+        return {"completions": []}
+    from IPython.core.completer import SimpleCompletion
+
+    from labkit.notebook.editing.assistant import complete
+
+    offset = _offset(context)
+    result = complete("", context.full_text[:offset], context.full_text[offset:])
+    if result is None:
+        return {"completions": []}
+    matches = [SimpleCompletion(item.text, type=item.kind) for item in result.suggestions]
+    return {
+        # IPython suppresses Python's names only if there is a match.
+        "completions": matches or [SimpleCompletion(result.prefix, type="text")],
+        "matched_fragment": result.prefix,
+        "suppress": True,
+        "ordered": True,
+    }
+
+
+def install_for_files(shell: Any) -> None:
+    """Complete files in cells, in a lesson's kernel that has not loaded the magics yet."""
+    from IPython.core.completer import context_matcher
+
+    shell.Completer.custom_matchers.append(context_matcher()(_match_file))
 
 
 def _offset(context: Any) -> int:

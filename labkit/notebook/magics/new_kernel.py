@@ -17,6 +17,7 @@ from labkit.client.ownership import files
 from labkit.client.ownership.actor import CHAPTER_VARIABLE
 from labkit.coursefiles.files import chapter_document
 from labkit.coursefiles.notebook_file import read_document
+from labkit.notebook.magics.completion import install_for_files
 from labkit.notebook.magics.resume_chapter import ChapterResumer
 from labkit.notebook.magics.resume_exercise import load_before_first_cell
 from labkit.tutor.lesson import Lesson, read_lesson, source_of
@@ -33,6 +34,7 @@ def watch_first_cells(shell: Any) -> None:
         shell.events.register("pre_run_cell", hooks.before_cell)
         shell.events.register("post_run_cell", hooks.after_cell)
         shell.ast_transformers.append(hooks)
+        install_for_files(shell)
         if Path.cwd().name != "notebooks":
             load_before_first_cell(shell, Path.cwd())
 

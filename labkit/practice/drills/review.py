@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 import textwrap
 import time
 from collections.abc import Sequence
@@ -14,16 +13,15 @@ from labkit.commands.grammar.dispatch import parse_command_line
 from labkit.commands.grammar.tree import Call, Command
 from labkit.commands.terminal import run_for_lab
 from labkit.coursefiles.files import course_files
-from labkit.practice.drills.catalog import FAULTS
+from labkit.practice.drills.deck import judge_answer, summary
 from labkit.practice.drills.session import (
-    DRILL_KEY,
     chapter_title,
     program,
     say,
     update_start_page,
 )
 from labkit.tutor.questions import read_question
-from labkit.tutor.review import DAY_S, Card, cards, due_cards, record_result, topic_results
+from labkit.tutor.review import Card, cards, due_cards
 
 if TYPE_CHECKING:
     from labkit.client import LabClient
@@ -62,11 +60,6 @@ def _due_questions() -> list[Card]:
     return [card for card in due_cards(time.time()) if card.step]
 
 
-def _in_days(due: float) -> str:
-    days = math.ceil((due - time.time()) / DAY_S)
-    return "within a day" if days <= 1 else f"in {days} days"
-
-
 def _answer(call: Call, choice: str) -> None:
     card = next(iter(_due_questions()), None)
     if card is None or card.step is None:
@@ -77,12 +70,8 @@ def _answer(call: Call, choice: str) -> None:
         raise InvalidParameter(
             f"'{choice}' is not a number from 1 to {len(choices)}", hint=call.name
         )
-    is_right = answer == card.step.expected
-    due = record_result(card, is_right=is_right, now=time.time()).due
+    say(call, *judge_answer(card, card.step, answer).values(), "")
     update_start_page()
-    say(call, "Correct." if is_right else f"No. The answer is: {card.step.expected}")
-    say(call, card.step.explanation.strip())
-    say(call, "You have learned this one." if due is None else f"It returns {_in_days(due)}.", "")
 
 
 def _show_next(call: Call) -> None:
@@ -94,20 +83,4 @@ def _show_next(call: Call) -> None:
         say(call, *(f"  {number}. {text}" for number, text in enumerate(question.choices, 1)))
         say(call, "", f"Answer with: {call.name} NUMBER")
         return
-    known = cards(course_files())
-    # A card whose question or fault is no longer in the course cannot be reviewed.
-    times = [
-        card.due
-        for card in known
-        if card.due is not None and (card.step or card.key.removeprefix(DRILL_KEY) in FAULTS)
-    ]
-    if count := sum(due <= time.time() for due in times):
-        say(call, f"Drills due: {count}. Start one with: {program(call)} drill --review")
-    elif missed := sum(not c.was_right and c.key.removeprefix(DRILL_KEY) in FAULTS for c in known):
-        say(call, f"Drills missed: {missed}. Try one again now: {program(call)} drill --review")
-    elif times:
-        say(call, f"Nothing is due. The next review is {_in_days(min(times))}.")
-    else:
-        say(call, "Nothing to review. Wrong predictions and unsolved drills come back here.")
-    for topic, (_, result) in topic_results(known).items():
-        say(call, f"  {topic:<12}{result}")
+    say(call, *summary(cards(course_files()), f"{program(call)} drill --review"))

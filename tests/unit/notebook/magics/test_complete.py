@@ -67,3 +67,8 @@ def test_a_missing_daemon_completes_nothing(shell: Any, monkeypatch: pytest.Monk
 def test_files_are_left_to_ipython(shell: Any, proposals: Any, tmp_path: Any) -> None:
     (tmp_path / "data.txt").touch()
     assert "./data.txt" in complete(shell, "%docker cp ./da")
+
+
+def test_a_manifest_gets_no_python_names(shell: Any) -> None:
+    assert complete(shell, "%%kubectl apply -f -\nkind: Dep") == ["Deployment"]
+    assert complete(shell, "%%kubectl apply -f -\nkind: Depr") == ["Depr"]

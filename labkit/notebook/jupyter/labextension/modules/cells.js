@@ -28,7 +28,9 @@ const MAGICS = {
 };
 
 // JupyterLab's dark theme has the light one's colours for comments and for the dashes of lists.
-const DARK = `[data-jp-theme-light="false"] .jp-Notebook{--jp-mirror-editor-meta-color:#c792ff;--jp-mirror-editor-comment-color:#56acac}`;
+const DARK = `[data-jp-theme-light="false"] :is(.jp-Notebook,.jp-FileEditor){--jp-mirror-editor-meta-color:#c792ff;--jp-mirror-editor-comment-color:#56acac}`;
+
+export const typeOfFile = (name) => FILES.find(([pattern]) => pattern.test(name))?.[1];
 
 // Returns the MIME type of a cell's source, or undefined if the notebook's language applies.
 export function typeOf(source) {
@@ -40,7 +42,8 @@ export function typeOf(source) {
       : undefined;
   }
   const [, name, args] = magic;
-  if (name === "writefile") return FILES.find(([pattern]) => pattern.test(args.trim()))?.[1];
+  if (name === "writefile") return typeOfFile(args.trim());
+  if (name === "docker" && /(^| )(compose|stack) /.test(args)) return "text/x-yaml";
   if (name === "docker") return /\bbuild\b/.test(args) ? "text/x-dockerfile" : "text/x-sh";
   return MAGICS[name];
 }

@@ -21,7 +21,17 @@
       shared = scope;
     },
     async get() {
-      const files = ["terminal.js", "cells.js", "resume.js", "dock.js", "save.js", "panel.js"];
+      const files = [
+        "terminal.js",
+        "cells.js",
+        "resume.js",
+        "dock.js",
+        "save.js",
+        "panel.js",
+        "editor.js",
+        "lesson-cells.js",
+        "review.js",
+      ];
       const modules = await Promise.all(files.map((name) => import(new URL(name, here))));
       const plugins = await Promise.all(modules.map((extension) => extension.makePlugin(loadShared)));
       return () => ({ __esModule: true, default: plugins });

@@ -1,6 +1,8 @@
 // Support for coming back to the course: saved views, a restarted kernel, and the start page's progress.
 
 const WIDGET = "application/vnd.jupyter.widget-view+json";
+const OLD_VIEW =
+  "> **This view is old.** It is a picture from when the cell last ran. Run the cell again to see the lab as it is now.";
 const PART = /labkit\.(?:learn|part)\(["']\d\d\.\d+["']\)/;
 const LOST_STATE = /magic (function )?`%+\w+` not found|NameError/;
 
@@ -11,18 +13,29 @@ const codeCells = (model) => [...model.cells].filter((cell) => cell.type === "co
 async function showSavedViews(panel) {
   const cells = codeCells(panel.content.model);
   if (!cells.some((cell) => cell.sharedModel.source.includes("labkit"))) return;
-  const saved = cells.flatMap(({ outputs }) =>
-    Array.from({ length: outputs.length }, (_, index) => ({ outputs, index, output: outputs.get(index) })),
-  );
+  const saved = cells.map(({ outputs }) => ({ outputs, last: outputs.get(outputs.length - 1) }));
   const reply = await panel.sessionContext.session?.kernel?.requestCommInfo({});
   const live = reply?.content.comms ?? {};
-  for (const { outputs, index, output } of saved) {
-    const { [WIDGET]: widget, ...data } = output.data;
-    const hasFallback = "image/svg+xml" in data || "text/html" in data;
-    if (widget && hasFallback && !(widget.model_id in live) && outputs.get(index) === output) {
-      outputs.set(index, { ...output.toJSON(), data });
-    }
+  const isStale = ({ data = {} }) =>
+    WIDGET in data && !(data[WIDGET].model_id in live) && ("image/svg+xml" in data || "text/html" in data);
+  for (const { outputs, last } of saved) {
+    if (!last || outputs.get(outputs.length - 1) !== last) continue; // the cell ran in the meantime
+    const values = outputs.toJSON();
+    if (!values.some(isStale)) continue;
+    outputs.clear();
+    for (const output of values.flatMap((value) => (isStale(value) ? asSaved(value) : value))) outputs.add(output);
   }
+}
+
+// The note is an output, so it is saved with the picture and goes when the cell runs.
+function asSaved(output) {
+  const { [WIDGET]: _, ...data } = output.data;
+  const note = {
+    output_type: "display_data",
+    data: { "text/markdown": OLD_VIEW, "text/plain": OLD_VIEW },
+    metadata: {},
+  };
+  return "image/svg+xml" in data ? [note, { ...output, data }] : [{ ...output, data }];
 }
 
 // A new kernel has not loaded labkit, so only the front end can point to the cell that restores the part.
@@ -49,6 +62,11 @@ export async function makePlugin(loadShared) {
     activate(app, tracker) {
       tracker.widgetAdded.connect(async (_, panel) => {
         await Promise.all([panel.context.ready, panel.sessionContext.ready]);
+        let hasRestarted = false;
+        panel.sessionContext.statusChanged.connect((_, status) => {
+          if (status === "idle" && hasRestarted) showSavedViews(panel);
+          hasRestarted = status.endsWith("starting") || (hasRestarted && status !== "idle");
+        });
         await showSavedViews(panel);
       });
       NotebookActions.executed.connect((_, { notebook, cell, success }) => {

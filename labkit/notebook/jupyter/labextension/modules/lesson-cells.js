@@ -1,0 +1,99 @@
+// The cells of a lesson in a learner's copy: text stays rendered, questions need no run, and deleted cells return.
+
+import { DeletedCells } from "./deleted.js";
+import { addStyle, connect } from "./page.js";
+import { isPlainKey, QUESTION_STYLE, showQuestion } from "./question.js";
+
+const RESTORE = "labkit:restore-cell";
+
+function protectText(cell) {
+  cell.syncEditable = false; // the file is not changed
+  cell.readOnly = true;
+  cell.showEditorForReadOnly = false;
+  cell.node.onkeydown = (event) => {
+    if (event.key === "Enter" && isPlainKey(event)) event.stopPropagation(); // there is no editor to enter
+  };
+}
+
+function presentCells(panel, lesson, request) {
+  const notebook = panel.content;
+  const chapterTexts = new Map(lesson?.is_chapter ? lesson.given.map(({ id, source }) => [id, source]) : []);
+  function present(cell) {
+    if (!cell || cell.isDisposed) return;
+    const { id, type, sharedModel } = cell.model;
+    const question = lesson?.questions.find((candidate) => candidate.id === id);
+    if (type === "markdown") {
+      const isLocked = cell.model.getMetadata("nbgrader")?.locked && cell.model.getMetadata("editable") === false;
+      // A text that the learner has changed holds their notes.
+      if (isLocked || chapterTexts.get(id) === sharedModel.source) protectText(cell);
+    } else if (type === "code" && question && sharedModel.source.startsWith("%%ask") && !cell.hasClass("lk-asks")) {
+      showQuestion(cell, question, (choice) => request("cells/prediction", panel.context.path, { id, choice }));
+    }
+  }
+  function presentAll() {
+    for (const cell of notebook.widgets) cell.ready.then(() => present(cell));
+  }
+  notebook.model.cells.changed.connect(presentAll);
+  // A change of any notebook setting resets `showEditorForReadOnly`.
+  notebook.activeCellChanged.connect((_, cell) => cell?.ready.then(() => present(cell)));
+  presentAll();
+}
+
+async function chooseAndRestore({ Dialog, InputDialog, showDialog }, deletedCells) {
+  const title = "Restore a deleted cell";
+  const cells = deletedCells.list();
+  if (!cells.length)
+    return showDialog({ title, body: "No cell of this notebook is missing.", buttons: [Dialog.okButton()] });
+  const items = cells.map(({ source }, index) => `${index + 1}. ${source.replace(/\s+/g, " ").slice(0, 80).trim()}`);
+  const label = "It returns to its place, with the text that it had.";
+  const { value } = await InputDialog.getItem({ title, label, items, okLabel: "Restore" });
+  if (value) await deletedCells.restore(cells[items.indexOf(value)]);
+}
+
+export async function makePlugin(loadShared) {
+  const { INotebookTracker } = await loadShared("@jupyterlab/notebook");
+  const utilities = await loadShared("@jupyterlab/apputils");
+  const { ICommandPalette, Notification, ToolbarButton } = utilities;
+  const request = await connect(loadShared);
+  const deletedCells = new WeakMap();
+
+  async function prepare(panel) {
+    await panel.context.ready;
+    // Without the server's answer, the notebook works as in any other front end.
+    const lesson = await request("cells", panel.context.path).catch(console.warn);
+    if (panel.isDisposed) return;
+    presentCells(panel, lesson, request);
+    if (!lesson) return;
+    const warn = (error) =>
+      Notification.warning(`The deleted cell can be restored only until you close this tab: ${error.message}.`, {
+        autoClose: 8000,
+      });
+    const keep = (cell) => request("cells/deleted", panel.context.path, cell).catch(warn);
+    deletedCells.set(panel, new DeletedCells(panel.content, lesson, keep));
+    const onClick = () => chooseAndRestore(utilities, deletedCells.get(panel));
+    const button = new ToolbarButton({
+      label: "Restore cell",
+      tooltip: "Restore cell: bring back a deleted cell",
+      onClick,
+    });
+    panel.toolbar.insertAfter("cellType", RESTORE, button);
+  }
+
+  return {
+    id: "labkit:lesson-cells",
+    autoStart: true,
+    requires: [INotebookTracker],
+    optional: [ICommandPalette],
+    activate(app, tracker, palette) {
+      addStyle(QUESTION_STYLE);
+      tracker.widgetAdded.connect((_, panel) => prepare(panel));
+      app.commands.addCommand(RESTORE, {
+        label: "Restore a Deleted Cell…",
+        isVisible: () => deletedCells.has(tracker.currentWidget),
+        execute: () => chooseAndRestore(utilities, deletedCells.get(tracker.currentWidget)),
+      });
+      app.contextMenu.addItem({ command: RESTORE, selector: ".jp-Notebook .jp-Cell", rank: 6 });
+      palette?.addItem({ command: RESTORE, category: "Course" });
+    },
+  };
+}

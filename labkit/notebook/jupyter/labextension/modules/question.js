@@ -1,0 +1,92 @@
+// A multiple-choice question, for a chapter's `%%ask` cells and for the review.
+
+import { element } from "./page.js";
+
+export const QUESTION_STYLE = `
+.lk-question{margin:4px 0;padding:10px 14px;border-left:4px solid var(--jp-brand-color1);border-radius:2px;background:#7f7f7f21;color:var(--jp-content-font-color1);font:var(--jp-content-font-size1)/1.5 var(--jp-content-font-family)}
+.lk-question fieldset{margin:0;padding:0;border:0}
+.lk-question legend{padding:0;font-weight:600}
+.lk-question label{display:block;padding:3px 6px;border-radius:3px;cursor:pointer}
+.lk-question label:hover{background:#7f7f7f40}
+.lk-question input{margin:0 8px 0 0;vertical-align:-1px}
+.lk-question kbd{margin-right:10px;padding:0 4px;border:1px solid var(--jp-border-color0);border-radius:3px;font:.8em var(--jp-ui-font-family)}
+.lk-question label:has(:checked){font-weight:600}
+.lk-asks:not(.jp-mod-active)>.lk-question{border-color:var(--jp-border-color0)}
+.lk-question label:has(:focus-visible){outline:2px solid var(--jp-brand-color1)}
+.lk-question code{padding:0 .3em;border-radius:3px;background:var(--jp-layout-color0);font:.93em var(--jp-code-font-family)}
+.lk-question [role=status]{font-size:.9em}
+.lk-asks>.lk-question{margin-left:calc(var(--jp-cell-prompt-width) + var(--jp-cell-collapser-width))}
+.lk-asks>.jp-Cell-inputWrapper,.lk-asks.lk-repeats>.jp-Cell-outputWrapper{display:none!important}`;
+
+let groups = 0;
+
+// Renders `code` and *emphasis*, which is all the markup that a question has.
+export function inline(text) {
+  return text.split(/(`[^`]+`|\*(?:\S|\S[^*]*\S)\*)/).map((part, index) => {
+    return index % 2 ? element(part[0] === "`" ? "code" : "em", {}, part.slice(1, -1)) : part;
+  });
+}
+
+export function questionBox({ text, choices, chosen }, onChoice) {
+  const name = `lk-question-${groups++}`;
+  const labels = choices.map((choice, index) => {
+    const input = element("input", {
+      type: "radio",
+      name,
+      checked: choice === chosen,
+      onchange: () => onChoice(choice),
+    });
+    return element("label", {}, input, element("kbd", { ariaHidden: true }, index + 1), ...inline(choice));
+  });
+  const legend = element("legend", {}, ...inline(text));
+  return element("div", { className: "lk-question" }, element("fieldset", {}, legend, ...labels));
+}
+
+export const isPlainKey = (event) => !(event.shiftKey || event.ctrlKey || event.altKey || event.metaKey);
+
+// Chooses the answer whose number was pressed. Some keyboards need Shift for a digit.
+export function chooseByNumber(box, event) {
+  if (!/^[1-9]$/.test(event.key) || event.ctrlKey || event.altKey || event.metaKey) return;
+  event.preventDefault();
+  event.stopPropagation();
+  box.querySelectorAll("input")[event.key - 1]?.click();
+}
+
+// Shows the question in place of its cell. The notebook is unchanged, so other front ends still run the cell.
+export function showQuestion(cell, question, save) {
+  const saved = "Saved. Now run the next cell and compare.";
+  const prompt = "Predict before you run the next cell: click an answer, or press its number.";
+  const status = element("div", { role: "status" }, question.chosen ? "Your prediction is saved." : prompt);
+  let saving = Promise.resolve();
+  async function store(choice) {
+    try {
+      await save(choice);
+      question.chosen = choice;
+      status.textContent = saved;
+    } catch (error) {
+      for (const input of box.querySelectorAll("input")) input.checked = false;
+      status.textContent = `Your answer was not saved: ${error.message}. Choose it again.`;
+    }
+  }
+  const box = questionBox(question, (choice) => {
+    box.scrollIntoView({ block: "nearest" });
+    saving = saving.then(() => store(choice)); // in order, so that the last choice counts
+  });
+  box.append(status);
+  cell.node.append(box);
+  cell.addClass("lk-asks");
+  cell.node.addEventListener("keydown", (event) => {
+    chooseByNumber(box, event);
+    if (!isPlainKey(event)) return;
+    if (event.key === "Enter") (box.querySelector(":checked") ?? box.querySelector("input")).focus();
+    else if (event.key === "Escape") cell.node.focus();
+    else if (!box.contains(event.target)) return;
+    event.stopPropagation(); // among the answers, the arrow keys do not move to another cell
+  });
+  // Running the cell repeats the question. Any other output, such as the reason for skipping it, is shown.
+  const { outputs } = cell.model;
+  const repeats = ({ data }) => [data?.["text/plain"]].flat().join("").includes(question.text);
+  const hideRepetition = () => cell.toggleClass("lk-repeats", outputs.toJSON().every(repeats));
+  outputs.changed.connect(hideRepetition, cell);
+  hideRepetition();
+}

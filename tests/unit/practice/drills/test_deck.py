@@ -1,0 +1,40 @@
+"""A prediction that is made without a kernel comes back as a card."""
+
+import pytest
+
+from labkit.base.errors import Conflict, NotFound
+from labkit.coursefiles.files import chapter_document
+from labkit.practice.drills.deck import answer_card, next_card
+from labkit.tutor.learner_copy import copy_course
+from labkit.tutor.lesson import read_lesson
+from labkit.tutor.open_notebook import answer_question
+from labkit.tutor.predictions import expected_for
+from labkit.tutor.questions import question_of
+
+
+def test_a_wrong_prediction_returns_with_its_manifest_and_counts_once(tmp_path, monkeypatch):
+    monkeypatch.setenv("LABKIT_HOME", str(tmp_path / "home"))
+    monkeypatch.delenv("LABKIT_ANSWERS", raising=False)
+    copy = copy_course(tmp_path / "course").folder
+    (path,) = copy.glob("notebooks/15-*.ipynb")
+    lesson = read_lesson("15", chapter_document("15"))
+    step = next(step for step in lesson.steps if step.name == "node selector")
+    question = question_of(lesson, step)
+    wrong = next(choice for choice in question.choices if choice != step.expected)
+    answer_question(path, step.question_id, wrong)
+    with pytest.raises(NotFound):
+        answer_question(path, step.question_id, "none of them")
+
+    card = next_card(copy)["card"]
+    assert "nodeSelector:" in str([card["context"], card["experiment"]])
+    assert step.explanation[:40] not in str(card)
+    assert answer_card(copy, card["key"], step.expected)["verdict"] == "Correct."
+    with pytest.raises(NotFound):
+        answer_card(copy, card["key"], wrong)
+    assert "in 3 days" in next_card(copy)["summary"][0]
+
+    monkeypatch.chdir(path.parent)
+    assert expected_for(question.key) == wrong
+    monkeypatch.setattr("labkit.base.exam_journal.running_exam", lambda: tmp_path)
+    with pytest.raises(Conflict):
+        next_card(copy)
