@@ -19,6 +19,9 @@ chapter = Chapter()
 chapter.retire("c0d42d76")
 chapter.retire("0e9a9973 1de7b6d2 209b3309 46532b3d 543aa998 8e6895ab 9ca8f9c3 da409a76 daaa7037")
 chapter.retire("f28c2ce1")
+chapter.retire("150e81a6 614ad606 ba069c32")
+
+FOR_SHOP = Wait("the shop to listen", "docker logs shop", until="listens", container="shop")
 
 
 def mounts_of(world: Attempt, name: str) -> dict[str, Any]:
@@ -36,26 +39,27 @@ def describe(mounts: dict[str, Any]) -> list[str]:
 # -- Part 07.1 ------------------------------------------------------------------------------------
 
 
-# Gap: %docker exec shop cat /data/orders
+# Gap: %docker exec shop cat /data/orders.txt
 step = chapter.step(
     "read orders",
-    hint="Run `cat` as an additional process in the container, like `sh` in the line above.",
+    hint="Run `cat` as an additional process in the container, like `wget` in the line above.",
     mistakes={
         r"docker\s+run": (
             "`run` creates a new container, which does not have the files of `shop`."
         ),
         "logs": "The log has only what the main process printed. The order is in a file.",
     },
-    right=["%docker container exec -w /data shop tail orders"],
-    failing=["%docker run --rm busybox cat /data/orders"],
+    waits=[FOR_SHOP.before_line("--post-data")],
+    right=["%docker container exec -w /data shop tail orders.txt"],
+    failing=["%docker run --rm busybox cat /data/orders.txt"],
 )
 
 
 @step.check(title="the orders are printed", wrong=["%docker logs shop"])
 def prints_orders(world: Attempt) -> Verdict:
     return expect_in(
-        "order 1: bread",
-        world.output,
+        "bread",
+        world.output.splitlines(),
         hint="`cat FILE` prints a file. It must run in the container `shop`.",
     )
 
@@ -69,14 +73,14 @@ def _(world: Attempt) -> str | None:
     return next(
         (
             choice
-            for text, choice in {"order 1: bread": "still there", "No such file": "gone"}.items()
+            for text, choice in {"bread": "still there", "No such file": "gone"}.items()
             if text in world.output
         ),
         None,
     )
 
 
-# Gap: %docker run -d --name shop -v ____ busybox sleep 1d
+# Gap: %docker run -d --name shop -v ____ shop:1
 step = chapter.step(
     "mount volume",
     hint="The form is `NAME:PATH`, with an absolute path in the container.",
@@ -90,7 +94,7 @@ step = chapter.step(
         ),
     },
     # A bind mount leaves a directory, which the advice would then suggest instead of the volume.
-    undo=["rm -f orders/orders", "rmdir orders"],
+    undo=["rmdir orders"],
     right=["orders:/data/:rw"],
     failing=["/data:orders"],
 )
@@ -111,12 +115,15 @@ def mounts_at_data(world: Attempt) -> Verdict:
     return expect_in(
         "volume orders at /data",
         describe(mounts_of(world, "shop")),
-        hint="Mount it on the directory in which the last line writes the file.",
+        hint="Mount it on the directory in which the shop writes `orders.txt`.",
     )
 
 
+chapter.step("open shop", waits=[FOR_SHOP.before_line("--post-data")])
+
+
 # We replace the container again, and mount the same volume. The orders are …
-step = chapter.step("kept orders")
+step = chapter.step("kept orders", waits=[FOR_SHOP.after_cell()])
 
 
 @step.outcome
@@ -124,7 +131,7 @@ def _(world: Attempt) -> str | None:
     return next(
         (
             choice
-            for text, choice in {"order 1: bread": "still there", "No such file": "gone"}.items()
+            for text, choice in {"bread": "still there", "No such file": "gone"}.items()
             if text in world.output
         ),
         None,
@@ -144,7 +151,7 @@ step = chapter.step(
     "Task 07.1",
     hint="Look for `--volume` in `%docker run --help`. The container must keep running.",
     mistakes={
-        r"busybox\s+-": (
+        r"busybox\S*\s+-": (
             "Options go before the image name. Everything after it is the container's command."
         ),
         "/audit:/?orders": "The source comes first: `NAME:PATH`.",
@@ -205,13 +212,13 @@ def _(world: Attempt) -> str | None:
     return "removed"
 
 
-# !mkdir -p site && echo "version 1" > site/index.html
+# !mkdir -p site && echo "version 1" > site/message.txt
 chapter.step(
     "bind mount",
     waits=[
         Wait(
             "the web server to answer",
-            "docker exec web wget -qO- 127.0.0.1",
+            "docker exec web wget -qO- 127.0.0.1:8080",
             until="version",
             container="web",
         ).before_line("wget")
@@ -263,7 +270,7 @@ step = chapter.step(
     hint="Each mount needs its own option before the image name. See `--volume` and `--tmpfs` "
     "in `%docker run --help`.",
     mistakes={
-        r"busybox\s+-": (
+        r"busybox\S*\s+-": (
             "Options go before the image name. Everything after it is the container's command."
         )
     },
@@ -378,7 +385,7 @@ step = chapter.step(
     },
     undo=[
         (
-            "docker run --rm -v private:/data busybox sh -c 'rm -f /data/mine; chown 0:0 "
+            "docker run --rm -v private:/data busybox:1.38 sh -c 'rm -f /data/mine; chown 0:0 "
             "/data; chmod 755 /data'"
         )
     ],
@@ -389,7 +396,7 @@ step = chapter.step(
 
 @step.check(title="user 1000 owns the directory", wrong=["chmod 777 /data"])
 def has_owner(world: Attempt) -> Verdict:
-    owner = world.read("docker run --rm -v private:/data busybox stat -c %u /data")
+    owner = world.read("docker run --rm -v private:/data busybox:1.38 stat -c %u /data")
     return expect_equal(f"user {owner}", "user 1000", hint="`chown USER PATH` changes the owner.")
 
 
@@ -452,7 +459,7 @@ def volume_exists(world: Attempt) -> Verdict:
 )
 def has_log(world: Attempt) -> Verdict:
     return expect_output(
-        world.run("docker run --rm -v feed-copy:/out busybox cat /out/log"),
+        world.run("docker run --rm -v feed-copy:/out busybox:1.38 cat /out/log"),
         "line 1",
         hint="Extract the archive with `tar xf`, and give `-C` the volume's mount point.",
     )

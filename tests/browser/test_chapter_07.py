@@ -27,11 +27,14 @@ def test_the_page_survives_its_container(notebook, tmp_path):
 
     shop = page.page.context.new_page()
     shop.goto(page.page.locator("a[href*='shop.localhost']").get_attribute("href"))
-    shop.get_by_role("button", name="Order milk").click()
-    orders = shop.locator("pre", has_text="milk").inner_text()
-    container = shop.locator("h1").inner_text()
+    shop.get_by_role("button", name="milk").click()
+    orders = shop.locator("#orders", has_text="bread, milk")
+    orders.wait_for()
+    answered_by = shop.locator("#answers tr:not(.failed) td:nth-child(3)").first
+    container = answered_by.inner_text()
     page.execute(steps[REPLACE_CONTAINER].source)
+    page.execute("%lab until listens -- docker logs shop")
     shop.reload()
-    assert shop.locator("h1").inner_text() != container
-    assert shop.locator("pre").inner_text() == orders
+    assert answered_by.inner_text() != container
+    orders.wait_for()
     page.execute("%docker rm -f shop\n%lab leave 07")
