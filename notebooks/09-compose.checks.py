@@ -16,6 +16,7 @@ from labkit.checks import (
     dig,
     expect,
     expect_equal,
+    expect_image,
     expect_in,
     expect_output,
 )
@@ -23,11 +24,12 @@ from labkit.checks import (
 chapter = Chapter()
 chapter.retire("b174cab7")
 chapter.retire("10ca9933 32f6b265 827a1024 9c83845c bd7527a1 cddf9a01 f8d83afa")
+chapter.retire("0c01d08b 1fc9a8a5 7f675212 9d895e62 a21a6371 a4aaff52 c06cf97a f5881f89")
 
 FOR_WEB_SERVER_TO_LISTEN = Wait(
     "the web server to listen",
-    "docker exec web netstat -ltn",
-    until=":80 ",
+    "docker exec web wget -qO- 127.0.0.1:8080/health",
+    until="^ok",
     timeout_s=30,
     container="web",
 )
@@ -40,8 +42,8 @@ FOR_REDIS_TO_ANSWER = Wait(
 )
 FOR_WEB_SERVICE = Wait(
     "the web server to listen",
-    "docker exec counter-web-1 netstat -ltn",
-    until=":80 ",
+    "docker exec counter-web-1 wget -qO- 127.0.0.1:8080/health",
+    until="^ok",
     timeout_s=30,
     container="counter-web-1",
 )
@@ -52,7 +54,9 @@ FOR_REDIS_SERVICE = Wait(
     timeout_s=30,
     container="counter-redis-1",
 )
-FOR_PROXY_TO_ANSWER = Wait("the proxy to answer", "curl -s localhost:{port}", until=r"Visits: \d")
+FOR_PROXY_TO_ANSWER = Wait(
+    "the proxy to answer", "curl -s localhost:{port}/visits", until=r"Visits: \d"
+)
 PROJECT = "--filter label=com.docker.compose.project=counter"
 
 
@@ -64,6 +68,35 @@ def service(world: Attempt, name: str, options: str = "") -> Any:
     """Return a service of the Compose file, as Compose reads it."""
     config = json.loads(world.read(f"compose {options} config --format json"))
     return dig(config, "services", name, default={})
+
+
+def expect_project(world: Attempt, services: list[str]) -> Verdict:
+    config = json.loads(world.read("compose config --format json"))
+    has_name = expect_equal(config["name"], "counter", hint="The top-level key `name` sets it.")
+    return has_name and expect_equal(sorted(config.get("services") or {}), services)
+
+
+def expect_shop_and_redis(world: Attempt) -> Verdict:
+    context = dig(service(world, "web"), "build", "context", default="no build")
+    is_built = expect_equal(
+        Path(context).resolve(), Path("shop").resolve(), hint="`build` names the directory `shop`."
+    )
+    return is_built and expect_image(service(world, "redis").get("image", "no image"), "redis")
+
+
+def expect_published(world: Attempt, name: str, target: int) -> Verdict:
+    mappings = service(world, name).get("ports", [])
+    return expect_equal(
+        [f"{mapping.get('published', '')}:{mapping['target']}" for mapping in mappings],
+        [f"{world.variables['port']}:{target}"],
+        hint="In an item of `ports`, the host's port, `${WEB_PORT}`, comes first. The second is "
+        f"the port on which the container listens: {target}.",
+    )
+
+
+def mounts(world: Attempt, name: str) -> list[str]:
+    volumes = service(world, name).get("volumes", [])
+    return [f"{mount.get('source', '')}:{mount['target'].rstrip('/')}" for mount in volumes]
 
 
 def health_test(world: Attempt) -> str:
@@ -78,62 +111,18 @@ def substitute(path: str, pattern: str, text: str) -> None:
 # -- Part 09.1 ------------------------------------------------------------------------------------
 
 
-# Gap: COPY index.cgi /www/cgi-bin/index.cgi
-step = chapter.step(
-    "copy script",
-    hint="You need the instruction that takes a file from the build context: INSTRUCTION SOURCE "
-    "DESTINATION.",
-    mistakes={
-        "^RUN (cp|mv) ": (
-            "RUN executes a command inside the image, which does not have the file yet."
-        ),
-        "web/": (
-            "The source is relative to the build context, which is already the directory web."
-        ),
-    },
-    right=["COPY index.cgi /www/cgi-bin/", "ADD . /www/cgi-bin"],
-)
-
-
-@step.check(
-    title="The image can be built",
-    wrong=[
-        "RUN cp index.cgi /www/cgi-bin/",
-        "COPY web/index.cgi /www/cgi-bin/",
-        "COPY index.cgi /www/",
-    ],
-)
-def builds(world: Attempt) -> Verdict:
-    return expect_output(
-        world.run("docker build -q -t counter web"),
-        hint="The form is `COPY SOURCE DESTINATION`, and the next line needs the file at "
-        "`/www/cgi-bin/index.cgi`.",
-    )
-
-
-@step.check(
-    title="The script is at /www/cgi-bin/index.cgi", wrong=["COPY . /www/cgi-bin/index.cgi"]
-)
-def has_script(world: Attempt) -> Verdict:
-    return expect_output(
-        world.run("docker run --rm counter cat /www/cgi-bin/index.cgi"),
-        "INCR visits",
-        hint="The source is the script itself, and the destination is the path that the "
-        "web server runs.",
-    )
-
-
-# The script in `web` connects to the name `redis`. What does the page show?
+# The shop connects to the name `redis`. What does the page show?
 step = chapter.step("unresolved name", waits=[FOR_WEB_SERVER_TO_LISTEN, FOR_REDIS_TO_ANSWER])
 
 
 @step.outcome
 def _(world: Attempt) -> str | None:
-    page = re.search(r"Visits: (1|unknown)\b", world.output)
-    return page[0] if page else None
+    if "Visits: 1" in world.output:
+        return "Visits: 1"
+    return "an error" if "error: 500" in world.output else None
 
 
-# Gap: %docker run -d --name web ____ -p {port}:80 counter
+# Gap: %docker run -d --name web ____ -p {port}:8080 shop:1
 step = chapter.step(
     "shared network",
     hint="web must join the same network as redis. See %docker run --help | grep network.",
@@ -155,22 +144,20 @@ def joins_app(world: Attempt) -> Verdict:
 
 @step.check(title="The page counts visits", wrong=["--network app --add-host redis:127.0.0.1"])
 def counts_visits(world: Attempt) -> Verdict:
-    visits = world.search(r"Visits: (\w+)")
-    return expect(
-        visits[1].isdecimal(),
-        expected="a number of visits",
-        found=visits[0],
+    return expect_in(
+        "Visits:",
+        world.output,
         hint="`web` must reach Redis under the name `redis`.",
     )
 
 
-# The old containers are still running. Which greeting does the page show?
+# The old containers are still running. Which message does the page show?
 step = chapter.step("second script run")
 
 
 @step.outcome
 def _(world: Attempt) -> str | None:
-    page = re.search(r"(Hello|Welcome) from ", world.output)
+    page = re.search(r"(shop, version 1|Welcome) from ", world.output)
     return page[1] if page else None
 
 
@@ -209,8 +196,8 @@ def _(world: Attempt) -> None:
     world.run("docker rm -f -v web redis")
     world.run("docker volume rm -f {volume}")
     world.run("docker network create app")
-    world.read("docker run -d --name redis --network app -v /data redis")
-    world.read("docker run -d --name web --network app -p {port}:80 counter")
+    world.read("docker run -d --name redis --network app -v /data redis:8")
+    world.read("docker run -d --name web --network app -p {port}:8080 shop:1")
     world.variables["volume"] = world.inspect("redis")["Mounts"][0]["Name"]
 
 
@@ -249,39 +236,53 @@ def removes_network(world: Attempt) -> Verdict:
 # -- Part 09.2 ------------------------------------------------------------------------------------
 
 
-# Gap: - ____
+TWO_SERVICES = """\
+services:
+  redis: {image: "redis:8"}
+  web:
+    build: {context: ./shop}
+    ports: ["$WEB_PORT:8080"]
+name: counter"""
+
 step = chapter.step(
-    "ports",
-    hint='An entry of ports has the form "HOST_PORT:CONTAINER_PORT".',
+    "first file",
+    hint="Follow the example. Below `services`, `web` needs `build` and `ports`, and `redis` "
+    "needs `image`.",
     mistakes={
         r"\{port\}": (
             "port is a Python variable, which Compose cannot read. Use the environment variable."
         )
     },
-    right=["$WEB_PORT:80", '{target: 80, published: "${WEB_PORT}"}'],
+    right=[TWO_SERVICES],
 )
 
 
-@step.check(title="The file is valid", wrong=['"{port}:80"'])
-def ports_are_valid(world: Attempt) -> Verdict:
-    return expect_valid_file(
-        world, 'An entry of `ports` has the form `"HOST_PORT:CONTAINER_PORT"`.'
-    )
+@step.check(title="The file is valid", wrong=[TWO_SERVICES.replace("$WEB_PORT", "{port}")])
+def first_file_is_valid(world: Attempt) -> Verdict:
+    return expect_valid_file(world)
 
 
 @step.check(
-    title="Port 80 of web is published on WEB_PORT",
-    wrong=['"${WEB_PORT}:8080"', '"80:${WEB_PORT}"', '"80"'],
+    title="The project counter has the services redis and web",
+    wrong=[TWO_SERVICES.removesuffix("name: counter"), TWO_SERVICES.replace("web:", "shop:")],
+)
+def has_two_services(world: Attempt) -> Verdict:
+    return expect_project(world, ["redis", "web"])
+
+
+@step.check(
+    title="web is built from shop, and redis runs Redis",
+    wrong=[TWO_SERVICES.replace("./shop", ".")],
+)
+def has_two_images(world: Attempt) -> Verdict:
+    return expect_shop_and_redis(world)
+
+
+@step.check(
+    title="Port 8080 of web is published on WEB_PORT", wrong=[TWO_SERVICES.replace("8080", "80")]
 )
 def publishes_port(world: Attempt) -> Verdict:
-    mappings = service(world, "web").get("ports", [])
-    ports = [f"{mapping.get('published', '')}:{mapping['target']}" for mapping in mappings]
-    return expect_equal(
-        ports,
-        [f"{world.variables['port']}:80"],
-        hint="The host's port, `${WEB_PORT}`, comes first. The second is the port on which "
-        "the container listens: 80.",
-    )
+    return expect_published(world, "web", 8080)
 
 
 # %compose up -d
@@ -313,18 +314,18 @@ def _(world: Attempt) -> str | None:
 step = chapter.step(
     "environment",
     hint="Write a mapping, {KEY: VALUE}, or a list, [KEY=VALUE].",
-    right=["[GREETING=Welcome]", '\n      GREETING: "Welcome"'],
+    right=["[MESSAGE=Welcome]", '\n      MESSAGE: "Welcome"'],
 )
 
 
-@step.check(title="The file is valid", wrong=["GREETING=Welcome"])
+@step.check(title="The file is valid", wrong=["MESSAGE=Welcome"])
 def environment_is_valid(world: Attempt) -> Verdict:
     return expect_valid_file(
         world, "The value must be a mapping, `{KEY: VALUE}`, or a list, `[KEY=VALUE]`."
     )
 
 
-@step.check(title="GREETING is Welcome in web", wrong=["{GREETING=Welcome}"])
+@step.check(title="MESSAGE is Welcome in web", wrong=["{MESSAGE=Welcome}"])
 def has_greeting(world: Attempt) -> Verdict:
     variables = service(world, "web").get("environment") or {}
     hint = ""
@@ -334,8 +335,8 @@ def has_greeting(world: Attempt) -> Verdict:
             "sign: `[KEY=VALUE]`."
         )
     return expect(
-        variables.get("GREETING") == "Welcome",
-        expected='{"GREETING": "Welcome"}',
+        variables.get("MESSAGE") == "Welcome",
+        expected='{"MESSAGE": "Welcome"}',
         found=json.dumps(variables),
         hint=hint,
     )
@@ -517,8 +518,8 @@ def healthcheck_is_valid(world: Attempt) -> Verdict:
     wrong=["test -d /data", "redis-cli --version"],
 )
 def fails_without_server(world: Attempt) -> Verdict:
-    world.read("docker image inspect redis")  # without the image, any test would fail
-    status = world.run(f"docker run --rm redis timeout 10 {health_test(world)}").exit_code
+    world.read("docker image inspect redis:8")  # without the image, any test would fail
+    status = world.run(f"docker run --rm redis:8 timeout 10 {health_test(world)}").exit_code
     return expect(
         status != 0,
         expected="a failure",
@@ -531,7 +532,7 @@ def fails_without_server(world: Attempt) -> Verdict:
 @step.check(title="The test succeeds when Redis answers", wrong=["ping"])
 def succeeds_with_server(world: Attempt) -> Verdict:
     script = '(redis-server & until redis-cli ping; do sleep 0.1; done) > /dev/null 2>&1; "$@"'
-    command = f"docker run --rm redis timeout 20 sh -c '{script}' sh {health_test(world)}"
+    command = f"docker run --rm redis:8 timeout 20 sh -c '{script}' sh {health_test(world)}"
     return expect_output(
         world.run(command),
         hint="That command fails although Redis is ready, so `report` would never start.",
@@ -550,38 +551,95 @@ def _(world: Attempt) -> str | None:
     return "three replicas share the port" if replicas == 3 else None
 
 
-# Gap: networks: ____
+THREE_SERVICES = """\
+name: counter
+networks: {public: {}, back: {}}
+volumes: {counts: {}}
+services:
+  redis: {image: "redis:8", volumes: ["counts:/data"], networks: [back]}
+  web:
+    build: ./shop
+    scale: 3
+    networks: [back, public]
+  proxy:
+    image: nginx:1.31
+    ports: ["$WEB_PORT:80"]
+    volumes: ["./proxy.conf:/etc/nginx/conf.d/default.conf"]
+    networks: [public]"""
+
 step = chapter.step(
-    "networks", hint="A service can join several networks.", right=["\n      - back\n      - front"]
+    "three services",
+    hint="Start from the previous file. You need two networks, and `web` joins both.",
+    right=[THREE_SERVICES],
 )
 
 
-@step.check(title="The file is valid", wrong=["front, back"])
+@step.check(
+    title="The file is valid", wrong=[THREE_SERVICES.replace("[back, public]", "back, public")]
+)
 def networks_are_valid(world: Attempt) -> Verdict:
-    return expect_valid_file(
-        world, "Write a list of the file's networks, as the other services do."
+    return expect_valid_file(world)
+
+
+@step.check(
+    title="The project counter has the three services, with their images",
+    wrong=[THREE_SERVICES.replace("proxy:", "nginx:")],
+)
+def has_three_services(world: Attempt) -> Verdict:
+    return (
+        expect_project(world, ["proxy", "redis", "web"])
+        and expect_shop_and_redis(world)
+        and expect_image(service(world, "proxy").get("image", "no image"), "nginx")
     )
 
 
-@step.check(title="The proxy can reach web", wrong=["[back]"])
-def joins_front(world: Attempt) -> Verdict:
-    networks = list(service(world, "web").get("networks", []))
-    return expect(
-        "front" in networks,
-        expected="a network in common with `proxy`",
-        found=", ".join(networks),
-        hint="Two services can talk only if they share a network. Which one is `proxy` on?",
+@step.check(
+    title="The proxy has the published port and its configuration",
+    wrong=[THREE_SERVICES.replace(":80", ":8080"), THREE_SERVICES.replace("conf.d/", "")],
+)
+def configures_proxy(world: Attempt) -> Verdict:
+    return expect_published(world, "proxy", 80) and expect_in(
+        f"{Path('proxy.conf').absolute()}:/etc/nginx/conf.d/default.conf",
+        mounts(world, "proxy"),
+        hint="A bind mount is an item of the service's `volumes`: `./FILE:PATH`.",
     )
 
 
-@step.check(title="web can reach redis", wrong=["[front]"])
-def joins_back(world: Attempt) -> Verdict:
-    networks = list(service(world, "web")["networks"])
+@step.check(
+    title="web has three replicas and no published port",
+    wrong=[THREE_SERVICES.replace("    scale: 3\n", "")],
+)
+def scales_web(world: Attempt) -> Iterator[Verdict]:
+    web = service(world, "web")
+    yield expect_equal(web.get("scale", "no `scale`"), 3, hint="Set the service's key `scale`.")
+    yield expect_equal(web.get("ports", []), [], hint="Only the proxy publishes a port.")
+
+
+@step.check(
+    title="redis keeps its data in counts, and is only on back",
+    wrong=[THREE_SERVICES.replace("counts:/data", "/data")],
+)
+def configures_redis(world: Attempt) -> Iterator[Verdict]:
+    yield expect_in("counts:/data", mounts(world, "redis"))
+    yield expect_equal(list(service(world, "redis").get("networks", [])), ["back"])
+
+
+@step.check(
+    title="The proxy reaches web but not redis, and web reaches redis",
+    wrong=[
+        THREE_SERVICES.replace("[back, public]", "[back]"),
+        THREE_SERVICES.replace("[back, public]", "[public]"),
+        THREE_SERVICES.replace("[public]", "[back]"),
+    ],
+)
+def separates_networks(world: Attempt) -> Verdict:
+    proxy = set(service(world, "proxy").get("networks", []))
+    web = set(service(world, "web").get("networks", []))
     return expect(
-        "back" in networks,
-        expected="a network in common with `redis`",
-        found=", ".join(networks),
-        hint="Two services can talk only if they share a network. Which one is `redis` on?",
+        proxy & web and "back" in web - proxy,
+        expected="web on back and on another network, and the proxy only on that one",
+        found=f"web on {', '.join(sorted(web))}; the proxy on {', '.join(sorted(proxy))}",
+        hint="Two services can talk only if they share a network.",
     )
 
 
@@ -603,7 +661,7 @@ step = chapter.step(
 
 @step.undo
 def _(world: Attempt) -> None:
-    substitute("compose.yaml", "scale: .*", "scale: 3")
+    substitute("compose.yaml", r"scale: \d+", "scale: 3")
     world.run("compose up -d")
 
 
@@ -637,7 +695,7 @@ def keeps_file(world: Attempt) -> Verdict:
 # -- Part 09.4 ------------------------------------------------------------------------------------
 
 
-# Gap: GREETING: ____
+# Gap: MESSAGE: ____
 step = chapter.step(
     "variable default", hint="The form is ${NAME:-DEFAULT}.", right=['"${GREETING-Hello}"']
 )
@@ -655,7 +713,7 @@ def reads_env_file(world: Attempt) -> Verdict:
     with tempfile.NamedTemporaryFile("w") as variables:
         print("GREETING=Ahoy", file=variables, flush=True)
         web = service(world, "web", f"--env-file {shlex.quote(variables.name)}")
-    greeting = dig(web, "environment", "GREETING")
+    greeting = dig(web, "environment", "MESSAGE")
     return expect(
         greeting == "Ahoy",
         expected="Ahoy, if the file says GREETING=Ahoy",
@@ -671,7 +729,7 @@ def has_default(world: Attempt) -> Verdict:
     result = world.run("compose --env-file /dev/null config -q")
     if result.exit_code:
         return expect_output(result, hint="Add a default to the variable.")
-    greeting = dig(service(world, "web", "--env-file /dev/null"), "environment", "GREETING")
+    greeting = dig(service(world, "web", "--env-file /dev/null"), "environment", "MESSAGE")
     return expect_equal(
         greeting, "Hello", hint="" if greeting else "Add a default to the variable."
     )
@@ -735,6 +793,54 @@ def project_has_no_volumes(world: Attempt) -> Verdict:
 # -- Part 09.5 ------------------------------------------------------------------------------------
 
 
+NODE_IMAGE = """\
+FROM node:26-slim
+COPY --chown=1000 . /app/
+WORKDIR /app/
+USER 1000:1000
+ENTRYPOINT ["node", "/app/server.js"]"""
+
+step = chapter.step(
+    "node image",
+    hint="You need `FROM`, `WORKDIR`, `COPY --chown=1000`, `USER` and `CMD`, as in chapter 05.",
+    right=[NODE_IMAGE],
+)
+
+
+@step.check(title="The image can be built", wrong=[NODE_IMAGE.replace(" . ", " app ")])
+def node_image_builds(world: Attempt) -> Verdict:
+    return expect_output(world.run("docker build -q -t hello-app app"))
+
+
+@step.check(
+    title="The files are in /app, and belong to user 1000",
+    wrong=[NODE_IMAGE.replace(" . ", " server.js "), NODE_IMAGE.replace(" --chown=1000", "")],
+)
+def has_files(world: Attempt) -> Verdict:
+    files = "/app/server.js /app/message.txt"
+    owners = world.run(f"docker run --rm --entrypoint stat hello-app -c %u {files}")
+    return expect_output(owners, hint="Copy `.`, the whole build context.") and expect_equal(
+        set(owners.stdout.split()), {"1000"}, hint="`COPY --chown=UID` sets the owner."
+    )
+
+
+@step.check(
+    title="A container runs node server.js in /app, with UID 1000",
+    wrong=[NODE_IMAGE.replace("USER 1000:1000\n", ""), NODE_IMAGE.replace('"', "'")],
+)
+def runs_server(world: Attempt) -> Iterator[Verdict]:
+    config = world.image("hello-app")["Config"]
+    command = (config.get("Entrypoint") or []) + (config.get("Cmd") or [])
+    yield expect_equal(
+        [Path(word).name for word in command[-2:]],
+        ["node", "server.js"],
+        hint="Use the exec form: a JSON list, with each word in double quotes.",
+    )
+    yield expect_equal(Path(config.get("WorkingDir") or "/"), Path("/app"), hint="Set `WORKDIR`.")
+    uid = world.run("docker run --rm --entrypoint node hello-app -p 'process.getuid()'")
+    yield expect_output(uid, "1000", hint="The image needs Node.js, and the instruction `USER`.")
+
+
 # %compose --progress quiet -f dev.yaml up -d --build
 chapter.step(
     "development server",
@@ -793,7 +899,7 @@ def _(world: Attempt) -> None:
 )
 def image_has_edit(world: Attempt) -> Verdict:
     world.image("hello-app")
-    copy = world.run("docker run --rm hello-app cat /app/message.txt").stdout
+    copy = world.run("docker run --rm --entrypoint cat hello-app /app/message.txt").stdout
     is_current = copy.strip() == Path("app/message.txt").read_text("utf-8").strip()
     return expect(
         is_current,

@@ -186,7 +186,8 @@ def test_three_students_have_a_lab_each_and_resume_after_culling(
     for user, page in pages.items():
         page.wait_for_function("() => window.ran", polling=1000)
         page.screenshot(path=tmp_path / f"{user}.png")
-        port, text = page.evaluate(EXECUTE, "print(port)\n!curl -s localhost:{port}").split("\n", 1)
+        source = "print(port)\n!curl -s localhost:{port}/visits"
+        port, text = page.evaluate(EXECUTE, source).split("\n", 1)
         assert "Visits: " in text, page.evaluate(OUTPUTS)
         assert Path(pwd.getpwnam(user).pw_dir, "labkit-course", "start.md").owner() == user
         ports.add(int(port))

@@ -107,7 +107,7 @@ def need_images(paths: LabPaths, notebook: Path) -> None:
     if notebook.parent.name == "notebooks":
         expected = {
             "00-why-containers": ["python:slim"],
-            "09-compose": ["redis", "nginx", "node:slim"],
+            "09-compose": ["redis:8", "nginx:1.31", "node:26-slim"],
             "10-health": ["registry:2"],
             "17-services": ["nginx"],
             "20-capstone": ["redis", "postgres:17"],
