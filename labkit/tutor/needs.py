@@ -83,7 +83,8 @@ def _is_available(session: Session, need: str) -> bool:
         return not lab.json("GET", "/v1/kube").get("upstream")
     status = lab.json("GET", "/v1/status")
     if need == "user-ids":
-        return not any(text.startswith("one user id only") for text in status["warnings"])
+        has_one_id = any(text.startswith("one user id only") for text in status["warnings"])
+        return not (has_one_id and session.docker().lab_node)  # another engine has its own IDs
     return need in _kernel_features(lab, status["started_at"])
 
 
