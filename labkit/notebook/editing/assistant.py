@@ -14,7 +14,7 @@ from labkit.commands.compose_file.document import parse
 from labkit.commands.compose_file.nodes import ComposeFileError, Source
 from labkit.notebook.editing import compose, dockerfile, manifest
 from labkit.notebook.editing.outline import locate
-from labkit.notebook.editing.results import Completions, Problem, matching
+from labkit.notebook.editing.results import Completions, Problem, Suggestion, matching
 from labkit.tutor.lesson import BLANK
 
 _MAX_CHARACTERS = 200_000
@@ -33,7 +33,7 @@ def complete(name: str, before: str, after: str) -> Completions | None:
     if language == "dockerfile":
         return dockerfile.complete(before)
     place = locate(before, after)
-    suggestions = []
+    suggestions: list[Suggestion] = []
     if language != "compose":
         suggestions += manifest.suggest(place)
     if language != "manifest":
