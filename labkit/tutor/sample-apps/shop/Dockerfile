@@ -1,6 +1,6 @@
 FROM python:3.15-slim
 # For health checks: the slim image has no HTTP client.
-COPY --from=busybox:1.38-musl /bin/busybox /usr/local/bin/wget
+COPY --from=busybox:1.38-musl /bin/busybox /bin/wget /bin/
 # The base image has no bytecode, and the application's user cannot write it at each start.
 RUN python -c "import http.server, pathlib, signal" && install -d -o 1000 -g 1000 /data
 WORKDIR /app

@@ -14,5 +14,6 @@ while [ "$left" -gt 0 ]; do
 done
 ${limit:+timeout "$limit"} /bin/busybox wget "$@"
 status=$?
-[ $status != 143 ] || { echo "wget: download timed out" >&2; exit 1; }
+# The timeout of coreutils exits with 124, and that of busybox with 143.
+case $status in 124 | 143) echo "wget: download timed out" >&2; exit 1 ;; esac
 exit $status
