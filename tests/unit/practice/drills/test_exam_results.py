@@ -28,6 +28,7 @@ def lab(tmp_path, monkeypatch, capsys):
         checks = [Check("", lab.function, drill.fill(goal.title)) for goal in drill.requirements]
         runner = SimpleNamespace(check=lambda: evaluate_all(checks, None), observation="")
         runner.ensure_unused = runner.build = runner.run = lambda *_, **__: ""
+        runner.drill = drill
         return nullcontext(runner)
 
     lab = SimpleNamespace(now=1000, function=lambda _: True, run=run)
