@@ -211,19 +211,13 @@ def _by_namespace(lab: LabApi, resource: str) -> dict[str, list[Any]]:
 
 
 def _pod_row(pod: JsonDict) -> Row:
-    from labkit.cluster.kube.apiserver.printers.pods import pod_status
+    from labkit.targets.pod_summary import summarize_pod
 
     name, scope = pod["metadata"]["name"], ["-n", pod["metadata"]["namespace"]]
     containers = pod["spec"]["containers"]
-    status, ready, *_ = pod_status(pod)
-    initial = pod["spec"].get("initContainers") or ()
-    total = len(containers) + sum(sidecar.get("restartPolicy") == "Always" for sidecar in initial)
-    health = {"Completed": "none", "Running": "good" if ready == total else "waiting"}.get(status)
-    if health is None:
-        is_passing = re.match(r"Pending|ContainerCreating|PodInit|Terminating|Init:\d", status)
-        health = "waiting" if is_passing else "bad"
+    ready, status, health = summarize_pod(pod)
     images = ", ".join(container["image"] for container in containers)
-    row = Row(name, f"{ready}/{total} {status}", health, images)
+    row = Row(name, f"{ready} {status}", health, images)
     all_containers = ["--all-containers", "--prefix"] if len(containers) > 1 else []
     row.offer("log", f"kubectl logs {_TAIL}", name, *scope, *all_containers)
     if not pod["spec"].get("nodeName"):
