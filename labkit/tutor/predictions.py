@@ -77,7 +77,7 @@ class Outcome:
     @property
     def text(self) -> str:
         if self.expected is None:
-            return f"Result: {self.happened}. (You made no prediction.)"
+            return f"Result: {self.happened}."
         verdict = "as you predicted" if self.expected == self.happened else "not what you predicted"
         return f"You predicted: {self.expected}. Result: {self.happened} — {verdict}."
 

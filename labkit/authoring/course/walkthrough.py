@@ -17,7 +17,7 @@ __all__ = ["CORRECT", "NOT_YET", "RESULT", "SKIPPED", "Walkthrough"]
 _BROKEN = ("did not go as planned", "was not checked", "was not run", "differs from the chapter's")
 SKIPPED = "→ Skipped:"
 CORRECT, NOT_YET = "✓ Correct.", "… Not yet"
-RESULT = re.compile(r"Result: (.*?)(?:\. \(You made no prediction| — (?:as|not what) you pred)")
+RESULT = re.compile(r"Result: (.*?)(?:\.$| — (?:as|not what) you pred)", re.MULTILINE)
 
 
 def _fill(step: Step, typed: str) -> str:

@@ -29,7 +29,7 @@ def _own_answers(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_an_outcome_notes_that_no_prediction_was_made() -> None:
-    assert "You made no prediction" in outcome("k", "yes").text
+    assert outcome("k", "yes").text == "Result: yes."
 
 
 @pytest.mark.parametrize(
