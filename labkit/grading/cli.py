@@ -416,19 +416,19 @@ class _GradingRun:
         self._results: dict[str, Result] = {}
         self._line = _ProgressLine()
 
-    def _deadline(self, submissions: Sequence[Submission]) -> tuple[str, bool]:
-        """Return the deadline, and whether it is the course's. Any run's --due overrides that."""
+    def _deadline(self, submissions: Sequence[Submission]) -> tuple[str, bool, str]:
+        """Return the deadline, whether it is the course's, and its zone. Any run's --due wins."""
         stored = self._directory.settings
         if self._options.due or (stored.due and not stored.is_course_due):
-            return self._options.due or stored.due, False
+            return self._options.due or stored.due, False, ""
         dates = exercise_dates(self._grader.exercise.folder)
         if dates is None:  # this run is outside the course
-            return stored.due, stored.is_course_due
+            return stored.due, stored.is_course_due, stored.timezone
         if dates.due is None:
-            return "", False
+            return "", False, ""
         print(f"due {dates.due_text}, according to course.toml")
         _report_undated(submissions, "that date")
-        return _due(f"{dates.due:%Y-%m-%d %H:%M}"), True
+        return _due(f"{dates.due:%Y-%m-%d %H:%M}"), True, dates.timezone
 
     def run(self, submissions: Sequence[Submission]) -> int:
         stored = self._store.load_all()
@@ -441,13 +441,14 @@ class _GradingRun:
         ungraded = [submission for submission in submissions if not self._is_finished(submission)]
         if unchanged := len(submissions) - len(ungraded):
             print(f"{unchanged} of {len(submissions)} are graded already and have not changed")
-        due, is_course_due = self._deadline(submissions)
+        due, is_course_due, timezone = self._deadline(submissions)
         settings = RunSettings(
             self._grader.exercise.title,
             self._grader.conditions,
             due,
             {submission.student: asdict(submission.origin) for submission in ungraded},
             is_course_due=is_course_due,
+            timezone=timezone,
             solutions=self._grader.written_solutions(),
             given_code=self._grader.given_code(),
             solution_code=self._grader.solution_code(),

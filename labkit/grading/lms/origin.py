@@ -19,7 +19,8 @@ class Origin:
 
     `id` is the platform's number: Moodle's participant, Canvas' user. `submitted` is an ISO time
     as the platform wrote it, without a time zone. `late` describes the lateness. `feedback_prefix`
-    begins the name of a file that the platform will return to this student.
+    begins the name of a file that the platform will return to this student. `utc_offset`, such as
+    "+0100", is that of `submitted`.
     """
 
     platform: str = ""
@@ -31,6 +32,7 @@ class Origin:
     late: str = ""
     feedback_prefix: str = ""
     is_draft: bool = False
+    utc_offset: str = ""
 
 
 @dataclass(frozen=True)

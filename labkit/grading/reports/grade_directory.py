@@ -5,10 +5,12 @@ from __future__ import annotations
 import fcntl
 import json
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import asdict, dataclass, field, replace
+from datetime import datetime
 from pathlib import Path
 from typing import Any
+from zoneinfo import ZoneInfo
 
 from labkit.base.errors import Conflict, InvalidParameter
 from labkit.base.text_files import read_settings
@@ -55,6 +57,8 @@ class RunSettings:
     """Whether `due` came from course.toml, so that it follows a change there."""
     given_code: str = ""
     solution_code: list[str] = field(default_factory=list)
+    timezone: str = ""
+    """The zone of a course's `due`, or "" for this machine's."""
 
 
 @dataclass(frozen=True)
@@ -66,6 +70,18 @@ class Publication:
     spreadsheet: Path
     review_page: Path
     similar: int
+
+
+def _in_timezone(result: Result, timezone: str) -> Result:
+    """Return a result with its time of submission converted, if the zone of that is known."""
+    origin = result.origin
+    if origin.utc_offset:
+        with suppress(ValueError, OverflowError):  # a student can write timestamp.txt
+            moment = datetime.fromisoformat(origin.submitted + origin.utc_offset)
+            moment = moment.astimezone(ZoneInfo(timezone) if timezone else None)
+            submitted = str(moment.replace(tzinfo=None))
+            origin = replace(origin, submitted=submitted, utc_offset=f"{moment:%z}")
+    return replace(result, origin=origin)
 
 
 def _with_solution_doubts(results: Sequence[Result], settings: RunSettings) -> list[Result]:
@@ -182,6 +198,8 @@ class GradeDirectory:
             for result in (self.store.load_all() if results is None else results)
         ]
         results = _with_solution_doubts(results, settings)
+        if settings.is_course_due:
+            results = [_in_timezone(result, settings.timezone) for result in results]
         graded = {result.student for result in results}
         pending = [
             replace(results[0], student=student, status="partial", origin=Origin(**origin))

@@ -13,6 +13,7 @@ from collections import Counter, defaultdict
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
+from datetime import datetime
 from pathlib import Path, PurePosixPath
 
 from labkit.base.errors import InvalidParameter
@@ -47,7 +48,7 @@ __all__ = ["Submission", "find_submissions", "submission_of"]
 
 _DUPLICATE = re.compile(rf"({DUPLICATES})\Z", re.IGNORECASE)
 _COPY = re.compile(rf"({DUPLICATES}|[ _-]?(v|attempt|versuch|final)[ _-]?\d*)\Z", re.IGNORECASE)
-_TIMESTAMP = re.compile(rb"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d")
+_TIMESTAMP = re.compile(rb"(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d)(?:\.\d+)?( UTC)?")
 _MAX_TWINS = 10
 _COURSE_FOLDERS = ("exercises", "notebooks")
 _EXPORTS = (".pdf", ".html", ".docx", ".odt")
@@ -233,7 +234,8 @@ def _submission(student: str, files: _StudentFiles, source: Path, exercise: Exer
     if not origin.platform and "timestamp.txt" in beside:
         origin = _nbgrader_origin(beside["timestamp.txt"])
     if not origin.platform and (committed := last_commit_time(source / student)):
-        origin = Origin(submitted=committed)
+        offset = datetime.fromisoformat(committed).astimezone().strftime("%z")
+        origin = Origin(submitted=committed, utc_offset=offset)
     attachments, problems = read_attachments(
         [(path, upload) for path, upload in beside.items() if not exercise.provides(path)]
     )
@@ -313,7 +315,7 @@ def _is_edited(path: str, upload: Upload, exercise: Exercise) -> bool:
 def _nbgrader_origin(timestamp: Upload) -> Origin:
     with suppress(InvalidParameter):
         if match := _TIMESTAMP.match(timestamp.read()):
-            return Origin(submitted=match[0].decode())
+            return Origin(submitted=match[1].decode(), utc_offset="+0000" if match[2] else "")
     return Origin()
 
 

@@ -144,6 +144,22 @@ def test_the_deadline_follows_the_course_until_one_is_given(classroom):
         assert ("late" in classroom.review.get("ada", "")) == is_late
 
 
+def test_a_time_in_utc_is_converted_to_the_zone_of_the_course(classroom):
+    classroom.exercise = shutil.copytree(classroom.exercise, f"cs/exercises/{tiny.NAME}")
+    classroom.write(f"handed-in/ada/{tiny.NAME}/{tiny.NAME}.ipynb", WRONG_SUM)
+    week = f'[[weeks]]\nexercises = ["{tiny.NAME}"]\ndue = 2026-11-03'
+    for zone, timestamp, reason in (
+        ("America/Chicago", "2026-11-04 05:30:00.123456 UTC", ""),
+        ("Europe/Berlin", "2026-11-03 23:30:00.123456 UTC", "late, at 2026-11-04 00:30:00"),
+        ("Europe/Berlin", "2026-11-03 23:30:00.123456 CET", ""),
+        ("Europe/Berlin", "9999-12-31 23:30:00 UTC", "late, at 9999"),
+    ):
+        Path("cs/course.toml").write_text(f'id = "cs"\ntitle = "cs"\ntimezone = "{zone}"\n{week}')
+        Path(f"handed-in/ada/{tiny.NAME}/timestamp.txt").write_text(timestamp)
+        classroom.grade()
+        assert reason in classroom.review["ada"] if reason else not classroom.review
+
+
 def test_the_roster_is_stored_and_shows_who_handed_in_nothing(classroom):
     classroom.hand_in("Ada Quill_1_assignsubmission_file")
     classroom.hand_in("Gil Hart_3_assignsubmission_file")

@@ -223,3 +223,5 @@ def test_a_clone_was_submitted_at_its_last_commit(tmp_path, monkeypatch):
         subprocess.run([*git, *args.split()], cwd=clone, check=True)
     (submission,) = find_submissions(clone.parent, tiny_grader(tmp_path).exercise)
     assert submission.origin.submitted == "2026-11-04 00:10:00"
+    logged = subprocess.check_output([*git, "log", "--format=%ci"], cwd=clone, text=True)
+    assert submission.origin.utc_offset == logged.split()[-1]
