@@ -14,7 +14,7 @@ from zoneinfo import ZoneInfo, available_timezones
 
 from labkit.base.course_directory import COURSE_FILE, SOURCE, builtin_course
 from labkit.base.errors import InvalidParameter
-from labkit.base.text_files import describe_unusual_whitespace, read_text
+from labkit.base.text_files import describe_unusual_whitespace, read_settings, read_text
 
 __all__ = [
     "BUILTIN",
@@ -33,6 +33,10 @@ BUILTIN = "labkit:"
 CHAPTER_NAME = re.compile(r"\d\d-[a-z0-9-]+")
 TOPIC_NAMES = ("containers", "images", "volumes", "networks", "compose", "swarm", "kubernetes")
 """The topics of drills, under which a chapter's predictions are counted too."""
+RELEASED_IDS = "notebooks/released-ids.json"
+"""In the course's directory: {chapter number: {kind: IDs, separated by spaces}}."""
+NO_OWN_EXERCISE = "no own exercise"
+"""A key beside those kinds: the chapter was published without an exercise of the instructor's."""
 _KEYS = (
     "id title page image_lock share_progress timezone files weeks sections routes prerequisites "
     "topics"
@@ -291,6 +295,12 @@ def _entries(root: Path, kind: str) -> dict[str, Path]:
     return available(root, kind) | {BUILTIN + name: path for name, path in builtin.items()}
 
 
+def read_released(root: Path) -> dict[str, dict[str, str]]:
+    """Return what publishing has recorded of each chapter."""
+    path = root / RELEASED_IDS
+    return read_settings(path.read_bytes(), str(path)) if path.exists() else {}
+
+
 def _read_sections(top: _Table) -> tuple[Section, ...]:
     key = "sections" if "sections" in top.values else "weeks"
     if key == "sections" and "weeks" in top.values:
@@ -304,15 +314,19 @@ def _read_sections(top: _Table) -> tuple[Section, ...]:
         for position, values in enumerate(top.values[key], 1)
     ]
     placed = {name.removeprefix(BUILTIN) for t in tables for name in t.strings("exercises")}
+    released = read_released(top.file.parent)
     sections: list[Section] = []
     taken: dict[tuple[str, str], str] = {}
     for table in tables:
         chapters = _resolve(table, "chapters", known_chapters, taken)
         exercises = _resolve(table, "exercises", known_exercises, taken)
         if "exercises" not in table.values:
-            for name in (path.stem for path in chapters):
-                exercise = known_exercises.get(name) or known_exercises.get(BUILTIN + name)
-                if exercise and name not in placed:
+            for chapter in chapters:
+                exercise = known_exercises.get(BUILTIN + chapter.stem)
+                # One that appears after its chapter was published is a draft until a week lists it.
+                if NO_OWN_EXERCISE not in released.get(number_of(chapter), {}):
+                    exercise = known_exercises.get(chapter.stem, exercise)
+                if exercise and chapter.stem not in placed:
                     exercises.append(exercise)
         title = table.get("title", str) or f"{key[:-1].title()} {len(sections) + 1}"
         release = table.moment("date", datetime.time.min)

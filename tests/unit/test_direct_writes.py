@@ -48,7 +48,7 @@ ALLOWED = {
     """,
     "it reads the file, and keeps what the user put there": """
         editions.record_edition generated_page._keep_earlier generated_page.write_page
-        learner_copy._sync_notebook learner_copy._write marks.write_marks released_ids.record_ids
+        learner_copy._sync_notebook learner_copy._write marks.write_marks released_ids._write
         scaffold._append_entry scaffold.take_over written_marks.save
     """,
     "it has checked that the path is free or labkit's, or moved it to the trash": """

@@ -50,7 +50,7 @@ class Problem:
 
 def check_course(course: Course) -> list[Problem]:
     """Return the problems of a course. This runs its checks files, but no cell."""
-    checks = [(COURSE_FILE, _check_weeks(course)), (COURSE_FILE, _check_prerequisites(course))]
+    checks = [(COURSE_FILE, _check_weeks(course))]
     for number, path in course.chapters.items():
         checks.append((f"notebooks/{path.name}", _check_chapter(course, number)))
     for name, folder in course.exercises.items():
@@ -63,7 +63,7 @@ def check_course(course: Course) -> list[Problem]:
                 problems.append(Problem(file, text.removeprefix(_WARNING), is_warning))
         except LabkitError as error:
             problems.append(Problem(file, "; ".join(filter(None, (error.message, error.hint)))))
-    return [*problems, *_check_links(course)]
+    return [*problems, *_check_prerequisites(course), *_check_links(course)]
 
 
 def describe_step(step: Step) -> str:
@@ -93,7 +93,8 @@ def _check_weeks(course: Course) -> Iterator[str]:
                 )
 
 
-def _check_prerequisites(course: Course) -> Iterator[str]:
+def _check_prerequisites(course: Course) -> Iterator[Problem]:
+    """Yield each as its chapter's problem, so that it does not hold up an earlier week."""
     orders = {"the course": tuple(course.chapters)}
     for name, route in course.routes.items():
         if route.chapters not in orders.values():
@@ -103,10 +104,11 @@ def _check_prerequisites(course: Course) -> Iterator[str]:
             required = course.prerequisites.get(number, [])
             met = [other for other in required if other in order[:position]]
             if missing := ", ".join(other for other in required if other not in met):
-                yield (
+                yield Problem(
+                    f"notebooks/{course.chapters[number].name}",
                     f"chapter {number} requires {missing}, which {subject} does not have before "
-                    f"it. Add or move that, or write under [prerequisites]: "
-                    f"{number} = {json.dumps(met)}"
+                    f"it. Add or move that, or write under [prerequisites] in {COURSE_FILE}: "
+                    f"{number} = {json.dumps(met)}",
                 )
 
 

@@ -5,21 +5,12 @@ from __future__ import annotations
 import json
 
 from labkit.base.stored_file import replace_file
-from labkit.base.text_files import read_settings
-from labkit.coursefiles.course_config import Course
+from labkit.coursefiles.course_config import NO_OWN_EXERCISE, RELEASED_IDS, Course, read_released
 from labkit.coursefiles.notebook_file import read_document
 from labkit.coursefiles.private_content import public_document
 from labkit.tutor.lesson import Lesson, read_lesson
 
 __all__ = ["lost_ids", "record_ids"]
-
-_FILE = "notebooks/released-ids.json"
-"""In the course's directory: {chapter number: {kind: IDs, separated by spaces}}."""
-
-
-def _read(course: Course) -> dict[str, dict[str, str]]:
-    path = course.root / _FILE
-    return read_settings(path.read_bytes(), str(path)) if path.exists() else {}
 
 
 def _ids(lesson: Lesson) -> dict[str, set[str]]:
@@ -32,18 +23,33 @@ def _ids(lesson: Lesson) -> dict[str, set[str]]:
 
 def record_ids(course: Course) -> None:
     """Add the IDs of the course's chapters to those that were released."""
-    record = _read(course)
+    record = read_released(course.root)
     for number, path in course.chapters.items():
         released = record.setdefault(number, {})
         for kind, ids in _ids(read_lesson(number, public_document(read_document(path)))).items():
             released[kind] = " ".join(sorted(ids.union(released.get(kind, "").split())))
-    (course.root / _FILE).parent.mkdir(exist_ok=True)
-    replace_file(course.root / _FILE, json.dumps(record, indent=1) + "\n", mode=0o644)
+        if course.exercises.get(path.stem) == course.root / "exercises" / path.stem:
+            released.pop(NO_OWN_EXERCISE, None)
+        else:
+            released[NO_OWN_EXERCISE] = ""
+    _write(course, record)
+
+
+def record_own_exercise(course: Course, name: str) -> None:
+    """Let a published chapter bring the instructor's copy of its exercise instead of labkit's."""
+    record = read_released(course.root)
+    if record.get(name[:2], {}).pop(NO_OWN_EXERCISE, None) is not None:
+        _write(course, record)
+
+
+def _write(course: Course, record: dict[str, dict[str, str]]) -> None:
+    (course.root / RELEASED_IDS).parent.mkdir(exist_ok=True)
+    replace_file(course.root / RELEASED_IDS, json.dumps(record, indent=1) + "\n", mode=0o644)
 
 
 def lost_ids(course: Course, lesson: Lesson) -> dict[str, str]:
     """Return the kind of each released ID that is gone or of another kind, and is not retired."""
-    released, lost = _read(course).get(lesson.number, {}), {}
+    released, lost = read_released(course.root).get(lesson.number, {}), {}
     for kind, ids in _ids(lesson).items():
         for cell_id in released.get(kind, "").split():
             if cell_id not in ids | lesson.retired:

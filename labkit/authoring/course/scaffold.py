@@ -9,6 +9,7 @@ import shutil
 import tempfile
 from pathlib import Path
 
+from labkit.authoring.course.released_ids import record_own_exercise
 from labkit.authoring.exercise.template import create_exercise
 from labkit.base.course_directory import COURSE_FILE, builtin_course
 from labkit.base.errors import Conflict, InvalidParameter
@@ -34,6 +35,7 @@ title = "{name}"
 page = "welcome.md"
 image_lock = "images.lock"
 share_progress = false  # whether hand-ins include progress, for the class report
+# timezone = "America/Chicago"  # of the dates below; without it, this machine's
 
 # Delete, move and regroup the chapters as you like. A week is published from its date on.
 # It can have a time and a deadline: `date = 2027-01-11 09:00:00`, `due = 2027-01-17`.
@@ -201,6 +203,7 @@ def take_over(course: Course, kind: str, name: str) -> list[Path]:
     _require_absent(*created)
     if kind == "exercise":
         shutil.copytree(source, target, ignore=shutil.ignore_patterns("__pycache__"))
+        record_own_exercise(course, source.name)
     else:
         for link in sorted(set(links_in(f"notebooks/{source.name}", source))):
             picture = course.root / link

@@ -12,7 +12,8 @@ from pathlib import Path
 import pytest
 
 from labkit.authoring.course.publish import released_until
-from labkit.base.errors import InvalidParameter
+from labkit.authoring.exercise.template import create_exercise
+from labkit.base.errors import CommandError, InvalidParameter
 from labkit.coursefiles.course_config import load_course
 from labkit.coursefiles.markdown import link_addresses, without_comments
 from labkit.coursefiles.notebook_file import read_notebook
@@ -30,6 +31,7 @@ from tests.unit.authoring.test_own_course import (
 )
 
 HANDOUT, SOLUTION = f"{EXERCISE}/30-first.ipynb", f"{EXERCISE}/solution.ipynb"
+MANUAL = Path(__file__).resolve().parents[3] / "docs/courses.md"
 COMMIT = "git init -q; git add -A; git -c user.name=a -c user.email=a@a.test commit -qm a"
 needs_git = pytest.mark.skipif(not shutil.which("git"), reason="needs git")
 
@@ -174,6 +176,46 @@ def test_a_new_exercise_of_a_released_chapter_is_a_draft():
     change("course.toml", "draft = true", "")
     course("publish ../out")
     assert Path("../out/exercises/31-walrus").exists()
+
+
+def test_an_exercise_made_by_hand_after_its_chapter_went_out_waits_to_be_listed(capsys):
+    append("course.toml", '[[weeks]]\nchapters = ["labkit:01-what-is-a-container"]\n')
+    course("publish ../out --until all")
+    for name in ("31-walrus", "01-what-is-a-container"):
+        create_exercise(Path("exercises", name))
+    course("publish ../out")
+    output = capsys.readouterr().out
+    assert "students do not get your exercises/31-walrus" in output
+    assert output.endswith(": 0 files changed\n")
+
+    shutil.rmtree("exercises/01-what-is-a-container")
+    course("edit exercise 01")
+    change("course.toml", "2999-01-07", '2999-01-07\nexercises = ["31-walrus"]')
+    assert set(load_course(Path()).exercises.values()) == set(Path().glob("exercises/*/"))
+
+
+def test_a_missing_prerequisite_holds_up_only_its_own_week():
+    change("course.toml", '"31-walrus"', '"31-walrus", "labkit:08-networks"')
+    assert course("publish ../out") == 0
+    with pytest.raises(CommandError, match="nothing was published"):
+        course("publish ../out --until all")
+
+
+def manual_block(containing):
+    blocks = re.findall(r"(?ms)^```\w+\n(.*?)^```", MANUAL.read_text())
+    return next(block for block in blocks if containing in block)
+
+
+def test_the_course_file_of_the_manual_has_no_error():
+    Path("course.toml").write_text(manual_block("[[weeks]]").replace("30-variables", "30-first"))
+    assert course("check") == 0
+
+
+@needs_git
+def test_the_commands_of_the_manual_never_commit_the_private_course():
+    script = manual_block("remote add").replace("labkit course publish", "false")
+    subprocess.run(script, shell=True, check=False)
+    assert not Path(".git").exists()
 
 
 def test_a_picture_that_only_the_solution_shows_is_refused(capsys):
