@@ -90,7 +90,8 @@ def create_exercise(folder: Path) -> list[Path]:
 
 
 def _notebook(name: str, first_answer: str, second_answer: str) -> str:
-    intro = f"# {name}\n\nIn {name}, `%check` shows your points, and `%hint` helps."
+    intro = f"# {name}\n\n"
+    intro += f"In {name}, `%check` shows your points, and `%hint` helps, except in an exam."
     first_task = (
         "## Level 1\n\nStart a busybox container named `worker` that keeps running. Set its "
         "variable `TICKET` to the value of `ticket`."
