@@ -126,9 +126,12 @@ def review(call: Call) -> None:
     directory, port = GradeDirectory.existing(Path(call.args[0])), call.flags["port"]
     if not 0 <= port <= 65535:
         raise InvalidParameter(f"--port cannot be {port}", hint="give a number up to 65535")
-    count = sum(bool(row.review or row.unmarked) for row in directory.grades())
+    grades = directory.grades()
+    counts = f"{sum(bool(row.review) for row in grades)} to review"
+    if unmarked := sum(row.unmarked for row in grades):
+        counts += f", {unmarked} written answers to mark"
     with ReviewServer(directory, port) as server, suppress(KeyboardInterrupt):
-        print(f"{count} to review. Open this address, and press Ctrl-C when you are done:")
+        print(f"{counts}. Open this address, and press Ctrl-C when you are done:")
         print(server.url, flush=True)
         server.serve_forever()
 

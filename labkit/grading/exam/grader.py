@@ -208,8 +208,11 @@ class ExamGrader(Grader):
         attempt, texts = read_attempt(submission, self.exam), []
         for task in self.exam.tasks:
             if work := attempt.work_on(task.name):
-                text = transcript(work).replace(work[0]["variant"] or "APP", "APP")
-                texts.append(f"# {task.name}\n{text}")
+                heading, text = f"# {task.name}", transcript(work)
+                if variant := work[0]["variant"]:
+                    heading += f" (APP stands for {variant}, this student's variant)"
+                    text = text.replace(variant, "APP")
+                texts.append(f"{heading}\n{text}")
         return "\n\n".join(texts)
 
     def given_code(self) -> str:

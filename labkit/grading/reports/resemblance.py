@@ -106,12 +106,19 @@ def _runs(tokens: Sequence[tuple[int, str]]) -> list[int]:
 
 
 def _covered_lines(code: str, common: set[int], given: str) -> set[int]:
-    """Return the lines most of whose tokens are in the `common` runs."""
+    """Return the lines most of whose tokens are in the `common` runs.
+
+    A line that is long enough needs such a run of its own. Otherwise one that the whole class wrote
+    would be covered by the runs that reach into it from a copied neighbour.
+    """
     tokens = _tokens(code, given)
-    covered: set[int] = set()
+    covered, with_own_run = set[int](), set[int]()
     for start, run in enumerate(_runs(tokens)):
         if run in common:
             covered.update(range(start, start + _RUN_TOKENS))
+            if tokens[start][0] == tokens[start + _RUN_TOKENS - 1][0]:
+                with_own_run.add(tokens[start][0])
     lengths = Counter(line for line, _ in tokens)
     matches = Counter(tokens[index][0] for index in covered)
-    return {line for line, count in matches.items() if 2 * count > lengths[line]}
+    lines = {line for line, count in matches.items() if 2 * count > lengths[line]}
+    return {line for line in lines if line in with_own_run or lengths[line] < _RUN_TOKENS}

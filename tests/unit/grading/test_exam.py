@@ -4,6 +4,7 @@ import os
 import shutil
 from contextlib import chdir
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -11,7 +12,7 @@ from labkit.base import exam_journal
 from labkit.cli import main
 from labkit.commands.advice.exam_mode import is_advice_paused
 from labkit.grading.exam.definition import Exam
-from labkit.grading.exam.grader import with_exam_doubts
+from labkit.grading.exam.grader import ExamGrader, with_exam_doubts
 from labkit.grading.exam.recorder import Recorder
 from labkit.grading.exam.replay import Replay, transcript
 from labkit.grading.exam.steps import is_query
@@ -112,3 +113,5 @@ def test_copies_and_damage_are_named(exam):
         "s4": "the exam was taken as s3, like that of: s3",
         "s5": "this is not the zip file that `labkit exam finish` writes",
     }
+    code = ExamGrader.own_code(Mock(exam=exam), submissions[0])
+    assert code == "# task-1 (APP stands for a1, this student's variant)\ndocker start APP-web"

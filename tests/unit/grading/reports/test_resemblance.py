@@ -48,6 +48,12 @@ def test_a_group_of_copies_names_everyone_without_every_combination():
     assert names(pairs) == [["0", str(number)] for number in range(1, 20)]
 
 
+def test_a_line_that_everyone_wrote_is_not_highlighted_beside_a_copy():
+    usual = "%docker exec audit cat /audit/orders"
+    (pair,) = similar_pairs(results([f"{usual}\n{SOLUTION}"] * 2 + [usual] * 3))
+    assert pair.lines == ({1, 2, 3}, {1, 2, 3})
+
+
 def test_given_code_short_answers_and_the_majoritys_code_are_no_evidence():
     completed = results([f"{SOLUTION}\nprint(1)", f"{SOLUTION}\nprint(2)"])
     assert similar_pairs(completed)

@@ -35,6 +35,11 @@ def test_cases_without_a_mark_come_first_and_each_leads_to_the_next():
     assert "next" not in texts(last, "nav/a")
 
 
+def test_saved_marks_are_offered_only_if_a_case_has_one():
+    assert "Give the saved marks" in text(page(case(saved_score=0.0), is_served=True))
+    assert "Give the saved marks" not in text(page(case(), is_served=True))
+
+
 def test_absent_and_decided_students_are_listed_apart_from_the_cases():
     review = page(
         result(),
