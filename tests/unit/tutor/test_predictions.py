@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from labkit.authoring.course.walkthrough import RESULT
 from labkit.coursefiles.answers import answers_file, read_answers, record
 from labkit.tutor import predictions
 from labkit.tutor.predictions import Outcome, Question
@@ -30,6 +31,7 @@ def _own_answers(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_an_outcome_notes_that_no_prediction_was_made() -> None:
     assert outcome("k", "yes").text == "Result: yes."
+    assert RESULT.search(outcome("k", "1.5 s").text + "\nWhy.")[1] == "1.5 s"
 
 
 @pytest.mark.parametrize(
