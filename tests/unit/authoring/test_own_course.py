@@ -134,7 +134,7 @@ def test_a_written_answer_is_not_published(capsys):
 
 def test_a_published_cell_is_kept_or_retired():
     course("publish ../out")
-    cell_id = json.loads(Path(CHAPTER).read_text())["cells"][-2]["id"]
+    cell_id = json.loads(Path(CHAPTER).read_text())["cells"][-1]["id"]
     change(CHAPTER, cell_id, "another")
     with pytest.raises(LabkitError, match="nothing was published"):
         course("publish ../out")
