@@ -117,9 +117,9 @@ def _journey(flow: JsonDict, answer: JsonDict | None, names: Mapping[str, str]) 
         at = len(stations) - 1
         for step in _steps(answer, names):
             station = step.pop("station")
-            at = next(
-                (index for index in range(at, -1, -1) if _is_same(stations[index], station)), at
-            )
+            # Within one node, a reply passes NAT and then the bridge, as its request did.
+            order = [*range(at, -1, -1), *range(at + 1, len(stations))]
+            at = next((index for index in order if _is_same(stations[index], station)), at)
             steps.append({**step, "at": at, "way": "back"})
     _mark_new(steps)
     return {

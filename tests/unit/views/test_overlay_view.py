@@ -35,6 +35,18 @@ def test_a_request_goes_from_node_to_node_and_its_answer_the_same_way_back() -> 
     assert (journey["summary"], journey["answer"]) == ("GET / HTTP/1.1", "HTTP/1.1 200 OK")
 
 
+def test_a_reply_within_one_node_is_at_the_bridge_when_the_bridge_forwards_it() -> None:
+    data = copy.deepcopy(RECORDED)
+    for flow in data["flows"]:
+        flow["hops"] = [hop for hop in flow["hops"] if hop["kind"] not in ("vtep", "underlay")]
+        node = next(hop["place"] for hop in flow["hops"] if hop["kind"] == "bridge")
+        for hop in flow["hops"][1:-1]:
+            hop["place"] = node
+    journey = overlay_state(data)["journey"]
+    names = [journey["stations"][step["at"]]["name"] for step in journey["steps"]]
+    assert names == ["eth0", "NAT", "bridge", "eth0"] * 2
+
+
 def test_headers_are_added_for_the_underlay_only() -> None:
     journey = overlay_state(RECORDED)["journey"]
     for step in journey["steps"]:
