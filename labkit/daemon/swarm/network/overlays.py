@@ -246,10 +246,9 @@ class Overlays:
                 raise Unavailable(
                     f"network {name} did not become ready on this node{reason}"
                 ) from None
-            endpoints[identifier] = {
-                "IPAMConfig": {"IPv4Address": address},
-                "Aliases": list(attachment["Aliases"]),
-            }
+            # The aliases are the service's. On the container they would resolve on this node
+            # before the task has passed its health check.
+            endpoints[identifier] = {"IPAMConfig": {"IPv4Address": address}}
         return endpoints
 
     def _is_ready(self, identifier: str, address: str) -> bool:
