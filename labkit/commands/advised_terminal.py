@@ -21,12 +21,16 @@ if TYPE_CHECKING:
 
 __all__ = ["run_docker", "run_kubectl"]
 
+_NETWORK_TOOLS = frozenset({"curl", "wget", "nc", "ping", "nslookup"})
+"""These are no interactive session even with a TTY, which `compose exec` allocates by default."""
+
 
 class _RecordingSurface(TerminalSurface):
     """A terminal that keeps the end of its output, and holds back an error's hint."""
 
-    def __init__(self) -> None:
+    def __init__(self, argv: Sequence[str]) -> None:
         super().__init__()
+        self._runs_tool = not _NETWORK_TOOLS.isdisjoint(argv) and not argv[-1].endswith("sh")
         self._tail = b""
         self.deferred_hint = ""
 
@@ -53,7 +57,7 @@ class _RecordingSurface(TerminalSurface):
 
     def wants_advice(self, code: int) -> bool:
         """Return whether a person reads the output, and that is about the command line."""
-        is_session = self.was_raw and "OCI runtime" not in self.output
+        is_session = self.was_raw and not self._runs_tool and "OCI runtime" not in self.output
         is_read = bool(code) or self.stdout_is_terminal or self.is_cell
         return self.stderr_is_terminal and is_read and not is_session
 
@@ -85,7 +89,7 @@ def run_docker(argv: Sequence[str], client: Client, cwd: Path) -> int:
     from labkit.commands.docker_cli import existing_names, main
 
     resume_lesson()
-    surface = _RecordingSurface()
+    surface = _RecordingSurface(argv)
     code = main(argv, client=client, surface=surface, cwd=cwd)
     advice, output = None, surface.output
     if surface.wants_advice(code):
@@ -114,7 +118,7 @@ def run_kubectl(argv: Sequence[str]) -> int:
     from labkit.commands.kubectl import main
 
     resume_lesson()
-    surface = _RecordingSurface()
+    surface = _RecordingSurface(argv)
     code = main(argv, surface=surface, cwd=Path.cwd(), paths=LabPaths.from_environment())
     wants_advice = surface.wants_advice(code) and not surface.hinted
     surface.show_advice(_kubectl_advice(argv, code, surface.output) if wants_advice else None)
@@ -142,7 +146,7 @@ def run_real_kubectl(program: str, argv: Sequence[str]) -> int:
     if is_session or not line.flags.values or line.verb in ("edit", "port-forward", "proxy"):
         signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # Python ignores it, and exec keeps that
         os.execv(program, [program, *argv])
-    surface = _RecordingSurface()
+    surface = _RecordingSurface(argv)
     with subprocess.Popen([program, *argv], stderr=subprocess.PIPE, bufsize=0) as process:
         assert process.stderr is not None
         while data := process.stderr.read(OUTPUT_CHARACTERS_MAX):
