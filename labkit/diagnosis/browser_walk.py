@@ -46,9 +46,9 @@ def walk_from_browser(
             return result
     is_taken = listener_for(machine.sockets, [to.host], to) is not None
     if not reach_published(result, engines, "", DEFAULT_NODE, to):
-        clues = unpublished(engines, to) + (_service_clues(cluster, to) if cluster else "")
+        finding = unpublished(engines, to) + (_service_clues(cluster, to) if cluster else "")
         command = "docker ps; kubectl get services -A" if cluster else "docker ps"
-        result.fail(_PUBLISHED, f"nothing publishes port {to.port}{clues}", command)
+        result.fail(_PUBLISHED, finding, command)
     for warning in machine.closed_ports:
         is_mesh = any(hop.name == "tasks" for hop in result.hops)
         if is_mesh and warning.startswith(f"port {to.port}/{to.protocol} "):
@@ -130,8 +130,8 @@ def _elsewhere(
 
             Walk(cluster, address=to.host).to_address(result, to.host, to)
         elif not reach_published(result, engines, "", nodes[to.host], to):
-            finding = f"nothing publishes port {to.port} there{unpublished(engines, to)}"
-            result.fail(_PUBLISHED, finding, "docker service ls")
+            finding = unpublished(engines, to, " there")
+            result.fail(_PUBLISHED, finding, f"{engines.manager} service ls")
     elif to.host in inner_hosts or to.host.endswith(".cluster.local"):
         kind = "address" if is_address(to.host) else "name"
         finding = (

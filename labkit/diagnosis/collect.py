@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import os
 import socket
-from functools import cached_property
+from functools import cache, cached_property
 from typing import TYPE_CHECKING, Any, Self
 
 from labkit.base.errors import LabkitError, NotFound
@@ -14,7 +14,8 @@ from labkit.base.types import Json
 from labkit.client import Client, ConnectFailed, LabClient
 from labkit.client.node_contexts import node_address
 from labkit.diagnosis.browser_walk import Machine
-from labkit.diagnosis.docker_facts import Container, Engines, Service, services_of
+from labkit.diagnosis.compose_files import read_definitions
+from labkit.diagnosis.docker_facts import Container, Engines, Service, docker_command, services_of
 from labkit.diagnosis.hops import Nodes
 from labkit.diagnosis.model import Destination, Sockets
 from labkit.targets.selection import DEFAULT_NODE, ClusterTarget, selected_cluster
@@ -98,9 +99,10 @@ class Facts:
                 managers.append(node)
         # The manager with the fewest faulty links is on the majority's side of a partition.
         managers.sort(key=lambda node: sum(link["from"] == node for link in self._nodes.links))
-        services = None
+        services, manager = None, DEFAULT_NODE
         for node in managers[:2]:
             if services is None:
+                manager = node
                 address = None if node == DEFAULT_NODE else node_address(node)
                 services = _read_services(self._owned(Client(address)), _MANAGER_TIMEOUT_S)
         is_unseen = services is None
@@ -112,6 +114,8 @@ class Facts:
             self.observe,
             is_unseen,
             lambda: self.machine.sockets,
+            docker_command(manager),
+            cache(read_definitions),
         )
 
     def _other_engine(self) -> Engines:

@@ -94,6 +94,8 @@ def confirm(facts: Facts, source: Source, result: Diagnosis) -> None:
     if to.scheme:
         header = ["--header", f"Host: {to.host_header}"] if to.host_header else []
         argv = ["wget", "-O-", *header, str(to)]
+    elif source is None and result.proxy and result.failure and to.protocol == "tcp":
+        argv = ["curl", "-m", "2", str(to)]  # `nc -z` reports success as soon as a proxy accepts
     command = f"{shell} {join(argv)}".strip()
     if not is_lab:
         result.unknown(ATTEMPT, "not tried: only the lab’s own connections can be", command)

@@ -26,6 +26,19 @@ class Binding(NamedTuple):
     protocol: str
 
 
+class Definition(NamedTuple):
+    """A service in a Compose file."""
+
+    name: str
+    file: str
+    has_profile: bool
+
+
+def docker_command(node: str) -> str:
+    """Return the start of a command for a node's engine."""
+    return "docker" if node == DEFAULT_NODE else f"docker --context {node}"
+
+
 @dataclass(frozen=True, eq=False)
 class Container:
     """A container's inspect document, and the node whose engine has it."""
@@ -64,7 +77,7 @@ class Container:
     @property
     def docker(self) -> str:
         """The start of a command for this container's engine."""
-        return "docker" if self.node == DEFAULT_NODE else f"docker --context {self.node}"
+        return docker_command(self.node)
 
     @property
     def endpoints(self) -> Mapping[str, Json]:
@@ -130,6 +143,10 @@ class Service(NamedTuple):
         return self.name.removeprefix(f"{self.stack}_")
 
     @property
+    def running_tasks(self) -> list[Json]:
+        return [task for task in self.tasks if task["Status"]["State"] == "running"]
+
+    @property
     def ports(self) -> Sequence[Json]:
         return self.details.get("Endpoint", {}).get("Ports") or ()
 
@@ -175,6 +192,10 @@ class Engines:
     """True if no manager has listed the services."""
     machine: Callable[[], Sockets | None] = field(default=lambda: None)
     """The sockets of the machine that runs the lab."""
+    manager: str = "docker"
+    """The start of a command for a manager of the swarm."""
+    definitions: Callable[[Container], Mapping[str, Definition]] = field(default=lambda _: {})
+    """The services of a container's Compose files by DNS name, if those can be read."""
 
     @cached_property
     def names(self) -> set[str]:
@@ -208,3 +229,11 @@ class Engines:
     def server(self, container: Container) -> Server:
         sockets = self.observe(container.node, container.id) if container.is_live else None
         return Server(container.title, f"{container.docker} exec {container.name}", sockets)
+
+    def shared_server(self, container: Container) -> Server:
+        """Return `server`, named for all containers in its network namespace: a socket there may
+        belong to any of them."""
+        owner = self.owner(container)
+        others = [item for item in self.containers if item.is_live and item.id != container.id]
+        titles = [item.title for item in (container, *others) if self.owner(item).id == owner.id]
+        return self.server(container)._replace(name=" or ".join(titles))

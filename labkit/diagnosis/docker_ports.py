@@ -11,9 +11,12 @@ from labkit.diagnosis.hops import check_backends, check_listener, check_nodes, l
 from labkit.diagnosis.model import Destination, Diagnosis, is_local, listed
 from labkit.targets.selection import DEFAULT_NODE
 
-_NODES = "docker node ls"
 _PUBLISHED = "published port"
 _OBSERVED_MAX = 12
+
+
+def _check_nodes(result: Diagnosis, engines: Engines, source: str, target: str) -> bool:
+    return check_nodes(result, engines.nodes, source, target, f"{engines.manager} node ls")
 
 
 def reach_container(
@@ -26,16 +29,17 @@ def reach_container(
     lead: str = "",
 ) -> None:
     """Record the hops from a node to a socket of a running or paused container."""
-    if not check_nodes(result, engines.nodes, from_node, target.node, _NODES):
+    if not _check_nodes(result, engines, from_node, target.node):
         return
     if not addresses:
         command = f"{target.docker} inspect {target.name}"
         result.fail("network", f"{target.title} has no address on this network", command, "either")
         return
-    check_listener(result, engines.server(target), addresses, to, lead)
     if target.state == "paused" and to.port:
         finding = f"{target.title} is paused, so its processes cannot answer"
         result.fail("process", finding, f"{target.docker} ps", "response")
+    else:
+        check_listener(result, engines.shared_server(target), addresses, to, lead)
 
 
 def reach_tasks(
@@ -48,9 +52,9 @@ def reach_tasks(
     lead: str = "",
 ) -> None:
     """Record the hops from a Swarm service to the sockets of its tasks."""
-    command = f"docker service ps --no-trunc {service.name}"
+    command = f"{engines.manager} service ps --no-trunc {service.name}"
     containers = {item.label("com.docker.swarm.task.id"): item for item in engines.containers}
-    running = [task for task in service.tasks if task["Status"]["State"] == "running"]
+    running = service.running_tasks
     # A task on a lost node keeps its last state. It matters only if no other has replaced it.
     tasks = [task for task in running if task["DesiredState"] == "running"] or running
     if not tasks:
@@ -61,7 +65,7 @@ def reach_tasks(
         target = containers.get(task["ID"])
         if target is not None and target.is_live:
             reach_container(branch, engines, from_node, target, target.addresses(network), to, lead)
-        elif check_nodes(branch, engines.nodes, from_node, task.get("NodeName", ""), _NODES):
+        elif _check_nodes(branch, engines, from_node, task.get("NodeName", "")):
             branch.unknown("listener", "the task’s container cannot be seen from here", command)
 
     result.ok("tasks", f"the manager counts {len(tasks)} running for {service.name}", command)
@@ -89,7 +93,7 @@ def reach_published(
 
     `from_node` is "" for the browser, whose localhost also has the routing mesh's ports.
     """
-    if not check_nodes(result, engines.nodes, from_node, node, _NODES):
+    if not _check_nodes(result, engines, from_node, node):
         return True
     candidates = [
         (container, binding)
@@ -139,8 +143,8 @@ def _container_port(
 def _service_port(
     result: Diagnosis, engines: Engines, node: str, service: Service, port: Json, to: Destination
 ) -> None:
-    command = f"docker service inspect --pretty {service.name}"
-    running = [task for task in service.tasks if task["Status"]["State"] == "running"]
+    command = f"{engines.manager} service inspect --pretty {service.name}"
+    running = service.running_tasks
     if port.get("PublishMode") != "host":
         finding = f"the routing mesh sends port {to.port} to port {port['TargetPort']}"
         result.ok(_PUBLISHED, f"{finding} of the service {service.name}", command)
@@ -158,8 +162,8 @@ def _service_port(
         reach_tasks(result, engines, node, service, "", to)
 
 
-def unpublished(engines: Engines, to: Destination) -> str:
-    """Return the end of a sentence on a port that is not published: what comes close, or ""."""
+def unpublished(engines: Engines, to: Destination, where: str = "") -> str:
+    """Return a sentence on a port that is not published, and on what comes close."""
     running = [container for container in engines.containers if container.is_live]
     published = [(item.title, item.node, binding) for item in running for binding in item.bindings]
     for service in engines.services:
@@ -172,13 +176,31 @@ def unpublished(engines: Engines, to: Destination) -> str:
             host = "localhost" if node == DEFAULT_NODE else node
             address = f"{host}:{binding.host_port}/{binding.protocol}"
             clauses.append(f"{name} publishes its port {binding.port} as {address}")
-    for container in [] if clauses else running[::-1][:_OBSERVED_MAX]:
+    clauses += [clause for item in running if (clause := _reversed_ports(engines, item, to))]
+    for number, container in enumerate([] if clauses else running[::-1]):
         exposed = container.details["Config"].get("ExposedPorts") or ()
         if f"{to.port}/{to.protocol}" in exposed and "host" not in container.endpoints:
             clauses.append(
                 f"{container.title} only declares it (EXPOSE), and needs `-p` or `ports:`"
             )
-        elif listener_for(engines.server(container).sockets, ["127.0.0.1"], to):
+        elif number < _OBSERVED_MAX and _listens(engines, container, to):
             place = "on the lab host" if "host" in container.endpoints else "without publishing it"
             clauses.append(f"{container.title} listens on it {place}")
-    return "".join(f"; {clause}" for clause in list(dict.fromkeys(clauses))[:3])
+    finding = f"nothing publishes port {to.port}/{to.protocol}{where}"
+    return "; ".join([finding, *list(dict.fromkeys(clauses))[:3]])
+
+
+def _listens(engines: Engines, container: Container, to: Destination) -> bool:
+    addresses = ["127.0.0.1", *container.addresses()]
+    return listener_for(engines.server(container).sockets, addresses, to) is not None
+
+
+def _reversed_ports(engines: Engines, container: Container, to: Destination) -> str:
+    for binding in container.bindings:
+        is_unused = binding.port == to.port and not _listens(engines, container, to)
+        if is_unused and _listens(engines, container, to._replace(port=binding.host_port)):
+            return (
+                f"{container.title} listens on {binding.host_port}, and the host’s port comes "
+                f"first: write {to.port}:{binding.host_port}"
+            )
+    return ""

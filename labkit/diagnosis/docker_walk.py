@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ipaddress
 from collections.abc import Iterable, Sequence
+from shlex import quote
 
 from labkit.diagnosis.docker_facts import (
     COMPOSE_SERVICE,
@@ -11,6 +12,7 @@ from labkit.diagnosis.docker_facts import (
     SWARM_SERVICE,
     WITHOUT_DNS,
     Container,
+    Definition,
     Engines,
     Service,
 )
@@ -97,14 +99,15 @@ class _Walk:
         if "host" in source.endpoints:
             self._node_port(source.node, addresses[0])
             return
-        lead = _LOCALHOST
+        server = self._client._replace(name=self._engines.shared_server(source).name)
+        lead = _LOCALHOST if server.name == self._client.name else ""
         if not is_local(self._host):
             lead = f"/etc/hosts maps {self._host} to the container itself, and "
         for binding in source.bindings:
             if binding.host_port == to.port != binding.port:
                 lead = f"{to.port} is published on the host; inside the container, "
         if source.is_live or not to.port:
-            check_listener(self.result, self._client, addresses, to, lead)
+            check_listener(self.result, server, addresses, to, lead)
         else:
             advice = "another container is reached by its name, on a shared network"
             self.result.fail("listener", _LOCALHOST + advice)
@@ -118,7 +121,8 @@ class _Walk:
                 name = target.lstrip("/") if alias == self._host else name
             for service in self._engines.services:
                 if network in service.aliases and name in service.names_on(network):
-                    self._record_name(f"the service {service.name}", network)
+                    caveat = "" if service.running_tasks else ", but resolves only once a task runs"
+                    self._record_name(f"the service {service.name}{caveat}", network)
                     self._service(service, network)
                     return True
             targets = [
@@ -266,8 +270,9 @@ class _Walk:
             check_listener(self.result, machine, [to.host], to)
             self.result.probe = None
         else:
-            finding = f"nothing publishes port {to.port} at {to.host}{unpublished(engines, to)}"
-            self.result.fail("published port", finding, "docker ps; docker service ls")
+            finding = unpublished(engines, to, f" at {to.host}")
+            services = f"; {engines.manager} service ls" if engines.services else ""
+            self.result.fail("published port", finding, f"docker ps{services}")
 
     def _outside(self, host: str) -> None:
         if self._engines.is_isolated(self._source):
@@ -302,9 +307,12 @@ class _Walk:
         containers = [item for item in self._engines.containers if host in item.names]
         services = [service for service in self._engines.services if host in service.names]
         services.sort(key=lambda service: not source.name.startswith(f"{service.stack}_"))
+        is_in_project = any(item.label(PROJECT) == source.label(PROJECT) for item in containers)
         if self._is_unseen():
             finding = f"no manager has listed the swarm’s services, and {host} may be one"
-            self.result.unknown("name", finding, "docker service ls")
+            self.result.unknown("name", finding, f"{self._engines.manager} service ls")
+        elif not is_in_project and (definition := self._engines.definitions(source).get(host)):
+            self._not_created(definition)
         elif services and (not containers or source.label(SWARM_SERVICE)):
             service = services[0]
             if shared := service.aliases.keys() & source.endpoints.keys():
@@ -315,6 +323,14 @@ class _Walk:
             self._unresolved_container(min(containers, key=distance))
         else:
             self._unknown_name()
+
+    def _not_created(self, service: Definition) -> None:
+        finding = f"{service.file} defines the service {service.name}, but it has no container"
+        if service.has_profile:
+            finding += ". It has a profile, so a plain `up` leaves it out"
+        finding += f": start it with Compose’s `up -d {service.name}`"
+        command = f"{self._source.docker} compose -p {quote(self._source.label(PROJECT))} ps -a"
+        self.result.fail("name", finding, command, "lookup")
 
     def _alias_elsewhere(self, owner: str, shared: Iterable[str]) -> None:
         finding = (
@@ -369,8 +385,14 @@ class _Walk:
             return
         else:
             finding = f"no container or service on {where} is named {host}"
-            finding += alternatives(first, names) if not domain else f": did you mean {first}?"
-            if source.label(PROJECT) and not finding.endswith("?"):
+            # Compose v1 named a container PROJECT_SERVICE_1, and older tutorials still do.
+            service_name = first.removeprefix(f"{source.label(PROJECT)}_").removesuffix("_1")
+            if domain or (service_name != first and service_name in names):
+                finding += f": did you mean {first if domain else service_name}?"
+            else:
+                finding += alternatives(first, names)
+            is_file_unread = source.label(PROJECT) and not self._engines.definitions(source)
+            if is_file_unread and not finding.endswith("?"):
                 finding += ". A service of the Compose file has its name only once it is started"
         self.result.fail("name", finding, self._lookup, "lookup")
 

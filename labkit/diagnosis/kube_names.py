@@ -36,7 +36,6 @@ class Lookup:
     def __init__(self, result: Diagnosis, cluster: Cluster, pod: Json) -> None:
         self._result, self._cluster, self._pod = result, cluster, pod
         self._client = cluster.server(pod)
-        self._command = f"{self._client.shell} nslookup {result.destination.host}"
         self._aliases: list[str] = []
         self.lead = ""
 
@@ -109,7 +108,11 @@ class Lookup:
                 if port["port"] == self._result.destination.port != port.get("targetPort"):
                     self.lead = f"Service {name} is headless, so its targetPort is not applied: "
         if addresses:
-            self._result.ok("name", f"{fqdn} has the address {listed(addresses)}", self._command)
+            # BusyBox's nslookup fails for a short name, even one that programs resolve.
+            command = f"{self._client.shell} nslookup {fqdn}"
+            if self._result.failure:  # the Pod cannot ask the DNS server
+                command = f"{kubectl(service)} describe service {name}"
+            self._result.ok("name", f"{fqdn} has the address {listed(addresses)}", command)
             return addresses
         if hostname:
             return self._fail(self._why_no_host(service, hostname), f"{kubectl(service)} get pods")

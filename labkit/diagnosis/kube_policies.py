@@ -28,8 +28,9 @@ def policy_hop(
     allowed = "; ".join(_rule_text(rule, side, namespace_of(pod)) for rule in rules[:4])
     if len(rules) > 4:
         allowed += "; …"
+    kind, verb = ("NetworkPolicy", "denies") if len(names) == 1 else ("NetworkPolicies", "deny")
     finding = (
-        f"NetworkPolicy {listed(names)} denies {subject} {direction} {side} {peer} on "
+        f"{kind} {listed(names)} {verb} {subject} {direction} {side} {peer} on "
         f"{to.port}/{to.protocol.upper()}. Allowed: {allowed or 'nothing'}"
     )
     if not cluster.is_lab:

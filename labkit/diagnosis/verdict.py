@@ -29,6 +29,8 @@ def add_attempt(result: Diagnosis, attempt: Attempt, command: str) -> None:
     if attempt.status:
         text += f" with HTTP status {attempt.status}"
     if attempt.outcome == "outside":
+        if not attempt.address:
+            text = "not tried: neither Docker’s nor the cluster’s DNS server would get the lookup"
         result.unknown(ATTEMPT, text, command)
         return
     while (failure := result.failure) and _disproves(result, attempt, failure):

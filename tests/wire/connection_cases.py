@@ -67,6 +67,7 @@ client host.docker.internal:80 | name | host-gateway
 client example.com:443 | ? | leave the lab
 gone web:80 | source | exited
 side localhost:80 | - |
+side localhost:81 | listener | web or side listens
 side client:80 | listener | no process
 plain old:80 | name | default bridge
 plain <old>:80 | - |
@@ -79,18 +80,32 @@ one two:80 | network | enable_icc
 browser http://localhost:<web_port> | - | 404
 browser localhost:<shy_port> | listener | 127.0.0.1:80
 browser localhost:18099 | published port | EXPOSE
+browser localhost:<web_port>/udp | published port | publishes port <web_port>/udp
 browser web:80 | name | only for containers
+"""
+
+COMPOSE = """
+services:
+  till: {image: busybox, command: httpd -f, stop_grace_period: 0s}
+  till2: {image: busybox}
+  far: {image: busybox, profiles: [debug]}
+"""
+COMPOSE_CASES = """
+till till2:80 | name | defines the service till2, but it has no container
+till far:80 | name | has a profile
+till store_till_1:80 | name | did you mean till?
 """
 
 CREATE = "docker --context manager-1 service create -q --init --stop-grace-period 0s --name"
 ON = "--constraint node.hostname=="
 MESH = "-p 18097:80 -p 18096:81"
+UNHEALTHY = "--health-cmd false --health-interval 1h"
 SWARM = f"""
 docker --context manager-1 network create -d overlay front
 docker --context manager-1 network create -d overlay back
 {CREATE} idle -d --network front --replicas 0 busybox httpd -f
 {CREATE} nowhere -d --network front {ON}absent busybox httpd -f
-{CREATE} sick -d --network front --health-cmd false --health-interval 1h busybox httpd -f
+{CREATE} sick -d --network name=front,alias=ill {ON}manager-1 {UNHEALTHY} busybox httpd -f
 {CREATE} hidden -d --network back busybox httpd -f
 {CREATE} quiet -d --network front --endpoint-mode dnsrr busybox httpd -f -p 127.0.0.1:80
 {CREATE} edge -d {ON}worker-1 -p mode=host,published=18098,target=80 busybox httpd -f
@@ -105,6 +120,7 @@ caller api:18097 | listener | publishes on the host
 caller idle:80 | tasks | 0 replicas
 caller nowhere:80 | tasks | constraints
 caller sick:80 | tasks | health check
+caller ill:80 | tasks | health check
 caller hidden:80 | name | no shared network
 caller quiet:80 | listener | 127.0.0.1:80
 caller <worker-1>:18098 | - |

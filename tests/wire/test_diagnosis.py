@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import re
 import shlex
 import subprocess
@@ -18,7 +19,7 @@ from labkit.base.polling import wait_until
 from labkit.client import Client, LabClient
 from labkit.commands.advice.docker import advise_on_docker
 from labkit.commands.advice.exam_mode import pause_advice, resume_advice
-from labkit.diagnosis.diagnose import failure_of
+from labkit.diagnosis.diagnose import diagnose, failure_of
 from labkit.views import render_static
 
 from . import connection_cases as cases
@@ -71,6 +72,16 @@ def test_connections_between_containers(containers: dict[str, str]) -> None:
 
 
 @pytest.mark.usefixtures("containers")
+def test_a_compose_service_without_a_container_is_found_in_its_file(lab: Lab) -> None:
+    Path("compose.yaml").write_text(cases.COMPOSE)
+    run(lab, "compose -p store up -d till")
+    check(cases.COMPOSE_CASES, {}, 3)
+    assert "Compose" not in str(failure_of("till", "absent:80"))
+    Path("compose.yaml").write_text("services: [")
+    check("till absent:80 | name | only once it is started", {}, 3)
+
+
+@pytest.mark.usefixtures("containers")
 @pytest.mark.parametrize(
     ("command", "output", "advice"),
     [
@@ -101,12 +112,24 @@ def test_the_command_marks_the_first_failure_except_in_an_exam(lab: Lab) -> None
         resume_advice()
 
 
+@pytest.mark.usefixtures("containers")
+def test_a_network_tool_gets_advice_although_it_has_a_tty() -> None:
+    argv = [sys.executable, "-m", "labkit.cli", "docker", "exec", "-it", "client", "wget", "far"]
+    master, slave = os.openpty()
+    with open(master, "rb", buffering=0) as screen, open(slave, "wb") as tty:
+        subprocess.run(argv, stdin=tty, stdout=tty, stderr=tty, timeout=60, check=False)
+        assert b"no shared network" in screen.read(4096)
+
+
 @pytest.mark.slow
 def test_connections_in_a_swarm(lab: Lab) -> None:
     run(lab, "swarm up --managers 1 --workers 1")
     run(lab, cases.SWARM)
     nodes = lab.request("GET", "/v1/diagnosis/nodes", lab=True)[1]["nodes"]
     check(cases.SWARM_CASES, {name: row["address"] for name, row in nodes.items()})
+    hops = {hop.name: hop for hop in diagnose("caller", "idle:80").hops}
+    assert "only once a task runs" in hops["name"].finding
+    assert hops["tasks"].command.startswith("docker --context manager-1 service ps")
     run(lab, "chaos partition worker-1")
     check("caller api:80 | node | partition", {})
     run(lab, "chaos heal\nchaos kill worker-1")
@@ -135,8 +158,11 @@ def pods(lab: Lab) -> dict[str, str]:
     return apply(lab, cases.KUBERNETES, "condition=ready pod -l app!=late")
 
 
-def test_connections_between_pods(pods: dict[str, str]) -> None:
+def test_connections_between_pods(lab: Lab, pods: dict[str, str]) -> None:
     check(cases.KUBERNETES_CASES, pods)
+    for source in ("visitor", "mute"):
+        [lookup] = [hop for hop in diagnose(source, "remote.prod:80").hops if hop.name == "name"]
+        assert lookup.finding.split()[-1] in run(lab, lookup.command)
 
 
 @pytest.mark.slow

@@ -10,6 +10,7 @@ import pytest
 from labkit.base.errors import InvalidParameter
 from labkit.base.socket_probe import Attempt, Listener, read_listeners, try_connection
 from labkit.diagnosis.docker_facts import Container, Engines
+from labkit.diagnosis.docker_ports import unpublished
 from labkit.diagnosis.docker_walk import walk_from_container
 from labkit.diagnosis.mentions import after_failure
 from labkit.diagnosis.model import Diagnosis, Sockets, parse_destination
@@ -48,6 +49,19 @@ def walk(destination: str, *listeners: Listener, is_lab: bool = True) -> Diagnos
 def test_a_listener_must_have_the_address_and_protocol(listener: Listener, finding: str) -> None:
     failure = walk("db:80", listener).failure
     assert finding in str(failure) if finding else failure is None
+
+
+@pytest.mark.parametrize(("port", "clue"), [(3000, "web only declares it"), (80, "write 80:5000")])
+def test_a_port_that_is_not_published_is_traced_among_many_containers(port: int, clue: str) -> None:
+    plain = {"Config": {}, "State": {"Status": "running"}, "NetworkSettings": {}}
+    web = {
+        "Name": "web",
+        "Config": {"ExposedPorts": {"3000/tcp": {}}},
+        "NetworkSettings": {"Ports": {"80/tcp": [{"HostPort": "5000"}]}},
+    }
+    containers = [Container({**plain, **web}), *[Container(plain)] * 20]
+    engines = Engines(containers, observe=lambda *_: Sockets([Listener("tcp", "::", 5000)]))
+    assert clue in unpublished(engines, parse_destination(f"localhost:{port}"))
 
 
 def test_another_engine_s_sockets_are_unknown() -> None:
