@@ -23,6 +23,7 @@ from labkit.checks import (
 chapter = Chapter()
 chapter.retire("2d4cef30")
 chapter.retire("04c3e70f 06bbb3c2 1a132de0 62716785 8bdd43a6 990c01c7 bfd77723")
+chapter.retire("00a1c4af 444b2e2b 44556e04 a5a61ef5 ad522d2c c7b3c797")
 
 
 def log_option(world: Attempt, container: str, name: str) -> str:
@@ -38,8 +39,26 @@ def in_bytes(size: str) -> float:
     return float(match[1]) * {"": 1, "k": 1e3, "m": 1e6, "g": 1e9}[match[2]]
 
 
-def health_command(world: Attempt, container: str) -> str:
-    return " ".join(dig(world.inspect(container), "Config", "Healthcheck", "Test", default=[])[1:])
+def beside_shop(config: Any, fault: str, timeout_s: int) -> str:
+    """Return a command that runs the health check of `config` once, in a shop with a fault."""
+    kind, *words = config["Healthcheck"]["Test"]
+    test = shlex.join(["sh", "-c", *words] if kind == "CMD-SHELL" else words)
+    script = (
+        "python shop.py > /tmp/log & until grep -qs listens /tmp/log; do sleep 0.1; done; "
+        f'timeout {timeout_s} "$@" || exit 1'
+    )
+    return f"docker run --rm -e FAULT={fault} shop:1 sh -c '{script}' sh {test}"
+
+
+def expect_notices_hang(world: Attempt, config: Any) -> Verdict:
+    status = world.run(beside_shop(config, "hang", 2)).exit_code
+    return expect(
+        status == 1,
+        expected="a failure, beside a shop that hangs",
+        found=f"exit status {status}",
+        hint="A server that hangs still has its process and its files. Test what a client needs: "
+        "an answer.",
+    )
 
 
 def expect_healthy(world: Attempt, container: str, *, hint: str = "") -> Verdict:
@@ -126,7 +145,7 @@ def _(world: Attempt) -> str | None:
 # Gap: %docker run --name legacy busybox sh -c 'ln -sf ____ /var/app.log; echo "written to a …
 step = chapter.step(
     "log to stdout",
-    hint="Run %docker run --rm busybox ls /dev and give the full path.",
+    hint="Run %docker run --rm busybox:1.38 ls /dev and give the full path.",
     mistakes={
         "null": "/dev/null discards everything.",
         "tty|console": "This container has no terminal. Use the path of the stream.",
@@ -146,7 +165,7 @@ def logs_to_stdout(world: Attempt) -> Verdict:
         "written to a file" in result.stdout,
         expected="`written to a file` on stdout",
         found=found,
-        hint="`%docker run --rm busybox ls /dev` lists a path for each standard stream. Give "
+        hint="`%docker run --rm busybox:1.38 ls /dev` lists a path for each standard stream. Give "
         "the full path.",
     )
 
@@ -310,17 +329,17 @@ def _(world: Attempt) -> str | None:
     return "yes" if "die exit code 3" in world.output else None
 
 
-# %docker run -d --name naive fragile
+# %docker run -d --name naive shop:1
 chapter.step(
     "hang server",
     waits=[
         Wait(
             "the web server to answer",
-            "docker exec naive wget -T 2 -qO- 127.0.0.1",
-            until="fine",
+            "docker exec naive wget -T 2 -qO- 127.0.0.1:8080/health",
+            until="^ok",
             timeout_s=30,
             container="naive",
-        ).before_line("naive wget -qO-")
+        ).before_line("naive wget -qO- 127")
     ],
 )
 
@@ -339,14 +358,14 @@ def _(world: Attempt) -> str | None:
 step = chapter.step(
     "health command",
     hint="A good check does what a client does.",
-    right=["wget -q -O /dev/null http://127.0.0.1:80/"],
+    right=["wget -q -O /dev/null http://127.0.0.1:8080/"],
 )
 
 
 @step.check(
     title="The check passes while the server works",
     wait_s=10,
-    wrong=["wget -T 1 -qO- 127.0.0.1:8080"],
+    wrong=["wget -T 1 -qO- 127.0.0.1"],
 )
 def passes_while_working(world: Attempt) -> Verdict:
     return expect_healthy(
@@ -358,23 +377,10 @@ def passes_while_working(world: Attempt) -> Verdict:
 
 
 @step.check(
-    title="The check fails while the server hangs", wrong=["pidof httpd", "test -f /tmp/index.html"]
+    title="The check fails while the server hangs", wrong=["test -d /proc/1", "test -f shop.py"]
 )
 def fails_while_hanging(world: Attempt) -> Verdict:
-    script = (
-        "echo fine > /tmp/index.html; httpd -f -h /tmp & "
-        "until wget -qO- 127.0.0.1; do sleep 0.1; done; kill -STOP $!; "
-        'timeout 2 sh -c "$1"; echo " $?"'
-    )
-    command = shlex.quote(health_command(world, "watched"))
-    status = world.read(f"docker run --rm busybox sh -c '{script}' sh {command}").split()[-1]
-    return expect(
-        status != "0",
-        expected="a failure, beside a frozen server",
-        found=f"exit status {status}",
-        hint="A frozen server still has its process and its files. Test what a client needs: "
-        "an answer.",
-    )
+    return expect_notices_hang(world, world.inspect("watched")["Config"])
 
 
 # %docker ps --filter name=watched
@@ -416,74 +422,55 @@ def _(world: Attempt) -> str | None:
     return "it only reports the status" if "(unhealthy)" in world.output else None
 
 
+CHECKED = "FROM shop:1\nHEALTHCHECK --timeout=2000ms --interval=10s CMD "
+REQUEST = "wget -q -O /dev/null http://127.0.0.1:8080/ || exit 1"
+
 step = chapter.step(
     "Task 10.2",
-    hint="Run %docker run --help | grep health. You need two of those options.",
-    mistakes={
-        "cmd[ =]test": "Put the check in quotation marks, so that it is one argument.",
-        r"interval[ =]1\s": "A duration needs a unit, such as 1s.",
-    },
-    right=[
-        (
-            '%docker container run --detach --health-interval=1000ms --health-cmd="test -d /tmp '
-            '|| exit 1" --name worker busybox:latest sleep 1d'
-        )
-    ],
-    failing=[
-        (
-            "%docker run -d --name worker --health-cmd 'test -d /tmp' --health-interval 1 busybox "
-            "sleep 1d"
-        )
-    ],
+    hint="You need `FROM` and `HEALTHCHECK`, with two options from the table.",
+    mistakes={"--health-": "In a Dockerfile, the options have no `health-`."},
+    right=[CHECKED + REQUEST],
+    failing=[CHECKED.replace("--", "--health-") + REQUEST],
 )
-step.require_container("worker", "busybox", "sleep 1d")
 
 
 @step.check(
-    title="Its health check runs test -d /tmp",
-    wrong=[
-        (
-            "%docker run -d --name worker --health-cmd 'ls /tmp' --health-interval 1s busybox "
-            "sleep 1d"
-        ),
-        "%docker run -d --name worker --health-cmd test --health-interval 1s busybox sleep 1d",
-    ],
+    title="The image is the shop with a health check",
+    wrong=["FROM shop:1", CHECKED.replace("shop:1", "busybox:1.38") + REQUEST],
 )
-def tests_tmp(world: Attempt) -> Verdict:
-    command = health_command(world, "worker")
-    return expect(
-        command.split()[:3] in (["test", "-d", "/tmp"], ["[", "-d", "/tmp"]),
-        expected="test -d /tmp",
-        found=command or "no health check",
-        hint="`--health-cmd` takes the whole command as one argument.",
+def has_check(world: Attempt) -> Iterator[Verdict]:
+    config = world.image("shop:checked")["Config"]
+    yield expect_equal(
+        config.get("Cmd"),
+        world.image("shop:1")["Config"]["Cmd"],
+        hint="Start from `shop:1`. The check's `CMD` belongs on the line of `HEALTHCHECK`.",
+    )
+    test = dig(config, "Healthcheck", "Test", 1)
+    yield expect(test, expected="a `HEALTHCHECK` with a command", found=test or "none")
+
+
+@step.check(
+    title="The check runs every 10 seconds, for at most 2",
+    wrong=[f"FROM shop:1\nHEALTHCHECK --interval=10s CMD {REQUEST}"],
+)
+def has_timing(world: Attempt) -> Iterator[Verdict]:
+    settings = world.image("shop:checked")["Config"]["Healthcheck"]
+    for name, expected in {"Interval": "10s", "Timeout": "2s"}.items():
+        seconds = (settings.get(name) or 30e9) / 1e9
+        yield expect_equal(f"{seconds:g}s", expected, hint=f"Set `--{name.lower()}`, before `CMD`.")
+
+
+@step.check(title="It passes while the shop works", wrong=[CHECKED + "wget -qO- 127.0.0.1"])
+def passes_in_image(world: Attempt) -> Verdict:
+    return expect_output(
+        world.run(beside_shop(world.image("shop:checked")["Config"], "none", 20)),
+        hint="The image has `wget`, which needs `-O-` here, and the shop listens on port 8080.",
     )
 
 
-@step.check(
-    title="The check runs every second",
-    wrong=["%docker run -d --name worker --health-cmd 'test -d /tmp' busybox sleep 1d"],
-)
-def checks_every_second(world: Attempt) -> Verdict:
-    interval_ns = dig(world.inspect("worker"), "Config", "Healthcheck", "Interval") or 30e9
-    return expect_equal(
-        f"{interval_ns / 1e9:g} s",
-        "1 s",
-        hint="`--health-interval` sets the time between checks. The default is 30 seconds.",
-    )
-
-
-@step.check(
-    title="The container is healthy",
-    wait_s=20,
-    wrong=[
-        (
-            "%docker run -d --name worker --health-cmd 'test -d /tmp && exit 1' --health-interval "
-            "1s busybox sleep 1d"
-        )
-    ],
-)
-def is_healthy(world: Attempt) -> Verdict:
-    return expect_healthy(world, "worker", hint="A check passes if it exits with status 0.")
+@step.check(title="It fails while the shop hangs", wrong=[CHECKED + "test -d /tmp"])
+def fails_in_image(world: Attempt) -> Verdict:
+    return expect_notices_hang(world, world.image("shop:checked")["Config"])
 
 
 # -- Part 10.3 ------------------------------------------------------------------------------------
@@ -533,14 +520,14 @@ chapter.step(
 )
 
 
-# With `--restart always`, a program exits with code 0. The container is …
+# To test `--restart always`, you end the shop with `docker kill`. The container is …
 step = chapter.step(
     "restart always",
     waits=[
         Wait(
             "Docker to react",
-            "docker inspect -f '{{.RestartCount}} restarts' eager",
-            until="^[1-9]",
+            "docker inspect -f '{{.State.Status}} {{.RestartCount}}' eager",
+            until="exited|[1-9]",
             timeout_s=30,
         ).before_line("docker inspect")
     ],
@@ -549,12 +536,12 @@ step = chapter.step(
 
 @step.outcome
 def _(world: Attempt) -> str | None:
-    if re.search(r"^[1-9]\d* restarts", world.output, re.MULTILINE):
-        return "restarted"
-    return None
+    if "exited, 0 restarts" in world.output:
+        return "left stopped"
+    return "restarted" if re.search(r"[1-9]\d* restarts", world.output) else None
 
 
-# %docker run -d --name shop --restart on-failure:2 shop
+# %docker run -d --name shop --restart on-failure:2 -e FAULT=off shop:1
 chapter.step(
     "crashing shop",
     waits=[
@@ -578,17 +565,17 @@ step = chapter.step(
     },
     undo=[
         "docker rm -f shop",
-        "docker run -d --name shop --restart on-failure:2 shop",
+        "docker run -d --name shop --restart on-failure:2 -e FAULT=off shop:1",
         "lab until --timeout 20 Exited -- docker ps -a --filter name=^shop$",
     ],
     right=[
         """
         %docker container rm shop
-        %docker run -d --name=shop --env DATABASE=postgres://db shop:latest
+        %docker run -d --name=shop shop:1
         %docker update --restart=unless-stopped shop
         """
     ],
-    failing=["%docker run -d --name shop --restart unless-stopped -e DATABASE=db shop"],
+    failing=["%docker run -d --name shop --restart unless-stopped shop:1"],
 )
 
 
@@ -597,7 +584,7 @@ step = chapter.step(
     wrong=[
         """
         %docker rm -f shop
-        %docker run -d --name shop --restart unless-stopped -e DATABASE=db busybox sleep 1d
+        %docker run -d --name shop --restart unless-stopped busybox:1.38 sleep 1d
         """
     ],
 )
@@ -605,31 +592,31 @@ def uses_shop(world: Attempt) -> Verdict:
     return expect_image(world.container("shop").image, "shop")
 
 
-@step.check(title="DATABASE has a value", wrong=["%docker restart shop"])
-def has_database(world: Attempt) -> Verdict:
-    value = world.container("shop").env.get("DATABASE")
-    return expect(
-        value,
-        expected="any value",
-        found=value or "none",
-        hint="The log names a variable, which must not be empty. Set it with `-e NAME=VALUE` "
-        "when you create the container.",
+@step.check(title="The shop has no fault", wrong=["%docker restart shop"])
+def has_no_fault(world: Attempt) -> Verdict:
+    return expect_equal(
+        world.container("shop").env.get("FAULT", "none"),
+        "none",
+        hint="The log lists the values of `FAULT`. Only a new container can get another one.",
     )
 
 
 @step.check(
-    title="The shop is running, and its log says ready",
-    wait_s=5,
+    title="The shop is running, and answers",
+    wait_s=10,
     wrong=[
         """
         %docker rm -f shop
-        %docker run -d --name shop --restart unless-stopped -e DATABASE=db shop sleep 1d
+        %docker run -d --name shop --restart unless-stopped shop:1 sleep 1d
         """
     ],
 )
 def is_ready(world: Attempt) -> Iterator[Verdict]:
     yield expect_running(world, "shop")
-    yield expect_in("ready", world.logs("shop").splitlines(), hint="Keep the image's own command.")
+    yield expect_output(
+        world.run("docker exec shop wget -T 2 -qO- 127.0.0.1:8080/health"),
+        hint="Keep the image's own command and port.",
+    )
 
 
 @step.check(
@@ -637,7 +624,7 @@ def is_ready(world: Attempt) -> Iterator[Verdict]:
     wrong=[
         """
         %docker rm -f shop
-        %docker run -d --name shop --restart always -e DATABASE=db shop
+        %docker run -d --name shop --restart always shop:1
         """
     ],
 )
