@@ -14,16 +14,18 @@ from labkit.checks import (
     eventually,
     expect,
     expect_equal,
+    expect_image,
     expect_in,
     expect_service,
     expect_tasks,
-    expect_template,
 )
 
 chapter = Chapter()
 chapter.retire("65a33270")
 chapter.retire("2052612d a07ac640 cf574d92 fabb31a4")
+chapter.retire("11ff3572 4066c98a 4aa26f2a")
 
+CREATE = "%docker service create -d --no-resolve-image"
 FOR_TASKS_OF_WEB_TO_RUN = Wait(
     "the tasks of web to run",
     "docker service ps -f desired-state=running web",
@@ -38,6 +40,15 @@ FOR_TASK_OF_DB_TO_RUN = Wait(
 )
 
 
+def expect_shop(world: Attempt, service: str) -> Verdict:
+    spec = world.service(service).details["Spec"]["TaskTemplate"]["ContainerSpec"]
+    return expect_image(spec["Image"], "shop:1") and expect_equal(
+        spec.get("Args") or [],
+        [],
+        hint="Words after the image replace its command. Options come before it.",
+    )
+
+
 def worker_labels(world: Attempt) -> dict[str, str]:
     return dict(world.details("node", "worker-2")["Spec"].get("Labels") or {})
 
@@ -49,7 +60,7 @@ def spare_membership(world: Attempt) -> Any:
 # -- Part 12.1 ------------------------------------------------------------------------------------
 
 
-# Gap: %docker --context beta run -d --name shop --restart ____ busybox sleep 1d
+# Gap: %docker --context beta run -d --name shop --restart ____ shop:1
 step = chapter.step(
     "restart policy",
     hint="Chapter 10 compares the restart policies. See also --restart in `%docker run --help`.",
@@ -101,7 +112,7 @@ chapter.step(
 )
 
 
-# %docker service create -d --name web --replicas 5 --restart-delay 0s --stop-grace-period …
+# %docker service create -d --name web --replicas 5 …
 chapter.step("create service", waits=[FOR_TASKS_OF_WEB_TO_RUN.after_cell()])
 
 
@@ -121,58 +132,62 @@ def _(world: Attempt) -> str | None:
     return "all on manager-1" if set(used) == {"manager-1"} else None
 
 
+chapter.step(
+    "service logs",
+    waits=[
+        Wait(
+            "all tasks to answer",
+            "labkit load web --seconds 1 --path /health",
+            until=r"^web +[1-9]\d+ +0 ",
+        )
+    ],
+)
+
+
 step = chapter.step(
     "Task 12.1",
-    hint="See `%docker service create --help`. Options come before the image, and the command "
-    "comes after it.",
+    hint="See `%docker service create --help`. Options come before the image.",
     right=[
         """
-        %docker service create -d --name=clock busybox:latest sleep 24h
-        %docker service scale -d clock=2
+        %docker service create -d --name=search shop:1
+        %docker service scale -d search=2
         """
     ],
 )
 
 
-@step.check(
-    title="The service clock exists", wrong=["%docker run -d --name clock busybox sleep 1d"]
-)
-def clock_exists(world: Attempt) -> Verdict:
-    return expect_service(world, "clock")
+@step.check(title="The service search exists", wrong=["%docker run -d --name search shop:1"])
+def search_exists(world: Attempt) -> Verdict:
+    return expect_service(world, "search")
 
 
 @step.check(
-    title="It runs sleep 1d in busybox",
+    title="It runs the shop",
     wrong=[
-        "%docker service create -d --name clock --replicas 2 busybox",
-        "%docker service create -d --name clock busybox sleep 1d --replicas 2",
+        f"{CREATE} --name search --replicas 2 shop:1 sleep 1d",
+        f"{CREATE} --name search shop:1 --replicas 2",
     ],
 )
-def clock_sleeps(world: Attempt) -> Verdict:
-    return expect_template(world, "clock", "busybox", "sleep 1d")
+def search_is_shop(world: Attempt) -> Verdict:
+    return expect_shop(world, "search")
 
 
-@step.check(
-    title="It has two replicas", wrong=["%docker service create -d --name clock busybox sleep 1d"]
-)
-def clock_has_replicas(world: Attempt) -> Verdict:
+@step.check(title="It has two replicas", wrong=[f"{CREATE} --name search shop:1"])
+def search_has_replicas(world: Attempt) -> Verdict:
     return expect_equal(
-        world.service("clock").replicas, 2, hint="`--replicas` sets the number. The default is one."
+        world.service("search").replicas,
+        2,
+        hint="`--replicas` sets the number. The default is one.",
     )
 
 
 @step.check(
     title="Both tasks are running",
     wait_s=30,
-    wrong=[
-        (
-            "%docker service create -d --name clock --replicas 2 --constraint node.role==none "
-            "busybox sleep 1d"
-        )
-    ],
+    wrong=[f"{CREATE} --name search --replicas 2 --constraint node.role==none shop:1"],
 )
-def clock_runs(world: Attempt) -> Verdict:
-    return expect_tasks(world, "clock", 2)
+def search_runs(world: Attempt) -> Verdict:
+    return expect_tasks(world, "search", 2)
 
 
 # -- Part 12.2 ------------------------------------------------------------------------------------
@@ -254,42 +269,32 @@ step = chapter.step(
             "A global job runs once on each node and then ends. An agent must keep running."
         ),
     },
-    right=[
-        (
-            "%docker service create --detach --mode=global --name=agent --entrypoint sleep "
-            "busybox:latest 1d"
-        )
-    ],
-    failing=["%docker service create -d --name agent --global busybox sleep 1d"],
+    right=[("%docker service create --detach --mode=global --name=agent -e MESSAGE=agent shop:1")],
+    failing=[f"{CREATE} --name agent --global shop:1"],
 )
 
 
 @step.check(
     title="The service agent exists",
-    wrong=["%docker service create -d --name agents --mode global busybox sleep 1d"],
+    wrong=[f"{CREATE} --name agents --mode global shop:1"],
 )
 def agent_exists(world: Attempt) -> Verdict:
     return expect_service(world, "agent")
 
 
 @step.check(
-    title="It runs sleep 1d in busybox",
-    wrong=[
-        (
-            "%docker service create -d --name agent --mode global --constraint node.role==worker "
-            "busybox"
-        )
-    ],
+    title="It runs the shop",
+    wrong=[f"{CREATE} --name agent --mode global --constraint node.role==worker shop:1 sleep 1d"],
 )
-def agent_sleeps(world: Attempt) -> Verdict:
-    return expect_template(world, "agent", "busybox", "sleep 1d")
+def agent_is_shop(world: Attempt) -> Verdict:
+    return expect_shop(world, "agent")
 
 
 @step.check(
     title="It is a global service",
     wrong=[
-        "%docker service create -d --name agent --replicas 5 busybox sleep 1d",
-        "%docker service create -d --name agent --mode global-job busybox sleep 1d",
+        f"{CREATE} --name agent --replicas 5 shop:1",
+        f"{CREATE} --name agent --mode global-job shop:1",
     ],
 )
 def agent_is_global(world: Attempt) -> Verdict:
@@ -303,12 +308,7 @@ def agent_is_global(world: Attempt) -> Verdict:
 @step.check(
     title="Every node runs a task",
     wait_s=30,
-    wrong=[
-        (
-            "%docker service create -d --name agent --mode global --constraint node.role==worker "
-            "busybox sleep 1d"
-        )
-    ],
+    wrong=[f"{CREATE} --name agent --mode global --constraint node.role==worker shop:1"],
 )
 def agent_runs_everywhere(world: Attempt) -> Iterator[Verdict]:
     constraints = world.service("agent").constraints
@@ -468,52 +468,30 @@ step = chapter.step(
             "A constraint compares with == or !=. A single = is not valid."
         ),
     },
-    right=[
-        (
-            "%docker service create -d --name cache --replicas=3 --constraint 'node.role != "
-            "manager' busybox sleep 1d"
-        )
-    ],
-    failing=[
-        (
-            "%docker service create -d --name cache --replicas 3 --constraint node.role=worker "
-            "busybox sleep 1d"
-        )
-    ],
+    right=[f"{CREATE} --name cache --replicas=3 --constraint 'node.role != manager' shop:1"],
+    failing=[f"{CREATE} --name cache --replicas 3 --constraint node.role=worker shop:1"],
 )
 
 
 @step.check(
     title="The service cache exists",
-    wrong=[
-        (
-            "%docker service create -d --name caches --replicas 3 --constraint node.role==worker "
-            "busybox sleep 1d"
-        )
-    ],
+    wrong=[f"{CREATE} --name caches --replicas 3 --constraint node.role==worker shop:1"],
 )
 def cache_exists(world: Attempt) -> Verdict:
     return expect_service(world, "cache")
 
 
 @step.check(
-    title="It runs sleep 1d in busybox",
-    wrong=[
-        (
-            "%docker service create -d --name cache --replicas 3 --constraint node.role==worker "
-            "busybox sleep 600"
-        )
-    ],
+    title="It runs the shop",
+    wrong=[f"{CREATE} --name cache --replicas 3 --constraint node.role==worker shop:1 sleep 600"],
 )
-def cache_sleeps(world: Attempt) -> Verdict:
-    return expect_template(world, "cache", "busybox", "sleep 1d")
+def cache_is_shop(world: Attempt) -> Verdict:
+    return expect_shop(world, "cache")
 
 
 @step.check(
     title="It has three replicas",
-    wrong=[
-        "%docker service create -d --name cache --constraint node.role==worker busybox sleep 1d"
-    ],
+    wrong=[f"{CREATE} --name cache --constraint node.role==worker shop:1"],
 )
 def cache_has_replicas(world: Attempt) -> Verdict:
     return expect_equal(
@@ -524,23 +502,14 @@ def cache_has_replicas(world: Attempt) -> Verdict:
 @step.check(
     title="Its constraint admits all workers and no manager",
     wrong=[
-        "%docker service create -d --name cache --replicas 3 busybox sleep 1d",
+        f"{CREATE} --name cache --replicas 3 shop:1",
+        f"{CREATE} --name cache --replicas 3 --constraint node.labels.role==worker shop:1",
+        f"{CREATE} --name cache --replicas 3 --constraint node.hostname==worker-1 shop:1",
         (
-            "%docker service create -d --name cache --replicas 3 --constraint "
-            "node.labels.role==worker busybox sleep 1d"
+            f"{CREATE} --name cache --replicas 3 --constraint node.role==worker "
+            "--constraint node.hostname!=worker-2 shop:1"
         ),
-        (
-            "%docker service create -d --name cache --replicas 3 --constraint "
-            "node.hostname==worker-1 busybox sleep 1d"
-        ),
-        (
-            "%docker service create -d --name cache --replicas 3 --constraint node.role==worker "
-            "--constraint node.hostname!=worker-2 busybox sleep 1d"
-        ),
-        (
-            "%docker service create -d --name cache --replicas 3 --constraint "
-            "node.hostname!=manager-1 busybox sleep 1d"
-        ),
+        f"{CREATE} --name cache --replicas 3 --constraint node.hostname!=manager-1 shop:1",
     ],
 )
 def admits_only_workers(world: Attempt) -> Verdict:
@@ -565,8 +534,8 @@ def admits_only_workers(world: Attempt) -> Verdict:
     wait_s=30,
     wrong=[
         (
-            "%docker service create -d --name cache --replicas 3 --constraint node.role==worker "
-            "--replicas-max-per-node 1 busybox sleep 1d"
+            f"{CREATE} --name cache --replicas 3 --constraint node.role==worker "
+            "--replicas-max-per-node 1 shop:1"
         )
     ],
 )
