@@ -2,6 +2,7 @@
 
 import re
 import shlex
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -13,20 +14,24 @@ from labkit.checks import (
     dig,
     expect,
     expect_equal,
+    expect_image,
     expect_in,
+    expect_no_failures,
     expect_output,
     expect_service,
     expect_tasks,
-    expect_template,
 )
 
 chapter = Chapter()
 chapter.retire("3465ab4b")
 chapter.retire("1532dc40 55f6fe66 6e546fe4 75bf9747 aa0b9bad b1e09a02 b1e09a04 b1e09a05 b1e09a07")
 chapter.retire("b1e09a08 b1e09a10 bcd38d39 bd7ca768 c4115adc e948f515 effefac7")
+chapter.retire("03bc451f 30158e1e 334b0b61 975bd538 cc6776b2 dd78cbc4")
 
 FOR_SHOP_TO_ANSWER = Wait(
-    "the shop to answer", "labkit load shop --seconds 0.3", until=r"^shop +[1-9]\d* +0 "
+    "the shop to answer",
+    "labkit load shop --seconds 0.6 --path /health",
+    until=r"^shop +[1-9]\d+ +0 ",
 )
 FOR_TASK_OF_DB_TO_RUN = Wait(
     "the task of db to run",
@@ -107,15 +112,43 @@ def _(world: Attempt) -> str | None:
     return "some" if share else "none"
 
 
-# Gap: HEALTHCHECK --interval=500ms --retries=5 CMD ____
+VERSION_3 = "FROM shop:1\nENV VERSION=3\nHEALTHCHECK --retries=8 --interval=0.5s CMD "
+REQUEST = "wget -q -O /dev/null http://127.0.0.1:8080/health"
+
 step = chapter.step(
     "health check",
-    hint="A good check does what a client does: it requests a page.",
-    right=['["wget", "-qO-", "127.0.0.1:80"]', "wget -qO- 127.0.0.1/version | grep version"],
+    hint="You need `FROM`, `ENV` and `HEALTHCHECK OPTIONS CMD COMMAND`. The image has `wget`.",
+    right=[VERSION_3 + REQUEST],
 )
 
 
-@step.check(title="The check fails before the shop listens", wrong=["true"])
+@step.check(title="The image is version 3 of the shop", wrong=["FROM shop:1"])
+def is_version_3(world: Attempt) -> Iterator[Verdict]:
+    config = world.image("shop:3")["Config"]
+    yield expect_equal(
+        config.get("Cmd"),
+        world.image("shop:1")["Config"]["Cmd"],
+        hint="Start from `shop:1`. The check's `CMD` belongs on the line of `HEALTHCHECK`.",
+    )
+    yield expect_in("VERSION=3", config["Env"], hint="Write `ENV NAME=VALUE`.")
+
+
+@step.check(
+    title="A health check runs every 500 ms, with 8 retries",
+    wrong=[VERSION_3.replace(" --interval=0.5s", "") + REQUEST],
+)
+def has_timing(world: Attempt) -> Verdict:
+    settings = dig(world.image("shop:3"), "Config", "Healthcheck")
+    found = "no health check"
+    if settings:
+        interval_ms = (settings.get("Interval") or 30e9) / 1e6
+        found = f"--interval={interval_ms:g}ms --retries={settings.get('Retries') or 3}"
+    return expect_equal(
+        found, "--interval=500ms --retries=8", hint="The form is `HEALTHCHECK OPTIONS CMD COMMAND`."
+    )
+
+
+@step.check(title="The check fails before the shop listens", wrong=[VERSION_3 + "true"])
 def fails_without_server(world: Attempt) -> Verdict:
     result = world.run(f"docker run --rm --no-healthcheck shop:3 timeout 5 {health_test(world)}")
     return expect(
@@ -128,21 +161,22 @@ def fails_without_server(world: Attempt) -> Verdict:
 
 @step.check(
     title="It succeeds every time while the shop answers",
-    wrong=["wget -qO- http://127.0.0.1:8080", "wget -q http://127.0.0.1"],
+    wrong=[VERSION_3 + "wget -qO- 127.0.0.1", VERSION_3 + "wget -q 127.0.0.1:8080/health"],
 )
 def succeeds_with_server(world: Attempt) -> Verdict:
-    script = 'echo "shop, version 3" > /www/version; httpd -h /www; "$@" && "$@"'
+    script = (
+        "python shop.py > /tmp/log & until grep -qs listens /tmp/log; do sleep 0.1; done; "
+        '"$@" && "$@"'
+    )
     result = world.run(
-        f"docker run --rm --no-healthcheck shop:3 timeout 10 sh -c '{script}' "
+        f"docker run --rm --no-healthcheck shop:3 timeout 20 sh -c '{script}' "
         f"sh {health_test(world)}"
     )
     hint = ""
-    if "File exists" in result.output:
-        hint = (
-            "`wget` saves the page, and fails when that file exists. Use `-O /dev/null` or `-O-`."
-        )
+    if "can't open" in result.output:
+        hint = "`wget` tries to save the page in a file. Use `-O /dev/null` or `-O-`."
     elif re.search("refused|bad address", result.output):
-        hint = "The check runs inside the container, so the shop is at `127.0.0.1`, port 80."
+        hint = "The check runs inside the container, so the shop is at `127.0.0.1`, port 8080."
     return expect_output(result, hint=hint)
 
 
@@ -155,7 +189,7 @@ def _(world: Attempt) -> str | None:
     share = failed_share(world)
     if share is None:
         return None
-    return "none, or almost none" if share <= 0.02 else "many"
+    return "some" if share else "none"
 
 
 step = chapter.step(
@@ -213,14 +247,14 @@ def order_keeps_shop(world: Attempt) -> Verdict:
 # -- Part 14.2 ------------------------------------------------------------------------------------
 
 
-# You roll out version 4 and do not watch the update. How many clients get the 404 error?
+# You roll out version 4 and do not watch the update. How many clients get the 500 error?
 step = chapter.step("broken version")
 
 
 @step.outcome
 def _(world: Attempt) -> str | None:
     share = failed_share(world)
-    has_errors = "answered 404" in world.output
+    has_errors = "answered 500" in world.output
     if share is None:
         return None
     if "update paused" in world.output and not has_errors:
@@ -422,17 +456,39 @@ def keeps_file_name(world: Attempt) -> Verdict:
 chapter.step("read new secret", waits=[FOR_TASK_OF_DB_TO_RUN])
 
 
-# Gap: deploy: {replicas: 3}
+STACK = """\
+secrets:
+  password: {external: true, name: db-password-2}
+services:
+  shop:
+    image: shop:3
+    deploy: {mode: replicated, replicas: 3}
+    secrets: [password]
+    ports: ["$SHOP_PORT:8080"]"""
+
 step = chapter.step(
-    "stack replicas",
-    hint="A service's Swarm settings go below the key deploy.",
-    mistakes={"^replicas": "replicas is a Swarm setting, so it belongs below deploy."},
-    right=["deploy:\n      mode: replicated\n      replicas: 3"],
-    failing=["replicas: 3"],
+    "stack file",
+    hint="The top-level keys are `services` and `secrets`. The service needs `image`, `ports`, "
+    "`deploy` and `secrets`.",
+    right=[STACK],
+    failing=[STACK.replace("deploy: {mode: replicated, replicas: 3}", "replicas: 3")],
 )
 
 
-@step.check(title="town_shop has three replicas", wrong=["deploy: {mode: global}"])
+@step.check(
+    title="town_shop runs shop:3 with the secret",
+    wrong=[STACK.replace("    secrets: [password]\n", "")],
+)
+def has_image_and_secret(world: Attempt) -> Verdict:
+    spec = container_spec(world, "town_shop")
+    return expect_image(spec["Image"], "shop:3") and expect_in(
+        "db-password-2",
+        [secret["SecretName"] for secret in spec.get("Secrets") or []],
+        hint="Declare the secret at the top level, and list it in the service.",
+    )
+
+
+@step.check(title="It has three replicas", wrong=[STACK.replace(", replicas: 3", "")])
 def has_replicas(world: Attempt) -> Verdict:
     return expect_equal(
         world.service("town_shop").replicas,
@@ -441,18 +497,23 @@ def has_replicas(world: Attempt) -> Verdict:
     )
 
 
-# %docker stack ps town
-chapter.step(
-    "stack tasks",
-    waits=[
-        Wait(
-            "the tasks of town to run",
-            "docker stack ps -f desired-state=running town",
-            until="Running +Running",
-            count=4,
-        )
-    ],
+@step.check(
+    title="It answers every request on SHOP_PORT", wait_s=30, wrong=[STACK.replace("8080", "80")]
 )
+def stack_answers(world: Attempt) -> Iterator[Verdict]:
+    ports = dig(world.service("town_shop").details, "Spec", "EndpointSpec", "Ports", default=[])
+    published = [f"{port.get('PublishedPort', '')}:{port['TargetPort']}" for port in ports]
+    expected = f"{world.variables['port']}:8080"
+    yield expect(
+        published == [expected],
+        expected=expected,
+        found=", ".join(published) or "no published port",
+        hint="`${SHOP_PORT}` comes before the colon, and the container's port after it.",
+        final=True,
+    )
+    yield expect_tasks(world, "town_shop", 3)
+    [load] = world.rows("lab load town_shop --seconds 2")
+    yield expect_no_failures(int(load["ANSWERED"]), int(load["FAILED"]))
 
 
 step = chapter.step(
@@ -468,17 +529,17 @@ step = chapter.step(
     right=[
         (
             "%docker service create -d --name banner "
-            "--config=target=/etc/motd,src=greeting,mode=0444 busybox:latest sleep 1d"
+            "--config=target=/etc/motd,src=greeting,mode=0444 -e MESSAGE_FILE=/etc/motd shop:1"
         )
     ],
     failing=[
         (
             "%docker service create -d --name banner --secret source=greeting,target=/etc/motd "
-            "busybox sleep 1d"
+            "shop:1"
         ),
         (
             "%docker service create -d --name banner --config-add "
-            "source=greeting,target=/etc/motd busybox sleep 1d"
+            "source=greeting,target=/etc/motd shop:1"
         ),
     ],
 )
@@ -487,10 +548,7 @@ step = chapter.step(
 @step.check(
     title="The service banner exists",
     wrong=[
-        (
-            "%docker service create -d --name motd --config source=greeting,target=/etc/motd "
-            "busybox sleep 1d"
-        )
+        ("%docker service create -d --name motd --config source=greeting,target=/etc/motd shop:1")
     ],
 )
 def banner_exists(world: Attempt) -> Verdict:
@@ -498,7 +556,7 @@ def banner_exists(world: Attempt) -> Verdict:
 
 
 @step.check(
-    title="It runs sleep 1d in busybox",
+    title="Its image is shop:1",
     wrong=[
         (
             "%docker service create -d --name banner --config source=greeting,target=/etc/motd "
@@ -506,13 +564,13 @@ def banner_exists(world: Attempt) -> Verdict:
         )
     ],
 )
-def banner_sleeps(world: Attempt) -> Verdict:
-    return expect_template(world, "banner", "busybox", "sleep 1d")
+def banner_is_shop(world: Attempt) -> Verdict:
+    return expect_image(container_spec(world, "banner")["Image"], "shop:1")
 
 
 @step.check(
     title="It has the config greeting",
-    wrong=["%docker service create -d --name banner busybox sleep 1d"],
+    wrong=["%docker service create -d --name banner shop:1"],
 )
 def has_config(world: Attempt) -> Verdict:
     configs = container_spec(world, "banner").get("Configs") or []
@@ -525,7 +583,7 @@ def has_config(world: Attempt) -> Verdict:
 
 @step.check(
     title="The config is at /etc/motd",
-    wrong=["%docker service create -d --name banner --config greeting busybox sleep 1d"],
+    wrong=["%docker service create -d --name banner --config greeting shop:1"],
 )
 def config_is_motd(world: Attempt) -> Verdict:
     configs = container_spec(world, "banner")["Configs"]
@@ -537,12 +595,21 @@ def config_is_motd(world: Attempt) -> Verdict:
 
 
 @step.check(
+    title="MESSAGE_FILE names that file",
+    wrong=["%docker service create -d --name banner --config src=greeting,target=/etc/motd shop:1"],
+)
+def reads_motd(world: Attempt) -> Verdict:
+    variables = container_spec(world, "banner").get("Env") or []
+    return expect_in("MESSAGE_FILE=/etc/motd", variables, hint="Set the variable with `-e`.")
+
+
+@step.check(
     title="Its task is running",
     wait_s=30,
     wrong=[
         (
             "%docker service create -d --name banner --config source=greeting,target=/etc/motd "
-            "--constraint node.role==none busybox sleep 1d"
+            "--constraint node.role==none -e MESSAGE_FILE=/etc/motd shop:1"
         )
     ],
 )
