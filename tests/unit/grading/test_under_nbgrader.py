@@ -26,6 +26,7 @@ from labkit.sandbox.temporary_lab import wait_for_abandoned_labs
 class Notebook:
     """As much of a notebook as `%check` uses; `guard` swallows what went wrong, as the real one."""
 
+    shell = None
     session = SimpleNamespace(ensure=lambda: None)
 
     def parse(self, text: str) -> Any:
@@ -46,9 +47,9 @@ def report(score: float) -> Report:
 @pytest.mark.parametrize("score", [0.0, 2.5, 4.0])
 def test_a_check_is_worth_its_points(monkeypatch: pytest.MonkeyPatch, score: float) -> None:
     monkeypatch.setattr(instant, "check", lambda name: report(score))
-    assert run_check(Notebook(), "", keep=False) is None
+    assert run_check(Notebook(), "01", keep=False) is None
     monkeypatch.setenv("NBGRADER_EXECUTION", "autograde")
-    assert repr(run_check(Notebook(), "", keep=False)) == repr(score)
+    assert repr(run_check(Notebook(), "01", keep=False)) == repr(score)
 
 
 def test_checks_that_cannot_run_are_an_error(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -58,7 +59,7 @@ def test_checks_that_cannot_run_are_an_error(monkeypatch: pytest.MonkeyPatch) ->
     monkeypatch.setattr(instant, "check", fail)
     monkeypatch.setenv("NBGRADER_EXECUTION", "autograde")
     with pytest.raises(CommandError, match="no points"):
-        run_check(Notebook(), "", keep=False)
+        run_check(Notebook(), "01", keep=False)
 
 
 def test_each_notebook_has_a_lab_that_goes_with_it() -> None:

@@ -183,18 +183,18 @@ def test_a_report_shows_itself_as_text_html_and_data_without_hidden_checks() -> 
     bundle = report.visible()._repr_mimebundle_()
     assert bundle[MIME_TYPE]["max"] == 1
     assert "&lt;b&gt;" in bundle["text/html"]
-    assert "<b>open" in bundle["text/html"]
-    assert "expected   <b>" in bundle["text/plain"]
+    assert "not met: open" in bundle["text/html"]
+    assert "expected: <b>" in bundle["text/plain"]
     assert "SECRET" not in repr(bundle)
     assert "covert" not in repr(bundle)
     assert (report.score, report.max_score) == (0, 2)
 
 
-def test_the_look_command_can_run_in_a_cell() -> None:
+def test_the_look_command_is_shown() -> None:
     failing_check = Check(
         "a", lambda w: expect(False, expected="x", found="y", look="docker ps -a"), "t"
     )
-    assert "%docker ps -a" in run_all("07", [failing_check], world())._repr_html_()
+    assert "docker ps -a" in run_all("07", [failing_check], world())._repr_html_()
 
 
 def test_long_values_are_clipped_in_a_verdict() -> None:

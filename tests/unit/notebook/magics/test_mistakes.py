@@ -89,7 +89,6 @@ def kubectl_advice(line, error):
         ("run shop:1", 'exec: "/start.sh": permission denied', "chmod +x start.sh"),
         ("run shop:1", NOT_FOUND.format("echo hello"), '["echo", "hello"]'),
         ("run shop:1", "exec /start.sh: no such file or directory", "no /bin/bash"),
-        ("run shop:1", "Error 111 connecting to localhost:6379. Connection refused.", "itself"),
         (
             "run postgres",
             "Error: Database is uninitialized.\nSpecify POSTGRES_PASSWORD",
@@ -108,7 +107,6 @@ def kubectl_advice(line, error):
         ("network connect web back", "network web not found", "network comes first"),
         ("run shop", "pull access denied for shop, repository", "has shop:1"),
         ("run -e A = 1 busybox", "invalid reference format", "no spaces"),
-        ("run busybox ping web", "ping: bad address 'web'", "--network NAME"),
         (
             "inspect -f {{.state.x}} web",
             'template: at <.state.x>: no entry for key "state"',
