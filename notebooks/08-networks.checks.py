@@ -12,25 +12,24 @@ from labkit.checks import (
     dig,
     expect,
     expect_equal,
-    expect_image,
     expect_in,
-    expect_running,
 )
 
 chapter = Chapter()
 chapter.retire("34ff23a1")
 chapter.retire("402126a7 5c1e08a2 5c1e08a4 5c250f03 72374034 97154821 ca7dcb0e e47a28b7")
 chapter.retire("b41b6e28")
+chapter.retire("1fa6cde8 5d82881f 873074a2")
 
 FOR_DB_TO_ANSWER = Wait(
     "`db` to answer",
-    "docker exec db wget -T 2 -qO- http://127.0.0.1",
+    "docker exec db wget -T 2 -qO- http://127.0.0.1:8080",
     until="order",
     container="db",
 )
 FOR_SITE_TO_ANSWER = Wait(
     "`site` to answer",
-    "docker exec site wget -T 2 -qO- http://127.0.0.1",
+    "docker exec site wget -T 2 -qO- http://127.0.0.1:8080",
     until="welcome",
     container="site",
 )
@@ -53,7 +52,7 @@ def published_ports(world: Attempt, container: str) -> dict[str, Any]:
 # -- Part 08.1 ------------------------------------------------------------------------------------
 
 
-# %docker run -d --name db busybox sh -c 'echo "order 1: bread" > /tmp/index.html; httpd -f -h …
+# %docker run -d --name db …
 chapter.step("default bridge", waits=[FOR_DB_TO_ANSWER.after_cell()])
 
 
@@ -63,7 +62,7 @@ step = chapter.step(
     waits=[
         Wait(
             "`cache` to answer",
-            "docker exec cache wget -T 2 -qO- http://127.0.0.1",
+            "docker exec cache wget -T 2 -qO- http://127.0.0.1:8080",
             until="cache",
             container="cache",
         ).before_line("wget -T"),
@@ -200,19 +199,19 @@ def _(world: Attempt) -> str | None:
     )
 
 
-# %docker run -d --name s1 --network front --network-alias search busybox sh -c 'echo s1 > …
+# %docker run -d --name s1 --network front --network-alias search …
 chapter.step(
     "aliases",
     waits=[
         Wait(
             "`s1` to answer",
-            "docker exec s1 wget -T 2 -qO- http://127.0.0.1",
+            "docker exec s1 wget -T 2 -qO- http://127.0.0.1:8080",
             until="s1",
             container="s1",
         ).after_cell(),
         Wait(
             "`s2` to answer",
-            "docker exec s2 wget -T 2 -qO- http://127.0.0.1",
+            "docker exec s2 wget -T 2 -qO- http://127.0.0.1:8080",
             until="s2",
             container="s2",
         ).after_cell(),
@@ -236,7 +235,7 @@ step = chapter.step(
     "Task 08.2",
     hint="Search the options with `%docker run --help | grep network`.",
     mistakes={
-        r"busybox\s+-": (
+        r"shop:1\s+-": (
             "Options go before the image name. Everything after it is the container's command."
         ),
         r"(?s)\A(?!.*--net(work)?[ =]).*--net(work)?-alias": (
@@ -244,28 +243,28 @@ step = chapter.step(
         ),
     },
     right=[
-        "%docker run -d --name worker --network name=back,alias=jobs busybox sleep 1d",
+        "%docker run -d --name worker --network name=back,alias=jobs shop:1",
         """
-        %docker run -d --name worker busybox sleep 1d
+        %docker run -d --name worker shop:1
         %docker network connect --alias jobs back worker
         %docker network disconnect bridge worker
         """,
     ],
 )
 
-step.require_container("worker", "busybox", "sleep 1d")
+step.require_container("worker", "shop:1", "python shop.py")
 
 
 @step.check(
     title="it is only on the network `back`",
     wrong=[
         """
-        %docker run -d --name worker busybox sleep 1d
+        %docker run -d --name worker shop:1
         %docker network connect --alias jobs back worker
         """,
-        "%docker run -d --name worker --network front --network-alias jobs busybox sleep 1d",
+        "%docker run -d --name worker --network front --network-alias jobs shop:1",
         """
-        %docker run -d --name worker --network back --network-alias jobs busybox sleep 1d
+        %docker run -d --name worker --network back --network-alias jobs shop:1
         %docker network connect front worker
         """,
     ],
@@ -280,7 +279,7 @@ def is_only_on_back(world: Attempt) -> Verdict:
 
 @step.check(
     title="it has the alias `jobs` there",
-    wrong=["%docker run -d --name worker --network back --hostname jobs busybox sleep 1d"],
+    wrong=["%docker run -d --name worker --network back --hostname jobs shop:1"],
 )
 def has_alias(world: Attempt) -> Verdict:
     return expect_in(
@@ -294,33 +293,29 @@ def has_alias(world: Attempt) -> Verdict:
 # -- Part 08.3 ------------------------------------------------------------------------------------
 
 
-# Gap: %docker run -d --name site --network front ____ busybox sh -c 'echo welcome > …
+# Gap: %docker run -d --name site --network front ____ …
 step = chapter.step(
     "publish port",
     hint="See `--publish` in `%docker run --help`. Give it only the container's port.",
     mistakes={
-        "^--expose[ =]80$": "`--expose` only documents a port. It does not publish it.",
-        "^-P$": (
-            "`-P` publishes the ports that the image declares with `EXPOSE`, and `busybox` "
-            "declares none."
-        ),
+        "^--expose[ =]8080$": "`--expose` only documents a port. It does not publish it.",
     },
-    right=["--publish=80/tcp", "-P --expose 80"],
+    right=["--publish=8080/tcp", "-P"],
 )
 
 
-@step.check(title="port 80 is published", wrong=["--expose 80", "-P", "-p 8080"])
-def site_publishes_80(world: Attempt) -> Verdict:
+@step.check(title="port 8080 is published", wrong=["--expose 8080", "-p 9000"])
+def site_publishes_port(world: Attempt) -> Verdict:
     return expect_in(
-        "80/tcp",
+        "8080/tcp",
         list(published_ports(world, "site")),
-        hint="`docker port` lists no port 80. Publish it with `-p`.",
+        hint="`docker port` lists no port 8080. Publish it with `-p`.",
     )
 
 
-@step.check(title="Docker picks the host's port", wrong=["-p {labkit.free_port('site')}:80"])
+@step.check(title="Docker picks the host's port", wrong=["-p {labkit.free_port('site')}:8080"])
 def docker_picks_port(world: Attempt) -> Verdict:
-    bindings = dig(world.inspect("site"), "HostConfig", "PortBindings", "80/tcp", default=[])
+    bindings = dig(world.inspect("site"), "HostConfig", "PortBindings", "8080/tcp", default=[])
     chosen = {binding["HostPort"] for binding in bindings} - {"", "0"}
     return expect(
         not chosen,
@@ -330,7 +325,7 @@ def docker_picks_port(world: Attempt) -> Verdict:
     )
 
 
-# %lab open site:80
+# %lab open site:8080
 chapter.step("open site", waits=[FOR_SITE_TO_ANSWER])
 
 
@@ -359,60 +354,28 @@ step = chapter.step(
     "Task 08.3",
     hint="See `--publish` in `%docker run --help`. An empty host port still needs both colons.",
     mistakes={
-        r"busybox\s+-": (
+        r"shop:1\s+-": (
             "Options go before the image name. Everything after it is the container's command."
         ),
-        r"127\.0\.0\.1:80\s": (
+        r"127\.0\.0\.1:8080\s": (
             "With one colon, Docker reads the address as a host port. Use two colons."
         ),
     },
-    right=[
-        (
-            "%docker run -d --publish=127.0.0.1:0:80/tcp --name admin --network front busybox "
-            "httpd -f -p 80"
-        )
-    ],
-    failing=["%docker run -d --name admin -p 127.0.0.1:80 busybox httpd -f"],
+    right=["%docker run -d --publish=127.0.0.1:0:8080/tcp --name admin --network front shop:1"],
+    failing=["%docker run -d --name admin -p 127.0.0.1:8080 shop:1"],
 )
+
+
+step.require_container("admin", "shop:1", "python shop.py")
 
 
 @step.check(
-    title="a container named `admin` is running",
-    wrong=["%docker run -d --name admin -p 127.0.0.1::80 busybox httpd\n%docker wait admin"],
+    title="its port 8080 is published",
+    wrong=["%docker run -d --name admin -p 127.0.0.1::9000 shop:1"],
 )
-def admin_runs(world: Attempt) -> Verdict:
-    return expect_running(world, "admin")
-
-
-@step.check(
-    title="its image is `busybox`",
-    wrong=["%docker run -d --name admin -p 127.0.0.1::80 alpine sleep 1d"],
-)
-def admin_uses_busybox(world: Attempt) -> Verdict:
-    return expect_image(world.container("admin").image, "busybox")
-
-
-@step.check(
-    title="its command is `httpd -f`",
-    wrong=["%docker run -d --name admin -p 127.0.0.1::80 busybox sleep 1d"],
-)
-def admin_runs_httpd(world: Attempt) -> Verdict:
-    command = " ".join(world.container("admin").command)
-    return expect(
-        re.search(r"\bhttpd\b.* -\w*f", command),
-        expected="httpd -f",
-        found=command,
-        hint="The command follows the image name, and must be `httpd -f`.",
-    )
-
-
-@step.check(
-    title="its port 80 is published",
-    wrong=["%docker run -d --name admin -p 127.0.0.1::8080 busybox httpd -f"],
-)
-def admin_publishes_80(world: Attempt) -> Verdict:
+def admin_publishes_port(world: Attempt) -> Verdict:
     return expect_in(
-        "80/tcp",
+        "8080/tcp",
         list(published_ports(world, "admin")),
         hint="The container's port comes last in the value of `-p`.",
     )
@@ -421,12 +384,12 @@ def admin_publishes_80(world: Attempt) -> Verdict:
 @step.check(
     title="it is published only on `127.0.0.1`",
     wrong=[
-        "%docker run -d --name admin -p 80 busybox httpd -f",
-        "%docker run -d --name admin -p 127.0.0.1::80 -p 80 busybox httpd -f",
-        "%docker run -d --name admin -p 0.0.0.0::80 busybox httpd -f",
+        "%docker run -d --name admin -p 8080 shop:1",
+        "%docker run -d --name admin -p 127.0.0.1::8080 -p 8080 shop:1",
+        "%docker run -d --name admin -p 0.0.0.0::8080 shop:1",
     ],
 )
 def is_only_on_loopback(world: Attempt) -> Verdict:
-    addresses = {binding["HostIp"] for binding in published_ports(world, "admin")["80/tcp"]}
+    addresses = {binding["HostIp"] for binding in published_ports(world, "admin")["8080/tcp"]}
     hint = "Each `-p` needs the host address. `0.0.0.0`, the default, means all interfaces."
     return expect_equal(addresses, {"127.0.0.1"}, hint=hint)

@@ -2,6 +2,7 @@
 
 import json
 import re
+import shlex
 from collections.abc import Iterator
 from typing import Any
 
@@ -12,6 +13,7 @@ from labkit.checks import (
     Wait,
     dig,
     expect,
+    expect_available,
     expect_command,
     expect_equal,
     expect_image,
@@ -20,13 +22,13 @@ from labkit.checks import (
     expect_running,
     expect_service,
     expect_tasks,
-    expect_template,
 )
 
 chapter = Chapter()
 chapter.retire("5fc1c20b")
 chapter.retire("2283e4fe 23085600 254bf649 45b32208 48cfc374 4cb96e51 5136932f 560bf66e 5c1e13a2")
 chapter.retire("73b2916a 7db56b7b c4115adc c8855ed6 df98db15 fbf9b219")
+chapter.retire("28adb0f6 8398e0ca")
 
 WORKERS = ("worker-1", "worker-2")
 
@@ -292,8 +294,8 @@ chapter.step(
     waits=[
         Wait(
             "both tasks to reply from worker-1",
-            "docker exec ann sh -c 'for i in $(seq 12); do timeout 1 wget -qO- http://web; "
-            "done | sort -u'",
+            "docker exec ann sh -c 'for i in $(seq 12); do timeout 1 wget -qO- "
+            "http://web:8080/hostname; done | sort -u'",
             until="on-worker-1",
             count=2,
             container="ann",
@@ -400,7 +402,8 @@ chapter.step(
     waits=[
         Wait(
             "web to answer",
-            "docker exec ann sh -c 'for i in $(seq 10); do timeout 2 wget -qO- http://web; done'",
+            "docker exec ann sh -c 'for i in $(seq 10); do timeout 2 wget -qO- "
+            "http://web:8080/hostname; done'",
             until="-on-",
             count=10,
             container="ann",
@@ -409,15 +412,41 @@ chapter.step(
 )
 
 
+# %docker network create -d overlay --attachable --opt encrypted secure
+chapter.step(
+    "encrypted overlay",
+    waits=[
+        Wait(
+            "vault to answer",
+            "docker exec bea timeout 2 wget -qO- http://vault:8080/hostname",
+            until="gold",
+            container="bea",
+        ).before_line("exec bea")
+    ],
+)
+
+
+# `bea` fetches a page from `vault`. Whose addresses can you still read in the capture?
+step = chapter.step("encrypted capture")
+
+
+@step.outcome
+def _(world: Attempt) -> str | None:
+    if "GET /" in world.output:
+        return "the containers' and the nodes'"
+    return "only the nodes'" if " ESP " in world.output else None
+
+
 # The tasks of `web` run only on workers. A client outside the overlay connects to the …
 step = chapter.step(
     "routing mesh",
     waits=[
         Wait(
             "the published port to open",
-            "docker --context worker-2 run --rm busybox timeout 5 "
-            "wget -qO- http://{manager_ip}:{port}",
+            "docker --context worker-2 run --rm busybox:1.38 sh -c 'for i in $(seq 30); "
+            "do timeout 2 wget -qO- $0 || break; done' http://{manager_ip}:{port}/hostname",
             until="on-worker",
+            count=30,
         ).before_line("wget")
     ],
 )
@@ -426,31 +455,6 @@ step = chapter.step(
 @step.outcome
 def _(world: Attempt) -> str | None:
     return "a task on a worker replies" if "-on-worker-" in world.output else None
-
-
-# %docker network create -d overlay --attachable --opt encrypted secure
-chapter.step(
-    "encrypted overlay",
-    waits=[
-        Wait(
-            "vault to answer",
-            "docker exec bea timeout 2 wget -qO- http://vault",
-            until="gold",
-            container="bea",
-        ).before_line("exec bea")
-    ],
-)
-
-
-# `bea` fetches a page from `vault`. What does the capture reveal now?
-step = chapter.step("encrypted capture")
-
-
-@step.outcome
-def _(world: Attempt) -> str | None:
-    if "GET /" in world.output:
-        return "the HTTP request and response"
-    return "only that two nodes exchange packets" if " ESP " in world.output else None
 
 
 step = chapter.step(
@@ -466,19 +470,16 @@ step = chapter.step(
     right=[
         (
             "%docker service create -d --name direct --replicas 2 --network back --endpoint-mode "
-            "dnsrr busybox sleep 1d"
+            "dnsrr shop:1"
         ),
         (
             "%docker service create -d --name direct --endpoint-mode=dnsrr --network name=back "
-            "busybox sleep 1d\n"
+            "shop:1\n"
             "%docker service scale -d direct=2"
         ),
     ],
     failing=[
-        (
-            "%docker service create -d --name direct --replicas 2 --network back --mode dnsrr "
-            "busybox sleep 1d"
-        )
+        ("%docker service create -d --name direct --replicas 2 --network back --mode dnsrr shop:1")
     ],
 )
 
@@ -489,7 +490,7 @@ step = chapter.step(
         (
             "%docker service create -d --name directly --replicas 2 --network back "
             "--endpoint-mode dnsrr \\\n"
-            "    busybox sleep 1d"
+            "    shop:1"
         )
     ],
 )
@@ -498,7 +499,7 @@ def direct_exists(world: Attempt) -> Verdict:
 
 
 @step.check(
-    title="It runs sleep 1d in busybox",
+    title="Its image is shop:1",
     wrong=[
         r"""
         %docker service create -d --name direct --replicas 2 --network back --endpoint-mode dnsrr \
@@ -506,18 +507,14 @@ def direct_exists(world: Attempt) -> Verdict:
         """
     ],
 )
-def direct_sleeps(world: Attempt) -> Verdict:
-    return expect_template(world, "direct", "busybox", "sleep 1d")
+def direct_is_shop(world: Attempt) -> Verdict:
+    spec = world.service("direct").details["Spec"]["TaskTemplate"]["ContainerSpec"]
+    return expect_image(spec["Image"], "shop:1")
 
 
 @step.check(
     title="It has two replicas",
-    wrong=[
-        (
-            "%docker service create -d --name direct --network back --endpoint-mode dnsrr busybox "
-            "sleep 1d"
-        )
-    ],
+    wrong=[("%docker service create -d --name direct --network back --endpoint-mode dnsrr shop:1")],
 )
 def has_replicas(world: Attempt) -> Verdict:
     return expect_equal(
@@ -529,12 +526,7 @@ def has_replicas(world: Attempt) -> Verdict:
 
 @step.check(
     title="It is on the network back",
-    wrong=[
-        (
-            "%docker service create -d --name direct --replicas 2 --endpoint-mode dnsrr busybox "
-            "sleep 1d"
-        )
-    ],
+    wrong=[("%docker service create -d --name direct --replicas 2 --endpoint-mode dnsrr shop:1")],
 )
 def is_on_back(world: Attempt) -> Verdict:
     attachments = dig(
@@ -550,7 +542,7 @@ def is_on_back(world: Attempt) -> Verdict:
 
 @step.check(
     title="It has no virtual IP",
-    wrong=["%docker service create -d --name direct --replicas 2 --network back busybox sleep 1d"],
+    wrong=["%docker service create -d --name direct --replicas 2 --network back shop:1"],
 )
 def has_no_vip(world: Attempt) -> Verdict:
     return expect_equal(
@@ -562,12 +554,12 @@ def has_no_vip(world: Attempt) -> Verdict:
 
 
 @step.check(
-    title="Its name resolves to both tasks",
+    title="Its name resolves to both tasks, and they answer",
     wait_s=30,
     wrong=[
         r"""
         %docker service create -d --name direct --replicas 2 --network back --endpoint-mode dnsrr \
-            --constraint node.role==none busybox sleep 1d
+            --constraint node.role==none shop:1
         """
     ],
 )
@@ -575,3 +567,6 @@ def resolves_to_tasks(world: Attempt) -> Iterator[Verdict]:
     yield expect_tasks(world, "direct", 2)
     count = world.run("docker exec ann nslookup direct").stdout.count("\nAddress: ")
     yield expect_equal(f"{count} addresses", "2 addresses")
+    yield expect_available(
+        lambda argv: world.run("docker exec ann " + shlex.join(argv)), "http://direct:8080"
+    )

@@ -28,8 +28,8 @@ chapter.step(
     waits=[
         Wait(
             "`site` to answer",
-            "docker exec site netstat -ltn",
-            until=":80 ",
+            "docker logs site",
+            until="listens",
             container="site",
         ).before_line("tc qdisc")
     ],
@@ -41,7 +41,7 @@ step = chapter.step(
     hint="Start from the first cell of this appendix. `%docker run --help | grep address` shows "
     "the missing option.",
     mistakes={
-        r"busybox\s+-": (
+        r"busybox\S*\s+-": (
             "Options go before the image name. Everything after it is the container's command."
         )
     },
