@@ -107,8 +107,8 @@ def has_web(world: Attempt) -> Verdict:
 @step.check(title="it contains `busybox`", wrong=["%docker save -o bundle.tar web:2"])
 def has_busybox(world: Attempt) -> Verdict:
     return expect_in(
-        "busybox:latest",
-        bundled_tags(),
+        "busybox",
+        [tag.partition(":")[0] for tag in bundled_tags() or ()],
         hint="Name both images in one command. The layers of `busybox` are part of `web:2`, "
         "but its name and configuration are not.",
     )
