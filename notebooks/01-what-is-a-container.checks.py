@@ -8,6 +8,7 @@ from labkit.checks import Attempt, Chapter, Verdict, expect, expect_all, expect_
 chapter = Chapter()
 chapter.retire("2d03a2a9")
 chapter.retire("0762f8bc 113b0970 4ec93c1d 50636d37 56a82073 5ebdb67b 8071285f a7bf0aa5 b4443385")
+chapter.retire("b8039765 b8fc28da")
 
 
 def listed_processes(world: Attempt) -> list[dict[str, str]]:
@@ -50,18 +51,13 @@ def shows_the_host(world: Attempt) -> Verdict:
     )
 
 
-# The box changes its root to the BusyBox directory. What does `ls /` show?
+# The box changes its root. Which program runs when it calls `ls`?
 step = chapter.step("chroot")
 
 
 @step.outcome
 def _(world: Attempt) -> str | None:
-    on_host, in_box = (
-        set(text.split()) for text in world.output.removeprefix("on the host:").split("in the box:")
-    )
-    if in_box == on_host:
-        return "the host's files"
-    return "only the BusyBox files" if {"bin", "etc"} <= in_box else None
+    return "BusyBox's ls" if "BusyBox v" in world.output else None
 
 
 # The box sets the hostname inside its chroot. Where does the hostname change?
@@ -295,14 +291,14 @@ def _(world: Attempt) -> str | None:
     return None
 
 
-# The box enters the remaining namespaces. Its user namespace maps UID 0 to an unprivileged UID …
+# What does `id -u` print before `map_ids` is called?
 step = chapter.step("user namespace")
 
 
 @step.outcome
 def _(world: Attempt) -> str | None:
-    uid = world.search(r"with the mapping: +(\d+)")[1]
-    return uid if uid in ("0", "65534") else "the unprivileged UID"
+    uid = world.search(r"without a mapping: +(\d+)")[1]
+    return "0" if uid == "0" else "another number"
 
 
 step = chapter.step(

@@ -8,6 +8,7 @@ chapter = Chapter()
 chapter.retire("dc153d66")
 chapter.retire("2bf8d52b 4bdbebd4 57221cda 5d8fae37 c90c991f d560379d ecb25f0a")
 chapter.retire("96b0a31b")
+chapter.retire("03a4a4b1")
 
 NET_RAW = 1 << 13
 
@@ -34,20 +35,17 @@ def _(world: Attempt) -> str | None:
     return "all four"
 
 
-# With `--cap-drop CHOWN`, can root change the owner of a file?
+# With `--cap-drop ALL`, root appends a line to `/etc/passwd`, and then runs `chown`.
 step = chapter.step("drop chown")
 
 
 @step.outcome
 def _(world: Attempt) -> str | None:
-    return next(
-        (
-            choice
-            for text, choice in {"owner changed": "yes", "Operation not permitted": "no"}.items()
-            if text in world.output
-        ),
-        None,
-    )
+    if "owner changed" in world.output:
+        return "both"
+    if "Operation not permitted" not in world.output:
+        return None
+    return "only the write" if "written" in world.output.splitlines() else "neither"
 
 
 # Gap: %docker run --rm --cap-drop ALL ____ busybox sh -c 'chown 1000 /tmp && echo "owner …
