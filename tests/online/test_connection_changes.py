@@ -49,7 +49,7 @@ def test_pip_works_offline_and_leaves_nothing_of_the_index_in_an_image(tmp_path)
         ),
         pytest.param(
             "node:slim",
-            "cd /tmp && npm install --userconfig=/dev/null hello-mock",
+            "cd /tmp && npm install hello-mock",
             marks=pytest.mark.slow,
         ),
     ],

@@ -115,10 +115,13 @@ class PackageAccess:
         if pypi_redirect.uses_package_index(labels):
             _bypass_proxy(variables, (ADDRESS, *pypi_redirect.NAMES))
         elif await self._needs_bundle(definition, files):
-            if self._way_out.obstacle or CACHE_PACKAGES_LABEL in labels or _has_added_ca():
+            uses_index = self._way_out.obstacle or CACHE_PACKAGES_LABEL in labels
+            if uses_index or _has_added_ca():
                 await asyncio.to_thread(self._write_bundle)
                 for name in _VARIABLES:
                     variables.setdefault(name, f"{_MOUNT_POINT}/{_BUNDLE}")
+            if uses_index:  # with a `cafile` in an .npmrc, npm ignores NODE_EXTRA_CA_CERTS
+                variables.setdefault("NPM_CONFIG_CAFILE", f"{_MOUNT_POINT}/{_BUNDLE}")
             if not self._way_out.can_redirect:
                 variables.setdefault("PIP_INDEX_URL", f"http://{INDEX}/pypi/simple/")
                 variables.setdefault("PIP_TRUSTED_HOST", ADDRESS)
