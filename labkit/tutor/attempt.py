@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import json
 import re
+import shlex
+import sys
 import uuid
 from collections.abc import Sequence
 from functools import partial
@@ -143,7 +145,10 @@ class Attempt(World):
         return result
 
     def _execute(self, command: str) -> ExecResult:
-        if command.partition(" ")[0] not in _MAGICS:
+        program, _, arguments = command.partition(" ")
+        if program == "helm":  # as `%helm`: the one on PATH would use the learner's own cluster
+            command = f"{shlex.quote(sys.executable)} -m labkit.client.ownership.helm {arguments}"
+        if program not in _MAGICS:
             status, output = extension_of(self.shell).run_shell(command)
             return ExecResult(status, output, "")
         value, status = self._call_magic(command)
