@@ -114,6 +114,9 @@ def need_images(paths: LabPaths, notebook: Path) -> None:
             "21-access-control": ["nginx"],
             "23-packaging": ["python:slim"],
             "24-control-plane": ["python:slim"],
+            "25-containerizing": ["node:slim", "postgres:17"],
+            "26-shipping": ["python:slim", "registry:2", "nginx"],
+            "27-unknown-cluster": ["python:slim", "redis"],
         }.get(name, expected)
     for image in expected:
         with clients(paths) as (docker, _):

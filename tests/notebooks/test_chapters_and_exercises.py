@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import shutil
 import tempfile
 import warnings
 from collections.abc import Iterator
@@ -99,7 +100,8 @@ def test_an_untouched_exercise_runs_and_reports_in_its_notebook(
 ) -> None:
     path = folder / f"{folder.name}.ipynb"
     need_images(private_lab, path)
-    result = execute(path, tmp_path / "out.ipynb", engine="labkit", seed=7, cwd=folder)
+    copy = shutil.copytree(folder, tmp_path / folder.name)  # cells write files beside the notebook
+    result = execute(path, tmp_path / "out.ipynb", engine="labkit", seed=7, cwd=copy)
     reports = [
         output["data"][MIME_TYPE]
         for cell in result.cells
@@ -118,7 +120,8 @@ def test_a_solution_runs_in_an_ordinary_kernel_too(
     path: Path, private_lab: LabPaths, tmp_path: Path
 ) -> None:
     need_images(private_lab, path.parent)
-    result = execute(path, tmp_path / "out.ipynb", engine=None, seed=7, cwd=path.parent)
+    copy = shutil.copytree(path.parent, tmp_path / path.parent.name)
+    result = execute(path, tmp_path / "out.ipynb", engine=None, seed=7, cwd=copy)
     assert result.metadata.papermill.exception is None
     remove_everything(private_lab)
 

@@ -1,6 +1,7 @@
 """The files of the mock package servers, by host and path.
 
 PyPI has Flask and its dependencies, Alpine has bash, and Debian and npm have `hello-mock`.
+For chapter 25, Debian also has this machine's make, and npm the packages of the sample `bookings`.
 """
 
 import base64
@@ -9,6 +10,7 @@ import hashlib
 import io
 import json
 import platform
+import shutil
 import subprocess
 import sys
 import tarfile
@@ -20,8 +22,10 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import padding
 
 from labkit.host.image.platforms import architecture
+from labkit.host.offline.package_index.node import NodeIndex
 from labkit.host.offline.standins.apk_packages import pack
 from labkit.host.offline.standins.python import python_packages
+from labkit.tutor.samples import SAMPLES
 from tests.online.cache import APK_KEY_NAME
 from tests.online.images import tar_of
 
@@ -29,6 +33,7 @@ PYPI, PYPI_FILES = "pypi.org", "files.pythonhosted.org"
 ALPINE, DEBIAN, NPM = "dl-cdn.alpinelinux.org", "deb.debian.org", "registry.npmjs.org"
 HOSTS = (PYPI, PYPI_FILES, ALPINE, DEBIAN, NPM)
 ALPINE_BRANCHES = [f"v3.{minor}" for minor in range(20, 30)]
+NPM_LOCK = SAMPLES / "bookings/package-lock.json"
 
 
 def _pypi(_cache):
@@ -86,37 +91,62 @@ def _alpine(cache):
     return files
 
 
-def _debian(_cache):
-    control = "Package: hello-mock\nVersion: 1\nArchitecture: all\nMaintainer: -\nDescription: -\n"
+def _deb(program, content):
+    """Return the path, the file and the index entry of a package with one program."""
+    control = f"Package: {program}\nVersion: 1\nArchitecture: all\nMaintainer: -\nDescription: -\n"
     members = {
         "debian-binary": b"2.0\n",
         "control.tar": tar_of({"./control": control.encode()}),
-        "data.tar": tar_of({"./usr/bin/hello-mock": b"#!/bin/sh\necho hello\n"}),
+        "data.tar": tar_of({f"./usr/bin/{program}": content}),
     }
     package = b"!<arch>\n"
     for name, data in members.items():
         package += f"{name:<16}{0:<12}{0:<6}{0:<6}{644:<8}{len(data):<10}`\n".encode() + data
-    pool_path = "pool/main/h/hello-mock/hello-mock_1_all.deb"
+    pool_path = f"pool/main/{program[0]}/{program}/{program}_1_all.deb"
     listing = f"{control}Filename: {pool_path}\nSize: {len(package)}\n"
     listing += f"SHA256: {hashlib.sha256(package).hexdigest()}\n"
+    return pool_path, package, listing
+
+
+def _debian(_cache):
+    packages = [
+        _deb("hello-mock", b"#!/bin/sh\necho hello\n"),
+        _deb("make", Path(shutil.which("make")).read_bytes()),
+    ]
+    listing = "\n".join(entry for _, _, entry in packages)
     listing_path = f"main/binary-{architecture()}/Packages"
     release = "Codename: trixie\nDate: Wed, 01 Jan 2025 00:00:00 UTC\nComponents: main\nSHA256:\n"
     release += f" {hashlib.sha256(listing.encode()).hexdigest()} {len(listing)} {listing_path}\n"
     return {
-        f"{DEBIAN}/debian/{pool_path}": package,
+        **{f"{DEBIAN}/debian/{path}": package for path, package, _ in packages},
         f"{DEBIAN}/debian/dists/trixie/{listing_path}": listing.encode(),
         f"{DEBIAN}/debian/dists/trixie/Release": release.encode(),
     }
 
 
+def _npm_package(name, version, tarball):
+    url = f"{NPM}/{name}/-/{name}-{version}.tgz"
+    integrity = "sha512-" + base64.b64encode(hashlib.sha512(tarball).digest()).decode()
+    manifest = {"name": name, "version": version}
+    manifest["dist"] = {"tarball": f"https://{url}", "integrity": integrity}
+    page = {"name": name, "dist-tags": {"latest": version}, "versions": {version: manifest}}
+    return {url: tarball, f"{NPM}/{name}": json.dumps(page).encode()}
+
+
 def _npm(_cache):
     manifest = {"name": "hello-mock", "version": "1.0.0"}
     tarball = gzip.compress(tar_of({"package/package.json": json.dumps(manifest).encode()}))
-    url = f"{NPM}/hello-mock/-/hello-mock-1.0.0.tgz"
-    integrity = "sha512-" + base64.b64encode(hashlib.sha512(tarball).digest()).decode()
-    manifest["dist"] = {"tarball": f"https://{url}", "integrity": integrity}
-    page = {"name": "hello-mock", "dist-tags": {"latest": "1.0.0"}, "versions": {"1.0.0": manifest}}
-    return {url: tarball, f"{NPM}/hello-mock": json.dumps(page).encode()}
+    return _npm_package("hello-mock", "1.0.0", tarball)
+
+
+def _locked_npm(_cache):
+    files = {}
+    for path, package in json.loads(NPM_LOCK.read_bytes())["packages"].items():
+        if path:
+            name, version = Path(path).name, package["version"]
+            download = NodeIndex().fetch(name, f"{name}-{version}.tgz")
+            files |= _npm_package(name, version, b"".join(download.pieces))
+    return files
 
 
 def _store(cache, build):
@@ -128,10 +158,12 @@ def build_packages(cache, images):
     builders = [_debian, _npm]
     if "python:slim" in images:
         builders.append(_pypi)
+    if "node:slim" in images:
+        builders.append(_locked_npm)
     if "alpine:latest" in images:
         builders.append(_alpine)
     digests = {}
     for build in builders:
-        inputs = [Path(__file__).read_bytes(), build.__name__]
+        inputs = [Path(__file__).read_bytes(), NPM_LOCK.read_bytes(), build.__name__]
         digests |= cache.memoize(inputs, partial(_store, cache, build))
     return digests

@@ -44,7 +44,7 @@ To take the course offline, run these while you still have a network:
 
 ```sh
 labkit images fetch     # the twelve images, at most 590 MB, and the packages installed in them
-labkit tools install    # the programs of chapters 23 and 24
+labkit tools install    # the programs of chapters 23, 24 and 27
 ```
 
 For a whole class, use [a bundle or a mirror](#real-images-in-a-classroom-without-internet).

@@ -1,0 +1,168 @@
+"""The checks of exercise 26."""
+
+import base64
+import re
+from collections.abc import Iterator, Sequence
+from functools import partial
+from typing import Any
+
+from labkit.checks import (
+    ExecResult,
+    Missing,
+    Verdict,
+    World,
+    check,
+    dig,
+    eventually,
+    expect,
+    expect_all,
+    expect_available,
+    expect_equal,
+    expect_no_failures,
+    expect_output,
+    recording,
+)
+
+NAMESPACE = "theater"
+LOOK = "%kubectl -n theater describe pods"
+# BusyBox's wget does not verify certificates.
+HTTPS_CLIENT = """
+import http.client, socket, ssl, sys
+try:
+    context = ssl.create_default_context(cadata=sys.argv[1])
+    context.verify_flags = ssl.VERIFY_X509_PARTIAL_CHAIN
+    for _ in range(30):
+        plain = socket.create_connection(("ingress-nginx-controller.ingress-nginx", 443), 3)
+        client = http.client.HTTPConnection("tickets.test")
+        client.sock = context.wrap_socket(plain, server_hostname="tickets.test")
+        client.request("GET", "/ready")
+        status = client.getresponse().status
+        if status != 200:
+            sys.exit(f"https://tickets.test/ready: status {status}")
+except OSError as error:
+    sys.exit(f"https://tickets.test/ready: {error}")
+"""
+
+
+def container_of(world: World) -> Any:
+    deployment = world.object("deployments.apps", "tickets", NAMESPACE)
+    return deployment["spec"]["template"]["spec"]["containers"][0]
+
+
+def run_in_pod(world: World, argv: Sequence[str]) -> ExecResult:
+    pods = world.ready_pods("tickets", NAMESPACE)
+    if not pods:
+        raise Missing("a ready Pod with the Service's label", found="none", look=LOOK)
+    return world.pod_exec(pods[0]["metadata"]["name"], argv, NAMESPACE)
+
+
+def expect_two_pulled_pods(world: World) -> Verdict:
+    pulled = 0
+    for pod in world.ready_pods("tickets", NAMESPACE):
+        container = pod["spec"]["containers"][0]
+        is_private = re.match(r"(localhost|127\.0\.0\.1):\d+/tickets[:@]", container["image"])
+        if is_private and container["imagePullPolicy"] == "Always":
+            pulled += 1
+    expected = "two ready Pods that always pull from the registry"
+    return expect(pulled == 2, expected=expected, found=str(pulled), look=LOOK)
+
+
+@check(
+    title="Level 1: two Pods from the registry answer through the Service",
+    points=4,
+    out_of=4,
+    cell="level-1",
+    hint=[
+        (
+            "`%kubectl -n theater describe service tickets` shows the label and the port that your "
+            "Pods need. A pull Secret must be in their namespace."
+        ),
+        (
+            "Set PORT and MESSAGE. Example of the downward API:\n"
+            "- {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}"
+        ),
+    ],
+)
+def deployment(world: World) -> Iterator[Verdict]:
+    container = container_of(world)
+    yield eventually(partial(expect_two_pulled_pods, world), 30)
+    yield expect_all(
+        ["requests.cpu", "requests.memory", "limits.memory"],
+        lambda path: dig(container, "resources", *path.split(".")),
+        expected="two requests and a memory limit",
+        describe=lambda path: f"no {path}",
+    )
+    variables = {variable["name"]: variable for variable in container.get("env", ())}
+    source = dig(variables, "MESSAGE", "valueFrom", "fieldRef", "fieldPath")
+    yield expect_equal(source, "metadata.namespace", hint="`MESSAGE` is the answer to `/`.")
+    target = dig(world.object("services", "tickets", NAMESPACE), "spec", "ports", 0, "targetPort")
+    is_unchanged = expect_equal(target, 9000, hint="Change the program's port, not the Service.")
+    shell = partial(run_in_pod, world)
+    yield is_unchanged and eventually(lambda: expect_available(shell, "tickets/ready"), 10)
+
+
+@check(
+    title="Level 2: version 2 was released by its digest, and no request failed",
+    points=3,
+    out_of=3,
+    cell="level-2",
+    hint=[
+        (
+            "A new Pod needs a readiness probe, and an old one a preStop hook. The load lasts "
+            "as long as your commands, so end them with `kubectl rollout status`."
+        ),
+        (
+            "Example: `pinned = %docker inspect -f '{{index .RepoDigests 0}}' {registry}/web:7`, "
+            "and then `{pinned}` in the next command."
+        ),
+    ],
+)
+def release(world: World) -> Iterator[Verdict]:
+    image = container_of(world)["image"]
+    is_new = expect_output(run_in_pod(world, ["printenv", "VERSION"]), "2")
+    yield is_new and expect("@sha256:" in image, expected="an image with a digest", found=image)
+    delays = run_in_pod(world, ["printenv", "DELAY", "START_DELAY"]).stdout.split()
+    if delays != ["1", "2"]:
+        raise Missing("DELAY=1 and START_DELAY=2", found=" and ".join(delays) or "neither")
+    rollouts = []
+    for load in world.loads("deployment/tickets"):
+        versions = [set(sample["versions"]) for sample in load["replicas"]]
+        if versions and versions[0].isdisjoint(versions[-1]):
+            rollouts.append(load)
+    if not (is_new and rollouts):
+        raise Missing("a run of %lab load that includes the whole rollout", found="none")
+    yield expect_no_failures(rollouts[-1]["answered"], rollouts[-1]["failed"], weight=2)
+
+
+@check(
+    title="Level 3: https://tickets.test has a valid certificate",
+    points=3,
+    cell="level-3",
+    hint=[
+        (
+            "The certificate's subjectAltName, the rule's host and `tls.hosts` must agree. "
+            "The Secret belongs in the namespace of the Ingress."
+        ),
+        "Example, beside `rules`: `tls: [{hosts: [cakes.test], secretName: cakes}]`",
+    ],
+)
+def https(world: World) -> Verdict:
+    ingress = world.object("ingresses.networking.k8s.io", "tickets", NAMESPACE)
+    name = dig(ingress, "spec", "tls", 0, "secretName")
+    if not name:
+        raise Missing("a Secret under the Ingress's `tls`", found="none")
+    encoded = dig(world.object("secrets", name, NAMESPACE), "data", "tls.crt", default="")
+    certificate = base64.b64decode(encoded).decode("ascii", errors="ignore")
+
+    def answers() -> Verdict:
+        with recording():
+            result = run_in_pod(world, ["python", "-c", HTTPS_CLIENT, certificate])
+        return expect(
+            result.exit_code == 0,
+            expected="30 requests over HTTPS are answered",
+            found=result.output.strip(),
+            look="%kubectl -n theater describe ingress tickets",
+            final="Hostname mismatch" in result.output,
+        )
+
+    return eventually(answers, 40)

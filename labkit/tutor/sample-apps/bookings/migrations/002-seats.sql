@@ -1,0 +1,1 @@
+ALTER TABLE bookings ADD COLUMN seats integer NOT NULL DEFAULT 2;

@@ -1,0 +1,3 @@
+resources: [cluster.yaml]
+configMapGenerator:
+  - {name: code, namespace: storefront, files: [poll.py]}

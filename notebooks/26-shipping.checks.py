@@ -1,0 +1,375 @@
+"""The requirements, waits and outcomes of chapter 26, and the answers that test them."""
+
+import base64
+import json
+import re
+from collections.abc import Iterator
+from typing import Any
+
+from labkit.checks import (
+    Attempt,
+    Chapter,
+    Verdict,
+    Wait,
+    dig,
+    eventually,
+    expect,
+    expect_all,
+    expect_equal,
+    expect_in,
+    expect_output,
+)
+
+chapter = Chapter()
+
+
+def container_of(deployment: Any) -> Any:
+    return dig(deployment, "spec", "template", "spec", "containers", 0, default={})
+
+
+def expect_version(world: Attempt, app: str, version: str) -> Verdict:
+    return expect_all(
+        [pod["metadata"]["name"] for pod in world.ready_pods(app)],
+        lambda name: world.pod_exec(name, ["printenv", "VERSION"]).stdout.strip() == version,
+        expected=f"version {version} in each ready Pod",
+        describe=lambda name: f"another version in {name}",
+        empty="no ready Pod",
+        look=f"kubectl describe pods -l app={app}",
+    )
+
+
+# -- Part 26.1 ------------------------------------------------------------------------------------
+
+
+step = chapter.step(
+    "refused pull",
+    waits=[
+        Wait(
+            "the kubelet to pull", "kubectl describe pods -l app=trial", until="Failed to|Started"
+        ).before_line("get pods")
+    ],
+)
+
+
+@step.outcome
+def _(world: Attempt) -> str | None:
+    is_refused = re.search(r"Failed to pull.*(auth|denied)", world.output)
+    return "no, the pull is refused" if is_refused else None
+
+
+SECRET = "docker-registry registry --docker-username student"
+step = chapter.step(
+    "pull secret",
+    hint="Give the server, the user and the password of the `docker login` above.",
+    right=[
+        (
+            "generic registry --type kubernetes.io/dockerconfigjson "
+            "--from-file .dockerconfigjson=docker-config/config.json"
+        )
+    ],
+)
+
+
+@step.check(
+    title="the Secret `registry` has the account for this registry",
+    wrong=[
+        SECRET + ' --docker-password "open sesame"',
+        SECRET + " --docker-password password --docker-server {registry}",
+    ],
+)
+def has_account(world: Attempt) -> Iterator[Verdict]:
+    secret = world.object("secrets", "registry")
+    yield expect_equal(secret.get("type"), "kubernetes.io/dockerconfigjson")
+    config = json.loads(base64.b64decode(secret["data"][".dockerconfigjson"]))
+    accounts = dig(config, "auths", default={})
+    servers = {re.sub(r"^https?://|/$", "", server): accounts[server] for server in accounts}
+    registry = world.variables["registry"]
+    yield expect_in(registry, list(servers), hint="`--docker-server` names the registry.")
+    yield expect(
+        dig(servers, registry, "auth") == base64.b64encode(b"student:open sesame").decode(),
+        expected="the account that you logged in with",
+        found="another user or password",
+        hint="The password has a space, so put it in quotes.",
+    )
+
+
+step = chapter.step(
+    "same tag", waits=[Wait("the shop to listen", "kubectl logs deployment/trial", until="listens")]
+)
+
+
+@step.outcome
+def _(world: Attempt) -> str | None:
+    match = re.search(r"shop, (version [12])", world.output)
+    return match[1] if match else None
+
+
+SET_IMAGE = "kubectl set image deployment/trial shop={registry}/shop"
+step = chapter.step(
+    "Task 26.1",
+    hint="Repeat `kubectl set image`, with `@` and the digest from the push instead of `:latest`.",
+    right=[
+        (
+            "digest = %docker push {registry}/shop:latest | grep -o 'sha256:[0-9a-f]*'\n"
+            f"%{SET_IMAGE}:latest@{{digest}}"
+        )
+    ],
+    undo=[f"{SET_IMAGE}:latest"],
+)
+
+
+@step.check(
+    title="`trial` runs version 2 by its digest",
+    wrong=["%kubectl rollout restart deployment/trial", f"%{SET_IMAGE}@sha256:{'0' * 64}"],
+)
+def runs_digest(world: Attempt) -> Iterator[Verdict]:
+    image = container_of(world.object("deployments.apps", "trial"))["image"]
+    yield expect_in("@sha256:", image, hint="Write `REPOSITORY@sha256:…`.")
+    pushed = world.image(f"{world.variables['registry']}/shop:latest")["RepoDigests"]
+    yield expect_in(
+        re.sub(r":[\w.-]+@", "@", image), pushed, hint="Copy the digest that `docker push` printed."
+    )
+    yield eventually(lambda: expect_version(world, "trial", "2"), 45)
+
+
+# -- Part 26.2 ------------------------------------------------------------------------------------
+
+
+DRY_RUN = "kubectl apply --dry-run=server -f deploy/deployment.yaml"
+DEPLOYMENT = """apiVersion: apps/v1
+kind: Deployment
+metadata: {name: shop}
+spec:
+  replicas: 2
+  selector: {matchLabels: {app: shop}}
+  template:
+    metadata: {labels: {app: shop}}
+    spec:
+      imagePullSecrets: [{name: registry}]
+      securityContext: {runAsNonRoot: true}
+      containers:
+      - name: shop
+        image: shop
+        imagePullPolicy: Always
+        ports: [{name: http, containerPort: 8080}]
+        env:
+        - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+        - {name: DELAY, value: "2"}
+        resources: {requests: {cpu: 50m, memory: 64Mi}, limits: {memory: 128Mi}}
+        securityContext: {readOnlyRootFilesystem: true}
+        startupProbe: {httpGet: {path: /health, port: 8080}, periodSeconds: 1, failureThreshold: 60}
+        livenessProbe: {httpGet: {path: /health, port: 8080}}
+        readinessProbe: {httpGet: {path: /ready, port: 8080}, periodSeconds: 2}
+        lifecycle: {preStop: {exec: {command: [sleep, "2"]}}}"""
+
+step = chapter.step(
+    "Task 26.2",
+    hint="`%kubectl create deployment shop --image shop --dry-run=client -o yaml` prints a start. "
+    "Add one row of the table at a time.",
+    right=[DEPLOYMENT],
+    undo=["kubectl delete deployment shop --ignore-not-found"],
+)
+
+
+def manifest(world: Attempt) -> Any:
+    return json.loads(world.read(f"{DRY_RUN} -o json"))
+
+
+def expect_field(document: Any, path: str, *accepted: object) -> Verdict:
+    """Judge a field by its dotted path. Without `accepted` values, it only has to be set."""
+    value = dig(document, *path.split("."))
+    return expect(
+        value in accepted if accepted else value,
+        expected=f"{path}: {json.dumps(accepted[0]) if accepted else 'a value'}",
+        found="it is not set" if value is None else json.dumps(value),
+    )
+
+
+@step.check(
+    title="two replicas of `shop` fit the Service",
+    wrong=[DEPLOYMENT.replace('value: "2"', "value: 2"), DEPLOYMENT.replace("name: http, ", "")],
+)
+def fits_service(world: Attempt) -> Iterator[Verdict]:
+    yield expect_output(world.run(DRY_RUN), "deployment.apps/shop ")
+    deployment = manifest(world)
+    yield expect_field(deployment, "spec.replicas", 2)
+    yield expect_field(deployment, "spec.template.metadata.labels.app", "shop")
+    ports = container_of(deployment).get("ports", ())
+    named = [f"{port.get('name', 'no name')}: {port['containerPort']}" for port in ports]
+    yield expect_in("http: 8080", named, hint="The Service's `targetPort` is a port's name.")
+
+
+@step.check(
+    title="it always pulls, with the pull Secret",
+    wrong=[DEPLOYMENT.replace("[{name: registry}]", "[]")],
+)
+def pulls(world: Attempt) -> Iterator[Verdict]:
+    pod = manifest(world)["spec"]["template"]["spec"]
+    secrets = [secret.get("name") for secret in pod.get("imagePullSecrets") or ()]
+    yield expect_in("registry", secrets, hint="`imagePullSecrets` stands beside `containers`.")
+    yield expect_field(pod["containers"][0], "image", "shop")
+    yield expect_field(pod["containers"][0], "imagePullPolicy", "Always")
+
+
+@step.check(
+    title="it has the variables, the resources and the security context",
+    wrong=[DEPLOYMENT.replace("spec.nodeName", "metadata.name")],
+)
+def has_settings(world: Attempt) -> Iterator[Verdict]:
+    pod = manifest(world)["spec"]["template"]["spec"]
+    container = pod["containers"][0]
+    variables = {variable["name"]: variable for variable in container.get("env", ())}
+    yield expect_field(variables, "DELAY.value", "2")
+    yield expect_field(variables, "NODE_NAME.valueFrom.fieldRef.fieldPath", "spec.nodeName")
+    for path in ("requests.cpu", "requests.memory", "limits.memory"):
+        yield expect_field(container, f"resources.{path}")
+    context = pod.get("securityContext", {}) | container.get("securityContext", {})
+    yield expect_field(context, "runAsNonRoot", True)
+    yield expect_field(context, "readOnlyRootFilesystem", True)
+
+
+@step.check(
+    title="it has the three probes and the hook",
+    wrong=[
+        DEPLOYMENT.replace("port: 8080", "port: 80"),
+        DEPLOYMENT.replace("preStop", "postStart"),
+    ],
+)
+def has_probes(world: Attempt) -> Iterator[Verdict]:
+    container = container_of(manifest(world))
+    for probe, path in (("startup", "/health"), ("liveness", "/health"), ("readiness", "/ready")):
+        yield expect_field(container, f"{probe}Probe.httpGet.path", path)
+        yield expect_field(container, f"{probe}Probe.httpGet.port", "http", 8080)
+    yield expect_field(container, "startupProbe.periodSeconds", 1)
+    yield expect_field(container, "startupProbe.failureThreshold", 60)
+    if command := dig(container, "lifecycle", "preStop", "exec", "command"):
+        yield expect_in("sleep 2", " ".join(command))
+    else:
+        yield expect_field(container, "lifecycle.preStop.sleep.seconds", 2)
+
+
+@step.check(title="its Pods become ready", wrong=[DEPLOYMENT + '\n        command: ["false"]'])
+def becomes_ready(world: Attempt) -> Iterator[Verdict]:
+    yield expect_output(world.run("kubectl apply -k deploy"))
+
+    def is_rolled_out() -> Verdict:
+        result = world.run("kubectl rollout status deployment/shop --watch=false")
+        pods = world.read("kubectl get pods -l app=shop")
+        return expect(
+            "successfully" in result.stdout,
+            expected="two ready Pods",
+            found=pods,
+            look="kubectl describe pods -l app=shop",
+            final="BackOff" in pods,
+        )
+
+    yield eventually(is_rolled_out, 60)
+
+
+# -- Part 26.3 ------------------------------------------------------------------------------------
+
+
+step = chapter.step("release under load")
+
+
+@step.outcome
+def _(world: Attempt) -> str | None:
+    counts = re.search(r"shop +(\d+) +0\b", world.output)
+    return "none" if counts and int(counts[1]) >= 30 and "successfully" in world.output else None
+
+
+RESTORE = "!cp release-1.yaml deploy/kustomization.yaml"
+step = chapter.step(
+    "Task 26.3",
+    hint="release-1.yaml is the earlier deploy/kustomization.yaml. Put it back, and apply it.",
+    right=[f"%kubectl rollout undo deployment/shop\n{RESTORE}"],
+    undo=["sh publish.sh {registry} 2", "kubectl apply -k deploy"],
+)
+
+
+def first_release(world: Attempt) -> str:
+    return str(dig(world.image(f"{world.variables['registry']}/shop:1"), "RepoDigests", 0))
+
+
+@step.check(title="the files name version 1", wrong=["%kubectl rollout undo deployment/shop"])
+def files_are_restored(world: Attempt) -> Verdict:
+    return expect_output(
+        world.run("kubectl kustomize deploy | grep image:"),
+        first_release(world),
+        hint="The next `apply` uses the digest in deploy/kustomization.yaml.",
+    )
+
+
+@step.check(title="the cluster runs version 1", wrong=[RESTORE])
+def cluster_is_restored(world: Attempt) -> Iterator[Verdict]:
+    image = container_of(world.object("deployments.apps", "shop"))["image"]
+    yield expect_equal(image, first_release(world), hint="Apply the files.")
+    yield expect_output(world.run("kubectl rollout status deployment/shop --timeout=60s"))
+
+
+# -- Part 26.4 ------------------------------------------------------------------------------------
+
+
+GATEWAY = """apiVersion: gateway.networking.k8s.io/v1
+kind: Gateway
+metadata: {name: public}
+spec:
+  gatewayClassName: nginx
+  listeners:
+  - name: shop
+    hostname: shop.test
+    protocol: HTTPS
+    port: 443
+    tls: {mode: Terminate, certificateRefs: [{kind: Secret, name: shop-tls}]}
+---
+apiVersion: gateway.networking.k8s.io/v1
+kind: HTTPRoute
+metadata: {name: secure}
+spec:
+  parentRefs: [{name: public}]
+  rules: [{backendRefs: [{name: shop, port: 80}]}]"""
+REQUESTS = 30
+
+step = chapter.step(
+    "Task 26.4",
+    hint="The listener's `tls` has a list `certificateRefs`, whose entry has the Secret's `name`.",
+    right=[GATEWAY],
+)
+
+
+@step.check(
+    title="`public` listens for HTTPS with the certificate",
+    wrong=[GATEWAY.replace("shop-tls", "tls.crt")],
+)
+def terminates_tls(world: Attempt) -> Iterator[Verdict]:
+    spec = world.object("gateways.gateway.networking.k8s.io", "public")["spec"]
+    yield expect_field(spec, "gatewayClassName", "nginx")
+    listeners = [f"{listener['protocol']} {listener['port']}" for listener in spec["listeners"]]
+    yield expect_equal(listeners, ["HTTPS 443"])
+    name = dig(spec, "listeners", 0, "tls", "certificateRefs", 0, "name")
+    yield expect_equal(name, "shop-tls", hint="`tls.certificateRefs` names the Secret.")
+
+
+@step.check(
+    title="https://shop.test reaches the shop",
+    wait_s=45,
+    wrong=[GATEWAY.replace("port: 80", "port: 8080")],
+)
+def serves_https(world: Attempt) -> Iterator[Verdict]:
+    backends = []
+    for route in world.objects("httproutes.gateway.networking.k8s.io"):
+        for rule in dig(route, "spec", "rules", default=()):
+            backends += [f"{ref['name']}:{ref.get('port')}" for ref in rule.get("backendRefs", ())]
+    yield expect(
+        "shop:80" in backends,
+        expected="a route to shop:80",
+        found=", ".join(backends) or "no backend",
+        hint="A backend is a Service with its own port.",
+        final=True,
+    )
+    service = world.run("lab kube service public-nginx")
+    yield expect_output(service, "://")
+    address = service.stdout.split()[0].split("/")[2]
+    options = f"--fail-early --cacert tls.crt --noproxy shop.test --connect-to ::{address}"
+    result = world.run(f"curl -fsS -m 5 {options} 'https://shop.test/ready?[1-{REQUESTS}]'")
+    yield expect_output(result, "ready", hint="`kubectl describe httproutes` shows their status.")
