@@ -223,6 +223,10 @@ def _on_image_result(
     sync: PodSync, container: ContainerState, action: InspectImage | PullImage, result: Any
 ) -> None:
     image = action.image
+    if image != sync.spec(container)["image"]:
+        # The image was changed meanwhile, and must not inherit the old one's ID or back-off.
+        sync.put(container, stage=ContainerStage.WAITING, not_before=0.0, pull_delay_s=0.0)
+        return
     if isinstance(result, PulledImage):
         if isinstance(action, InspectImage):
             message = f'Container image "{image}" already present on machine'

@@ -254,6 +254,13 @@ def test_an_image_change_restarts_the_container_without_back_off():
     assert node.container("c")["image"] == "new"
 
 
+def test_an_image_that_is_corrected_during_a_pull_starts_without_back_off():
+    node = Node(pod({"name": "c", "image": "apline"}), images=("alpine",))
+    assert node.run(0.2).reasons() == ["Pulling"]
+    node.feed(Assigned(pod({"name": "c", "image": "alpine"}), None))
+    assert node.run(2).status["phase"] == "Running"
+
+
 def test_a_container_that_fails_its_liveness_probe_is_started_again():
     probe = {"periodSeconds": 1, "failureThreshold": 2, "initialDelaySeconds": 1}
     node = Node(pod({"name": "c", "livenessProbe": probe}), sick={("c", "liveness")}).run(3.5)
