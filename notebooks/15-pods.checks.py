@@ -22,6 +22,7 @@ from labkit.checks import (
 )
 
 chapter = Chapter()
+chapter.retire("2a1b8c69")
 chapter.retire("fcfbbaa7")
 chapter.retire("0ea1414f 17dd5ee0 2fdf61c6 31e0a675 7b59ac96 8ca588be a298a329 bbf66eab fc135b73")
 
@@ -33,7 +34,7 @@ def first_container(world: Attempt, pod: str) -> Any:
 # -- Part 15.1 ------------------------------------------------------------------------------------
 
 
-# Gap: %docker run -d --name sidecar --network ____ busybox sleep 1d
+# Gap: %docker run -d --name sidecar --network ____ busybox:1.38 sleep 1d
 step = chapter.step(
     "shared network",
     hint="`--network` takes a network's name, or `container:NAME` to join the network namespace "
@@ -48,7 +49,7 @@ step = chapter.step(
     },
     waits=[
         Wait(
-            "the web server to start", "docker exec web netstat -tln", until=":80 ", container="web"
+            "the web server to start", "docker logs web", until="listens", container="web"
         ).before_line("docker exec")
     ],
     right=['"container:web"'],
@@ -67,7 +68,14 @@ def shares_namespace(world: Attempt) -> Verdict:
 
 
 # You remove `web` and create it again. What does the sidecar find at `localhost`?
-step = chapter.step("orphaned sidecar")
+step = chapter.step(
+    "orphaned sidecar",
+    waits=[
+        Wait(
+            "the web server to start", "docker logs web", until="listens", container="web"
+        ).before_line("docker exec")
+    ],
+)
 
 
 @step.outcome
@@ -78,7 +86,7 @@ def _(world: Attempt) -> str | None:
     return "no server" if "Connection refused" in world.output else None
 
 
-# Gap: %kubectl exec shop -c sidecar -- wget -qO- ____/hostname
+# Gap: %kubectl exec shop -c sidecar -- wget -qO- ____:8080/hostname
 step = chapter.step(
     "localhost",
     hint="The containers of a Pod share one network namespace, including its loopback interface.",
@@ -88,9 +96,7 @@ step = chapter.step(
             "loopback interface."
         )
     },
-    waits=[
-        Wait("the web server to start", "kubectl exec shop -c web -- netstat -tln", until=":80 ")
-    ],
+    waits=[Wait("the web server to start", "kubectl logs shop -c web", until="listens")],
     right=["127.0.0.1", "shop"],
 )
 
@@ -123,7 +129,7 @@ step = chapter.step(
             "the kubelet to notice", "kubectl get pod shop", until="2/2 +Running +[1-9]"
         ).before_line("%kubectl exec shop -c sidecar -- wget -qO- local"),
         Wait(
-            "the Pod to settle", "kubectl exec shop -c sidecar -- netstat -tln", until=":80 "
+            "the Pod to settle", "kubectl exec shop -c sidecar -- netstat -tln", until=":8080 "
         ).before_line("%kubectl exec shop -c sidecar -- wget -qO- local"),
     ],
 )
@@ -337,9 +343,9 @@ def _(world: Attempt) -> str | None:
     return None
 
 
-# The process runs, but its port is closed. What does Kubernetes report for the Pod?
+# The process runs, but its pages answer with an error. What does Kubernetes report for the Pod?
 step = chapter.step(
-    "closed port",
+    "loading server",
     waits=[
         Wait("the container to start", "kubectl get pod hasty", until="Running").before_line(
             "get pod"
@@ -388,7 +394,10 @@ def has_readiness_probe(world: Attempt) -> Verdict:
 # %kubectl get pods hasty careful
 chapter.step(
     "compare readiness",
-    waits=[Wait("the container to start", "kubectl get pod careful", until="Running")],
+    waits=[
+        Wait("the container to start", "kubectl get pod careful", until="Running"),
+        Wait("the web server to start", "kubectl logs careful", until="listens"),
+    ],
 )
 
 
@@ -406,13 +415,7 @@ def _(world: Attempt) -> str | None:
 # %kubectl get pod sturdy -o wide
 chapter.step(
     "sturdy pod",
-    waits=[
-        Wait(
-            "the web server to start",
-            "kubectl exec sturdy -- timeout 2 wget -qO- localhost/hostname",
-            until="^sturdy",
-        )
-    ],
+    waits=[Wait("the web server to start", "kubectl get pod sturdy", until="1/1")],
 )
 
 
@@ -434,100 +437,69 @@ def _(world: Attempt) -> str | None:
     return None
 
 
+CATALOG = """
+apiVersion: v1
+kind: Pod
+metadata:
+  name: catalog
+spec:
+  containers:
+    - name: web
+      image: shop:1
+      ports: [{name: http, containerPort: 9000}]
+      env:
+        - {name: PORT, value: "9000"}
+      readinessProbe:
+        httpGet: {path: /ready, port: http}
+        periodSeconds: 1
+"""
+
 step = chapter.step(
     "Task 15.3",
-    hint="Start with containers, indented by two spaces. `%kubectl explain "
-    "pod.spec.containers.readinessProbe` lists the probe's fields.",
-    mistakes={"-p, *8080": 'Every item of `command` must be a string. Write `"8080"` in quotes.'},
-    right=[
-        (
-            "  containers:\n"
-            "  - name: catalog\n"
-            "    image: busybox:latest\n"
-            '    command: [sh, -c, "httpd -f -p 8080 -h /etc"]\n'
-            "    ports: [{name: http, containerPort: 8080}]\n"
-            "    readinessProbe:\n"
-            "      periodSeconds: 1\n"
-            "      httpGet:\n"
-            "        path: /hostname\n"
-            "        port: http"
-        )
-    ],
-    failing=[
-        (
-            "  containers:\n"
-            "    - name: web\n"
-            "      image: busybox\n"
-            "      command: [httpd, -f, -p, 8080, -h, /etc]\n"
-            "      readinessProbe:\n"
-            "        httpGet: {path: /hostname, port: 8080}\n"
-            "        periodSeconds: 1"
-        )
-    ],
+    hint="Begin with `apiVersion`, `kind`, `metadata` and `spec`. The container needs `ports`, "
+    "`env` and a probe: see `%kubectl explain pod.spec.containers`.",
+    mistakes={"value: *9000": 'The value of a variable is text. Write `"9000"` in quotes.'},
+    right=[CATALOG.replace("port: http", "port: 9000")],
+    failing=[CATALOG.replace('"9000"', "9000")],
 )
 
 
 @step.check(
-    title="the Pod catalog has one container, from busybox",
-    wrong=[
-        (
-            "  containers:\n"
-            "    - name: web\n"
-            "      image: alpine\n"
-            '      command: [httpd, -f, -p, "8080", -h, /etc]\n'
-            "      readinessProbe:\n"
-            "        httpGet: {path: /hostname, port: 8080}\n"
-            "        periodSeconds: 1"
-        )
-    ],
+    title="the Pod catalog has one container, from shop:1",
+    wrong=[CATALOG.replace("shop:1", "busybox:1.38")],
 )
 def has_one_container(world: Attempt) -> Verdict:
-    images = [
-        container["image"] for container in world.object("pods", "catalog")["spec"]["containers"]
-    ]
-    return expect(
-        len(images) == 1 and "busybox" in images[0], expected="busybox", found=", ".join(images)
+    containers = world.object("pods", "catalog")["spec"]["containers"]
+    return expect_equal([container["image"] for container in containers], ["shop:1"])
+
+
+@step.check(title="its port 9000 is named http", wrong=[CATALOG.replace("name: http, ", "")])
+def names_port(world: Attempt) -> Verdict:
+    ports = first_container(world, "catalog").get("ports", [])
+    return expect_in(
+        "http: 9000",
+        [f"{port.get('name', 'no name')}: {port['containerPort']}" for port in ports],
+        hint="An item of `ports` has a `name` and a `containerPort`.",
     )
 
 
 @step.check(
-    title="a readiness probe requests /hostname over HTTP",
-    wrong=[
-        (
-            "  containers:\n"
-            "    - name: web\n"
-            "      image: busybox\n"
-            '      command: [httpd, -f, -p, "8080", -h, /etc]\n'
-            "      livenessProbe:\n"
-            "        httpGet: {path: /hostname, port: 8080}\n"
-            "        periodSeconds: 1"
-        )
-    ],
+    title="a readiness probe requests /ready at that port",
+    wrong=[CATALOG.replace("readiness", "liveness"), CATALOG.replace("port: http", "port: 8080")],
 )
-def probes_hostname(world: Attempt) -> Iterator[Verdict]:
-    path = dig(first_container(world, "catalog"), "readinessProbe", "httpGet", "path")
+def probes_ready(world: Attempt) -> Iterator[Verdict]:
+    request = dig(first_container(world, "catalog"), "readinessProbe", "httpGet")
     yield expect(
-        path,
+        request,
         expected="a readiness probe over HTTP",
         found="none",
         hint="Only a `readinessProbe` keeps traffic away. Give it an `httpGet` with a `path`.",
     )
-    yield expect_equal(f"/{path.lstrip('/')}", "/hostname")
+    yield expect_equal(f"/{request['path'].lstrip('/')}", "/ready")
+    yield expect(request["port"] in ("http", 9000), expected="http or 9000", found=request["port"])
 
 
-@step.check(
-    title="the probe runs every second",
-    wrong=[
-        (
-            "  containers:\n"
-            "    - name: web\n"
-            "      image: busybox\n"
-            '      command: [httpd, -f, -p, "8080", -h, /etc]\n'
-            "      readinessProbe:\n"
-            "        httpGet: {path: /hostname, port: 8080}"
-        )
-    ],
-)
+@step.check(title="the probe runs every second", wrong=[CATALOG.replace("period", "timeout")])
 def probes_every_second(world: Attempt) -> Verdict:
     return expect_equal(
         first_container(world, "catalog")["readinessProbe"]["periodSeconds"],
@@ -537,59 +509,20 @@ def probes_every_second(world: Attempt) -> Verdict:
 
 
 @step.check(
-    title="httpd serves /etc on port 8080",
-    wait_s=15,
-    wrong=[
-        (
-            "  containers:\n"
-            "    - name: web\n"
-            "      image: busybox\n"
-            "      command: [httpd -f -p 8080 -h /etc]\n"
-            "      readinessProbe:\n"
-            "        httpGet: {path: /hostname, port: 8080}\n"
-            "        periodSeconds: 1"
-        )
-    ],
-)
-def serves_etc(world: Attempt) -> Iterator[Verdict]:
-    program = dig(first_container(world, "catalog"), "command", 0, default="")
-    yield expect(
-        " " not in program,
-        expected="a program's name first",
-        found=program,
-        final=True,
-        hint="`command` is a list, with one item for each word of the command line.",
-    )
-    yield expect_pod_running(world, "catalog")
-    yield expect_output(
-        world.run("kubectl exec catalog -- wget -qO- localhost:8080/hostname"), "catalog"
-    )
-
-
-@step.check(
-    title="the Pod becomes ready",
-    wait_s=10,
-    wrong=[
-        (
-            "  containers:\n"
-            "    - name: web\n"
-            "      image: busybox\n"
-            '      command: [httpd, -f, -p, "8080", -h, /etc]\n'
-            "      readinessProbe:\n"
-            "        httpGet: {path: /hostname, port: 80}\n"
-            "        periodSeconds: 1"
-        )
-    ],
+    title="the shop listens there, and becomes ready",
+    wait_s=30,
+    wrong=[CATALOG.replace("PORT", "port")],
 )
 def becomes_ready(world: Attempt) -> Iterator[Verdict]:
-    port = first_container(world, "catalog")["readinessProbe"]["httpGet"]["port"]
-    if isinstance(port, int):
-        yield expect_equal(
-            f"port {port}",
-            "port 8080",
-            final=True,
-            hint="The probe must use the port on which httpd listens.",
-        )
+    yield expect_pod_running(world, "catalog")
+    log = world.run("kubectl logs catalog").stdout
+    yield expect(
+        ":9000" in log,
+        expected="a server on port 9000",
+        found=log.strip() or "an empty log",
+        final="listens" in log,
+        hint="`containerPort` does not change where a program listens. The shop reads `PORT`.",
+    )
     is_ready = dig(world.object("pods", "catalog"), "status", "containerStatuses", 0, "ready")
     yield expect(
         is_ready, expected="ready", found="not ready", look="%kubectl describe pod catalog"

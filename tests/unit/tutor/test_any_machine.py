@@ -52,7 +52,9 @@ def test_a_preferred_port_is_chosen_only_when_it_is_free():
 
 
 def test_no_notebook_publishes_a_fixed_port():
-    assert lines_matching(r'(-p |--publish-add |")\d{2,5}:\d+["\s]|localhost:\d') == []
+    assert lines_matching(r'(-p |--publish-add |")\d{2,5}:\d+["\s]') == []
+    # After `exec`, localhost is the container's own.
+    assert lines_matching(r"^(?!.* exec ).*localhost:\d") == []
 
 
 def test_images_whose_majors_differ_are_pinned():
