@@ -21,12 +21,23 @@ from labkit.checks import (
 from labkit.controller import judge
 
 chapter = Chapter()
+chapter.retire("6f325a71 a6319c49 eb85f39e")
 chapter.retire("389336c6")
 chapter.retire(
     "06e04ad2 0bfb94f5 0da358c6 26f2407c 37c77c36 4c1feffe 576e7b12 67a5f0ca 69a13ff9 750cbe96 "
     "9d5e19ac da90a6d3"
 )
 chapter.retire("80884dfc 9224193d 94e328a3 ae02b382 f4949e7c")
+
+COUNT_ANSWERS = (
+    "kubectl exec client -- sh -c 'for i in $(seq 50); do wget -qO- shop 2>&1 & done; wait' | "
+    "sort | uniq -c"
+)
+
+
+def for_three_servers(app: str) -> Wait:
+    """A server that is deleted before it handles SIGTERM uses up its grace period."""
+    return Wait("the servers to start", f"kubectl logs -l app={app}", until="listens", count=3)
 
 
 def shop_spec(world: Attempt) -> Any:
@@ -60,7 +71,11 @@ def expect_completions(world: Attempt, job: str, count: int) -> Verdict:
 
 # %kubectl get rs,pods
 chapter.step(
-    "replicaset", waits=[Wait("the Pods to start", "kubectl get rs shop", until="3 +3 +3")]
+    "replicaset",
+    waits=[
+        Wait("the Pods to start", "kubectl get rs shop", until="3 +3 +3"),
+        for_three_servers("shop"),
+    ],
 )
 
 
@@ -163,6 +178,63 @@ def has_four_replicas(world: Attempt) -> Verdict:
 
 
 # -- Part 16.2 ------------------------------------------------------------------------------------
+
+
+SHOP = """
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: shop
+spec:
+  replicas: 4
+  selector:
+    matchLabels: {app: shop}
+  template:
+    metadata:
+      labels: {app: shop}
+    spec:
+      containers:
+        - name: shop
+          image: shop:1
+          ports: [{name: http, containerPort: 8080}]
+"""
+
+step = chapter.step(
+    "first deployment",
+    hint="A Deployment has the `apiVersion` and the fields of the ReplicaSet in part 1.",
+    mistakes={"apiVersion: *v1": "Deployments are in the API group `apps`: write `apps/v1`."},
+    right=[SHOP.replace("name: http, ", "")],
+    failing=[SHOP.replace("apps/v1", "v1")],
+)
+
+
+@step.check(
+    title="the Deployment shop asks for four Pods with the label app: shop",
+    wrong=[SHOP.replace("  replicas: 4\n", ""), SHOP.replace("app: shop", "app: web")],
+)
+def asks_for_four(world: Attempt) -> Iterator[Verdict]:
+    spec = shop_spec(world)
+    yield expect_equal(spec["replicas"], 4, hint="Set `replicas`, which is 1 by default.")
+    yield expect_equal(dig(spec, "template", "metadata", "labels", "app"), "shop")
+
+
+@step.check(
+    title="the container shop runs shop:1", wrong=[SHOP.replace("- name: shop", "- name: web")]
+)
+def runs_version_1(world: Attempt) -> Verdict:
+    containers = shop_spec(world)["template"]["spec"]["containers"]
+    images = {container["name"]: container["image"] for container in containers}
+    return expect_equal(images, {"shop": "shop:1"})
+
+
+@step.check(
+    title="it declares port 8080, and the Pods start", wait_s=30, wrong=[SHOP.replace("8080", "80")]
+)
+def starts_four(world: Attempt) -> Iterator[Verdict]:
+    ports = [port["containerPort"] for port in shop_container(world).get("ports", [])]
+    yield expect_equal(ports, [8080], hint="List the `containerPort` under `ports`.", final=True)
+    ready = dig(world.object("deployments.apps", "shop"), "status", "readyReplicas", default=0)
+    yield expect_equal(f"{ready} ready", "4 ready", look="%kubectl describe pods -l app=shop")
 
 
 # What does the Deployment controller do with the ReplicaSet?
@@ -274,15 +346,14 @@ def returns_to_1(world: Attempt) -> Verdict:
 # -- Part 16.3 ------------------------------------------------------------------------------------
 
 
-# %kubectl run client --image busybox -- sleep 1d
+# %kubectl run client --image shop:1
 chapter.step(
     "client pod",
     waits=[
         Wait(
             "every Pod to answer",
-            "kubectl exec client -- sh -c 'for i in $(seq 50); do wget -qO- shop; done' | "
-            "sort | uniq -c",
-            until="50 version 1",
+            COUNT_ANSWERS,
+            until="50 shop, version 1",
         ).before_line("%kubectl exec client -- sh -c 'for i in $(seq 50")
     ],
 )
@@ -297,38 +368,31 @@ def _(world: Attempt) -> str | None:
     return "some failed requests" if re.search(r"shop +\d+ +[1-9]", world.output) else None
 
 
-# Gap: httpGet: {path: /, port: 80}
+# Gap: httpGet: {path: /ready, port: http}
 step = chapter.step(
     "readiness probe",
     hint="Chapter 15 has a readiness probe. `%kubectl explain "
     "pod.spec.containers.readinessProbe` lists the kinds of check.",
-    mistakes={"8080": "This shop listens on port 80."},
-    right=["tcpSocket: {port: 80}"],
+    mistakes={r"\b80\b": "80 is the Service's port. A probe connects to the container directly."},
+    right=["httpGet: {path: /ready, port: 8080}"],
 )
 
 
 @step.check(
-    title="the probe connects to the shop's port",
-    wrong=['exec: {command: ["true"]}', "httpGet: {path: /, port: 8080}"],
+    title="the probe requests /ready at the shop's port",
+    wrong=[
+        'exec: {command: ["true"]}',
+        "httpGet: {path: /ready, port: 80}",
+        "httpGet: {path: /, port: http}",
+    ],
 )
-def probes_the_shop(world: Attempt) -> Verdict:
-    probe = shop_container(world)["readinessProbe"]
-    connection = probe.get("httpGet") or probe.get("tcpSocket")
-    if connection:
-        port, path = connection["port"], connection.get("path", "/")
-        return expect(
-            port == 80 and path == "/",
-            expected="port 80, path /",
-            found=f"port {port}, path {path}",
-        )
-    command = " ".join(dig(probe, "exec", "command", default=[]))
-    other_port = re.search(r"(localhost|127\.0\.0\.1)[: ](?!80\b)\d", command)
-    return expect(
-        re.search(r"\b(wget|nc)\b", command) and not other_port,
-        expected="a request to port 80",
-        found=command,
-        hint="The shop is ready when it serves the path `/`. Test that.",
-    )
+def probes_the_shop(world: Attempt) -> Iterator[Verdict]:
+    request = dig(shop_container(world), "readinessProbe", "httpGet")
+    yield expect(request, expected="a probe with `httpGet`", found="none")
+    yield expect(request["port"] in ("http", 8080), expected="http or 8080", found=request["port"])
+    path = f"/{request['path'].lstrip('/')}"
+    hint = "That page takes two seconds, and a probe waits for only one." if path == "/" else ""
+    yield expect_equal(path, "/ready", hint=hint)
 
 
 # %lab open service/shop
@@ -359,7 +423,9 @@ step = chapter.step(
 
 @step.outcome
 def _(world: Attempt) -> str | None:
-    if "image updated" in world.output and re.search(r"shop +[1-9]\d* +0 ", world.output):
+    answered, failed = map(int, world.search(r"shop +(\d+) +(\d+) ").groups())
+    is_updated = "image updated" in world.output and "successfully rolled out" in world.output
+    if is_updated and answered >= 40 and failed == 0:
         return "none"
     return None
 
@@ -370,9 +436,8 @@ step = chapter.step(
     waits=[
         Wait(
             "the canary to receive traffic",
-            "kubectl exec client -- sh -c 'for i in $(seq 50); do wget -qO- shop; done' | "
-            "sort | uniq -c",
-            until="version 3",
+            "kubectl exec client -- sh -c 'for i in $(seq 20); do wget -SqO- shop/ready; done'",
+            until="X-Served-By: canary",
         )
     ],
 )
@@ -380,7 +445,9 @@ step = chapter.step(
 
 @step.outcome
 def _(world: Attempt) -> str | None:
-    share = int(world.search(r"(\d+) version 3")[1]) / 200
+    if "wget:" in world.output:
+        return None
+    share = int(world.search(r"(\d+) shop, version 3")[1]) / 200
     if 0.05 < share < 0.35:
         return "about a fifth"
     return "about half" if 0.35 <= share < 0.65 else None
@@ -425,15 +492,14 @@ def selects_version_3(world: Attempt) -> Verdict:
     )
 
 
-# %kubectl exec client -- sh -c 'for i in $(seq 50); do wget -qO- shop; done' | sort | uniq -c
+# %kubectl exec client -- sh -c 'for i in $(seq 50); do wget -qO- shop 2>&1 & done; wait' | …
 chapter.step(
     "switched requests",
     waits=[
         Wait(
             "the nodes to see the new selector",
-            "kubectl exec client -- sh -c 'for i in $(seq 50); do wget -qO- shop; done' | "
-            "sort | uniq -c",
-            until="50 version 3",
+            COUNT_ANSWERS,
+            until="50 shop, version 3",
         )
     ],
 )
@@ -806,7 +872,7 @@ def passes_scenarios(world: Attempt) -> Verdict:
 chapter.step(
     "podset repair",
     waits=[
-        Wait("the first Pods", "kubectl get pods -l app=crew", until="^crew-", count=3),
+        for_three_servers("crew"),
         Wait(
             "your controller to act", "kubectl get pods -l app=crew", until="^crew-", count=3
         ).before_line("get podsets"),
