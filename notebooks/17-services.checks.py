@@ -2,6 +2,7 @@
 
 import json
 import re
+import shlex
 from collections.abc import Iterator
 from typing import Any
 
@@ -12,15 +13,17 @@ from labkit.checks import (
     Wait,
     dig,
     expect,
+    expect_available,
     expect_equal,
     expect_in,
+    expect_no_failures,
     expect_object,
-    expect_output,
     other_sources,
     selector_matches,
 )
 
 chapter = Chapter()
+chapter.retire("20fc9c91 56416080 6eea77c8")
 chapter.retire("75226619")
 chapter.retire(
     "07b0f0cb 0a84a56c 17d79127 28735c29 5525b310 58da9b39 68572ed4 6e83b260 720fdcaa 733d4a9a "
@@ -28,6 +31,7 @@ chapter.retire(
 )
 chapter.retire("c8653c88 cd58f03c cea75c6d d6f51603")
 
+REQUESTS = 30
 POLICIES = "networkpolicies.networking.k8s.io"
 
 
@@ -49,9 +53,22 @@ def expect_selects_prices(world: Attempt, service: str) -> Verdict:
     )
 
 
+def expect_target_port(world: Attempt, service: str, port: int, hint: str) -> Verdict:
+    target = dig(ports_of(world, service).get(port), "targetPort")
+    return expect(
+        target in ("http", 8080),
+        expected="the target port http or 8080",
+        found=target,
+        look=f"%kubectl describe service {service}",
+        hint=hint,
+    )
+
+
 def expect_prices(world: Attempt, client: str, address: str) -> Verdict:
-    return expect_output(
-        world.run(f"kubectl exec {client} -- timeout 2 wget -qO- http://{address}"), "prices-"
+    return expect_available(
+        lambda argv: world.run(f"kubectl exec {client} -- {shlex.join(argv)}"),
+        f"http://{address}/hostname",
+        "prices-",
     )
 
 
@@ -87,6 +104,84 @@ def route_spec(world: Attempt) -> Any:
 # -- Part 17.1 ------------------------------------------------------------------------------------
 
 
+PRICES = """
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: prices
+spec:
+  replicas: 2
+  selector:
+    matchLabels: {app: prices}
+  template:
+    metadata:
+      labels: {app: prices}
+    spec:
+      containers:
+        - name: web
+          image: shop:1
+          ports: [{name: http, containerPort: 8080}]
+          readinessProbe:
+            httpGet: {path: /ready, port: http}
+            periodSeconds: 1
+"""
+
+step = chapter.step(
+    "prices deployment",
+    hint="`%kubectl create deployment` with `--dry-run=client -o yaml` prints a draft. Add "
+    "`ports` and `readinessProbe` to its container.",
+    right=[PRICES.replace("port: http", "port: 8080")],
+)
+
+
+def prices_container(world: Attempt) -> Any:
+    return world.object("deployments.apps", "prices")["spec"]["template"]["spec"]["containers"][0]
+
+
+@step.check(
+    title="the Deployment prices asks for two Pods of shop:1, labeled app: prices",
+    wrong=[PRICES.replace("app: prices", "app: shop")],
+)
+def asks_for_two(world: Attempt) -> Iterator[Verdict]:
+    spec = world.object("deployments.apps", "prices")["spec"]
+    yield expect_equal(spec["replicas"], 2, hint="Set `replicas`, which is 1 by default.")
+    yield expect_equal(spec["template"]["metadata"]["labels"], {"app": "prices"})
+    yield expect_equal(prices_container(world)["image"], "shop:1")
+
+
+@step.check(title="their port 8080 is named http", wrong=[PRICES.replace("name: http, ", "")])
+def names_port(world: Attempt) -> Verdict:
+    ports = prices_container(world).get("ports", [])
+    return expect_in(
+        "http: 8080",
+        [f"{port.get('name', 'no name')}: {port['containerPort']}" for port in ports],
+        hint="An item of `ports` has a `name` and a `containerPort`.",
+    )
+
+
+@step.check(
+    title="a readiness probe requests /ready every second",
+    wrong=[PRICES.replace("readiness", "liveness"), PRICES.replace("period", "timeout")],
+)
+def probes_ready(world: Attempt) -> Iterator[Verdict]:
+    probe = prices_container(world).get("readinessProbe", {})
+    yield expect("httpGet" in probe, expected="a `readinessProbe` with `httpGet`", found="none")
+    yield expect_equal(f"/{probe['httpGet']['path'].lstrip('/')}", "/ready")
+    yield expect_equal(probe["periodSeconds"], 1, hint="`periodSeconds` is 10 by default.")
+
+
+@step.check(
+    title="both Pods become ready", wait_s=30, wrong=[PRICES.replace("port: http", "port: 80")]
+)
+def become_ready(world: Attempt) -> Iterator[Verdict]:
+    port = prices_container(world)["readinessProbe"]["httpGet"]["port"]
+    yield expect(
+        port in ("http", 8080), expected="a probe of the port http or 8080", found=port, final=True
+    )
+    ready = dig(world.object("deployments.apps", "prices"), "status", "readyReplicas", default=0)
+    yield expect_equal(f"{ready} ready", "2 ready", look="%kubectl describe pods -l app=prices")
+
+
 # What does the shop find at the old address?
 step = chapter.step("old address")
 
@@ -102,7 +197,7 @@ def _(world: Attempt) -> str | None:
     return None
 
 
-# Gap: targetPort: 8080
+# Gap: targetPort: http
 step = chapter.step(
     "target port",
     hint="See `%kubectl explain service.spec.ports`. The Deployment shows the port on which the "
@@ -111,6 +206,7 @@ step = chapter.step(
         r"\b80$": "Clients use port 80, but the Pods listen on another port.",
         "containerPort": "`containerPort` is a field of a Pod. A Service uses `targetPort`.",
     },
+    right=["targetPort: 8080"],
     failing=["containerPort: 8080"],
 )
 
@@ -119,11 +215,10 @@ step = chapter.step(
     title="the Service forwards to the port on which the Pods listen", wrong=["targetPort: 80"]
 )
 def prices_targets_pods(world: Attempt) -> Verdict:
-    port = world.object("services", "prices")["spec"]["ports"][0]["targetPort"]
-    return expect(
-        port == 8080,
-        expected="the Pods' port",
-        found=port,
+    return expect_target_port(
+        world,
+        "prices",
+        80,
         hint="The Deployment shows the port on which the Pods listen.",
     )
 
@@ -134,7 +229,7 @@ chapter.step(
     waits=[
         Wait(
             "the Service to reach the nodes",
-            "kubectl exec shop -- timeout 2 wget -qO- http://prices",
+            "kubectl exec shop -- timeout 2 wget -qO- http://prices/hostname",
             until="^prices-",
         )
     ],
@@ -168,7 +263,7 @@ chapter.step(
     waits=[
         Wait(
             "the nodes to see the change",
-            "kubectl exec shop -- timeout 2 wget -qO- http://prices",
+            "kubectl exec shop -- timeout 2 wget -qO- http://prices/hostname",
             until="refused",
         ).before_line("wget")
     ],
@@ -180,7 +275,8 @@ step = chapter.step(
     "repair selector",
     hint="The patch has the structure of the manifest. Change the field that you broke.",
     mistakes={
-        "matchLabels": "A Service's selector is a plain map of labels, without `matchLabels`."
+        r"^\W*app\b": "`spec` has no field `app`. The label belongs inside `selector: {…}`.",
+        "matchLabels": "A Service's selector is a plain map of labels, without `matchLabels`.",
     },
     undo=[
         (
@@ -192,7 +288,9 @@ step = chapter.step(
 )
 
 
-@step.check(title="the Service selects the prices Pods", wrong=["selector: {name: prices}"])
+@step.check(
+    title="the Service selects the prices Pods", wrong=["selector: {name: prices}", "app: prices"]
+)
 def selects_prices(world: Attempt) -> Verdict:
     return expect_selects_prices(world, "prices")
 
@@ -235,9 +333,10 @@ def quotes_has_port(world: Attempt) -> Verdict:
     wrong=["%kubectl expose deployment prices --name quotes --port 9000"],
 )
 def quotes_targets_pods(world: Attempt) -> Verdict:
-    return expect_equal(
-        ports_of(world, "quotes")[9000]["targetPort"],
-        8080,
+    return expect_target_port(
+        world,
+        "quotes",
+        9000,
         hint="`--target-port` is the port of the Pods. By default, it equals `--port`.",
     )
 
@@ -266,7 +365,7 @@ chapter.step(
 )
 
 
-# Gap: %kubectl exec shop -- timeout 5 wget -qO- http://____
+# Gap: %kubectl exec shop -- timeout 5 wget -qO- http://____/hostname
 step = chapter.step(
     "qualified name",
     hint="The full name is SERVICE.NAMESPACE.svc.cluster.local. The search line lets you omit "
@@ -278,7 +377,7 @@ step = chapter.step(
     waits=[
         Wait(
             "the bakery's Service to answer",
-            "kubectl exec shop -- timeout 2 wget -qO- http://prices.bakery.svc.cluster.local",
+            "kubectl exec shop -- timeout 2 wget -qO- http://prices.bakery.svc.cluster.local/hostname",
             until="^rolls",
         )
     ],
@@ -302,10 +401,10 @@ step = chapter.step(
     waits=[
         Wait(
             "the Service to answer",
-            "kubectl exec shop -- timeout 2 wget -qO- http://prices",
+            "kubectl exec shop -- timeout 2 wget -qO- http://prices/hostname",
             until="^prices-",
         ),
-        Wait("the server's log", "kubectl logs {server}", until="/order/").before_line(
+        Wait("the server's log", "kubectl logs {server}", until="/hostname").before_line(
             "kubectl logs"
         ),
     ],
@@ -314,7 +413,7 @@ step = chapter.step(
 
 @step.outcome
 def _(world: Attempt) -> str | None:
-    source = world.search(r"(\d+(?:\.\d+){3}).*/order/")[1]
+    source = world.search(r"(\d+(?:\.\d+){3}).*/hostname")[1]
     owner = world.search(rf"(?m)^(shop|prices) .* {re.escape(source)} ")[1]
     return "the shop's" if owner == "shop" else "the Service's"
 
@@ -358,7 +457,7 @@ step = chapter.step(
     waits=[
         Wait(
             "the nodes to enforce the policy",
-            "kubectl exec -n bakery rolls -- timeout 2 wget -qO- http://prices.default",
+            "kubectl exec -n bakery rolls -- timeout 2 wget -qO- http://prices.default/hostname",
             until="exit code",
         )
     ],
@@ -367,7 +466,7 @@ step = chapter.step(
 
 @step.outcome
 def _(world: Attempt) -> str | None:
-    if "exit code 143" in world.output:
+    if re.search("exit code (124|143)", world.output):
         return "there is no response until the timeout"
     return None
 
@@ -611,9 +710,9 @@ def answers_bakery(world: Attempt) -> Iterator[Verdict]:
 chapter.step(
     "port forward",
     waits=[
-        Wait("the tunnel", "curl -s -m 5 http://127.0.0.1:{port}", until="^prices-").before_line(
-            "!curl"
-        )
+        Wait(
+            "the tunnel", "curl -s -m 5 http://127.0.0.1:{port}/hostname", until="^prices-"
+        ).before_line("!curl")
     ],
 )
 
@@ -644,12 +743,12 @@ step = chapter.step(
     waits=[
         Wait(
             "the nodes to open the port",
-            "kubectl exec shop -- timeout 5 wget -qO- http://{node_1}:{node_port}",
+            "kubectl exec shop -- timeout 5 wget -qO- http://{node_1}:{node_port}/hostname",
             until="^prices-",
         ),
         Wait(
             "the nodes to open the port",
-            "kubectl exec shop -- timeout 5 wget -qO- http://{node_2}:{node_port}",
+            "kubectl exec shop -- timeout 5 wget -qO- http://{node_2}:{node_port}/hostname",
             until="^prices-",
         ),
     ],
@@ -763,9 +862,10 @@ def public_has_port(world: Attempt) -> Verdict:
     ],
 )
 def public_targets_pods(world: Attempt) -> Verdict:
-    return expect_equal(
-        ports_of(world, "public")[80]["targetPort"],
-        8080,
+    return expect_target_port(
+        world,
+        "public",
+        80,
         hint="The Pods listen on port 8080. Set `targetPort`.",
     )
 
@@ -842,9 +942,9 @@ step = chapter.step(
     waits=[
         Wait(
             "the controller to notice",
-            'curl -sI -m 5 -H "Host: bakery.test" {url}/prices',
+            'curl -si -m 5 -H "Host: bakery.test" {url}/prices',
             until="^HTTP/1.1 503",
-        ).before_line('!curl -sI -m 5 -H "Host: bakery.test" {url}/prices')
+        ).before_line('!curl -si -m 5 -H "Host: bakery.test" {url}/prices')
     ],
 )
 
@@ -1014,5 +1114,7 @@ def serves_every_path(world: Attempt) -> Iterator[Verdict]:
         hint="A rule without `matches` takes every path.",
         final=True,
     )
-    pages = world.run('curl -sS -m 5 -H "Host: rolls.test" {url}/ {url}/cakes/')
-    yield expect_output(pages, "rolls\nrolls")
+    urls = f"{{url}}/ {{url}}'/hostname?[2-{REQUESTS}]'"
+    pages = world.run(f'curl -sS -m 5 --fail-early -H "Host: rolls.test" {urls}')
+    answered = pages.stdout.splitlines().count("rolls")
+    yield expect_no_failures(answered, REQUESTS - answered)
