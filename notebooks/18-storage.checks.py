@@ -20,6 +20,7 @@ from labkit.checks import (
 )
 
 chapter = Chapter()
+chapter.retire("0bdfa55e 812a94f3")
 chapter.retire("2fb5153a")
 chapter.retire("10c185e2 1de60cc5 1e538de7 35f5bef3 3d5110c5 70675836 76088ba2 89a31db3 aa3b6e88")
 chapter.retire("b673dd1a d01173d3 d755dbb2 e705777f eb8dabd5 f19db590")
@@ -228,39 +229,142 @@ def sees_password(world: Attempt) -> Iterator[Verdict]:
 # -- Part 18.3 ------------------------------------------------------------------------------------
 
 
-# First the process exits, and the kubelet restarts the container. Then you delete the Pod, and …
+FOR_BOOK = Wait(
+    "the shop to answer",
+    "kubectl exec deployment/book -- wget -qO- localhost:8080/ready",
+    until="^ready",
+)
+
+# First the process crashes, and the kubelet restarts the container. Then you delete the Pod, …
 step = chapter.step(
     "emptydir lifetime",
     waits=[
         Wait(
             "the kubelet to restart the container",
-            "kubectl exec deployment/book -- cat -n /data/index.html",
-            until=r"2\sopened",
-        ).before_line("cat -n")
+            "kubectl get pods -l app=book",
+            until="1/1 +Running +[1-9]",
+        ).before_line("/orders"),
+        FOR_BOOK.before_line("/orders"),
     ],
 )
 
 
 @step.outcome
 def _(world: Attempt) -> str | None:
-    return {1: "one", 2: "two", 3: "three"}.get(
-        world.output.partition("deleted")[2].count("opened")
-    )
+    restarted, _, replaced = world.output.partition("deleted")
+    if "tea" in restarted.splitlines() and "no orders" in replaced:
+        return "when the Pod is replaced"
+    return None
 
 
 # %kubectl get storageclass,pvc,pv
 chapter.step(
-    "list claims", waits=[Wait("the provisioner", "kubectl get pvc guests", until="Bound")]
+    "list claims", waits=[Wait("the provisioner", "kubectl get pvc orders", until="Bound")]
 )
+
+
+BOOK = """
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: book
+spec:
+  replicas: 1
+  strategy: {type: Recreate}
+  selector:
+    matchLabels: {app: book}
+  template:
+    metadata:
+      labels: {app: book}
+    spec:
+      securityContext: {fsGroup: 1000}
+      volumes:
+        - name: data
+          persistentVolumeClaim:
+            claimName: orders
+      containers:
+        - name: book
+          image: shop:1
+          ports: [{name: http, containerPort: 8080}]
+          readinessProbe: {httpGet: {path: /ready, port: http}, periodSeconds: 1}
+          volumeMounts:
+            - {name: data, mountPath: /data}
+"""
+
+step = chapter.step(
+    "book deployment",
+    hint="`strategy` is beside `replicas`. `securityContext` and `volumes` are beside "
+    "`containers`. See `%kubectl explain pod.spec.volumes.persistentVolumeClaim`.",
+    right=[re.sub(r" +readinessProbe.*\n", "", BOOK)],
+)
+
+
+def book(world: Attempt) -> Any:
+    return world.object("deployments.apps", "book")
+
+
+@step.check(
+    title="the Deployment book asks for one Pod of shop:1, labeled app: book",
+    wrong=[BOOK.replace("app: book", "app: shop")],
+)
+def asks_for_one(world: Attempt) -> Iterator[Verdict]:
+    spec = book(world)["spec"]
+    yield expect_equal(spec["replicas"], 1, hint="Only one replica may write to the files.")
+    yield expect_equal(dig(spec, "template", "metadata", "labels", "app"), "book")
+    yield expect_equal(dig(spec, "template", "spec", "containers", 0, "image"), "shop:1")
+
+
+@step.check(
+    title="the claim orders is mounted at /data",
+    wrong=[BOOK.replace("orders", "data"), BOOK.replace("/data", "/orders")],
+)
+def mounts_claim(world: Attempt) -> Iterator[Verdict]:
+    pod = book(world)["spec"]["template"]["spec"]
+    volumes = {volume["name"]: volume for volume in pod.get("volumes", [])}
+    mounts = {
+        mount["mountPath"].rstrip("/"): mount
+        for mount in pod["containers"][0].get("volumeMounts", [])
+    }
+    yield expect_in("/data", list(mounts), hint="List the volume under `volumeMounts`.")
+    claim = dig(volumes, mounts["/data"]["name"], "persistentVolumeClaim", "claimName")
+    yield expect_equal(claim or "no claim", "orders", hint="`claimName` names the claim.")
+
+
+@step.check(
+    title="an update stops the old Pod first", wrong=[BOOK.replace("Recreate", "RollingUpdate")]
+)
+def recreates(world: Attempt) -> Verdict:
+    return expect_equal(
+        book(world)["spec"]["strategy"]["type"], "Recreate", hint="Set `spec.strategy.type`."
+    )
+
+
+@step.check(
+    title="the Pod runs, with the group 1000 for its volume",
+    wait_s=30,
+    wrong=[BOOK.replace("fsGroup", "runAsGroup")],
+)
+def runs_with_group(world: Attempt) -> Iterator[Verdict]:
+    group = dig(book(world), "spec", "template", "spec", "securityContext", "fsGroup")
+    yield expect_equal(
+        group, 1000, hint="Set `fsGroup` in the Pod's `securityContext`.", final=True
+    )
+    ready = dig(book(world), "status", "readyReplicas", default=0)
+    yield expect_equal(f"{ready} ready", "1 ready", look="%kubectl describe pods -l app=book")
 
 
 # %kubectl rollout status deployment/book --timeout=60s
 chapter.step(
-    "open guest book",
+    "open order book",
     waits=[
-        Wait("the port to open", "lab kube service book", until="^http").before_line("%lab open")
+        FOR_BOOK.before_line("/orders"),
+        Wait("the port to open", "lab kube service book", until="^http").before_line("%lab open"),
     ],
 )
+
+
+# %kubectl delete pod -l app=book
+chapter.step("replace book", waits=[FOR_BOOK.before_line("/orders")])
 
 
 # You delete the claim while the Pod is using it. What happens to the data?
@@ -269,7 +373,7 @@ step = chapter.step("delete used claim")
 
 @step.outcome
 def _(world: Attempt) -> str | None:
-    if "Terminating" in world.output and "opened" in world.output:
+    if "Terminating" in world.output and "tea" in world.output.splitlines():
         return "it stays until the Pod is deleted"
     return None
 
@@ -432,10 +536,10 @@ step = chapter.step(
 
 @step.outcome
 def _(world: Attempt) -> str | None:
-    return "db-0, with the old volume" if re.search(r"2\sdb-0", world.output) else None
+    return "db-0, with the old volume" if "tea" in world.output.splitlines() else None
 
 
-# Gap: %kubectl exec client -- timeout 5 wget -qO- http://____
+# Gap: %kubectl exec client -- timeout 5 wget -qO- http://____:8080/hostname
 step = chapter.step(
     "pod dns name",
     hint="The form is POD.SERVICE. `%kubectl get pods,services` shows both names.",
@@ -446,7 +550,8 @@ step = chapter.step(
     waits=[
         Wait(
             "the cluster DNS",
-            "kubectl exec client -- timeout 2 wget -qO- http://db-1.db.default.svc.cluster.local",
+            "kubectl exec client -- timeout 2 wget -qO- "
+            "http://db-1.db.default.svc.cluster.local:8080/hostname",
             until="^db-1",
         )
     ],
