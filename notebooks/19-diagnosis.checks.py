@@ -17,6 +17,7 @@ from labkit.checks import (
 )
 
 chapter = Chapter()
+chapter.retire("79e5e23a da009e4e")
 chapter.retire("82530b56")
 chapter.retire("10891091 16246b97 26cc704b 69fd1a59 756de26c 810af0c2 8bb4910b a3919915")
 chapter.retire("baker-ready c01173fb c17f39f3 d1819ef8 dbf9be1f sleepers-ready")
@@ -64,7 +65,7 @@ step = chapter.step(
             "however."
         ),
     },
-    waits=[Wait("butcher to run", "kubectl logs butcher", until="No such file")],
+    waits=[Wait("butcher to run", "kubectl logs butcher", until="corrupt")],
     right=["logs pod/butcher"],
     failing=["exec butcher -- true"],
 )
@@ -73,7 +74,7 @@ step = chapter.step(
 @step.check(title="you see what the process printed", wrong=["describe pod butcher"])
 def shows_log(world: Attempt) -> Verdict:
     return expect(
-        "Good morning" in world.output.splitlines() and "No such file" in world.output,
+        "order book is corrupt" in world.output,
         expected="the output of the process",
         found="other text",
         hint="The process starts and then exits, so it may have printed the reason.",
@@ -90,7 +91,10 @@ chapter.step(
 # %kubectl describe pod florist | tail -n 3
 chapter.step(
     "debug florist",
-    waits=[Wait("the probe to fail", "kubectl describe pod florist", until="probe failed")],
+    waits=[
+        Wait("the probe to fail", "kubectl describe pod florist", until="probe failed"),
+        Wait("the server to start", "kubectl logs florist", until="listens"),
+    ],
 )
 
 
@@ -108,28 +112,28 @@ step = chapter.step(
             "That is the right way to investigate. Now change the image with kubectl set image."
         ),
     },
-    undo=["kubectl set image pod/baker main=bussybox"],
-    right=['%kubectl patch pod baker -p "spec: {containers: [{name: main, image: busybox}]}"'],
+    undo=["kubectl set image pod/baker main=shob:1"],
+    right=['%kubectl patch pod baker -p "spec: {containers: [{name: main, image: shop:1}]}"'],
     failing=[
-        "%kubectl set image pod/baker baker=busybox",
-        "%kubectl set image deployment/baker main=busybox",
+        "%kubectl set image pod/baker baker=shop:1",
+        "%kubectl set image deployment/baker main=shop:1",
     ],
 )
 
 
-@step.check(title="baker has the image busybox", wrong=["%kubectl describe pod baker"])
+@step.check(title="baker has the image shop:1", wrong=["%kubectl describe pod baker"])
 def has_image(world: Attempt) -> Verdict:
     image = world.object("pods", "baker")["spec"]["containers"][0]["image"]
     return expect_equal(
-        image.rpartition("/")[2].partition(":")[0],
-        "busybox",
+        image.rpartition("/")[2],
+        "shop:1",
         hint="`%kubectl describe pod baker` shows the container's name and its image. "
         "`%kubectl set image --help` shows how to change it.",
     )
 
 
 @step.check(
-    title="baker runs", wait_s=45, wrong=["%kubectl set image pod/baker main=Library/Shop/busybox"]
+    title="baker runs", wait_s=45, wrong=["%kubectl set image pod/baker main=Library/Shop/shop:1"]
 )
 def baker_runs(world: Attempt) -> Verdict:
     return expect_pod_running(world, "baker")
@@ -219,7 +223,7 @@ step = chapter.step(
     right=[
         (
             '%kubectl patch deployment sleepers -p "spec: {template: {spec: {containers: [{name: '
-            'busybox, resources: {requests: {memory: 16Mi}, limits: {memory: 64Mi}}}]}}}"'
+            'shop, resources: {requests: {memory: 16Mi}, limits: {memory: 64Mi}}}]}}}"'
         )
     ],
     failing=["%kubectl set resources deployment sleepers --memory 64Mi"],
@@ -311,7 +315,8 @@ step = chapter.step("drain with budget")
 
 @step.outcome
 def _(world: Attempt) -> str | None:
-    if "disruption budget" in world.output and re.search(r"shop +[1-9]\d* +0 ", world.output):
+    answered, failed = map(int, world.search(r"shop +(\d+) +(\d+) ").groups())
+    if "disruption budget" in world.output and answered >= 40 and failed == 0:
         return "the drain takes longer, and no request fails"
     return None
 
