@@ -1,6 +1,7 @@
 """The requirements, waits and outcomes of chapter 20, and the answers that test them."""
 
 import re
+import shlex
 from collections.abc import Iterator
 from typing import Any
 
@@ -11,18 +12,20 @@ from labkit.checks import (
     Wait,
     dig,
     expect,
+    expect_available,
     expect_equal,
     expect_object,
     expect_output,
 )
 
 chapter = Chapter()
+chapter.retire("a426cafd c79f01a3")
 chapter.retire("771f686e")
 chapter.retire("038b6906 06729f4b 1667eee4 26b4056d 451c692e c1f2a4c3 c7538ead cb542a4a")
 
 FOR_VOTE_TO_REACH_QUEUE = Wait(
     "vote to reach the queue",
-    "curl -s -m 2 --fail-early localhost:{vote_port}'/cgi-bin/queue?[1-8]'",
+    "curl -s -m 2 --fail-early localhost:{vote_port}'/queue?[1-8]'",
     until="PONG",
     count=8,
 )
@@ -37,7 +40,7 @@ FOR_FIVE_SERVICES_TO_RUN = Wait(
 )
 FOR_VOTE_TO_REACH_QUEUE_2 = Wait(
     "vote to reach the queue",
-    "kubectl exec deployment/vote -- timeout 5 wget -qO- http://127.0.0.1/cgi-bin/queue",
+    "kubectl exec deployment/vote -- timeout 5 wget -qO- http://127.0.0.1:8080/queue",
     until="PONG",
 )
 BUDGETS = "poddisruptionbudgets.policy"
@@ -319,7 +322,7 @@ def selects_only_redis(world: Attempt) -> Iterator[Verdict]:
     yield expect_output(world.run(slices + " -o jsonpath={..targetRef.name}"), "redis-")
 
 
-# %kubectl exec deployment/vote -- wget -qO- "http://127.0.0.1/?tea"
+# %kubectl exec deployment/vote -- wget -qO- "http://127.0.0.1:8080/?tea"
 chapter.step(
     "kubernetes vote",
     waits=[
@@ -349,7 +352,7 @@ step = chapter.step(
         apiVersion: v1
         kind: Service
         metadata: {name: public}
-        spec: {type: NodePort, selector: {app: vote}, ports: [{port: 8080, targetPort: 80}]}
+        spec: {type: NodePort, selector: {app: vote}, ports: [{port: 80, targetPort: 8080}]}
         """,
         """
         kind: Service
@@ -360,8 +363,8 @@ step = chapter.step(
           ports:
           - name: http
             protocol: TCP
-            targetPort: 80
-            port: 8080
+            targetPort: 8080
+            port: 80
           selector:
             app: vote
           type: NodePort
@@ -372,14 +375,14 @@ step = chapter.step(
             "apiVersion: v1\n"
             "kind: Service\n"
             "metadata: {name: public}\n"
-            "spec: {type: NodePort, selector: {matchLabels: {app: vote}}, ports: [{port: 8080, "
-            "targetPort: 80}]}"
+            "spec: {type: NodePort, selector: {matchLabels: {app: vote}}, ports: [{port: 80, "
+            "targetPort: 8080}]}"
         ),
         """
         apiVersion: v1
         kind: Service
         metadata: {name: public}
-        spec: {type: NodePort, selector: {app: vote}, ports: [{port: 80, nodePort: 8080}]}
+        spec: {type: NodePort, selector: {app: vote}, ports: [{port: 8080, nodePort: 80}]}
         """,
     ],
 )
@@ -397,7 +400,7 @@ step = chapter.step(
           type: NodePort
           selector: {app: vote}
           ports:
-            - {port: 8080, targetPort: 80}
+            - {port: 80, targetPort: 8080}
         """
     ],
 )
@@ -412,7 +415,7 @@ def public_exists(world: Attempt) -> Verdict:
         apiVersion: v1
         kind: Service
         metadata: {name: public}
-        spec: {selector: {app: vote}, ports: [{port: 8080, targetPort: 80}]}
+        spec: {selector: {app: vote}, ports: [{port: 80, targetPort: 8080}]}
         """
     ],
 )
@@ -431,7 +434,7 @@ def is_node_port(world: Attempt) -> Verdict:
         apiVersion: v1
         kind: Service
         metadata: {name: public}
-        spec: {type: NodePort, selector: {app: result}, ports: [{port: 8080, targetPort: 80}]}
+        spec: {type: NodePort, selector: {app: result}, ports: [{port: 80, targetPort: 8080}]}
         """
     ],
 )
@@ -444,14 +447,14 @@ def selects_vote(world: Attempt) -> Verdict:
 
 
 @step.check(
-    title="Its port 8080 forwards to port 80, where the voting page answers",
+    title="Its port 80 forwards to the port http, where the voting page answers",
     wait_s=20,
     wrong=[
         """
         apiVersion: v1
         kind: Service
         metadata: {name: public}
-        spec: {type: NodePort, selector: {app: vote}, ports: [{port: 8080}]}
+        spec: {type: NodePort, selector: {app: vote}, ports: [{port: 80}]}
         """
     ],
 )
@@ -460,15 +463,16 @@ def forwards_port(world: Attempt) -> Iterator[Verdict]:
         "{port} to {targetPort}/{protocol}".format(**port) for port in public_spec(world)["ports"]
     ]
     yield expect(
-        "8080 to 80/TCP" in ports,
-        expected="8080 to 80/TCP",
+        {"80 to http/TCP", "80 to 8080/TCP"} & set(ports),
+        expected="80 to http/TCP",
         found=", ".join(ports),
         final=True,
         hint="`port` is the port of the Service. Without `targetPort`, it forwards to the "
         "same number.",
     )
-    yield expect_output(
-        world.run("kubectl exec deployment/vote -- timeout 5 wget -qO- http://public:8080"),
+    yield expect_available(
+        lambda argv: world.run(f"kubectl exec deployment/vote -- {shlex.join(argv)}"),
+        "http://public",
         "coffee",
     )
 

@@ -18,6 +18,7 @@ from typing import Any
 import yaml
 
 from labkit.coursefiles.markup import without_marks
+from labkit.tutor.samples import SAMPLES
 from tests.bench.bench_kube_network import Cluster
 
 CHAPTER = Path(__file__).resolve().parents[2] / "notebooks" / "20-capstone.ipynb"
@@ -93,9 +94,7 @@ def main(rounds: int = 3) -> None:
         write_manifests(manifests)
         try:
             cluster.labkit("kube", "start", "--nodes", "2")
-            for text in cells("%%docker build"):
-                line, _, rest = text.partition("\n")
-                cluster.run(*line.removeprefix("%%").split(), stdin=rest)
+            cluster.run("docker", "build", "-q", "-t", "voting:1", str(SAMPLES / "voting"))
             for number in range(rounds + 1):  # the first round fetches images
                 begin = time.monotonic()
                 cluster.ask("apply", "-k", str(manifests))
