@@ -17,6 +17,7 @@ from labkit.checks import (
 )
 
 chapter = Chapter()
+chapter.retire("8c9a5708")
 chapter.retire("1b714960")
 chapter.retire("5fca57f6 a6f37a43")
 
@@ -164,6 +165,41 @@ def allows_nothing_else(world: Attempt) -> Iterator[Verdict]:
     yield expect_equal(granted_verbs(world), ["list"], hint="Grant only one verb.")
     role = world.object("roles.rbac.authorization.k8s.io", "secret-names", "payments")
     yield expect_equal({name for rule in role["rules"] for name in rule["resources"]}, {"secrets"})
+
+
+BINDING = """
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {name: secret-names}
+subjects:
+  - {kind: ServiceAccount, name: status, namespace: payments}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: secret-names}
+"""
+
+step = chapter.step(
+    "role binding",
+    hint="A RoleBinding has no `spec`. `subjects` says who, and `roleRef` says which Role.",
+    right=[BINDING.replace(", namespace: payments", "")],
+)
+
+
+@step.check(
+    title="the RoleBinding secret-names grants the Role secret-names",
+    wrong=[BINDING.replace("kind: Role,", "kind: ClusterRole,")],
+)
+def grants_new_role(world: Attempt) -> Verdict:
+    role = world.object(BINDINGS, "secret-names", "payments")["roleRef"]
+    return expect_equal(f"{role['kind']} {role['name']}", "Role secret-names")
+
+
+@step.check(
+    title="it applies to the ServiceAccount status of payments alone",
+    wrong=[BINDING.replace("status", "default"), BINDING.replace("payments", "default")],
+)
+def names_only_status(world: Attempt) -> Iterator[Verdict]:
+    binding = world.object(BINDINGS, "secret-names", "payments")
+    yield expect_equal(subjects_of(binding), ["ServiceAccount status"])
+    yield expect_equal(binding["subjects"][0].get("namespace", "payments"), "payments")
 
 
 # This Role does not allow `get` on Secrets. Can the status page read the password?

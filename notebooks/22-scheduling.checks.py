@@ -1,6 +1,7 @@
 """The requirements, waits and outcomes of chapter 22, and the answers that test them."""
 
 import re
+from collections.abc import Iterator
 from typing import Any
 
 from labkit.checks import Attempt, Chapter, Verdict, Wait, dig, expect, expect_equal, expect_object
@@ -61,7 +62,7 @@ def _(world: Attempt) -> str | None:
     return "it is rejected" if "failed quota" in world.output else None
 
 
-# %kubectl -n interns create deployment demo --image busybox --replicas 3 --
+# %kubectl -n interns create deployment demo --image shop:1 --replicas 3
 chapter.step(
     "exceed quota",
     waits=[
@@ -220,13 +221,71 @@ def removes_taint(world: Attempt) -> Verdict:
 # -- Part 22.3 ------------------------------------------------------------------------------------
 
 
+CHECKOUT = """
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: checkout}
+spec:
+  replicas: 0
+  selector:
+    matchLabels: {app: checkout}
+  template:
+    metadata:
+      labels: {app: checkout}
+    spec:
+      nodeSelector: {kubernetes.io/hostname: kube-2}
+      priorityClassName: urgent
+      containers:
+        - name: main
+          image: shop:1
+          ports: [{name: http, containerPort: 8080}]
+"""
+
+step = chapter.step(
+    "checkout deployment",
+    hint="`priorityClassName` and `nodeSelector` belong to the Pod's spec, beside `containers`.",
+)
+
+
+@step.check(
+    title="the Deployment checkout has zero replicas of shop:1, labeled app: checkout",
+    wrong=[CHECKOUT.replace("app: checkout", "app: shop")],
+)
+def has_no_replicas(world: Attempt) -> Iterator[Verdict]:
+    spec = world.object("deployments.apps", "checkout")["spec"]
+    yield expect_equal(spec["replicas"], 0, hint="Set `replicas`, which is 1 by default.")
+    yield expect_equal(dig(spec, "template", "metadata", "labels", "app"), "checkout")
+    yield expect_equal(dig(spec, "template", "spec", "containers", 0, "image"), "shop:1")
+
+
+@step.check(
+    title="its Pods have the class urgent, and select kube-2",
+    wrong=[CHECKOUT.replace("urgent", '"1000"'), CHECKOUT.replace("kubernetes.io/", "")],
+)
+def is_urgent(world: Attempt) -> Iterator[Verdict]:
+    pod = world.object("deployments.apps", "checkout")["spec"]["template"]["spec"]
+    yield expect_equal(
+        pod.get("priorityClassName"), "urgent", hint="`priorityClassName` names the class."
+    )
+    yield expect_equal(
+        pod.get("nodeSelector"),
+        {"kubernetes.io/hostname": "kube-2"},
+        look="%kubectl get node kube-2 --show-labels",
+    )
+
+
 # The report is already running. What happens when the checkout starts?
 step = chapter.step(
     "preemption",
     waits=[
+        Wait(
+            "the new template",
+            "kubectl rollout status deployment/checkout --timeout=5s",
+            until="successfully",
+        ).before_line("kubectl scale"),
         Wait("the scheduler", "kubectl get pods -l app=checkout", until="Running").before_line(
             "get pods"
-        )
+        ),
     ],
 )
 

@@ -46,7 +46,7 @@ def shop_spec(world: Attempt, name: str) -> Any:
 # -- Part 23.1 ------------------------------------------------------------------------------------
 
 
-# You change only the greeting in the overlay, and apply it again. Does the variable `GREETING` …
+# You change only the greeting in the overlay, and apply it again. Does the variable `MESSAGE` …
 step = chapter.step("changed overlay")
 
 

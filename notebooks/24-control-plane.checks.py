@@ -209,9 +209,9 @@ chapter.step(
     waits=[
         Wait(
             "the API server to call the webhook",
-            "kubectl -n guarded run web --image busybox --dry-run=server",
+            "kubectl -n guarded run web --image shop:1 --dry-run=server",
             until="denied",
-        ).before_line("%kubectl -n guarded run stray --image busybox --")
+        ).before_line("%kubectl -n guarded run stray --image shop:1 --")
     ],
 )
 
@@ -222,7 +222,7 @@ step = chapter.step(
     waits=[
         Wait(
             "the webhook to stop", "kubectl get pods -l app=hook", until="^hook-", count=0
-        ).before_line("%kubectl -n guarded run web --image busybox --dr")
+        ).before_line("%kubectl -n guarded run web --image shop:1 --dr")
     ],
 )
 
@@ -299,5 +299,5 @@ def ignores_failure(world: Attempt) -> Iterator[Verdict]:
         "cell with `caBundle` did.",
     )
     yield expect_output(
-        world.run("kubectl -n guarded run web --image busybox --dry-run=server --labels owner=shop")
+        world.run("kubectl -n guarded run web --image shop:1 --dry-run=server --labels owner=shop")
     )
