@@ -68,6 +68,8 @@ class Container:
         """The state, as the predicate of a sentence."""
         if self.state == "exited":
             return f"is not running: it exited with code {self.details['State']['ExitCode']}"
+        if self.state == "restarting":
+            return f"is restarting: it exited with code {self.details['State']['ExitCode']}"
         return "was created, but never started" if self.state == "created" else f"is {self.state}"
 
     @property

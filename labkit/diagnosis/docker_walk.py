@@ -372,10 +372,15 @@ class _Walk:
         for network in self._dns_networks:
             for service in self._engines.services:
                 if network in service.aliases:
-                    names.update(service.aliases[network] or [service.name])
+                    aliases = service.aliases[network]
+                    names.update(aliases)
+                    if not any(service.name.endswith(f"_{alias}") for alias in aliases):
+                        names.add(service.name)  # a stack's service is listed by its short name
             for other in self._engines.containers:
                 if self._engines.shares(source, other, network) and not other.label(SWARM_SERVICE):
                     names.add(other.label(COMPOSE_SERVICE) or other.name)
+                    aliases = other.endpoints[network].get("Aliases") or ()
+                    names.update(set(aliases) - {other.name, other.id[:12]})
         first, _, domain = host.removeprefix("tasks.").partition(".")
         where = _networks(source.endpoints)
         if host == "host.docker.internal" and self._engines.nodes.rows:

@@ -134,17 +134,17 @@ def _mismatch(
     bound = [listener for listener in at_port if listener.protocol == to.protocol]
     if any(listener.is_v6_only for listener in bound):
         return f"{name} listens on [::]:{to.port} for IPv6 only, and the connection uses IPv4"
-    is_loopback = all(ipaddress.ip_address(listener.address).is_loopback for listener in bound)
-    if bound and is_loopback and not is_local(addresses[0]):
-        return (
-            f"the server in {name} listens on {listed(bound)}: make it listen on 0.0.0.0, "
-            "because a loopback address accepts no connections from outside"
-        )
+    is_loopback = all(ipaddress.ip_address(item.address).is_loopback for item in bound or listeners)
+    is_unreachable = is_loopback and not any(map(is_local, addresses))
+    advice = "listen on 0.0.0.0, because a loopback address accepts no connections from outside"
+    if bound and is_unreachable:
+        return f"the server in {name} listens on {listed(bound)}: make it {advice}"
     if bound:
         return f"{name} listens only on {listed(bound)}, and the connection is to {addresses[0]}"
     if at_port:
         protocols = f"{at_port[0].protocol.upper()}, and the connection uses {to.protocol.upper()}"
         return f"{name} listens on port {to.port} for {protocols}"
     if listeners:
-        return f"{name} listens on {listed(listeners)}, not on port {to.port}"
+        finding = f"{name} listens on {listed(listeners)}, not on port {to.port}"
+        return f"{finding}. The server must also {advice}" if is_unreachable else finding
     return f"no process in {name} listens on port {to.port}, or on any other"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from difflib import get_close_matches
 
 from labkit.base.types import Json
 from labkit.cluster.control import View
@@ -139,8 +140,7 @@ def why_unready(pod: Json) -> str:
     for container in status.get("containerStatuses") or ():
         name, state = container["name"], container.get("state", {})
         if "running" not in state:
-            reason = listed(filter(None, (entry.get("reason") for entry in state.values())))
-            return f"is not running its container {name} ({reason})"
+            return f"is not running its container {name} ({_why_not_running(container)})"
         if container.get("started") is False:
             return f"has not passed the startup probe of {name}"
         if not container.get("ready") and probes.get(name):
@@ -148,6 +148,20 @@ def why_unready(pod: Json) -> str:
             detail = f" (port {check['port']} {check.get('path', 'TCP')})" if check else ""
             return f"does not pass its readiness probe{detail}"
     return f"is {status.get('phase', 'Pending')} on node {node_of(pod)}, but not ready"
+
+
+def _why_not_running(container_status: Json) -> str:
+    """Return the reason that `kubectl get pods` shows, with the fact behind it."""
+    state = container_status.get("state", {})
+    current = state.get("waiting") or state.get("terminated") or {}
+    reason = str(current.get("reason") or "no reason given")
+    if reason in ("ErrImagePull", "ImagePullBackOff"):
+        return f"{reason}: cannot pull {container_status['image']}"
+    if reason == "CrashLoopBackOff":
+        current = container_status.get("lastState", {}).get("terminated", {})
+    if "exitCode" in current:
+        return f"{reason}: exit code {current['exitCode']}"
+    return f"{reason}: {current['message']}" if current.get("message") else reason
 
 
 def why_no_endpoints(cluster: Cluster, service: Json, port: Json | None) -> tuple[str, str]:
@@ -196,4 +210,10 @@ def _why_no_pods(cluster: Cluster, service: Json) -> tuple[str, str]:
         finding += f"; {name_of(closest)} has {label_text(labels_of(closest))}"
     elif elsewhere:
         finding += f" in its namespace, {namespace}; such Pods are in {listed(elsewhere)}"
+    else:
+        neighbors = [labels_of(pod) for pod in pods if namespace_of(pod) == namespace]
+        for key, value in selector.items():
+            values = {labels[key] for labels in neighbors if key in labels}
+            if similar := get_close_matches(value, values, n=1, cutoff=0.66):
+                finding += f"; a Pod has the similar label {key}={similar[0]}"
     return finding, f"{kubectl(service)} get pods --show-labels"

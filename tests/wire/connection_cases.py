@@ -47,6 +47,7 @@ DOCKER_CASES = """
 client web:80 | - | accepted
 client http://web.app/missing | - | 404
 client wbe:80 | name | did you mean web
+client pol:80 | name | did you mean pool
 client site:80 | name | alias site
 client far:80 | name | no shared network
 client <far>:80 | network | not on that network
@@ -54,6 +55,7 @@ client web:81 | listener | :80, not on port 81
 client web:<web_port> | listener | publishes on the host
 client web:80/udp | listener | for TCP
 client shy:80 | listener | 127.0.0.1:80
+client shy:81 | listener | not on port 81. The server must also listen on 0.0.0.0
 client six:80 | listener | IPv6 only
 client pool:80 | listener | 1 of 2
 client localhost:80 | listener | that container itself
@@ -117,6 +119,7 @@ caller api:80 | - |
 caller.1 tasks.api:80 | - |
 caller rest:80 | - |
 caller api:18097 | listener | publishes on the host
+caller apis:80 | name | did you mean api
 caller idle:80 | tasks | 0 replicas
 caller nowhere:80 | tasks | constraints
 caller sick:80 | tasks | health check
@@ -219,7 +222,7 @@ visitor empty:8080 | name | readiness
 visitor direct:80 | listener | headless
 visitor shop:8080 | Service | only 80/TCP
 visitor shop:80/udp | Service | 80/UDP
-visitor shop-typo:80 | endpoints | app=shpo
+visitor shop-typo:80 | endpoints | app=shpo, matches no Pod; a Pod has the similar label app=shop
 visitor late:80 | endpoints | readiness probe (port 81
 visitor named:80 | endpoints | named ports: http
 visitor number:80 | listener | :8080, not on port 80

@@ -9,9 +9,11 @@ import pytest
 
 from labkit.base.errors import InvalidParameter
 from labkit.base.socket_probe import Attempt, Listener, read_listeners, try_connection
+from labkit.base.types import Json
 from labkit.diagnosis.docker_facts import Container, Engines
 from labkit.diagnosis.docker_ports import unpublished
 from labkit.diagnosis.docker_walk import walk_from_container
+from labkit.diagnosis.kube_facts import why_unready
 from labkit.diagnosis.mentions import after_failure
 from labkit.diagnosis.model import Diagnosis, Sockets, parse_destination
 from labkit.diagnosis.verdict import add_attempt, headline
@@ -62,6 +64,28 @@ def test_a_port_that_is_not_published_is_traced_among_many_containers(port: int,
     containers = [Container({**plain, **web}), *[Container(plain)] * 20]
     engines = Engines(containers, observe=lambda *_: Sockets([Listener("tcp", "::", 5000)]))
     assert clue in unpublished(engines, parse_destination(f"localhost:{port}"))
+
+
+@pytest.mark.parametrize(
+    ("state", "cause"),
+    [
+        ({"waiting": {"reason": "CreateContainerConfigError", "message": "no key"}}, ": no key)"),
+        ({"waiting": {"reason": "ImagePullBackOff"}}, "cannot pull shop:2"),
+        ({"waiting": {"reason": "CrashLoopBackOff", "message": "back-off"}}, "exit code 3"),
+        ({"waiting": {"reason": "ContainerCreating"}}, "(ContainerCreating)"),
+        ({"terminated": {"reason": "OOMKilled", "exitCode": 137}}, "OOMKilled: exit code 137"),
+    ],
+)
+def test_a_pod_s_container_that_does_not_run_has_its_cause_named(state: Json, cause: str) -> None:
+    last_state = {"terminated": {"exitCode": 3}}
+    container = {"name": "main", "image": "shop:2", "state": state, "lastState": last_state}
+    spec = {"nodeName": "kube-1", "containers": [{"name": "main"}]}
+    pod = {"metadata": {}, "spec": spec, "status": {"containerStatuses": [container]}}
+    assert cause in why_unready(pod)
+
+
+def test_a_restarting_container_has_its_exit_code_named() -> None:
+    assert "code 3" in Container({"State": {"Status": "restarting", "ExitCode": 3}}).condition
 
 
 def test_another_engine_s_sockets_are_unknown() -> None:
