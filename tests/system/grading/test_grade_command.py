@@ -106,8 +106,8 @@ def test_a_class_gets_the_expected_statuses_scores_and_review_list(
         "eve": ("timeout", "0"),
         "'=fox": ("ok", "5"),
     }
-    # dan's file cannot be read, eve ran out of time, and the others have the solution's code.
-    assert list(table(tmp_path / "out" / "needs-review.csv")) == ["'=fox", "ann", "dan", "eve"]
+    # dan's file cannot be read, and eve ran out of time. So short a solution proves no copying.
+    assert list(table(tmp_path / "out" / "needs-review.csv")) == ["dan", "eve"]
     assert fingerprints(class_of_six) == before
 
 
