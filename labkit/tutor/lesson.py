@@ -209,6 +209,8 @@ class Step:
     def is_around(self, text: str) -> bool:
         """Return whether `text` is this cell with any text in its gap."""
         before, blank, after = self.shown.strip().partition(BLANK)
+        if _PART.search(text):  # a cell that is all gap would otherwise match a part's first cell
+            return False
         long_enough = len(text) > len(before) + len(after)
         return bool(blank) and long_enough and text.startswith(before) and text.endswith(after)
 
