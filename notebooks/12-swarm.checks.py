@@ -139,7 +139,8 @@ chapter.step(
             "all tasks to answer",
             "labkit load web --seconds 1 --path /health",
             until=r"^web +[1-9]\d+ +0 ",
-        )
+        ),
+        Wait("the other managers' logs", "docker service logs web", until="@manager-[23] "),
     ],
 )
 

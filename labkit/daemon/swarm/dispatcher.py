@@ -180,8 +180,15 @@ class Dispatcher:
     """The dispatcher of one manager, which serves its node sessions."""
 
     def __init__(
-        self, swarm: Swarm, cluster_id: str, render: Render, silence: HeartbeatAges
+        self,
+        swarm: Swarm,
+        cluster_id: str,
+        render: Render,
+        silence: HeartbeatAges,
+        dispatchers: dict[str, Dispatcher] | None = None,
     ) -> None:
+        """Create the dispatcher. The managers share `dispatchers`: the one that each node uses."""
+        self._dispatchers = {} if dispatchers is None else dispatchers
         self._swarm = swarm
         self._cluster_id = cluster_id
         self._render = render
@@ -257,6 +264,7 @@ class Dispatcher:
         self._heartbeat_ages.heard(node_id)
         await self._store_description(node_id, description, state="ready")
         session = self._sessions[node_id] = _Session(node_id, conversation)
+        self._dispatchers[node_id] = self
         session.description = description
         await conversation.send_str(protocol.text({"period_s": period_s(self._swarm.view)}))
         work = [
@@ -277,6 +285,8 @@ class Dispatcher:
             # The node may have reconnected before this old connection ended.
             if self._sessions.get(node_id) is session:
                 del self._sessions[node_id]
+                if self._dispatchers.get(node_id) is self:
+                    del self._dispatchers[node_id]
             for task in work:
                 task.cancel()
             await asyncio.gather(*work, return_exceptions=True)
@@ -450,6 +460,9 @@ class Dispatcher:
 
     async def open(self, node_id: str, task_id: str, request: Logs) -> TaskStream:
         """Open a task's log on its node. Raises Unavailable or NotFound."""
+        dispatcher = self._dispatchers.get(node_id, self)
+        if dispatcher is not self:
+            return await dispatcher.open(node_id, task_id, request)
         session = self._sessions.get(node_id)
         if session is None:
             raise Unavailable(f"node {node_id} is not available")

@@ -33,7 +33,7 @@ from labkit.daemon.http.routing import Route, build_app, delete, get, post
 from labkit.daemon.swarm.ca.autolock import lock_of, wait_for_key
 from labkit.daemon.swarm.ca.root_rotation import finish_rotation, is_rotation_complete
 from labkit.daemon.swarm.ca.signer import new_tokens
-from labkit.daemon.swarm.dispatcher import HeartbeatAges
+from labkit.daemon.swarm.dispatcher import Dispatcher, HeartbeatAges
 from labkit.daemon.swarm.manager.history import history
 from labkit.daemon.swarm.manager.instance import ManagerInstance
 from labkit.daemon.swarm.manager.listeners import ManagerListeners
@@ -61,6 +61,7 @@ class Managers:
         self._members = members
         self._places = places
         self._heartbeat_ages = HeartbeatAges(context.here_s)
+        self._dispatchers: dict[str, Dispatcher] = {}
         self._running: dict[str, ManagerInstance] = {}
         self._watching: dict[str, asyncio.Task[None]] = {}
         self._locked: dict[str, asyncio.Task[None]] = {}
@@ -192,7 +193,7 @@ class Managers:
     async def _serve(self, node: str) -> None:
         identity = self._places.credentials(node).member
         managing = ManagerInstance(
-            self._context, self._members, node, identity, self._heartbeat_ages
+            self._context, self._members, node, identity, self._heartbeat_ages, self._dispatchers
         )
         self._running[node] = managing
         site = self._places.site(node)

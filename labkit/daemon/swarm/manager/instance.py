@@ -52,6 +52,7 @@ class ManagerInstance:
         node: str,
         own: NodeIdentity,
         silence: HeartbeatAges,
+        dispatchers: dict[str, Dispatcher] | None = None,
     ) -> None:
         self.node = node
         self.own = own
@@ -60,7 +61,7 @@ class ManagerInstance:
         self.swarm = Swarm(self._store)
         self.swarm.view.silence = silence
         self._heartbeat_ages = silence
-        self._dispatcher = Dispatcher(self.swarm, own.cluster_id, render, silence)
+        self._dispatcher = Dispatcher(self.swarm, own.cluster_id, render, silence, dispatchers)
         self._peers = StorePeers(members, node, self.swarm)
         self.signer = Signer(self.swarm, self._peers.agree)
         self._agent_server: web.AppRunner | None = None
