@@ -807,6 +807,11 @@ step = chapter.step(
 )
 
 
+def uid_of_user_1000(world: Attempt) -> str:
+    """Return "1000", or "0" in a lab with one ID, where only the image's metadata tells more."""
+    return world.run("docker run --rm --user 1000 --entrypoint id hello-app -u").stdout.strip()
+
+
 @step.check(title="The image can be built", wrong=[NODE_IMAGE.replace(" . ", " app ")])
 def node_image_builds(world: Attempt) -> Verdict:
     return expect_output(world.run("docker build -q -t hello-app app"))
@@ -816,12 +821,14 @@ def node_image_builds(world: Attempt) -> Verdict:
     title="The files are in /app, and belong to user 1000",
     wrong=[NODE_IMAGE.replace(" . ", " server.js "), NODE_IMAGE.replace(" --chown=1000", "")],
 )
-def has_files(world: Attempt) -> Verdict:
+def has_files(world: Attempt) -> Iterator[Verdict]:
     files = "/app/server.js /app/message.txt"
     owners = world.run(f"docker run --rm --entrypoint stat hello-app -c %u {files}")
-    return expect_output(owners, hint="Copy `.`, the whole build context.") and expect_equal(
-        set(owners.stdout.split()), {"1000"}, hint="`COPY --chown=UID` sets the owner."
-    )
+    yield expect_output(owners, hint="Copy `.`, the whole build context.")
+    hint = "`COPY --chown=UID` sets the owner."
+    yield expect_equal(set(owners.stdout.split()), {uid_of_user_1000(world)}, hint=hint)
+    history = world.run("docker history --no-trunc hello-app").stdout
+    yield expect("chown" in history, expected="user 1000", found="root", hint=hint)
 
 
 @step.check(
@@ -838,7 +845,10 @@ def runs_server(world: Attempt) -> Iterator[Verdict]:
     )
     yield expect_equal(Path(config.get("WorkingDir") or "/"), Path("/app"), hint="Set `WORKDIR`.")
     uid = world.run("docker run --rm --entrypoint node hello-app -p 'process.getuid()'")
-    yield expect_output(uid, "1000", hint="The image needs Node.js, and the instruction `USER`.")
+    hint = "The image needs Node.js, and the instruction `USER`."
+    yield expect_output(uid, uid_of_user_1000(world), hint=hint)
+    user = (config.get("User") or "root").partition(":")[0]
+    yield expect(user not in ("root", "0"), expected="user 1000", found="root", hint=hint)
 
 
 # %compose --progress quiet -f dev.yaml up -d --build

@@ -44,7 +44,7 @@ from labkit.tutor.gaps import judge_gap
 from labkit.tutor.learner_copy import refresh_start_page
 from labkit.tutor.lesson import BLANK, Gap, Lesson, Step, without_task_label
 from labkit.tutor.lesson_entry import entry_of
-from labkit.tutor.needs import missing_need
+from labkit.tutor.needs import missing_need, single_id_warning
 from labkit.tutor.persistent_state import PersistentState
 from labkit.tutor.places import record_last_part
 from labkit.tutor.progress import complete_step, record_attempt, steps_done
@@ -720,12 +720,15 @@ def start_part(place: str, *, tells: bool) -> None:
         if tells and not is_begun:  # the learner's cell has only the line that starts the part
             execute(shell, part.preamble, shell.user_ns)
         need = missing_need(extension_of(shell).session, part.needs)
+        warning = "" if need else single_id_warning(extension_of(shell).session)
     except LabkitError as error:
         omit_traceback(error)
         raise
     except KeyboardInterrupt:
         raise NotRunError("it was interrupted. Run it again before you continue") from None
     _show(part_banner(lesson, part, steps_done(number), restored=bool(restored)))
+    if warning:
+        _show(notice(f"This lab has {warning}."))
     if need:
         _show(notice(f"Skipped: this part needs {need}."))
     elif is_begun:

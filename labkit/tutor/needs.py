@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from labkit.client import LabClient
     from labkit.tutor.execution import Session
 
-__all__ = ["describe_need", "missing_need"]
+__all__ = ["describe_need", "missing_need", "single_id_warning"]
 
 _DOCTOR = "`%lab doctor` shows how to get"
 _OWN_KERNEL = "in the kernel, which this machine lacks; `labkit up --kernel own` provides it"
@@ -65,6 +65,14 @@ def missing_need(session: Session, needs: str) -> str:
     return ""
 
 
+def single_id_warning(session: Session) -> str:
+    """Return the lab's warning that it has only one user ID, or ""."""
+    if not session.docker().lab_node:  # another engine has its own IDs
+        return ""
+    warnings: list[str] = session.lab().json("GET", "/v1/status")["warnings"]
+    return next((text for text in warnings if text.startswith("one user id only")), "")
+
+
 def _is_available(session: Session, need: str) -> bool:
     if need.startswith(_PROGRAM):
         return find_program(need.removeprefix(_PROGRAM)) is not None
@@ -81,10 +89,9 @@ def _is_available(session: Session, need: str) -> bool:
     lab = session.lab()
     if need == "builtin-control-plane":
         return not lab.json("GET", "/v1/kube").get("upstream")
-    status = lab.json("GET", "/v1/status")
     if need == "user-ids":
-        has_one_id = any(text.startswith("one user id only") for text in status["warnings"])
-        return not (has_one_id and session.docker().lab_node)  # another engine has its own IDs
+        return not single_id_warning(session)
+    status = lab.json("GET", "/v1/status")
     return need in _kernel_features(lab, status["started_at"])
 
 

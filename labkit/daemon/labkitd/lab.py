@@ -294,7 +294,7 @@ class Lab:
             "uptime_s": round(time.time() - self.started_at, 3),
             "nodes": self.nodes,
             "obstacle": obstacle(self.machine, plumbing.rules_error if plumbing else ""),
-            "warnings": warnings(self.machine)
+            "warnings": warnings(self.machine, is_lesson=self.lesson is not None)
             + report.warnings(self.paths.home)
             + self._network_warnings()
             + [f"{failure} (see `labkit logs`)" for failure in failing_tasks()]

@@ -15,6 +15,7 @@ from labkit.daemon.uml.kernel_selection import inside
 from labkit.host.isolation.cgroups.delegation import delegation_fix
 from labkit.host.isolation.cgroups.layout import find_layout
 from labkit.host.isolation.findings import SETUP_FIX, Finding, explain_hollow_mode
+from labkit.host.isolation.single_id import UID_MAP, has_single_id
 from labkit.host.isolation.spec import ResourceLimits
 
 if TYPE_CHECKING:
@@ -77,7 +78,7 @@ def _firewall_fix() -> str:
     )
 
 
-def warnings(machine: Machine) -> list[str]:
+def warnings(machine: Machine, *, is_lesson: bool = False) -> list[str]:
     """Return a warning for each feature that this machine lacks."""
     if machine.mode == "hollow":
         return [obstacle(machine, "")]
@@ -85,14 +86,16 @@ def warnings(machine: Machine) -> list[str]:
         f"{finding.name}: {finding.found}" + (f" ({finding.meaning})" if finding.meaning else "")
         for finding in machine.probe.reasons
         if not finding.ok
-    ] + one_id_warning()
+    ] + one_id_warning(is_lesson=is_lesson)
 
 
-def one_id_warning(uid_map: Path = Path("/proc/self/uid_map")) -> list[str]:
+def one_id_warning(uid_map: Path = UID_MAP, *, is_lesson: bool = False) -> list[str]:
     """Return a warning if only one uid is mapped, because the user has no subordinate ids."""
-    if sum(int(line.split()[2]) for line in uid_map.read_text().splitlines()) > 1:
+    if not has_single_id(uid_map):
         return []
     fails = "programs that change their user, as nginx does, fail"
+    if is_lesson:
+        fails = f"a container's non-root user runs as ID 0 without capabilities, and {fails}"
     advice = "NoNewPrivileges is set" if has_no_new_privs() else "`labkit setup` adds a range"
     return [f"one user id only: {fails}; {advice} (see `labkit doctor`)"]
 

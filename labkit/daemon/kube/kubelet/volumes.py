@@ -40,6 +40,7 @@ from labkit.host.image.confined_fs import (
 )
 from labkit.host.image.layers.walk import walk
 from labkit.host.isolation.node_root import unshared_note
+from labkit.host.isolation.single_id import set_owner
 from labkit.host.isolation.spec import HostNamespaces
 from labkit.kubeapi.quantity import amount
 
@@ -127,7 +128,7 @@ class Volumes:
             # With the setgid bit, new files belong to the fsGroup too.
             os.fchmod(directory, 0o2777 if group is not None else 0o777)
             if group is not None:
-                os.fchown(directory, -1, int(group))
+                set_owner(directory, -1, int(group))
 
     def exists(self, pod: Json, volume: Json) -> bool:
         """Return whether a volume has been set up."""
@@ -329,7 +330,7 @@ def _is_mount(directory: int, name: str) -> bool:
 def _set_owner_and_mode(fd: int, file: File, group: int | None) -> None:
     mode = file.mode
     if group is not None:
-        os.fchown(fd, -1, int(group))
+        set_owner(fd, -1, int(group))
         mode |= 0o440
     if file.owner is not None:
         try:

@@ -15,6 +15,7 @@ from labkit.base.extraction import Extractor
 from labkit.cluster.swarm.objects import EMPTY, Assignment
 from labkit.daemon.workloads.node_mounts import ensure_tmpfs, path_on_node
 from labkit.host.image.confined_fs import ConfinedRoot
+from labkit.host.isolation.single_id import set_owner
 from labkit.host.isolation.spec import HostNamespaces
 
 __all__ = ["TaskFiles", "Template", "render_template"]
@@ -81,7 +82,7 @@ class TaskFiles:
             ):
                 opened.write(data[file.key])
                 opened.flush()
-                os.fchown(opened.fileno(), file.user, file.group)
+                set_owner(opened.fileno(), file.user, file.group)
                 # After chown(2), which clears the set-user-ID and set-group-ID bits.
                 os.fchmod(opened.fileno(), file.mode)
             mounts.append(

@@ -34,6 +34,7 @@ from labkit.host.isolation.anchor import host_name
 from labkit.host.isolation.capabilities import capability_sets
 from labkit.host.isolation.defaults import DEVICES, default_environment, default_mounts
 from labkit.host.isolation.seccomp.profile import Profile, compile_profile, load_profile
+from labkit.host.isolation.single_id import shares_single_id, with_single_id
 from labkit.host.isolation.spec import (
     ContainerSpec,
     IoSpec,
@@ -184,6 +185,7 @@ class SpecBuilder:
         self._probe = probe
         self._profiles = profiles
         self._remapping = remapping
+        self._shares_single_id = shares_single_id(paths.lab)
 
     def _process_spec(
         self,
@@ -200,7 +202,7 @@ class SpecBuilder:
         )
         no_new_privs, _ = _security_options(definition)
         profile = seccomp_policy(definition, privileged=privileged)
-        return ProcessSpec(
+        process = ProcessSpec(
             args=request.args,
             env=environment(definition, user.home, request.env, tty=request.tty),
             cwd=request.working_dir or config.working_dir or "/",
@@ -218,6 +220,7 @@ class SpecBuilder:
             tty=request.tty,
             console_size=request.console_size,
         )
+        return with_single_id(process) if self._shares_single_id else process
 
     async def exec_process(
         self,
