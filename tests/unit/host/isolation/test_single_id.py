@@ -25,9 +25,9 @@ def test_a_process_keeps_its_users_capabilities_and_gains_none(uid):
 @pytest.mark.parametrize("is_lesson", [False, True])
 @pytest.mark.parametrize("has_one_id", [False, True])
 def test_only_a_lesson_with_one_id_accepts_an_unmapped_owner(
-    tmp_path, monkeypatch, is_lesson, has_one_id
+    short_tmp, monkeypatch, is_lesson, has_one_id
 ):
-    own = LabPaths(tmp_path / "home", tmp_path / "run")
+    own = LabPaths(short_tmp / "home", short_tmp / "run")
     paths = own.lesson("chapter-07") if is_lesson else own
     monkeypatch.setattr(LabPaths, "from_environment", lambda: paths)
     monkeypatch.setattr(single_id, "has_single_id", lambda: has_one_id)
