@@ -239,7 +239,7 @@ export class Actions {
     if (link?.dataset.page === "ready") window.open(link.querySelector("a").href, "_blank", "noopener");
     else if (link?.dataset.page !== "warning" && why) {
       const click = () => this.show(`Connection to ${name}`, why, { isLarge: true });
-      const button = element("button.button.primary", { click, title: why }, "Find out why");
+      const button = element("button.lkp-button.lkp-primary", { click, title: why }, "Find out why");
       const cost = this.course.lesson?.kind === "drill" ? " In a drill, the diagnosis counts as a hint." : "";
       result.note.append(`The page does not answer.${cost}`, button);
       button.focus();

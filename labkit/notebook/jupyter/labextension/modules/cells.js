@@ -1,6 +1,8 @@
 // Syntax highlighting for files and commands. JupyterLab would otherwise highlight a cell that holds a Dockerfile, a
 // manifest or a shell command as Python.
 
+import { addStyle } from "./elements.js";
+
 const LINES = /^\s*(%(docker|compose|kubectl|swarm|host|lab|explain|check|hint)\b|#|$)/;
 
 const PYTHON = "text/x-ipython";
@@ -72,9 +74,7 @@ export async function makePlugin(loadShared) {
     autoStart: true,
     requires: [INotebookTracker],
     activate(_, tracker) {
-      const style = document.createElement("style");
-      style.textContent = DARK;
-      document.head.append(style);
+      addStyle(DARK);
       tracker.widgetAdded.connect((_, panel) => {
         panel.context.ready.then(() => {
           const { cells } = panel.content.model;

@@ -1,6 +1,8 @@
 // `%lab view NAME --dock`: shows a cell's live view in a panel beside the notebook, where it stays visible while
 // later cells run. Other front ends ignore the output's metadata and show the view in the cell.
 
+import { addStyle } from "./elements.js";
+
 const WIDGET = "application/vnd.jupyter.widget-view+json";
 const STYLE = `
 .lk-dock{overflow:auto!important;padding:8px 12px;background:var(--jp-layout-color0)}
@@ -61,7 +63,7 @@ export async function makePlugin(loadShared) {
     optional: [ILabShell],
     activate(_, tracker, shell) {
       if (!shell) return; // Jupyter Notebook has no panels
-      document.head.append(Object.assign(document.createElement("style"), { textContent: STYLE }));
+      addStyle(STYLE);
       // Only cells that run are watched, so that opening a saved notebook docks nothing.
       NotebookActions.executionScheduled.connect((_, { notebook: content, cell }) => {
         const notebook = tracker.find((candidate) => candidate.content === content);

@@ -1,7 +1,8 @@
 // Editing of YAML and Dockerfiles, in cells and in files: indentation, line numbers, completions and error marks.
 
 import { typeOfFile } from "./cells.js";
-import { addStyle, connect } from "./page.js";
+import { addStyle } from "./elements.js";
+import { connect } from "./requests.js";
 import { PROBLEMS_STYLE, problemMarks } from "./problems.js";
 import { SUGGESTIONS_STYLE, Suggestions } from "./suggestions.js";
 

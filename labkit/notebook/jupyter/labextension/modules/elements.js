@@ -1,9 +1,10 @@
-// DOM helpers of the course panel. Strings become text nodes, never markup.
+// DOM helpers. Strings become text nodes, never markup.
 
-export function element(selector, attributes, ...children) {
+// `selector` is a tag with classes, as in "p.note". An attribute whose value is a function listens to that event.
+export function element(selector, attributes = {}, ...children) {
   const [tag, ...classes] = selector.split(".");
   const node = document.createElement(tag);
-  node.classList.add(...classes.map((name) => `lkp-${name}`));
+  node.classList.add(...classes);
   for (const [name, value] of Object.entries(attributes)) {
     if (typeof value === "function") node.addEventListener(name, value);
     else if (value !== undefined && value !== false) node.setAttribute(name, value);
@@ -13,6 +14,8 @@ export function element(selector, attributes, ...children) {
 }
 
 export const text = (selector, ...children) => element(selector, {}, ...children);
+
+export const addStyle = (css) => document.head.append(text("style", css));
 
 // Replaces a node's content if it differs. The focus returns to the control with the same `data-key`.
 export function redraw(node, ...children) {

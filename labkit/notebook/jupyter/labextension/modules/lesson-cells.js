@@ -1,7 +1,8 @@
 // The cells of a lesson in a learner's copy: text stays rendered, questions need no run, and deleted cells return.
 
 import { DeletedCells } from "./deleted.js";
-import { addStyle, connect } from "./page.js";
+import { addStyle } from "./elements.js";
+import { connect } from "./requests.js";
 import { isPlainKey, QUESTION_STYLE, showQuestion } from "./question.js";
 
 const RESTORE = "labkit:restore-cell";

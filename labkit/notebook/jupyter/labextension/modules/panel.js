@@ -2,7 +2,7 @@
 
 import { Actions } from "./actions.js";
 import { Course } from "./course.js";
-import { text } from "./elements.js";
+import { addStyle } from "./elements.js";
 import { ICON, STYLE } from "./panel_style.js";
 import { BUTTONS, isAvailable, PanelView } from "./panel_view.js";
 
@@ -36,7 +36,7 @@ class CoursePanel {
 
   #install() {
     const { app, course, jupyter } = this;
-    document.head.append(text("style", STYLE));
+    addStyle(STYLE);
     const widget = new jupyter.Widget();
     widget.id = "labkit-course";
     widget.addClass("lkp-panel");

@@ -31,11 +31,17 @@ function button(selector, label, click, attributes = {}) {
 function ring(share) {
   const percent = Math.round(100 * share);
   const attributes = { role: "img", "aria-label": `${percent}% done`, style: `--share:${percent}%` };
-  return element(share >= 1 ? "span.ring.done" : "span.ring", attributes);
+  return element(share >= 1 ? "span.lkp-ring.lkp-done" : "span.lkp-ring", attributes);
 }
 
 function row(key, click, icon, title, remark) {
-  return element("button.row", { click, "data-key": key }, icon, text("span.name", title), text("span.muted", remark));
+  return element(
+    "button.lkp-row",
+    { click, "data-key": key },
+    icon,
+    text("span.lkp-name", title),
+    text("span.lkp-muted", remark),
+  );
 }
 
 export class PanelView {
@@ -44,17 +50,17 @@ export class PanelView {
 
   constructor(node, course, actions, act) {
     Object.assign(this, { course, actions, act });
-    this.areas = { top: text("div.top"), lab: text("div.lab"), practice: text("div"), route: text("div") };
-    const section = (title, area) => element("details.section", { open: "" }, text("summary", title), area);
+    this.areas = { top: text("div.lkp-top"), lab: text("div.lkp-lab"), practice: text("div"), route: text("div") };
+    const section = (title, area) => element("details.lkp-section", { open: "" }, text("summary", title), area);
     const { top, lab, practice, route } = this.areas;
     const sections = [section("What runs", lab), section("Practice", practice), section("Chapters", route)];
-    node.append(top, text("div.sections", sections));
+    node.append(top, text("div.lkp-sections", sections));
   }
 
   draw() {
     const { lesson, problem } = this.course;
     const { top, lab, practice, route } = this.areas;
-    const alert = problem && element("p.problem", { role: "alert" }, problem);
+    const alert = problem && element("p.lkp-problem", { role: "alert" }, problem);
     redraw(top, lesson ? this.#lesson(lesson) : this.#welcome(), alert);
     lab.parentNode.hidden = !lesson;
     redraw(lab, this.#lab());
@@ -64,7 +70,7 @@ export class PanelView {
 
   #lead(verb, lesson, part = undefined) {
     const attributes = { click: this.act("resume", lesson, part), "data-key": verb, title: part?.title };
-    const selector = this.course.lesson ? "button.button.lead" : "button.button.lead.primary";
+    const selector = this.course.lesson ? "button.lkp-button.lkp-lead" : "button.lkp-button.lkp-lead.lkp-primary";
     return element(selector, attributes, text("strong", verb), " ", text("span", lesson.title));
   }
 
@@ -84,19 +90,19 @@ export class PanelView {
   #lesson(lesson) {
     const buttons = BUTTONS.map((entry) => {
       const title = entry.key ? `${entry.about} (Alt+Shift+${entry.key})` : entry.about;
-      const selector = entry.action === "check" ? "button.primary" : "button";
+      const selector = entry.action === "check" ? "lkp-button.lkp-primary" : "lkp-button";
       return button(selector, entry.label, this.act(entry.action), { title, disabled: !isAvailable(entry, lesson) });
     });
     if (lesson.has_drill) {
-      buttons.push(button("button", "Solution", this.act("solution"), { title: "%lab drill solution" }));
-      buttons.push(button("button", "End drill", this.act("endDrill"), { title: "%lab drill stop" }));
+      buttons.push(button("lkp-button", "Solution", this.act("solution"), { title: "%lab drill solution" }));
+      buttons.push(button("lkp-button", "End drill", this.act("endDrill"), { title: "%lab drill stop" }));
     }
     const isDone = lesson.parts?.every((part) => part.is_done) || lesson.handin;
     const exercise = lesson.exercise && !lesson.exercise.handin && this.#lead("Practice", lesson.exercise);
     return [
       text("h2", lesson.title),
-      ...this.#facts(lesson).map((fact) => fact && text("p.muted", fact)),
-      text("div.buttons", buttons),
+      ...this.#facts(lesson).map((fact) => fact && text("p.lkp-muted", fact)),
+      text("div.lkp-buttons", buttons),
       ...(isDone ? [exercise, this.#upcoming("Next")] : []),
     ];
   }
@@ -115,23 +121,23 @@ export class PanelView {
 
   #lab() {
     const { lab, path, problem } = this.course;
-    if (this.actions.starting === path) return text("p.muted", "Starting the lab…");
-    if (!lab) return text("p.muted", problem ? "Unknown." : "Loading…");
+    if (this.actions.starting === path) return text("p.lkp-muted", "Starting the lab…");
+    if (!lab) return text("p.lkp-muted", problem ? "Unknown." : "Loading…");
     if (!lab.groups.length) {
-      const resume = lab.state === "stopped" && text("p", button("button", "Continue", this.act("startLab")));
-      return [text("p.muted", LAB_STATES[lab.state] ?? `Cannot read the lab: ${lab.message}`), resume];
+      const resume = lab.state === "stopped" && text("p", button("lkp-button", "Continue", this.act("startLab")));
+      return [text("p.lkp-muted", LAB_STATES[lab.state] ?? `Cannot read the lab: ${lab.message}`), resume];
     }
     return lab.groups.flatMap(({ title, command, rows, note }) => [
-      text("div.group", text("h3", title), text("code", command)),
+      text("div.lkp-group", text("h3", title), text("code", command)),
       ...rows.map((workload) => this.#workload(workload)),
-      note && text("p.muted", note),
+      note && text("p.lkp-muted", note),
     ]);
   }
 
   #workload({ name, state, health, detail, commands: { log, shell, view }, pages }) {
     const link = (label, line, click) =>
       line &&
-      button("link", label, click, { title: line, "aria-label": `${label} of ${name}`, "data-key": name + line });
+      button("lkp-link", label, click, { title: line, "aria-label": `${label} of ${name}`, "data-key": name + line });
     const links = [
       ...pages.map((page) => link(pages[1] ? `Page ${page.port}` : "Page", page.open, this.act("page", name, page))),
       link("Log", log, this.act("show", `Log of ${name}`, log, { showsEnd: true })),
@@ -139,9 +145,14 @@ export class PanelView {
       link("View", view, this.act("show", `View of ${name}`, view, { isLarge: true })),
     ];
     return text(
-      "div.workload",
-      text("div.line", text(`span.dot.${health}`), text("span.name", name), text("span.muted", state)),
-      text("div.links", links, element("span.muted.detail", { title: detail }, detail)),
+      "div.lkp-workload",
+      text(
+        "div.lkp-line",
+        text(`span.lkp-dot.lkp-${health}`),
+        text("span.lkp-name", name),
+        text("span.lkp-muted", state),
+      ),
+      text("div.lkp-links", links, element("span.lkp-muted.lkp-detail", { title: detail }, detail)),
     );
   }
 
@@ -156,12 +167,12 @@ export class PanelView {
     };
     const topic = element("select", { "aria-label": "Topic of the drill", "data-key": "topic", change }, options);
     topic.value = this.#topic || topics[0].name;
-    const start = button("button", "New drill", () => this.act("newDrill", topic.value)(), {
+    const start = button("lkp-button", "New drill", () => this.act("newDrill", topic.value)(), {
       title: "Break an application for you to repair: %lab drill",
     });
-    const due = (count) => (count ? text("span.badge", `${count} due`) : "nothing due");
+    const due = (count) => (count ? text("span.lkp-badge", `${count} due`) : "nothing due");
     return [
-      text("div.choice", topic, start),
+      text("div.lkp-choice", topic, start),
       practice.has_drill && row("drill", this.act("currentDrill"), null, "Current drill"),
       drills && row("repeat", this.act("newDrill", "--review"), null, "Repeat a drill", due(drills)),
       row("review", this.act("review"), null, "Review", due(questions)),
@@ -183,22 +194,25 @@ export class PanelView {
       numbers?.flatMap((number) => chapters.filter((chapter) => chapter.number === number)) ?? chapters;
     const parts = onRoute(this.course.chapters).flatMap((chapter) => chapter.parts);
     const choices = routes.map(({ name, title, about }) =>
-      button("button", title, this.act("chooseRoute", name), { title: about, "aria-pressed": String(name === route) }),
+      button("lkp-button", title, this.act("chooseRoute", name), {
+        title: about,
+        "aria-pressed": String(name === route),
+      }),
     );
     const bar = element("progress", { max: parts.length, value: countDone(parts), "aria-label": "Parts done" });
     return [
-      choices.length > 1 && text("div.choice", choices),
-      text("div.choice", bar, text("span.muted", `${countDone(parts)} of ${parts.length} parts`)),
+      choices.length > 1 && text("div.lkp-choice", choices),
+      text("div.lkp-choice", bar, text("span.lkp-muted", `${countDone(parts)} of ${parts.length} parts`)),
       ...sections.flatMap((section) => this.#section(section, onRoute(section.chapters))),
-      text("div.pages", ...pages.map((page) => button("link", page.title, this.act("open", page)))),
+      text("div.lkp-pages", ...pages.map((page) => button("lkp-link", page.title, this.act("open", page)))),
     ];
   }
 
   #section(section, chapters) {
     if (section.chapters.length && !chapters.length && !section.exercises.length && !section.due) return [];
     return [
-      text("div.group", text("h3", section.title), text("span.muted", section.release)),
-      section.due && text("p.muted", dueText(section)),
+      text("div.lkp-group", text("h3", section.title), text("span.lkp-muted", section.release)),
+      section.due && text("p.lkp-muted", dueText(section)),
       ...chapters.map((chapter) => this.#chapter(chapter)),
       ...section.exercises.map((exercise) => this.#exercise(exercise, exercise.title)),
     ];
@@ -212,7 +226,7 @@ export class PanelView {
       this.#folds.set(path, !isOpen);
       this.draw();
     };
-    const fold = button("fold", "", toggle, { "aria-label": `Parts of ${title}`, "aria-expanded": String(isOpen) });
+    const fold = button("lkp-fold", "", toggle, { "aria-label": `Parts of ${title}`, "aria-expanded": String(isOpen) });
     const mark = exercise?.handin ?? exercise?.check;
     const icon = ring(countDone(parts) / parts.length);
     const link = row(path, this.act("open", chapter), icon, title, !isOpen && mark && points(mark));
@@ -222,8 +236,8 @@ export class PanelView {
     });
     return text(
       "div",
-      element("div.chapter", { "aria-current": isCurrent }, link, fold),
-      isOpen && text("div.parts", rows, exercise && this.#exercise(exercise, "Exercise")),
+      element("div.lkp-chapter", { "aria-current": isCurrent }, link, fold),
+      isOpen && text("div.lkp-parts", rows, exercise && this.#exercise(exercise, "Exercise")),
     );
   }
 

@@ -1,6 +1,6 @@
 // Marks the lines of an editor that have an error, each with its message.
 
-import { element } from "./page.js";
+import { element } from "./elements.js";
 
 const PAUSE_MS = 700;
 
@@ -12,8 +12,7 @@ function decorate({ Decoration, WidgetType }, doc, problems) {
   const ranges = problems.flatMap(({ line, message, hint }) => {
     const { from, to } = doc.line(Math.min(line, doc.lines));
     const widget = new WidgetType();
-    widget.toDOM = () =>
-      element("div", { className: "lk-problem", role: "status" }, hint ? `${message}: ${hint}` : message);
+    widget.toDOM = () => element("div.lk-problem", { role: "status" }, hint ? `${message}: ${hint}` : message);
     return [
       Decoration.line({ class: "lk-problem-line" }).range(from),
       Decoration.widget({ widget, block: true, side: 1 }).range(to),

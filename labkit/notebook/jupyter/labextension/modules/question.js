@@ -1,6 +1,6 @@
 // A multiple-choice question, for a chapter's `%%ask` cells and for the review.
 
-import { element } from "./page.js";
+import { element } from "./elements.js";
 
 export const QUESTION_STYLE = `
 .lk-question{margin:4px 0;padding:10px 14px;border-left:4px solid var(--jp-brand-color1);border-radius:2px;background:#7f7f7f21;color:var(--jp-content-font-color1);font:var(--jp-content-font-size1)/1.5 var(--jp-content-font-family)}
@@ -34,12 +34,12 @@ export function questionBox({ text, choices, chosen }, onChoice) {
       type: "radio",
       name,
       checked: choice === chosen,
-      onchange: () => onChoice(choice),
+      change: () => onChoice(choice),
     });
-    return element("label", {}, input, element("kbd", { ariaHidden: true }, index + 1), ...inline(choice));
+    return element("label", {}, input, element("kbd", { "aria-hidden": true }, index + 1), ...inline(choice));
   });
   const legend = element("legend", {}, ...inline(text));
-  return element("div", { className: "lk-question" }, element("fieldset", {}, legend, ...labels));
+  return element("div.lk-question", {}, element("fieldset", {}, legend, ...labels));
 }
 
 export const isPlainKey = (event) => !(event.shiftKey || event.ctrlKey || event.altKey || event.metaKey);

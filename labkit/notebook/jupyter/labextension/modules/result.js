@@ -14,11 +14,11 @@ export class ResultPane {
     this.notebook = notebook;
     this.title = text("strong");
     this.command = text("code");
-    this.status = element("span.muted", { role: "status" });
-    this.size = element("button.button", { click: () => this.resize(!this.isLarge) });
-    const close = element("button.button", { click: () => this.close(), title: "Close (Esc)" }, "Close");
-    this.head = text("div.result-head", this.title, this.command, this.status, this.size, close);
-    this.note = text("div.result-note");
+    this.status = element("span.lkp-muted", { role: "status" });
+    this.size = element("button.lkp-button", { click: () => this.resize(!this.isLarge) });
+    const close = element("button.lkp-button", { click: () => this.close(), title: "Close (Esc)" }, "Close");
+    this.head = text("div.lkp-result-head", this.title, this.command, this.status, this.size, close);
+    this.note = text("div.lkp-result-note");
     const model = new OutputAreaModel({ trusted: true });
     this.output = new SimplifiedOutputArea({ model, rendermime: notebook.content.rendermime });
     this.body = new Panel();

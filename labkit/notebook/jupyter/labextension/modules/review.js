@@ -1,6 +1,7 @@
 // The review: a tab that shows the due questions, one card at a time.
 
-import { addStyle, connect, element } from "./page.js";
+import { addStyle, element } from "./elements.js";
+import { connect } from "./requests.js";
 import { chooseByNumber, inline, isPlainKey, questionBox } from "./question.js";
 
 const COMMAND = "labkit:review";
@@ -17,8 +18,8 @@ const STYLE = `
 .lk-review-button:disabled{opacity:.5;cursor:default}
 .lk-review :is(button,summary):focus-visible{outline:2px solid var(--jp-brand-color1);outline-offset:2px}`;
 
-const button = (text, onclick) => element("button", { className: "lk-review-button", onclick }, text);
-const code = (source) => element("pre", { className: "lk-review-code" }, source);
+const button = (text, click) => element("button.lk-review-button", { click }, text);
+const code = (source) => element("pre.lk-review-code", {}, source);
 
 class Deck {
   // `markdown(text, path)` returns a node, whose links are relative to `path`.
@@ -76,7 +77,7 @@ class Deck {
     this.show(
       `Review: ${due} ${due === 1 ? "question" : "questions"} left`,
       element("p", {}, `From chapter ${card.chapter}. Click an answer and Check, or press its number and Enter.`),
-      element("div", { className: "lk-review-card" }, context, question),
+      element("div.lk-review-card", {}, context, question),
     );
     this.node.onkeydown = (event) => {
       chooseByNumber(box, event);

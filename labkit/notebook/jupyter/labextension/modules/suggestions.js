@@ -1,7 +1,7 @@
 // The list of completions, with the description of the selected one. JupyterLab's completer does not serve here:
 // a kernel's reply has no descriptions and waits for a running cell, and the document's other words are mixed in.
 
-import { element } from "./page.js";
+import { element } from "./elements.js";
 
 export const SUGGESTIONS_STYLE = `
 .lk-suggest{position:fixed;z-index:10001;display:flex;max-width:96vw;border:1px solid var(--jp-border-color1);border-radius:4px;background:var(--jp-layout-color1);color:var(--jp-ui-font-color1);box-shadow:var(--jp-elevation-z6);font:13px/1.45 var(--jp-ui-font-family)}
@@ -18,9 +18,9 @@ export class Suggestions {
     this.view = view;
     this.fetchCompletions = fetchCompletions;
     this.items = [];
-    this.list = element("div", { id: "lk-suggestions", role: "listbox", ariaLabel: "Completions", tabIndex: 0 });
-    this.description = element("div", { role: "status", tabIndex: 0 });
-    this.node = element("div", { className: "lk-suggest" }, this.list, this.description);
+    this.list = element("div", { id: "lk-suggestions", role: "listbox", "aria-label": "Completions", tabindex: 0 });
+    this.description = element("div", { role: "status", tabindex: 0 });
+    this.node = element("div.lk-suggest", {}, this.list, this.description);
     this.node.onmousedown = (event) => event.preventDefault(); // the editor keeps the focus
   }
 
@@ -51,8 +51,8 @@ export class Suggestions {
   }
 
   option({ text, kind }, index) {
-    const properties = { id: `lk-suggestion-${index}`, role: "option", onclick: () => this.accept(index) };
-    return element("div", properties, text, element("small", {}, kind === "required" ? kind : ""));
+    const attributes = { id: `lk-suggestion-${index}`, role: "option", click: () => this.accept(index) };
+    return element("div", attributes, text, element("small", {}, kind === "required" ? kind : ""));
   }
 
   place = () => {

@@ -4,6 +4,7 @@
 // A cell stores only the terminal's name, so the session survives page reloads and kernel restarts. This module does
 // not long-poll: browsers allow six connections per server, and six waiting terminals would block all of JupyterLab.
 
+import { addStyle, element } from "./elements.js";
 import { CSS } from "./style.js";
 
 const MIME = "application/vnd.labkit.terminal+json";
@@ -14,20 +15,7 @@ const OPENING = "opening the terminal…";
 const GONE = "This terminal has ended together with its Jupyter server. Run the cell again for a new one.";
 const ENDINGS = { left: "detached; the container goes on", ended: "ended", gone: "over" };
 
-function element(tag, className, text = "") {
-  const node = document.createElement(tag);
-  node.className = className;
-  node.textContent = text;
-  return node;
-}
-
-function button(text, title, act) {
-  const node = element("button", "", text);
-  node.type = "button";
-  node.title = title;
-  node.addEventListener("click", act);
-  return node;
-}
+const button = (label, title, click) => element("button", { type: "button", title, click }, label);
 
 // Returns the end of the output as coloured text, without cursor movements or title sequences.
 function readableOutput(text) {
@@ -57,16 +45,16 @@ export async function makePlugin(loadShared) {
       this.node.setAttribute("role", "group");
       // The keys belong to the program in the terminal, not to the notebook around it.
       this.node.dataset.lmSuppressShortcuts = "true";
-      this.dot = element("span", "lkx-dot");
+      this.dot = element("span.lkx-dot");
       this.dot.setAttribute("aria-hidden", "true");
-      this.heading = element("span", "lkx-title");
-      this.state = element("span", "lkx-state");
+      this.heading = element("span.lkx-title");
+      this.state = element("span.lkx-state");
       this.state.setAttribute("role", "status");
       this.detach = button("Detach", "Leave the container running (ctrl-p ctrl-q)", () => this.leave());
       this.tab = button("Open in a tab", "The same terminal, larger", () => this.moveToTab());
-      const head = element("div", "lkx-head");
+      const head = element("div.lkx-head");
       head.append(this.dot, this.heading, this.state, this.detach, this.tab);
-      this.note = element("div", "lkx-note");
+      this.note = element("div.lkx-note");
       for (const node of [head, this.note]) this.addWidget(new Widget({ node }));
       // JupyterLab reports only window resizes, and this frame has its own resize handle.
       this.sizes = new ResizeObserver(() => this.terminal?.processMessage(Widget.ResizeMessage.UnknownSize));
@@ -113,11 +101,11 @@ export async function makePlugin(loadShared) {
     }
 
     sayStuck(reason) {
-      this.say("bad", "no terminal yet", element("div", "", `${reason} This page keeps trying.`));
+      this.say("bad", "no terminal yet", element("div", {}, `${reason} This page keeps trying.`));
       if (!this.line) return;
       this.note.append(
-        element("div", "", "In a terminal of your own, this line does the same:"),
-        element("code", "", this.line),
+        element("div", {}, "In a terminal of your own, this line does the same:"),
+        element("code", {}, this.line),
       );
     }
 
@@ -204,7 +192,7 @@ export async function makePlugin(loadShared) {
       this.say(
         code ? "bad" : "",
         `${ENDINGS[session.state] ?? session.state}${coda}`,
-        ...(note ? [element("div", "", note)] : []),
+        ...(note ? [element("div", {}, note)] : []),
       );
     }
 
@@ -257,8 +245,7 @@ export async function makePlugin(loadShared) {
     autoStart: true,
     requires: [IRenderMimeRegistry],
     activate(app, registry) {
-      const style = element("style", "", CSS);
-      document.head.append(style);
+      addStyle(CSS);
       const createRenderer = () => new Session(app, registry);
       // The rank is below HTML's, which is what pages without this extension show.
       registry.addFactory({ safe: true, mimeTypes: [MIME], createRenderer }, 10);

@@ -1,13 +1,4 @@
-// What the editor, the lesson's cells and the review share: elements, styles and requests.
-
-// Children that are strings become text, never markup.
-export function element(tag, properties = {}, ...children) {
-  const node = Object.assign(document.createElement(tag), properties);
-  node.append(...children);
-  return node;
-}
-
-export const addStyle = (css) => document.head.append(element("style", {}, css));
+// Requests to the Jupyter server from the editor, the lesson's cells and the review.
 
 // Returns a function that calls a route of editing_handlers.py: with GET, or with POST if there is a body.
 export async function connect(loadShared) {
