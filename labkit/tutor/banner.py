@@ -66,7 +66,8 @@ def part_banner(lesson: Lesson, part: Part, done: Iterable[str], *, restored: bo
         )
     head = f"<b>{escape(phrases[0])}</b> · {escape(' · '.join(phrases[1:]))}"
     html = (
-        f'<div class="lk" style="max-width:46em;padding:.3em 0">{head}'
+        f'<div class="lk" data-part-cell="{escape(part.id)}" '
+        f'style="max-width:46em;padding:.3em 0">{head}'
         f'<div style="display:flex;gap:4px;margin-top:6px">{"".join(bars)}</div></div>'
     )
     return Note(" · ".join(phrases), html)

@@ -651,6 +651,9 @@ class Guide:
 
     def show_hint(self) -> None:
         """Show one more hint for the gap that the learner is at, and after the last a solution."""
+        if self.is_persistent and not self.state.journal.part:
+            _show(notice("No task needs a hint yet. Run the cells in order with Shift+Enter."))
+            return
         step = self.state.journal.current_gap(self.lesson)
         if step is None or (gap := step.gap) is None:
             _show(notice(_NO_GAP))

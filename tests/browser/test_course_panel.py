@@ -88,7 +88,7 @@ def test_a_chapter_by_keyboard_with_its_containers_and_its_place(course, browser
     learner.press("Start 00")
     learner.panel.get_by_text("No containers").wait_for()
     page.keyboard.press("Alt+Shift+H")
-    result.locator(".jp-OutputArea-output").first.wait_for()
+    result.get_by_text("No task needs a hint yet").wait_for()
     learner.execute(CONTAINERS)
     learner.press("Log of web")
     result.get_by_text("<b>up</b>").wait_for()
@@ -123,3 +123,27 @@ def test_a_chapter_by_keyboard_with_its_containers_and_its_place(course, browser
     learner.page.wait_for_timeout(7000)
     assert [url for url in requests if "/course/lab" in url] == []
     learner.page.close()
+
+
+@pytest.mark.slow
+def test_an_answer_replaces_its_blank_and_is_saved_and_its_part_starts_again(course, browser):
+    learner = Learner(browser, course)
+    page = learner.page
+    learner.press("done 15")
+    page.get_by_text("Restore cell", exact=True).wait_for()
+    page.evaluate("window.jupyterapp.shell.currentWidget.sessionContext.ready")
+    for index in (1, 2, 3):
+        page.keyboard.press("Shift+Enter")
+        learner.wait_for_cell(index)
+    page.keyboard.type("\ncontainer:web", delay=50)
+    with page.expect_request(
+        lambda request: "--network container:web busybox" in (request.post_data or "")
+    ):
+        page.keyboard.press("Shift+Enter")
+    learner.press("Start again")
+    learner.confirm()
+    learner.wait_for_cell(2)
+    page.keyboard.press("Shift+Enter")
+    learner.wait_for_cell(3)
+    assert learner.problems == []
+    page.close()

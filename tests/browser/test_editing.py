@@ -107,7 +107,11 @@ def test_a_chapter_is_answered_repaired_and_reviewed_without_running_a_cell(
     page.evaluate(SELECT, step.question_id)
     question = page.locator(".jp-Cell.jp-mod-active .lk-question")
     question.wait_for()
-    for key in (str(right + 1), "Enter", "ArrowDown"):
+    page.evaluate(SELECT, step.id)  # the number also counts on the experiment below the question
+    page.keyboard.press(str(right + 1))
+    page.get_by_text("Saved. Now run").wait_for()
+    page.evaluate(SELECT, step.question_id)
+    for key in ("1", str(right + 1), "Enter", "ArrowDown"):
         page.keyboard.press(key)
     question.get_by_text("Saved.").wait_for()
     check_accessibility(opened, ".jp-mod-active > .lk-question", "question")

@@ -3,13 +3,15 @@
 
 import { PLAYGROUND } from "./course.js";
 import { element } from "./elements.js";
-import { goToCell, indexOfCell, keepPlace } from "./place.js";
+import { goToCell, indexOfCell, keepPlace, revealVerdict } from "./place.js";
 import { ResultPane } from "./result.js";
 
 const PANEL_CELL = "labkit-panel"; // as in base/course_panel.py
 const LOAD = 'get_ipython().extension_manager.load_extension("labkit");';
 const ENTER_PROJECT = 'eval "$(labkit project shell)"';
 const PROMPT_TIMEOUT_MS = 4000;
+const SAVE_DELAY_MS = 1500;
+const OUTDATED_BY_A_CELL = ["Check", "Start again"];
 const NOT_RUN = "The selected cell has not run since you edited it. Check judges the lab, so run it with Shift+Enter.";
 const DRILLS = `# Drills
 
@@ -56,7 +58,22 @@ export class Actions {
     state.release();
     state.edited.delete(cell);
     if (state.kind === "drill" && panel.sessionContext.session?.kernel) this.#prepare(panel);
-    if (state.result?.title.textContent === "Check" && !state.result.isBusy) state.result.pane.hide(); // it is outdated
+    if (OUTDATED_BY_A_CELL.includes(state.result?.title.textContent) && !state.result.isBusy) state.result.pane.hide();
+  }
+
+  afterCell(panel, cell) {
+    const state = this.#notebooks.get(panel);
+    if (!state) return;
+    requestAnimationFrame(() => revealVerdict(panel, cell));
+    clearTimeout(state.saveTimer);
+    state.saveTimer = setTimeout(() => this.#autosave(panel), SAVE_DELAY_MS);
+  }
+
+  // Progress is recorded at once. With JupyterLab's two minutes between saves, a solved task could be blank next day.
+  #autosave({ isDisposed, context, content }) {
+    if (isDisposed || !this.app.commands.isToggled("docmanager:toggle-autosave")) return;
+    const isRunning = content.widgets.some(({ model }) => model.executionState === "running"); // `%handin` saves too
+    if (!isRunning && context.model.dirty && context.contentsModel.writable) context.save().catch(console.warn);
   }
 
   #prepare(panel) {
@@ -166,8 +183,11 @@ export class Actions {
   }
 
   async again() {
-    if (await this.#confirm("Start again", AGAIN[this.course.lesson.kind]))
-      await this.show("Start again", "%lab again");
+    if (!(await this.#confirm("Start again", AGAIN[this.course.lesson.kind]))) return;
+    const result = await this.show("Start again", "%lab again");
+    const banner = result?.output.node.querySelector("[data-part-cell]");
+    const index = banner ? indexOfCell(result.notebook, banner.dataset.partCell) : -1;
+    if (index >= 0) await goToCell(result.notebook, index + 1); // the command did the work of the part's first cell
   }
 
   // `%handin` needs a cell: it recognizes the saved notebook by its own output.
@@ -252,10 +272,15 @@ export class Actions {
     const { path } = course;
     const labName = async () => (await course.request("/lab", path)).lab.name;
     if (!(await labName())) await this.startLab();
-    const { name } = await course.send("api/terminals", "POST", { lab: await labName() });
+    const lab = await labName();
+    const { name } = await course.send("api/terminals", "POST", { lab });
     await app.serviceManager.terminals.refreshRunning();
     const lesson = [...app.shell.widgets("main")].find((widget) => widget.context?.path === path);
     const terminal = await app.commands.execute("terminal:create-new", { name });
+    // JupyterLab sets its own label when the terminal connects.
+    const nameTab = () => Object.assign(terminal.content.title, { label: `Terminal (${lab})` });
+    terminal.content.title.changed.connect(() => queueMicrotask(nameTab));
+    nameTab();
     const sibling = this.#terminals.find((entry) => entry.terminal.isAttached)?.terminal;
     app.shell.add(terminal, "main", { ref: (sibling || lesson)?.id, mode: sibling ? "tab-after" : "split-bottom" });
     if (lesson) this.#terminals.push({ terminal, lesson });

@@ -3,8 +3,9 @@
 import { DeletedCells } from "./deleted.js";
 import { addStyle } from "./elements.js";
 import { connect } from "./requests.js";
-import { isPlainKey, QUESTION_STYLE, showQuestion } from "./question.js";
+import { chooseByNumber, isPlainKey, QUESTION_STYLE, showQuestion } from "./question.js";
 
+const BLANK = "____";
 const RESTORE = "labkit:restore-cell";
 
 function protectText(cell) {
@@ -14,6 +15,18 @@ function protectText(cell) {
   cell.node.onkeydown = (event) => {
     if (event.key === "Enter" && isPlainKey(event)) event.stopPropagation(); // there is no editor to enter
   };
+}
+
+// Handles a key on a selected code cell whose editor does not have the focus.
+function onCommandKey({ activeCell, activeCellIndex, widgets }, event) {
+  if (event.target !== activeCell?.node || activeCell.model.type !== "code" || activeCell.hasClass("lk-asks")) return;
+  // Shift+Enter passes a question, which still asks for a number.
+  const question = widgets[activeCellIndex - 1]?.node.querySelector(".lk-question");
+  if (question) chooseByNumber(question, event);
+  const { editor, model } = activeCell;
+  const offset = model.sharedModel.source.indexOf(BLANK);
+  if (event.key === "Enter" && isPlainKey(event) && offset >= 0)
+    editor?.setSelection({ start: editor.getPositionAt(offset), end: editor.getPositionAt(offset + BLANK.length) });
 }
 
 function presentCells(panel, lesson, request) {
@@ -65,6 +78,7 @@ export async function makePlugin(loadShared) {
     if (panel.isDisposed) return;
     presentCells(panel, lesson, request);
     if (!lesson) return;
+    panel.content.node.addEventListener("keydown", (event) => onCommandKey(panel.content, event), true);
     const warn = (error) =>
       Notification.warning(`The deleted cell can be restored only until you close this tab: ${error.message}.`, {
         autoClose: 8000,

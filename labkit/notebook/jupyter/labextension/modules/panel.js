@@ -50,6 +50,13 @@ class CoursePanel {
     app.shell.add(widget, "left", { rank: 50 });
     app.restored.then(() => app.shell.mode === "multiple-document" && app.shell.activateById(widget.id));
 
+    widget.node.addEventListener("keydown", ({ key }) => key === "Escape" && app.shell.currentWidget?.activate());
+    app.commands.addKeyBinding({
+      command: "notebook:run-cell-and-select-next",
+      keys: ["Shift Enter"],
+      selector: ".lkp-result",
+    });
+
     const focus = () => {
       app.shell.activateById(widget.id);
       widget.node.querySelector("button:enabled")?.focus();
@@ -93,6 +100,8 @@ class CoursePanel {
     const lessons = [...shell.widgets("main")].filter((widget) => course.lessonAt(widget.context?.path));
     if (course.lessonAt(path)) course.select(path);
     else if (path === `${course.outline.root}start.md` || path?.endsWith(".ipynb")) course.select("");
+    else if (shell.currentWidget?.id === "labkit-review")
+      course.select(""); // it has a Check button of its own
     else if (!lessons.some((widget) => widget.context.path === course.path))
       course.select(lessons.find((widget) => widget.isVisible)?.context.path ?? "");
     if (path && path === course.path) this.actions.stowTerminals(path);
@@ -122,8 +131,14 @@ export async function makePlugin(loadShared) {
         notebook.disposed.connect(follow);
       });
       const { executionScheduled, executed } = jupyter.NotebookActions;
-      executionScheduled.connect((_, { notebook, cell }) => actions.beforeCell(notebook.parent, cell));
-      executed.connect(() => course.refresh());
+      executionScheduled.connect((_, { notebook, cell }) => {
+        actions.beforeCell(notebook.parent, cell);
+        panel.view?.revealLab();
+      });
+      executed.connect((_, { notebook, cell }) => {
+        actions.afterCell(notebook.parent, cell);
+        course.refresh();
+      });
       document.addEventListener("keyup", ({ key, target }) => {
         if (key === "Enter" && target.closest?.(".jp-Terminal")) course.refresh();
       });

@@ -22,6 +22,8 @@ export function isAvailable({ kinds }, lesson) {
 
 const points = ({ score, max }) => `${Number(score.toFixed(2))} of ${max}`;
 const countDone = (parts) => parts.filter((part) => part.is_done).length;
+const shareDone = (part) => (part.is_done ? 1 : part.progress);
+const isFinished = (lesson) => lesson.parts?.every((part) => part.is_done) || lesson.handin;
 const dueText = (section) => section?.due && `${section.is_past_due ? "Was due" : "Due"} ${section.due}`;
 
 function button(selector, label, click, attributes = {}) {
@@ -68,6 +70,12 @@ export class PanelView {
     redraw(route, this.#route());
   }
 
+  // Choosing a later chapter scrolls the list of what runs out of sight.
+  revealLab() {
+    const section = this.areas.lab.parentNode;
+    if (section.open && !section.hidden) section.scrollIntoView({ block: "nearest" });
+  }
+
   #lead(verb, lesson, part = undefined) {
     const attributes = { click: this.act("resume", lesson, part), "data-key": verb, title: part?.title };
     const selector = this.course.lesson ? "button.lkp-button.lkp-lead" : "button.lkp-button.lkp-lead.lkp-primary";
@@ -84,7 +92,8 @@ export class PanelView {
     const { outline, lastVisited, chapters } = this.course;
     const hasBegun = chapters.some(({ parts }) => parts.some((part) => part.progress || part.is_done));
     const lead = lastVisited ? this.#lead("Continue", lastVisited) : this.#upcoming(hasBegun ? "Continue" : "Start");
-    return [text("h2", outline.title), lead];
+    const next = lastVisited && isFinished(lastVisited) && this.#upcoming("Next");
+    return [text("h2", outline.title), lead, next];
   }
 
   #lesson(lesson) {
@@ -97,13 +106,12 @@ export class PanelView {
       buttons.push(button("lkp-button", "Solution", this.act("solution"), { title: "%lab drill solution" }));
       buttons.push(button("lkp-button", "End drill", this.act("endDrill"), { title: "%lab drill stop" }));
     }
-    const isDone = lesson.parts?.every((part) => part.is_done) || lesson.handin;
     const exercise = lesson.exercise && !lesson.exercise.handin && this.#lead("Practice", lesson.exercise);
     return [
       text("h2", lesson.title),
       ...this.#facts(lesson).map((fact) => fact && text("p.lkp-muted", fact)),
       text("div.lkp-buttons", buttons),
-      ...(isDone ? [exercise, this.#upcoming("Next")] : []),
+      ...(isFinished(lesson) ? [exercise, this.#upcoming("Next")] : []),
     ];
   }
 
@@ -124,7 +132,9 @@ export class PanelView {
     if (this.actions.starting === path) return text("p.lkp-muted", "Starting the lab…");
     if (!lab) return text("p.lkp-muted", problem ? "Unknown." : "Loading…");
     if (!lab.groups.length) {
-      const resume = lab.state === "stopped" && text("p", button("lkp-button", "Continue", this.act("startLab")));
+      const resume =
+        lab.state === "stopped" &&
+        text("p", button("lkp-button.lkp-lead.lkp-primary", "Continue", this.act("startLab")));
       return [text("p.lkp-muted", LAB_STATES[lab.state] ?? `Cannot read the lab: ${lab.message}`), resume];
     }
     return lab.groups.flatMap(({ title, command, rows, note }) => [
@@ -228,10 +238,10 @@ export class PanelView {
     };
     const fold = button("lkp-fold", "", toggle, { "aria-label": `Parts of ${title}`, "aria-expanded": String(isOpen) });
     const mark = exercise?.handin ?? exercise?.check;
-    const icon = ring(countDone(parts) / parts.length);
+    const icon = ring(parts.reduce((sum, part) => sum + shareDone(part), 0) / parts.length);
     const link = row(path, this.act("open", chapter), icon, title, !isOpen && mark && points(mark));
     const rows = parts.map((part) => {
-      const progress = ring(part.is_done ? 1 : part.progress);
+      const progress = ring(shareDone(part));
       return row(path + part.cell, this.act("open", chapter, part), progress, part.title, `${part.minutes} min`);
     });
     return text(

@@ -8,6 +8,8 @@ export async function goToCell({ content }, index, align = "start") {
   content.deselectAll();
   // The promise is rejected if another scroll replaces this one.
   await content.scrollToItem(index, align).catch(() => {});
+  // That scroll can end a screen or more from the cell.
+  if (content.activeCellIndex === index) content.activeCell?.node.scrollIntoView({ block: align });
 }
 
 export const indexOfCell = (panel, id) => panel.content.widgets.findIndex((cell) => cell.model.id === id);
@@ -19,6 +21,18 @@ export function cellOnScreen({ content }) {
     const box = cell?.node.getBoundingClientRect();
     return box?.height && box.bottom > frame.top + 20 && box.top < frame.bottom;
   });
+}
+
+// A verdict above a long log is off screen, because JupyterLab keeps the next cell in view while the log grows.
+export function revealVerdict(panel, cell) {
+  const card = cell.node.querySelector(".lk-above-log");
+  if (!card || cell.isDisposed) return;
+  const { content } = panel;
+  const index = content.widgets.indexOf(cell);
+  const hasMovedOn = !content.widgets.slice(index, index + 2).includes(cellOnScreen(panel));
+  if (hasMovedOn || content.mode === "edit") return;
+  cell.node.scrollIntoView({ block: "start" });
+  card.scrollIntoView({ block: "nearest" });
 }
 
 // Cells get their real heights only as they render, which moves the active one. Follow it until the learner acts.

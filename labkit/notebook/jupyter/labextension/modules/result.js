@@ -29,7 +29,10 @@ export class ResultPane {
     this.pane.addClass("lkp-result");
     for (const node of [this.head, this.note]) this.pane.addWidget(new Widget({ node }));
     this.pane.addWidget(this.body);
-    this.pane.node.addEventListener("keydown", ({ key }) => key === "Escape" && this.close());
+    this.pane.node.addEventListener("keydown", ({ key, shiftKey }) => {
+      if (key === "Escape") this.close();
+      else if (key === "Enter" && shiftKey) notebook.content.activate(); // a key binding in panel.js runs the cell
+    });
     notebook.layout.addWidget(this.pane);
     const observer = new ResizeObserver(() => requestAnimationFrame(() => this.#fit()));
     for (const node of [this.output.node, this.note, notebook.node]) observer.observe(node);
@@ -77,11 +80,12 @@ export class ResultPane {
     const height = Math.min(wanted, available * SHARE.large, this.isLarge ? wanted : small);
     this.pane.node.style.minHeight = `${Math.round(height)}px`;
     const { activeCell } = this.notebook.content;
-    const keepsCell = !this.isLarge && activeCell === cellOnScreen(this.notebook);
+    // After Shift+Enter, the text below an answer is active, and showing all of it would hide the answer.
+    const keepsCell = !this.isLarge && activeCell?.model.type === "code" && activeCell === cellOnScreen(this.notebook);
     this.notebook.fit();
     requestAnimationFrame(() => {
       if (this.showsEnd) this.body.node.scrollTop = this.body.node.scrollHeight;
-      if (keepsCell) activeCell.node.scrollIntoView({ block: "nearest" });
+      if (keepsCell && activeCell === this.notebook.content.activeCell) activeCell.node.scrollIntoView({ block: "nearest" });
     });
   }
 }

@@ -76,7 +76,13 @@ class Deck {
     const question = element("div", {}, element("h3", {}, "The experiment"), code(card.experiment), box, result);
     this.show(
       `Review: ${due} ${due === 1 ? "question" : "questions"} left`,
-      element("p", {}, `From chapter ${card.chapter}. Click an answer and Check, or press its number and Enter.`),
+      element(
+        "p",
+        {},
+        `From chapter ${card.chapter}`,
+        element("br"),
+        "Click an answer and Check, or press its number and Enter.",
+      ),
       element("div.lk-review-card", {}, context, question),
     );
     this.node.onkeydown = (event) => {
