@@ -129,21 +129,28 @@ def test_a_chapter_by_keyboard_with_its_containers_and_its_place(course, browser
 def test_an_answer_replaces_its_blank_and_is_saved_and_its_part_starts_again(course, browser):
     learner = Learner(browser, course)
     page = learner.page
-    learner.press("done 15")
+    learner.press("done 02")
     page.get_by_text("Restore cell", exact=True).wait_for()
     page.evaluate("window.jupyterapp.shell.currentWidget.sessionContext.ready")
-    for index in (1, 2, 3):
+    (path,) = course.folder.glob("notebooks/02-*.ipynb")
+    sources = ["".join(cell["source"]) for cell in json.loads(path.read_text())["cells"]]
+    start = next(index for index, source in enumerate(sources) if "labkit.learn(" in source)
+    gap = next(index for index, source in enumerate(sources) if "____" in source)
+    for _ in range(gap):
         page.keyboard.press("Shift+Enter")
-        learner.wait_for_cell(index)
-    page.keyboard.type("\ncontainer:web", delay=50)
-    with page.expect_request(
-        lambda request: "--network container:web busybox" in (request.post_data or "")
-    ):
-        page.keyboard.press("Shift+Enter")
+    page.wait_for_function(f"{NOTEBOOK}.widgets[{gap}].node === document.activeElement")
+    page.keyboard.press("Enter")
+    page.locator(".jp-mod-active .cm-focused").wait_for()
+    page.keyboard.type("wrong")
+    page.keyboard.press("Shift+Enter")
+    page.get_by_text("Not yet").first.wait_for()
+    page.wait_for_function(f"!{NOTEBOOK}.model.dirty")
+    saved = json.loads(path.read_text())["cells"][gap]
+    assert "".join(saved["source"]) == sources[gap].replace("____", "wrong", 1)
     learner.press("Start again")
     learner.confirm()
-    learner.wait_for_cell(2)
+    learner.wait_for_cell(start + 1)
     page.keyboard.press("Shift+Enter")
-    learner.wait_for_cell(3)
+    page.wait_for_function(f"{NOTEBOOK}.activeCellIndex === {start + 2}")
     assert learner.problems == []
     page.close()

@@ -85,7 +85,8 @@ export class ResultPane {
     this.notebook.fit();
     requestAnimationFrame(() => {
       if (this.showsEnd) this.body.node.scrollTop = this.body.node.scrollHeight;
-      if (keepsCell && activeCell === this.notebook.content.activeCell) activeCell.node.scrollIntoView({ block: "nearest" });
+      if (keepsCell && activeCell === this.notebook.content.activeCell)
+        activeCell.node.scrollIntoView({ block: "nearest" });
     });
   }
 }
