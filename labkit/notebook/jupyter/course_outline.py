@@ -143,7 +143,8 @@ def _project() -> JsonDict:
 def _practice(course: Course) -> JsonDict:
     known, now = cards(course.root), time.time()
     due = [card for card in known if card.due is not None and card.due <= now]
-    results = {topic: text for topic, (_, text) in topic_results(known).items()}
+    drills = [card for card in known if card.key.startswith(DRILL_KEY)]
+    results = {topic: text for topic, (_, text) in topic_results(drills).items()}
     return {
         "kind": "drill",
         "title": "Drills",

@@ -239,7 +239,7 @@ def _describe(call: Call, drill: Drill, state: dict[str, Any]) -> None:
         say(call, "Next: `labkit drill check`. There are also `hint`, `solution` and `stop`.")
     else:
         say(call, "Next: press Check or Hint in the course panel, or run `%check` or `%hint`.")
-        say(call, "There are also `%lab drill solution` and `stop`.")
+        say(call, "There are also Solution (`%lab drill solution`) and End drill (`stop`).")
 
 
 def _record_once(

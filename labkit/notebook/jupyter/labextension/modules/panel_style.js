@@ -71,6 +71,6 @@ export const STYLE = `
 .lkp-result-note:empty{display:none}
 .lkp-result .lkp-result-body{flex:1;min-height:0;padding:8px 12px;overflow:auto;background:var(--jp-layout-color0)}
 .lkp-result .jp-OutputPrompt,.lkp-result .jp-OutputArea-promptOverlay{display:none}
-.lm-TabBar-tab[data-lesson="chapter"] .lm-TabBar-tabLabel::before{content:"Chapter ";font-weight:600}
-.lm-TabBar-tab[data-lesson="exercise"] .lm-TabBar-tabLabel::before{content:"Exercise ";font-weight:600}
+.lm-TabBar-tab[data-lesson="chapter"] .lm-TabBar-tabLabel::before{content:"Ch. ";font-weight:600}
+.lm-TabBar-tab[data-lesson="exercise"] .lm-TabBar-tabLabel::before{content:"Ex. ";font-weight:600}
 `;
