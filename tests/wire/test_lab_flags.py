@@ -35,6 +35,7 @@ LINES = {
     "status --json": 0,
     "doctor --json": None,  # it depends on the machine
     "env --shell fish --node absent": 1,
+    "env --builtin own": 0,
     "env --contexts": 0,
     "env --unset": 0,
     "logs --tail 1 --follow=false": 0,
