@@ -273,5 +273,5 @@ def test_a_view_stays_live_after_its_widget_module_loads_slowly(
     page.page.evaluate(
         "window.jupyterapp.shell.currentWidget.sessionContext.session.kernel.restart()"
     )
-    view.get_by_text("kernel has ended since").wait_for()
+    page.page.get_by_text("This view is old").wait_for()
     assert page.problems == ["[anywidget] Failed to initialize model."]

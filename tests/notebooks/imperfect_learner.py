@@ -27,6 +27,7 @@ from labkit.authoring.course.walkthrough import CORRECT, SKIPPED
 from labkit.client import ensure_daemon
 from labkit.coursefiles.course_config import load_course
 from labkit.grading.reports.report import MIME_TYPE
+from labkit.practice.drills.drill import choose_drill
 from labkit.tutor.learner_copy import copy_course
 from labkit.tutor.lesson import BLANK, source_of, without_task_label
 from labkit.tutor.progress import parts_done
@@ -262,7 +263,10 @@ class Route:
 
     def drill(self, topic):
         """Start a drill in the playground, take a hint, and give up."""
-        start = f"%lab drill {topic} --seed {self.seed}"
+        seed = self.seed  # a user's lab may have no memory limits
+        while any(fault.needs_memory_limit for fault in choose_drill(seed, topic, 0).faults):
+            seed += 1
+        start = f"%lab drill {topic} --seed {seed}"
         with closing(open_notebook(self.folder / "playground.ipynb")) as kernel:
             sources = ("%load_ext labkit", start, "%hint", "%lab drill stop")
             text = "".join(self.run(kernel, source, "added").text for source in sources)

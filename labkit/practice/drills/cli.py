@@ -157,9 +157,21 @@ def _requested(call: Call) -> Drill:
     return Drill(seed, (flags["kind"],))
 
 
+def _buildable(call: Call) -> Drill:
+    """Return the requested drill. A random one is drawn again if this lab cannot show its fault."""
+    is_random = not any(map(call.flags.given, ("seed", "kind", "review")))
+    while True:
+        drill = _requested(call)
+        if not is_random or not any(fault.needs_memory_limit for fault in drill.faults):
+            return drill
+        with open_runner(call, drill, str(session.working_directory())) as runner:
+            if not runner.lacks_memory_limit():
+                return drill
+
+
 def start(call: Call) -> None:
     """Run `drill start`."""
-    drill = _requested(call)
+    drill = _buildable(call)
     with session.build_lock():
         if _stored():
             stop(call)

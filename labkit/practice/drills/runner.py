@@ -189,14 +189,18 @@ class Runner:
                 hint="start the drill in a directory that you can write to",
             ) from error
 
+    def lacks_memory_limit(self) -> bool:
+        """Return whether a fault needs a memory limit that this lab would not enforce."""
+        needs_limit = any(fault.needs_memory_limit for fault in self.drill.faults)
+        return needs_limit and not self._docker.json("GET", "/info")["MemoryLimit"]
+
     def ensure_unused(self) -> None:
         """Start the cluster if the drill needs one. Raises Conflict if `remove` would hit
         something that is not the drill's, or if the lab cannot show one of its faults, and
         NotGradableHere if the lab has no user ID for the shop.
         """
         self.world.require_user_ids()
-        needs_limit = any(fault.needs_memory_limit for fault in self.drill.faults)
-        if needs_limit and not self._docker.json("GET", "/info")["MemoryLimit"]:
+        if self.lacks_memory_limit():
             raise Conflict(
                 "cannot build the drill: it needs memory limits, which this lab does not enforce",
                 hint="start another drill; `labkit doctor` says what limits need",

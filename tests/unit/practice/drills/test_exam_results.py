@@ -28,7 +28,7 @@ def lab(tmp_path, monkeypatch, capsys):
         checks = [Check("", lab.function, drill.fill(goal.title)) for goal in drill.requirements]
         runner = SimpleNamespace(check=lambda: evaluate_all(checks, None), observation="")
         runner.ensure_unused = runner.build = runner.run = lambda *_, **__: ""
-        runner.drill = drill
+        runner.drill, runner.lacks_memory_limit = drill, lambda: True
         return nullcontext(runner)
 
     lab = SimpleNamespace(now=1000, function=lambda _: True, run=run)
@@ -86,6 +86,12 @@ def test_a_drill_that_cannot_be_judged_is_neither_solved_nor_missed(lab):
     assert "not your fault: KeyError" in output
     assert "Not yet" not in output
     assert not cards(course_files())
+
+
+def test_a_random_drill_avoids_a_fault_that_the_lab_cannot_show(lab, monkeypatch):
+    seeds = iter([2, 1])  # the first selects the memory limit
+    monkeypatch.setattr(session, "seed_of", lambda _: next(seeds))
+    assert "Drill 1 " in lab.run("drill containers")[1]
 
 
 def test_an_assigned_drill_in_a_broken_lab_gets_no_mark():
