@@ -24,6 +24,7 @@ from typing import Any
 
 import pytest
 
+from labkit.base.paths import LabPaths
 from labkit.coursefiles.files import chapter_document
 
 pytestmark = [pytest.mark.slow, pytest.mark.root, pytest.mark.timeout(1800)]
@@ -66,6 +67,14 @@ class Hub:
             capture_output=True,
             text=True,
         )
+
+    def containers(self, user: str) -> list[str]:
+        """Return the IDs of the containers that run in the lab of a user's chapter."""
+        account = pwd.getpwnam(user)
+        home, run = f"{account.pw_dir}/.local/share/labkit", f"/tmp/labkit-{account.pw_uid}"
+        lab = LabPaths(Path(home), Path(run)).lesson("chapter-09")
+        env = {"LABKIT_HOME": str(lab.home), "LABKIT_RUN": str(lab.run)}
+        return self.labkit(user, "docker", "ps", "-q", **env).stdout.split()
 
     def active_servers(self) -> int:
         headers = {"Authorization": f"token {self.token}"}
@@ -153,6 +162,7 @@ def write_answered_chapter(user: str) -> None:
     first = next(index for index, text in enumerate(sources) if '("09.2")' in text)
     last = next(i for i in range(first, len(sources)) if "%compose up" in sources[i])
     chapter["cells"] = chapter["cells"][first : last + 1]
+    chapter["cells"][0]["source"] = f"#| lab: own\n{sources[first]}"
     path = Path(pwd.getpwnam(user).pw_dir, CHAPTER)
     path.write_text(json.dumps(chapter))
     shutil.chown(path, user, user)
@@ -191,7 +201,8 @@ def test_three_students_have_a_lab_each_and_resume_after_culling(
         assert "Visits: " in text, page.evaluate(OUTPUTS)
         assert Path(pwd.getpwnam(user).pw_dir, "labkit-course", "start.md").owner() == user
         ports.add(int(port))
-        containers[user] = hub.labkit(user, "docker", "ps", "-q").stdout.split()
+        containers[user] = hub.containers(user)
+        assert hub.labkit(user, "docker", "ps", "-aq").stdout == ""
         page.evaluate("window.jupyterapp.commands.execute('docmanager:save')")
     assert len(ports) == 3
     assert len({id_ for ids in containers.values() for id_ in ids}) == 3 * 2
@@ -209,9 +220,10 @@ def test_three_students_have_a_lab_each_and_resume_after_culling(
             wait_until(lambda: hub.active_servers() == 0)
         finally:
             culler.terminate()
-    assert hub.labkit(first, "docker", "ps", "-q").stdout.split() == containers[first]
+    assert hub.containers(first) == containers[first]
     # Spawners that use systemd or Kubernetes end the lab with the server.
     assert hub.labkit(second, "down").returncode == 0
+    assert hub.containers(second) == containers[second]
     pages = {user: log_in(browser, hub, user) for user in (first, second)}
     for page in pages.values():
         wait_for_kernel(page)
@@ -219,7 +231,6 @@ def test_three_students_have_a_lab_each_and_resume_after_culling(
         page.evaluate(RUN_ALL)
     for page in pages.values():
         page.wait_for_function("() => window.ran", polling=1000)
-        assert "Visits: " in page.evaluate(EXECUTE, "!curl -s localhost:{port}"), page.evaluate(
-            OUTPUTS
-        )
+        text = page.evaluate(EXECUTE, "!curl -s localhost:{port}/visits")
+        assert "Visits: " in text, page.evaluate(OUTPUTS)
         page.context.close()

@@ -191,6 +191,17 @@ def test_port_published_in_the_lab_is_reachable_from_outside(image, home_volume)
         assert http_get(name, "/proxy/8080/", logged_token(name))[1] == "hello\n"
 
 
+def test_a_lessons_lab_is_reachable_and_resumes_in_a_new_container(image, home_volume):
+    options = [*PRIVILEGED, home_volume, "--env=LABKIT_PUBLISH_ON=0.0.0.0", "-p=127.0.0.1::8080"]
+    in_lesson = 'eval "$(labkit env --builtin practice)"; labkit docker '
+    serve = "run -d --name web --hostname lesson -p 8080:80 busybox httpd -f -h /etc"
+    for command in (serve, "ps"):
+        with container(image, options) as name:
+            podman("exec", name, "sh", "-ec", in_lesson + command)
+            assert http_get(name, "/hostname", port=8080)[1] == "lesson\n"
+            assert podman("exec", name, "labkit", "docker", "ps", "-aq") == ""
+
+
 def test_binder_visitor_sees_why_no_container_can_run(image, tmp_path):
     profile = json.loads(DOCKER_SECCOMP.read_text())
     for rule in profile["syscalls"]:
