@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 from labkit.base.types import Json
@@ -24,6 +24,8 @@ class Machine(NamedTuple):
 
     sockets: Sockets | None = None
     closed_ports: Sequence[str] = ()
+    spare_ports: Mapping[int, int] = {}
+    """Where a lesson's lab listens instead of the TCP ports that were in use."""
 
 
 def walk_from_browser(
@@ -44,6 +46,15 @@ def walk_from_browser(
         if cluster and (entrance["local_port"], entrance["protocol"]) == (to.port, to.protocol):
             _entrance(result, cluster, entrance, to)
             return result
+    for number, spare in machine.spare_ports.items() if to.protocol == "tcp" else ():
+        if to.port == number:
+            finding = f"port {number} is in use outside this lesson: use localhost:{spare} instead"
+            result.fail(_PUBLISHED, finding, "ss -ltnp")
+            result.probe = None
+            return result
+        if to.port == spare:
+            to = to._replace(port=number)
+            break
     is_taken = listener_for(machine.sockets, [to.host], to) is not None
     if not reach_published(result, engines, "", DEFAULT_NODE, to):
         finding = unpublished(engines, to) + (_service_clues(cluster, to) if cluster else "")

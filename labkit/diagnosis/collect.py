@@ -12,6 +12,7 @@ from labkit.base.errors import LabkitError, NotFound
 from labkit.base.socket_probe import Attempt, Listener, read_listeners, socket_kind, try_connection
 from labkit.base.types import Json
 from labkit.client import Client, ConnectFailed, LabClient
+from labkit.client.lesson_labs import spare_ports
 from labkit.client.node_contexts import node_address
 from labkit.diagnosis.browser_walk import Machine
 from labkit.diagnosis.compose_files import read_definitions
@@ -83,7 +84,8 @@ class Facts:
         """This machine's side of the lab's published ports."""
         if not self.engine.lab_node:
             return Machine()
-        return Machine(Sockets(read_listeners(os.getpid())), self._inventory["closed_ports"])
+        sockets = Sockets(read_listeners(os.getpid()))
+        return Machine(sockets, self._inventory["closed_ports"], spare_ports())
 
     @cached_property
     def engines(self) -> Engines:

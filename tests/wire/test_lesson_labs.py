@@ -54,12 +54,12 @@ def enter(own, number):
     return lab
 
 
-def run(paths, line):
+def run(paths, line, status=0):
     command = [sys.executable, "-m", "labkit.cli", *shlex.split(line)]
     result = subprocess.run(
         command, env=daemon_environment(paths), capture_output=True, text=True, timeout=120
     )
-    assert result.returncode == 0, result.stdout + result.stderr
+    assert result.returncode == status, result.stdout + result.stderr
     return result.stdout + result.stderr
 
 
@@ -129,7 +129,10 @@ def test_a_port_follows_the_lesson_in_use_unless_the_learner_has_it(own):
     run(own, f"{publish} {server('own')}")
     run(lab.paths, "docker rm -f web")
     output = run(lab.paths, f"{publish} {server('again')}")
-    assert first_page(int(re.search(r"http://localhost:(\d+)", output)[1])) == "again"
+    spare = int(re.search(r"http://localhost:(\d+)", output)[1])
+    assert first_page(spare) == "again"
+    assert f"use localhost:{spare}" in run(lab.paths, f"explain localhost:{port}", status=1)
+    assert "✓ attempt" in run(lab.paths, f"explain http://localhost:{spare}/")
     assert page(port) == "own"
     run(own, "docker rm -f web")
     use(lab)
