@@ -131,6 +131,12 @@ class PodRuntime:
                     continue
                 uid = container.labels.get("io.kubernetes.pod.uid", "")
                 by_pod.setdefault(uid, []).append(inspected)
+        for uid, items in list(by_pod.items()):
+            name = items[0]["Config"]["Labels"]["io.kubernetes.container.name"]
+            if name == "POD" and len(items) == 1 and items[0]["State"]["Running"]:
+                # Only a container in it would prove that the sandbox got its network.
+                await self._containers.remove(items[0]["Id"])
+                by_pod[uid] = []
         return {uid: self._recover_pod(uid, items) for uid, items in by_pod.items()}
 
     def _recover_pod(self, uid: str, items: list[Json]) -> RecoveredPod:
