@@ -54,6 +54,10 @@ class Load:
         self._ended.set()
         await asyncio.shield(self._work)
 
+    def on_end(self, callback: Callable[[], None]) -> None:
+        """Call `callback` once the run has ended."""
+        self._work.add_done_callback(lambda _: callback())
+
     async def _run(self) -> None:
         poll_task = supervise(f"load {self.id} replicas", self._poll_replicas)
         try:

@@ -59,7 +59,7 @@ class StoredLoad:
 class Loads:
     """The eight most recent load runs of a lab.
 
-    With `file`, their results outlast a stop, because a lesson's checks judge them.
+    With `file`, their results outlast the daemon, because a lesson's checks judge them.
     """
 
     def __init__(self, lab: Clusters, file: Path | None = None) -> None:
@@ -86,6 +86,7 @@ class Loads:
         """Start sending requests to a service. Raises NotFound, Conflict and InvalidParameter."""
         load = await start_load(body, partial(find_subject, self._lab))
         self._loads[load.id] = load
+        load.on_end(self._save)
         while len(self._loads) > LOADS_MAX:
             oldest = self._loads.pop(next(iter(self._loads)))
             await oldest.stop()
@@ -94,12 +95,13 @@ class Loads:
     async def close(self) -> None:
         """Stop every load run."""
         await asyncio.gather(*(load.stop() for load in self.every()))
+
+    def _save(self) -> None:
         if self._file:
-            records = [
-                {"summary": load.summary(), "timeline": load.timeline()} for load in self.every()
-            ]
-            with suppress(OSError):  # a lab on a full disk must still stop
-                await asyncio.to_thread(replace_file, self._file, json.dumps(records))
+            ended = [load for load in self.every() if load.ended_at]
+            records = [{"summary": load.summary(), "timeline": load.timeline()} for load in ended]
+            with suppress(OSError):  # on a full disk, they last until the lab stops
+                replace_file(self._file, json.dumps(records))
 
 
 async def find_subject(lab: Clusters, word: str, space: str) -> LoadSubject:
