@@ -28,38 +28,40 @@ markdown_extensions:
 
 nav:
   - Home: README.md
-  - Learn:
-      - docs/tutorial.md
+  - Students:
       - docs/students.md
-      - docs/ownership.md
-      - docs/lesson-labs.md
-      - docs/editing.md
-      - docs/project.md
-      - docs/practice.md
-      - docs/troubleshooting.md
-      - docs/repair.md
-      - notebooks/project.md
-      - notebooks/glossary.md
-  - Course: []
-  - Teach:
-      - docs/teaching.md
-      - docs/reviewing.md
-      - docs/exams.md
-      - docs/writing-exercises.md
-      - docs/grading.md
-      - docs/jupyterhub.md
-      - docs/courses.md
-      - docs/chapters.md
-  - Guides:
-      - docs/installing.md
       - docs/macos.md
       - docs/windows.md
-      - docs/container-image.md
+      - docs/practice.md
+      - docs/project.md
+      - notebooks/project.md
+      - notebooks/glossary.md
+      - docs/tutorial.md
+  - Course: []
+  - Instructors:
+      - docs/teaching.md
+      - docs/courses.md
+      - docs/reviewing.md
+      - docs/grading.md
+      - docs/exams.md
+      - docs/writing-exercises.md
+      - docs/chapters.md
+  - Administrators:
+      - docs/installing.md
       - docs/upgrading.md
       - docs/machines.md
+      - docs/jupyterhub.md
+      - docs/container-image.md
       - docs/own-kernel.md
-      - docs/views.md
       - docs/images.md
+      - docs/configuration.md
+      - docs/security.md
+      - docs/troubleshooting.md
+      - docs/repair.md
+  - Reference:
+      - docs/magics.md
+      - docs/views.md
+      - docs/lesson-labs.md
       - docs/networking.md
       - docs/swarm.md
       - docs/kubernetes.md
@@ -67,15 +69,11 @@ nav:
       - docs/fault-injection.md
       - docs/other-clients.md
       - docs/other-engines.md
-  - Reference:
-      - docs/magics.md
       - docs/python-api.md
-      - docs/configuration.md
       - docs/differences.md
       - docs/limits.md
-      - docs/security.md
       - docs/figures.md
-  - Project:
+  - Contributors:
       - CONTRIBUTING.md
       - docs/architecture.md
       - docs/testing.md

@@ -2,7 +2,8 @@
 
 An *owner* is a chapter, an exercise or a drill, such as `chapter:08`. While a process acts for one,
 its clients record each object that they create, so that a step can be undone. Outside a lesson's
-lab, they also refuse to change an object that no record gives to the course. See docs/ownership.md.
+lab, they also refuse to change an object that no record gives to the course.
+See docs/other-engines.md.
 """
 
 from __future__ import annotations

@@ -1,1 +1,1 @@
-"""The trash, which makes the course's cleanup reversible. See docs/ownership.md."""
+"""The trash, which makes the course's cleanup reversible. See docs/lesson-labs.md."""

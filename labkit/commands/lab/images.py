@@ -130,8 +130,10 @@ Official images install from the public servers, and from the index when they ca
 
 ## Catalog
 
-| image | without a network | what it is | has | lacks |
-|---|---|---|---|---|
+`labkit images catalog` also lists the images that have no stand-in, such as mongo and java.
+
+| image | its stand-in |
+|---|---|
 """  # noqa: E501 - a table row cannot be wrapped
 
 
@@ -251,9 +253,19 @@ def main(argv: Sequence[str], paths: LabPaths | None = None) -> int:
 
 def catalog_page(table: Mapping[str, Any]) -> str:
     """Return the page docs/images.md for the response of GET /v1/images/catalog."""
-    columns = ("name", "kind", "what", "has", "lacks")
-    rows = (f"| {' | '.join(image[key] for key in columns)} |" for image in table["images"])
-    return _PAGE + "\n".join(rows) + "\n"
+    repositories: dict[str, list[str]] = {}
+    listed = set()
+    for image in table["images"]:
+        repository = image["name"].partition(":")[0]
+        if image["kind"] != "stand-in" or repository in listed:
+            continue
+        listed.add(repository)
+        description = image["what"]
+        if image["lacks"]:
+            description += f", without {image['lacks']}"
+        repositories.setdefault(description, []).append(repository)
+    rows = [f"| {', '.join(names)} | {text} |\n" for text, names in repositories.items()]
+    return _PAGE + "".join(rows)
 
 
 def serve(call: Call) -> int:
