@@ -272,6 +272,9 @@ class _Planner:
         ]
         starting += [(name, False) for name in service.made]
         if not starting:
+            # `up` still waits for a dependency that starts again, such as a migration.
+            if any(self.services[name].started for name in self.services.keys() & goal.depends_on):
+                self._start_prerequisites(service)
             return
         stops = [
             self._stop(container) for container in service.kept if restarted and container.is_up

@@ -49,6 +49,17 @@ def test_a_service_starts_once_its_dependency_has_completed(compose, engine, dep
     assert screen.statuses("Container shop-db-1")[-1] == "Exited"
 
 
+@pytest.mark.parametrize(("code", "status"), [(0, "Exited"), (1, "Error")])
+def test_a_second_up_repeats_a_job_and_waits_for_it(compose, engine, depend, code, status):
+    depend(COMPLETED, Program(exit_code=0))
+    compose("up -d")
+    engine.programs["db"] = Program(exit_code=code)
+    screen = compose("up -d", code=code)
+    assert engine.names("start") == ["shop-db-1"]
+    assert screen.statuses("Container shop-db-1")[-2:] == ["Waiting", status]
+    assert engine.states()["shop-web-1"] == "running"
+
+
 FAILED = "dependency failed to start: container shop-db-1"
 
 
