@@ -71,7 +71,15 @@ class Cluster:
         rules = yaml.safe_load(rules) if isinstance(rules, str) else rules
         spec = {"parentRefs": [{"name": "web"}], "hostnames": [host], "rules": [*rules, marker]}
         self.apply("HTTPRoute", host.replace("*", "any"), spec=spec)
-        until(lambda: self.send(host.replace("*", "x"), "/ready")[0].status == 200)
+        until(lambda: self.is_served(host.replace("*", "x")))
+
+    def is_served(self, host):
+        # During a reload, nginx's old workers accept connections beside the new ones for a while.
+        for _ in range(20):
+            if self.send(host, "/ready")[0].status != 200:
+                return False
+            time.sleep(0.02)
+        return True
 
     def port(self, number, gateway="web"):
         _, status = self.lab.request("GET", "/v1/kube", lab=True)

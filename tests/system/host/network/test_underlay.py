@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import shutil
 import socket
+import time
 from ipaddress import IPv4Address
 
 import pytest
@@ -98,8 +100,12 @@ async def test_a_reconnected_node_is_reachable_at_its_old_address(
             assert await underlay.plug(2, repeated[1]) == address
             with udp(repeated) as receiver:
                 receiver.bind((str(address), PORT))
-                sender.sendto(b"again", (str(address), PORT))
-                assert receiver.recv(10) == b"again"
+                # The kernel enables a new bridge port asynchronously. A changed MAC address would
+                # still fail, because the sender's ARP entry is valid for at least 15 s.
+                deadline = time.monotonic() + 5
+                while not arrived(receiver, sender, address, 1):
+                    assert time.monotonic() < deadline
+                    await asyncio.sleep(0.05)
     finally:
         await underlay.remove()
         underlay.close()
