@@ -1,224 +1,163 @@
 """The checks of exercise 01."""
 
-from labkit.checks import check, expect
+from collections.abc import Iterator
 
-MEMORY = 32 * 1024 * 1024
+from labkit.checks import Verdict, World, check, expect, expect_equal, expect_in
 
-
-def has_own(box, kind):
-    """Whether a box's namespace of one kind differs from the host's."""
-    return box["namespaces"][kind] != box["host_namespaces"][kind]
+MOUNTS = 'jail.run("cat /proc/mounts")'
 
 
-def own_namespace(world, kind):
-    """The jail's namespace of one kind must differ from the host's."""
-    isolated = has_own(world.box("jail"), kind)
+def own_namespace(world: World, kind: str, purpose: str) -> Verdict:
+    box = world.box("jail")
     return expect(
-        isolated,
-        expected=f"its own {kind} namespace",
-        found="its own" if isolated else "the host's",
-        look="run a cell with only `jail` in it: it lists its own namespaces",
+        box["namespaces"][kind] != box["host_namespaces"][kind],
+        expected=f"its own namespace for {purpose}",
+        found="the host's",
+        look="a cell with only `jail` in it",
     )
 
 
-def need_limits(world):
-    """A machine that cannot enforce a limit is no student's fault."""
-    holds = {limit["name"]: limit["holds"] for limit in world.status().get("limits", [])}
+def require_limits(world: World) -> None:
+    enforced = {limit["name"] for limit in world.status()["limits"] if limit["holds"]}
     for name in ("memory", "pids"):
-        if not holds.get(name, False):
+        if name not in enforced:
             raise world.not_gradable(f"this machine enforces no {name} limits")
 
 
+def within_limits(world: World, name: str, look: str) -> Iterator[Verdict]:
+    cgroup = world.cgroup(name)
+    require_limits(world)
+    megabytes = (cgroup.get("memory_limit_bytes") or 0) / 2**20
+    for limit, maximum, unit in (
+        (megabytes, 24 + world.seed % 5 * 4, "MB"),
+        (cgroup.get("pids_limit") or 0, 20 + world.seed % 7, "processes"),
+    ):
+        yield expect(
+            0 < limit <= maximum,
+            expected=f"at most {maximum} {unit}",
+            found=f"{limit:g} {unit}" if limit else "no limit",
+            look=look,
+        )
+
+
 @check(
-    title="Level 1: the jail has its own hostname",
+    title="Level 1: the jail has its own hostname and shared memory",
     points=2,
     out_of=2,
-    cell="level-1",
+    cell="level-1-namespaces",
     hint=[
-        "A hostname belongs to a UTS namespace. Unshare that namespace before you set the name.",
-        'Example: box = Box("demo"); box.unshare("uts"); box.sethostname("demo")',
+        "Part 2 of the chapter has a table of the eight namespaces. You need two of them.",
+        "Unshare a namespace before you change anything in it.",
     ],
 )
-def hostname(world):
-    yield own_namespace(world, "uts")
-    box = world.box("jail")
-    # Without a namespace of its own the name is the host's: renaming the host earns nothing.
-    yield expect(
-        has_own(box, "uts") and box["hostname"] == "jail",
-        expected="hostname jail, its own",
-        found=box["hostname"] if has_own(box, "uts") else f"the host's hostname, {box['hostname']}",
-        look='jail.run("hostname")',
-    )
+def hostname(world: World) -> Iterator[Verdict]:
+    has_name = expect_equal(world.box("jail")["hostname"], "jail", look='jail.run("hostname")')
+    yield own_namespace(world, "uts", "the hostname") and has_name
+    yield own_namespace(world, "ipc", "shared memory and message queues")
 
 
 @check(
     title="Level 2: the jail sees only its own processes",
     points=2,
-    out_of=3,
-    cell="level-2",
+    out_of=2,
+    cell="level-2-isolation",
     hint=[
         "ps reads /proc. A new PID namespace needs a new proc mount, in its own mount namespace.",
-        'Example, after unsharing pid and mnt: box.mount("proc", tree + "/proc", "proc")',
+        "Mount it below the directory that will become the root.",
     ],
 )
-def processes(world):
-    yield own_namespace(world, "pid")
-    yield own_namespace(world, "mnt")
-    box = world.box("jail")
-    yield expect(
-        has_own(box, "mnt") and "/proc" in box["mounts"],
-        expected="a fresh proc mounted at /proc",
-        found=(", ".join(box["mounts"]) or "no mounts") if has_own(box, "mnt") else "the host's",
-        look='jail.run("cat /proc/mounts")',
-    )
+def processes(world: World) -> Iterator[Verdict]:
+    yield own_namespace(world, "pid", "process IDs")
+    has_proc = expect_in("/proc", world.box("jail")["mounts"], look="jail.ps()")
+    yield own_namespace(world, "mnt", "mounts") and has_proc
 
 
 @check(
-    title="Level 2: the host's files are unreachable",
+    title="Level 2: the host's files are unreachable, and /tmp is mounted",
     points=2,
     out_of=2,
-    cell="level-2",
+    cell="level-2-isolation",
     hint=[
-        (
-            "chroot leaves the old root mounted. pivot_root replaces it, but the new root must be "
-            "a mount point."
-        ),
-        (
-            'Example: tree = box.rootfs("busybox"); box.mount(tree, tree, flags=["bind"]); '
-            "box.pivot_root(tree)"
-        ),
+        "chroot leaves the old root mounted. Which system call replaces it?",
+        "The arguments of mount are a source, a target and a type. A tmpfs accepts any source.",
     ],
 )
-def root(world):
+def root(world: World) -> Iterator[Verdict]:
     box = world.box("jail")
-    leftovers = [
-        target
-        for target in box["mounts"]
-        if not target.startswith(("/proc", "/dev", "/sys", "/tmp")) and target != "/"
-    ]
-    yield expect(
-        box["pivoted"],
-        expected="its own root, set with pivot_root",
-        found="the host's root mount, or only a chroot",
-        look='jail.run("cat /proc/mounts")',
+    has_root = expect(
+        box["pivoted"], expected="its own root mount", found="the host's, or only a chroot"
     )
-    yield expect(
-        box["pivoted"] and not leftovers,
-        expected="no mounts from the host",
-        found=", ".join(leftovers) or "nothing",
-        look='jail.run("cat /proc/mounts")',
+    directories = {target.split("/")[1] for target in box["mounts"]}
+    others = sorted(directories - {"", "proc", "dev", "sys", "tmp"})
+    yield has_root and expect(
+        not others, expected="no mounts from the host", found=", ".join(others), look=MOUNTS
     )
+    yield has_root and expect_in("/tmp", box["mounts"], look=MOUNTS)
 
 
 @check(
-    title="Level 2: the network has only a working lo",
+    title="Level 2: the jail can reach only itself",
     points=1,
-    out_of=2,
-    cell="level-2",
+    cell="level-2-isolation",
     hint=[
-        "In a new network namespace, the loopback interface is down.",
-        'Example: box.unshare("net"); box.lo_up()',
+        "127.0.0.1 belongs to the loopback interface. Which state is it in?",
+        "Look for the word loopback in help(Box).",
     ],
 )
-def network(world):
-    yield own_namespace(world, "net")
+def network(world: World) -> Verdict:
     box = world.box("jail")
-    yield expect(
-        box["interfaces"] == ["lo"] and box.get("lo_up", False),
-        expected="lo alone, up",
+    return own_namespace(world, "net", "the network") and expect(
+        box["interfaces"] == ["lo"] and box.get("lo_up"),
+        expected="only lo, which is up",
         found=", ".join(box["interfaces"]) + ("" if box.get("lo_up") else " (lo is down)"),
         look='jail.run("ip link")',
     )
 
 
 @check(
-    title="Level 3: the limits are enforced",
-    points=2,
-    out_of=2,
-    cell="level-3",
+    title="Level 3: the jail's limits stopped the program",
+    points=3,
+    out_of=3,
+    cell="level-3-limits",
     hint=[
-        "A cgroup enforces limits. jail.limits() shows what the kernel has.",
-        'Example: box.cgroup(memory="100m", pids=50)',
+        "A cgroup enforces limits. Set them before you run the program.",
+        "What jail.run returns has an exit_code.",
     ],
 )
-def limits(world):
-    group = world.box("jail")["cgroup"]
-    need_limits(world)
-    memory, pids = group.get("memory_limit_bytes"), group.get("pids_limit")
-    yield expect(
-        memory is not None and 0 < memory <= MEMORY,
-        expected="at most 32 MiB of memory",
-        found="no limit" if not memory else f"{memory} bytes",
+def limits(world: World) -> Iterator[Verdict]:
+    yield from within_limits(world, "jail", "jail.limits()")
+    was_killed = expect(
+        world.cgroup("jail").get("oom_kills"),
+        expected="an OOM kill",
+        found="none",
         look="jail.limits()",
     )
-    yield expect(
-        pids is not None and 0 < pids <= 20,
-        expected="at most 20 processes",
-        found="no limit" if not pids else str(pids),
-        look="jail.limits()",
-    )
+    answer = str(world.answer("exit-code")).strip()
+    yield expect(answer == "137", expected="the program's exit code", found=answer) and was_killed
 
 
 @check(
-    title="Level 3: the memory limit killed the program, and you recorded its exit code",
-    points=2,
-    out_of=2,
-    cell="level-3",
+    title="Level 3: Docker isolates the program in the same way",
+    points=3,
+    out_of=6,
+    cell="level-3-docker",
     hint=[
-        "A process that a signal kills has the exit code 128 plus the number of the signal.",
-        'Example: result = box.run(["false"]); answer("exit-code", result.exit_code)',
+        "You need five options besides the name. They all come before the image.",
+        "Example of a search: `%docker run --help | grep -i memory`",
     ],
 )
-def killed(world):
-    group = world.box("jail")["cgroup"]
-    need_limits(world)
-    yield expect(
-        (group.get("oom_kills") or 0) >= 1,
-        expected="at least one kill by the memory limit",
-        found=f"{group.get('oom_kills') or 0} kills",
-        look="jail.limits()",
-    )
-    answer = world.answer("exit-code")
-    yield expect(
-        str(answer).strip() == "137",
-        expected="the exit code of a process ended by SIGKILL",
-        found=repr(answer),
-        look="the exit_code of what jail.run returned",
-    )
-
-
-@check(
-    title="Level 3: Docker creates the same container",
-    points=2,
-    out_of=4,
-    cell="docker",
-    hint=[
-        "docker run --help lists flags for the hostname, the memory limit and the PID limit.",
-        (
-            "Example: %docker run -d --name demo --hostname demo --memory 100m --pids-limit 50 "
-            "busybox sleep 600"
-        ),
-    ],
-)
-def twin(world):
-    container = world.container("twin")
-    yield expect(container.running, expected="running", found=container.state, look="docker ps -a")
+def twin(world: World) -> Iterator[Verdict]:
+    container, look = world.container("twin"), "docker inspect twin"
     host = container.details["HostConfig"]
+    yield from within_limits(world, "twin", look)
+    yield expect_equal(container.details["Config"]["Hostname"], "jail", look=look)
+    yield expect_equal(f"network {host['NetworkMode']}", "network none", look=look)
+    paths = list(host.get("Tmpfs") or ())
+    paths += [mount["Target"] for mount in host.get("Mounts") or () if mount["Type"] == "tmpfs"]
+    yield expect({"/tmp", "/tmp/"} & set(paths), expected="/tmp in memory", found="it is on disk")
     yield expect(
-        container.details["Config"]["Hostname"] == "jail",
-        expected="hostname jail",
-        found=container.details["Config"]["Hostname"],
-        look="docker exec twin hostname",
-    )
-    yield expect(
-        0 < container.memory_bytes <= MEMORY,
-        expected="at most 32 MiB of memory",
-        found=f"{container.memory_bytes} bytes" if container.memory_bytes else "no limit",
-        look="docker inspect -f '{{.HostConfig.Memory}}' twin",
-    )
-    yield expect(
-        0 < (host.get("PidsLimit") or 0) <= 20,
-        expected="at most 20 processes",
-        found=str(host.get("PidsLimit") or "no limit"),
-        look="docker inspect -f '{{.HostConfig.PidsLimit}}' twin",
+        container.exit_code == 137 and "awk" in " ".join(container.command),
+        expected="the program, killed at the memory limit",
+        found=f"{container.command[0]}, {container.state}",
+        look="docker ps -a",
     )

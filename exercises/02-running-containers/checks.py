@@ -1,184 +1,109 @@
 """The checks of exercise 02."""
 
-import random
+from collections.abc import Iterator
 
-from labkit.checks import check, expect
-
-WORDS = ("lighthouse", "umbrella", "teapot", "compass", "lantern", "accordion")
-FLOWERS = ("aster", "bluebell", "crocus", "daisy", "elder", "foxglove", "gentian", "heather")
-
-
-def plan(seed):
-    """The same draw as the exercise's own set-up cell makes."""
-    rng = random.Random(seed)
-    names = list(FLOWERS)
-    rng.shuffle(names)
-    number = rng.randrange(1000, 10000)
-    return {
-        "treasure": names[0],
-        "number": number,
-        "word": rng.choice(WORDS),
-        "polite": names[1],
-        "failed": (names[2], names[3]),
-        "finished": names[4],
-        "keep": (names[5], names[6]),
-        "spare": names[7],
-    }
-
-
-def is_set_up(world, scene):
-    """Whether the containers that must survive are there: an untouched lab earns nothing."""
-    return all(world.find(name) is not None for name in scene["keep"])
-
-
-@check(
-    title="Level 1: you found the number in the logs",
-    points=2,
-    cell="level-1",
-    hint=[
-        "docker ps lists the running containers, and docker logs shows what each has printed.",
-        "Example: %docker logs web",
-    ],
+from labkit.checks import (
+    Verdict,
+    World,
+    check,
+    expect,
+    expect_all,
+    expect_equal,
+    expect_in,
+    expect_running,
 )
-def treasure(world):
-    scene = plan(world.seed)
-    answer = world.answer("treasure")
-    return expect(
-        str(answer).strip() == str(scene["number"]),
-        expected="the number in that container's log",
-        found=repr(answer),
-        look="docker logs",
-    )
+
+NAMES = ("aster", "bluebell", "crocus", "daisy", "elder", "foxglove")
+
+
+def has_succeeded(world: World, name: str) -> Verdict:
+    container = world.container(name)
+    status = f"exit code {container.exit_code}" if container.state == "exited" else container.state
+    return expect_equal(status, "exit code 0", look=f"docker logs {name}")
 
 
 @check(
-    title="Level 1: that container is named treasure and still runs",
-    points=1,
-    out_of=2,
-    cell="level-1",
-    hint=[
-        "A container can be renamed while it runs.",
-        "Example: %docker rename web shop",
-    ],
-)
-def renamed(world):
-    container = world.container("treasure")
-    scene = plan(world.seed)
-    yield expect(container.running, expected="running", found=container.state, look="docker ps -a")
-    yield expect(
-        str(scene["number"]) in world.logs("treasure"),
-        expected="the container with the treasure in its log",
-        found="another container of that name",
-        look="docker logs treasure",
-    )
-
-
-@check(
-    title="Level 2: the container shut down gracefully",
-    points=2,
-    out_of=3,
-    cell="level-2",
-    hint=[
-        "A process can handle SIGTERM, but not SIGKILL. Which command sends SIGTERM first?",
-        "Example: %docker stop web",
-    ],
-)
-def polite(world):
-    scene = plan(world.seed)
-    container = world.container(scene["polite"])
-    yield expect(
-        container.state == "exited", expected="exited", found=container.state, look="docker ps -a"
-    )
-    yield expect(
-        container.state == "exited" and container.exit_code == 0,
-        expected="exit code 0",
-        found=f"exit code {container.exit_code}"
-        if container.state == "exited"
-        else "it has not exited",
-        look="docker inspect -f '{{.State.ExitCode}}' NAME",
-    )
-    yield expect(
-        "goodbye" in world.logs(scene["polite"]),
-        expected="a goodbye in its log",
-        found="none",
-        look="docker logs NAME",
-    )
-
-
-@check(
-    title="Level 3: you read the file of an exited container",
-    points=2,
-    cell="level-3",
-    hint=[
-        (
-            "docker diff NAME lists the files that a container changed. docker cp also works on an "
-            "exited container."
-        ),
-        "Example: %docker cp web:/etc/hostname copy.txt, then !cat copy.txt",
-    ],
-)
-def last_words(world):
-    answer = world.answer("word")
-    return expect(
-        str(answer).strip().lower() == plan(world.seed)["word"],
-        expected="the word in /last-words",
-        found=repr(answer),
-        look="docker diff NAME",
-    )
-
-
-@check(
-    title="Level 3: exactly the failed containers were removed",
+    title="Level 1: you found the live billing service and its rejected invoice",
     points=3,
-    out_of=5,
-    cell="level-3",
+    out_of=3,
+    cell="level-1-billing",
     hint=[
-        (
-            "docker ps -a shows exit codes, and --filter exited=CODE selects by them. prune would "
-            "remove too much."
-        ),
-        "Example: %docker rm $(docker ps -aq --filter exited=1)",
+        "`docker ps` takes several filters, and lists the containers that have all those labels.",
+        "To search a long log: `%docker logs NAME | grep WORD`",
     ],
 )
-def cleaned(world):
-    scene = plan(world.seed)
-    is_ready = is_set_up(world, scene)
-    for name in scene["failed"]:
-        yield expect(
-            is_ready and world.find(name) is None,
-            expected=f"{name} removed",
-            found="it still exists" if world.find(name) else "the setup cell was not run",
-            look="docker ps -a",
-        )
-    for name in (scene["finished"], *scene["keep"]):
-        container = world.find(name)
-        is_removed = all(world.find(other) is None for other in scene["failed"])
-        yield expect(
-            container is not None and is_removed,
-            expected=f"{name} kept, the failed ones gone",
-            found="removed" if container is None else "the failed ones are still there",
-            look="docker ps -a",
-        )
+def billing(world: World) -> Iterator[Verdict]:
+    answer = str(world.answer("invoice")).strip()
+    yield expect(
+        answer == str(1001 + (world.seed * 37 + 41) % 90),
+        expected="the invoice that the live service rejected",
+        found=answer,
+        weight=2,
+    )
+    stage = world.container("billing").labels.get("stage")
+    yield expect_running(world, "billing") and expect_equal(f"stage {stage}", "stage live")
 
 
 @check(
-    title="Level 3: a container named spare exited with code 7",
+    title="Level 2: the mailer sent its letters, and shut down gracefully",
     points=2,
-    out_of=2,
-    cell="level-3",
+    cell="level-2-mailer",
     hint=[
-        "A container's exit code is that of its main process.",
-        "Example: %docker run --name demo alpine sh -c 'exit 1'",
+        "Read its log.",
+        "It needs two signals, one after the other. `docker kill` can send any signal.",
     ],
 )
-def spare(world):
-    container = world.container("spare")
+def mailer(world: World) -> Verdict:
+    return has_succeeded(world, "mailer") and expect_in("letters sent", world.logs("mailer"))
+
+
+@check(
+    title="Level 3: the importer got its missing file, and succeeded",
+    points=4,
+    out_of=2,
+    cell="level-3-importer",
+    hint=[
+        "An exited container keeps its files. Which command lists those that it has changed?",
+        "`docker exec` needs a running container, but `docker cp` and `docker start` do not.",
+    ],
+)
+def importer(world: World) -> Iterator[Verdict]:
+    answer = str(world.answer("missing")).strip()
     yield expect(
-        container.state == "exited", expected="exited", found=container.state, look="docker ps -a"
+        answer == f"/tmp/batch-{100 + (world.seed * 53 + 317) % 900}.csv",
+        expected="the path that the importer could not open",
+        found=answer,
     )
-    yield expect(
-        container.state == "exited" and container.exit_code == 7,
-        expected="exit code 7",
-        found=str(container.exit_code),
+    is_original = expect(
+        world.container("importer").labels.get("team") == "stock",
+        expected="the container that had failed",
+        found="a new one",
+    )
+    has_data = expect_in("bread,2.50", world.logs("importer"), look="docker logs importer")
+    yield is_original and has_succeeded(world, "importer") and has_data
+
+
+@check(
+    title="Level 3: exactly the failed test containers are gone",
+    points=3,
+    cell="level-3-cleanup",
+    hint=[
+        "A container has failed if its exit code is not 0. `prune` would remove too much.",
+        "List before you remove. The filters `label` and `exited` can be combined.",
+    ],
+)
+def cleaned(world: World) -> Verdict:
+    shift = world.seed % len(NAMES)
+    running, _, *failed, succeeded, live = NAMES[shift:] + NAMES[:shift]
+    are_gone = expect(
+        not any(world.find(name) for name in failed),
+        expected="no failed test container",
+        found="at least one is left",
         look="docker ps -a",
+    )
+    return are_gone and expect_all(
+        [running, succeeded, live],
+        world.find,
+        expected="all other containers are kept",
+        describe=lambda name: f"{name} is gone",
     )

@@ -1,155 +1,112 @@
 """The checks of exercise 03."""
 
-import json
 import re
-from pathlib import Path
+from collections.abc import Iterator
 
-from labkit.checks import Missing, check, expect
+from labkit.checks import Missing, Verdict, World, check, eventually, expect, expect_in
 
-MEMORY = 64 * 1024 * 1024
-PIDS = 24
-PAGE = "the page you need"
+INSTALLER_CAPABILITIES = 0b1001
 
 
-def need_limits(world):
-    """A machine that cannot enforce a limit is no student's fault."""
-    allowed_capabilities = {
-        limit["name"]: limit["holds"] for limit in world.status().get("limits", [])
-    }
-    for name in ("memory", "pids"):
-        if not allowed_capabilities.get(name, False):
-            raise world.not_gradable(f"this machine enforces no {name} limits")
-
-
-def require_program(world):
-    """Fail the check unless `suspect` runs the program of the setup cell, which does the harm."""
-    notebook = json.loads(Path(__file__).with_name("03-confinement.ipynb").read_text("utf-8"))
-    sources = "".join("".join(cell["source"]) for cell in notebook["cells"])
-    program = re.search(r'PROGRAM = r"""(.*?)"""', sources, re.DOTALL)[1]
-    command = " ".join(world.container("suspect").command)
-    if "".join(program.split()) not in "".join(command.split()):
-        raise Missing(
-            "suspect runs the unchanged PROGRAM",
-            found="another command",
-            look="docker inspect -f '{{.Config.Cmd}}' suspect",
-        )
-
-
-def serves(world):
-    """Whether the page is there: a confined program that does not work is no solution."""
-    require_program(world)
-    answer = world.exec("suspect", ["wget", "-qO-", "http://127.0.0.1:8080/"])
-    return expect(
-        PAGE in answer.output,
-        expected=f"a page that says “{PAGE}”",
-        found=answer.output.strip()[:200] or "nothing",
-        look="docker exec suspect wget -qO- 127.0.0.1:8080",
-    )
+def require_program(world: World, name: str, script: str) -> None:
+    container = world.container(name)
+    has_image = container.details["Image"] == world.image("converter:1")["Id"]
+    if not has_image or not container.command[-1].endswith(script):
+        raise Missing(f"{name} runs {script} of converter:1", found="another program")
 
 
 @check(
-    title="Level 1: memory and processes are limited, and the page is served",
+    title="Level 1: the running container has both limits",
     points=3,
-    out_of=3,
-    cell="confine",
+    out_of=2,
+    cell="level-1-update",
     hint=[
-        "docker run --help lists the cgroup limits: look for memory and pids.",
-        "Example: %docker run -d --memory 128m --pids-limit 100 busybox sleep 600",
+        "A cgroup's limits can change while its processes run.",
+        "`--memory-swap` is memory plus swap, so it cannot be less than `--memory`.",
     ],
 )
-def limits(world):
-    need_limits(world)
-    cgroup = world.confinement("suspect")["cgroup"]
-    memory, pids = cgroup["memory"]["limit_bytes"], cgroup["pids"]["limit"]
-    yield serves(world)
+def limits(world: World) -> Iterator[Verdict]:
+    enforced = {limit["name"] for limit in world.status()["limits"] if limit["holds"]}
+    for name in ("memory", "pids"):
+        if name not in enforced:
+            raise world.not_gradable(f"this machine enforces no {name} limits")
+    if "in-use" not in world.container("office").labels:
+        raise Missing("the container that the given cell started", found="a new one")
+    cgroup = world.confinement("office")["cgroup"]
+    memory, pids = cgroup["memory"]["limit_bytes"] / 2**20, cgroup["pids"]["limit"]
     yield expect(
-        0 < memory <= MEMORY,
-        expected="at most 64 MiB of memory",
-        found=f"{memory} bytes" if memory else "no limit",
-        look="docker stats --no-stream suspect",
+        0 < memory <= 64,
+        expected="at most 64 MB",
+        found=f"{memory:g} MB" if memory else "no limit",
+        look="docker stats --no-stream office",
     )
-    yield expect(
-        0 < pids <= PIDS,
-        expected="at most 24 processes",
-        found=str(pids or "no limit"),
-        look="docker inspect -f '{{.HostConfig.PidsLimit}}' suspect",
-    )
+    yield expect(0 < pids <= 24, expected="at most 24 processes", found=pids or "no limit")
 
 
 @check(
-    title="Level 2: it runs without root, on a read-only file system",
+    title="Level 2: the converter works without privileges",
     points=4,
     out_of=4,
-    cell="confine",
+    cell="level-2-confined",
     hint=[
-        "Make the root file system read-only, and mount a tmpfs where the program must write.",
-        "A security option stops setuid programs from gaining privileges.",
-        (
-            "Example: %docker run --read-only --tmpfs /run --user 2000 --security-opt "
-            "no-new-privileges busybox id"
-        ),
+        "If it exits, `docker logs confined` says where it could not write.",
+        "`docker diff office` lists what it writes. Only one directory is needed for its work.",
     ],
 )
-def files(world):
-    yield serves(world)
-    root = world.exec("suspect", ["grep", " / ", "/proc/mounts"]).stdout.split()
-    closed = len(root) > 3 and "ro" in root[3].split(",")
-    yield expect(
-        closed,
-        expected="a read-only root file system",
-        found="read-only" if closed else "a writable root file system",
-        look="docker exec -u 0 suspect touch /bin/x",
-    )
-    confinement = world.confinement("suspect")
-    # held["uid"] is the UID outside the user namespace, which is not 0 in a rootless lab.
-    uids = world.exec("suspect", ["grep", "Uid:", "/proc/1/status"]).stdout.split()[1:]
-    yield expect(
-        uids and "0" not in uids,
-        expected="not root",
-        found=f"user {uids[0]}" if uids else "no user ID",
-        look="docker exec suspect id",
-    )
+def confined(world: World) -> Iterator[Verdict]:
+    world.require_user_ids()
+    require_program(world, "confined", "convert.sh")
+    confinement = world.confinement("confined")
+    works = eventually(lambda: expect_in("converted test.txt", world.logs("confined")), 10)
+    if not works:
+        yield works
+        return
+    user = world.exec("confined", ["id", "-u"]).stdout.strip()
+    yield expect(user != "0", expected="another user than root", found=f"user {user}")
     yield expect(
         confinement["no_new_privs"],
         expected="no new privileges",
         found="setuid programs can gain privileges",
-        look="docker exec suspect grep NoNewPrivs /proc/1/status",
+    )
+    capabilities = sorted(set().union(*confinement["capabilities"].values()))
+    has_filter = expect(
+        confinement["seccomp"]["mode"] == "filter", expected="a seccomp filter", found="none"
+    )
+    yield has_filter and expect(
+        not capabilities, expected="no capability in any set", found=", ".join(capabilities)
+    )
+    is_read_only = world.inspect("confined")["HostConfig"]["ReadonlyRootfs"]
+    filesystem = world.exec("confined", ["sh", "-c", 'stat -f -c %T "$SPOOL"']).stdout.strip()
+    yield expect(
+        is_read_only and filesystem == "tmpfs",
+        expected="a read-only root, and its work in memory",
+        found=f"its work is on {filesystem}" if is_read_only else "a writable root",
     )
 
 
 @check(
-    title="Level 3: it has no capabilities, and a seccomp filter",
+    title="Level 3: the installer succeeds with the fewest capabilities",
     points=3,
-    out_of=3,
-    cell="confine",
+    cell="level-3-installer",
     hint=[
-        (
-            "An ordinary user has no effective capabilities, but the bounding set remains. The "
-            "default seccomp profile is enough."
-        ),
-        (
-            "Example: %docker run --cap-drop NET_RAW busybox grep Cap /proc/1/status. The name ALL "
-            "means every capability."
-        ),
+        "Begin with no capability, read the error, and add one at a time.",
+        "Who owns the directory when the second error occurs?",
     ],
 )
-def kernel(world):
-    yield serves(world)
-    confinement = world.confinement("suspect")
-    left = sorted(
-        {name for capability in confinement["capabilities"].values() for name in capability}
-    )
-    yield expect(
-        not left,
-        expected="no capability in any set",
-        found=", ".join(left) or "none",
-        look="docker exec suspect grep Cap /proc/1/status",
-    )
-    yield expect(
-        confinement["seccomp"]["mode"] == "filter",
-        expected="a seccomp filter",
-        found=confinement["seccomp"]["mode"],
-        look="docker exec suspect grep Seccomp /proc/1/status",
+def installer(world: World) -> Verdict:
+    world.require_user_ids()
+    require_program(world, "installer", "install.sh")
+    log = world.logs("installer")
+    bounding_set = re.search(r"CapBnd:\s+([0-9a-f]+)", log)
+    mask = int(bounding_set[1], 16) if bounding_set else 0
+    return (
+        expect_in("installed", log, look="docker logs installer")
+        and expect(re.search(r"Seccomp:\s+2", log), expected="a seccomp filter", found="none")
+        and expect(
+            mask == INSTALLER_CAPABILITIES,
+            expected="only the capabilities that it needs",
+            found=f"{mask.bit_count()} capabilities",
+        )
     )
 
 
@@ -159,25 +116,12 @@ def kernel(world):
     out_of=2,
     cell="answers",
     hint=[
-        (
-            "%lab verdict CONTAINER CALL shows what the filter does with a system call, and which "
-            "capability changes that."
-        ),
-        "Example: %lab verdict suspect sethostname",
+        "`%lab verdict CONTAINER CALL` shows what the filter does with a system call.",
+        "Example: `%lab verdict office sethostname`",
     ],
 )
-def walls(world):
+def mounting(world: World) -> Iterator[Verdict]:
     capability = str(world.answer("capability")).upper().removeprefix("CAP_")
-    yield expect(
-        capability == "SYS_ADMIN",
-        expected="the capability that mount requires",
-        found=capability,
-        look="%lab verdict suspect mount",
-    )
+    yield expect(capability == "SYS_ADMIN", expected="the capability for mount", found=capability)
     error = str(world.answer("error")).upper()
-    yield expect(
-        error == "EPERM",
-        expected="the error that a seccomp filter returns for a denied call",
-        found=error,
-        look="%lab verdict suspect mount",
-    )
+    yield expect(error == "EPERM", expected="the error of a denied system call", found=error)

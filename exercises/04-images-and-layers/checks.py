@@ -1,131 +1,95 @@
 """The checks of exercise 04."""
 
-from labkit.checks import check, expect, fields_with
+from collections.abc import Iterator
 
-PAGES = [f"/srv/page{number}" for number in range(1, 7)]
+from labkit.checks import Verdict, World, check, expect, expect_all, expect_equal, fields_with
 
-
-def is_number(answer, number):
-    """Whether an answer is that number, typed as one or as text."""
-    return str(answer).strip() == str(number)
+ORIGINAL, CLEAN = "library:1", "library:clean"
+FILES = {"/srv/menu": "menu of today\n", **{f"/srv/page{n}": f"page {n}\n" for n in range(1, 7)}}
 
 
-def read_file(world, image, path):
-    """The content of a file as a container of the image sees it, or None."""
-    folder, _, name = path.rpartition("/")
-    entries = world.layers(image, folder or "/")["folders"][folder or "/"]["entries"]
-    layer = next((entry["layer"] for entry in entries if entry["name"] == name), 0)
-    return dict(world.in_layers(image, path)).get(layer)
+def layer_of(world: World, image: str, path: str) -> int:
+    """Return the layer from which a container sees a file, or 0."""
+    directory, _, name = path.rpartition("/")
+    for entry in world.layers(image, directory)["folders"][directory]["entries"]:
+        if entry["name"] == name:
+            return int(entry["layer"])
+    return 0
 
 
-def numbers(world):
-    """Path → the layer it is seen from, in library:1."""
-    folders = world.layers("library:1", "/srv", "/app")["folders"]
-    return {
-        f"{folder}/{entry['name']}": entry["layer"]
-        for folder in ("/srv", "/app")
-        for entry in folders[folder]["entries"]
-    }
+def read_file(world: World, image: str, path: str) -> bytes | None:
+    return dict(world.in_layers(image, path)).get(layer_of(world, image, path))
+
+
+def tokens(world: World) -> list[str]:
+    return [data.decode().strip() for _, data in world.in_layers(ORIGINAL, "/app/token")]
+
+
+def expect_answer(world: World, key: str, value: object, description: str) -> Verdict:
+    answer = str(world.answer(key)).strip()
+    return expect(answer.lstrip("/") == str(value).lstrip("/"), expected=description, found=answer)
 
 
 @check(
-    title="Level 1: you found the layers and the wasted bytes",
+    title="Level 1: you found the layers and the hidden file",
     points=3,
     out_of=3,
-    cell="level-1",
+    cell="level-1-layers",
     hint=[
-        "In the details of %lab view layers library:1, the number before a file is its layer.",
-        (
-            "A file is hidden if a higher layer deleted or replaced it. The archives of docker "
-            "save have exact sizes."
-        ),
-        "Example: %docker save -o image.tar busybox, then !tar -tvf image.tar",
+        "In the details of `%lab view layers library:1`, the number before a file is its layer.",
+        "A file is hidden if a higher layer deleted or replaced it. Compare the layers' sizes.",
     ],
 )
-def origins(world):
-    existing = numbers(world)
+def origins(world: World) -> Iterator[Verdict]:
     for key, path in (("menu", "/srv/menu"), ("state", "/app/state")):
-        answer = world.answer(key)
-        yield expect(
-            is_number(answer, existing[path]),
-            expected=f"the number of the layer that {path} comes from",
-            found=repr(answer),
-            look="%lab view layers library:1",
-        )
-    wasted = sum(layer["wasted"] for layer in world.layers("library:1")["layers"])
-    answer = world.answer("wasted")
-    yield expect(
-        is_number(answer, wasted),
-        expected="the total size of the hidden files",
-        found=repr(answer),
-        look="%lab view layers library:1",
-    )
+        yield expect_answer(world, key, layer_of(world, ORIGINAL, path), f"the layer of {path}")
+    yield expect_answer(world, "hidden", "/app/cache", "the largest hidden file")
 
 
 @check(
-    title="Level 2: you found the deleted token",
+    title="Level 2: you found the newer token",
     points=3,
-    out_of=1,
-    cell="level-2",
+    cell="level-2-token",
     hint=[
-        "docker save writes every layer as an archive, and manifest.json lists them, lowest first.",
-        (
-            "Example: !mkdir image && tar -xf image.tar -C image, then !tar -xOf "
-            "image/blobs/sha256/DIGEST etc/passwd"
-        ),
+        "`docker save` writes every layer as an archive. Their names do not show their order.",
+        "Example: `!tar -xOf image/blobs/sha256/DIGEST etc/passwd`",
     ],
 )
-def token(world):
-    answer = str(world.answer("token")).strip()
-    contents = [data.decode().strip() for _, data in world.in_layers("library:1", "/app/token")]
-    yield expect(
-        answer in contents,
-        expected="the content of /app/token",
-        found=repr(answer),
-        look="docker save -o library.tar library:1",
-    )
+def token(world: World) -> Verdict:
+    return expect_answer(world, "token", tokens(world)[-1], "the last content of /app/token")
 
 
 @check(
-    title="Level 2: library:clean has the same files and no token",
+    title="Level 2: library:clean works as before, without the tokens",
     points=3,
-    out_of=1,
-    cell="level-2",
+    out_of=2,
+    cell="level-2-clean",
     hint=[
-        "A container sees only the merged file system, without deleted files.",
-        (
-            "Example: %docker create --name demo busybox, %docker export -o demo.tar demo, %docker "
-            "import demo.tar demo:flat"
-        ),
+        "An exported container has only the merged files: no deleted ones, and no configuration.",
+        "Compare `Config` in `docker image inspect` of both images. `--change` can be repeated.",
     ],
 )
-def clean(world):
-    world.image("library:clean")
-    # Any unrelated image lacks the token, so that only counts once the content is the same.
-    for path in ("/srv/menu", *PAGES):
-        here = read_file(world, "library:clean", path)
-        if here != read_file(world, "library:1", path):
-            yield expect(
-                False,
-                expected=f"{path} as in library:1",
-                found="no such file" if here is None else "different content",
-                look="docker run --rm library:clean ls -l /srv",
-            )
-            return
-    # The token is as readable under another name, or in the configuration.
-    tokens = {data.strip() for _, data in world.in_layers("library:1", "/app/token")} - {b""}
-    metadata = [world.image("library:clean")["Config"], world.build_steps("library:clean")]
-    places = {f"layer {number}" for number, _ in world.in_layers("library:clean", "/app/token")}
-    for secret in tokens:
-        places |= {f"layer {number}" for number in world.layers_holding("library:clean", secret)}
-        if fields_with(metadata, secret.decode(errors="replace")):
+def clean(world: World) -> Iterator[Verdict]:
+    config = world.image(CLEAN)["Config"]
+    has_files = expect_all(
+        FILES,
+        lambda path: read_file(world, CLEAN, path) == FILES[path].encode(),
+        expected=f"/srv as in {ORIGINAL}",
+        describe=lambda path: f"{path} is missing or differs",
+    )
+    places: set[str] = set()
+    for secret in tokens(world):
+        places.update(f"layer {number}" for number in world.layers_holding(CLEAN, secret.encode()))
+        if fields_with([config, world.build_steps(CLEAN)], secret):
             places.add("the configuration or history")
-    yield expect(
-        not places,
-        expected="the token nowhere in the image",
-        found=f"it is in {', '.join(sorted(places))}",
-        look="%lab view layers library:clean library:1",
+    is_clean = has_files and expect(
+        not places, expected="no token in the image", found=f"one in {', '.join(sorted(places))}"
     )
+    yield is_clean
+    if is_clean:
+        command = " ".join(config.get("Cmd") or ["no command"]).removeprefix("/bin/sh -c ")
+        directory = "/" + (config.get("WorkingDir") or "").strip("/")
+        yield expect_equal(f"{command} in {directory}", "cat menu in /srv")
 
 
 @check(
@@ -134,41 +98,20 @@ def clean(world):
     out_of=3,
     cell="level-3",
     hint=[
-        (
-            "%lab view layers library:1 library:2 compares the layers, and marks files whose "
-            "content differs with ~."
-        ),
-        (
-            "Example: %docker image inspect -f '{{json .RootFS.Layers}}' busybox lists DiffIDs, "
-            "lowest first."
-        ),
+        "`%lab view layers library:1 library:2` marks files whose content differs with ~.",
+        "`docker image inspect` lists the DiffIDs under RootFS, lowest first.",
     ],
 )
-def difference(world):
-    other = world.layers("library:1", other="library:2")["other"]
-    changed = [file for file in other["differences"]["files"] if file["how"] == "changed"]
-    answer = world.answer("same")
+def difference(world: World) -> Iterator[Verdict]:
+    other = world.layers(ORIGINAL, other="library:2")["other"]
+    yield expect_answer(world, "same", other["shared"], "the highest layer that both have")
+    path = f"/srv/page{world.seed % 6 + 1}"
+    yield expect_answer(world, "file", path, "the file whose content differs")
+    diff_id = other["layers"][layer_of(world, "library:2", path) - 1]["diff_id"]
+    # Docker itself shortens IDs to twelve digits.
+    digits = str(world.answer("diff_id")).strip().removeprefix("sha256:")
     yield expect(
-        is_number(answer, other["shared"]),
-        expected="the number of the highest layer that both have",
-        found=repr(answer),
-        look="%lab view layers library:1 library:2",
-    )
-    answer = world.answer("file")
-    yield expect(
-        "/" + str(answer).strip().lstrip("/") in [file["path"] for file in changed],
-        expected="the file whose content differs",
-        found=repr(answer),
-        look="%lab view layers library:1 library:2",
-    )
-    added_bytes = {other["layers"][file["after"]["layer"] - 1]["diff_id"] for file in changed}
-    answer = world.answer("diff_id")
-    # Docker itself shows short ids: twelve digits say as much.
-    start = str(answer).strip().removeprefix("sha256:")
-    yield expect(
-        len(start) >= 12
-        and any(file.removeprefix("sha256:").startswith(start) for file in added_bytes),
+        len(digits) >= 12 and diff_id.startswith(f"sha256:{digits}"),
         expected="the DiffID of the layer of library:2 with that file",
-        found=repr(answer),
-        look="docker image inspect -f '{{json .RootFS.Layers}}' library:2",
+        found=digits,
     )
