@@ -1,132 +1,102 @@
 """The checks of exercise 06."""
 
 import base64
+from collections.abc import Iterator
 
-from labkit.checks import check, expect
+from labkit.checks import Missing, Verdict, World, check, expect
 
 FILES, DAYS = ["prices", "rules", "page"], ["monday", "tuesday", "wednesday"]
-TAG = "/var/lib/registry/docker/registry/v2/repositories/till/_manifests/tags/1.0/current/link"
-ASK = ["wget", "-q", "-O", "-", "http://127.0.0.1:5000/v2/_catalog"]
+REPOSITORIES = "/var/lib/registry/docker/registry/v2/repositories"
 
 
-def audited(world):
-    """The auditors' digest."""
-    notes = [volume for volume in world.volumes() if volume["Name"] == "auditors-note"]
-    digest = notes[0]["Labels"].get("digest", "") if notes else ""
-    if not digest.startswith("sha256:"):
-        raise world.not_gradable("the setup cell was not run: no auditors-note")
-    return digest
+def noted(world: World, label: str) -> str:
+    """Return a digest that the setup cell has recorded."""
+    for volume in world.volumes(name="auditors-note", label=label):
+        return str(volume["Labels"][label])
+    raise Missing("the volume auditors-note", found="the setup cell has not run")
+
+
+def expect_stored(world: World, registry: str, repository: str, digest: str) -> Verdict:
+    link = f"{REPOSITORIES}/{repository}/_manifests/tags/1.0/current/link"
+    stored = world.exec(registry, ["cat", link]).stdout.strip()
+    return expect(
+        stored == digest,
+        expected=f"{repository}:1.0 in {registry} is {digest}",
+        found=stored or "no such tag",
+    )
+
+
+def is_admitted(world: World, credentials: str) -> bool:
+    header = f"Authorization: Basic {base64.b64encode(credentials.encode()).decode()}"
+    request = ["wget", "-qO-", "--header", header, "http://127.0.0.1:5000/v2/_catalog"]
+    return "repositories" in world.exec("vault", request).stdout
 
 
 @check(
     title="Level 1: you found the audited image and the changed file",
     points=4,
     out_of=2,
-    cell="level-1",
+    cell="level-1-manifests",
     hint=[
-        (
-            "A manifest lists the digests of the layers. The first layer is busybox; the others "
-            "follow the Dockerfile."
-        ),
-        (
-            "Example: %docker manifest inspect {warehouse}/till:monday, and the same with "
-            "till@{AUDITED}"
-        ),
+        "A manifest lists the layers' digests: first busybox, then one for each COPY.",
+        "`docker manifest inspect --insecure` accepts NAME:TAG and NAME@DIGEST.",
     ],
 )
-def proof(world):
+def proof(world: World) -> Iterator[Verdict]:
+    day = str(world.answer("same")).strip().lower()
     yield expect(
-        str(world.answer("same")).strip().lower() == DAYS[world.seed // 3 % 3],
-        expected="the day whose manifest lists the same layers as the audited one",
-        found=str(world.answer("same")),
-        look="docker manifest inspect {warehouse}/till:monday",
+        day == DAYS[world.seed // 3 % 3], expected="the day with the audited layers", found=day
     )
-    yield expect(
-        str(world.answer("changed")).strip().strip("/") == FILES[world.seed % 3],
-        expected="the file whose layer has a different digest in 1.0",
-        found=str(world.answer("changed")),
-        look="docker manifest inspect {warehouse}/till:1.0",
-    )
+    file = str(world.answer("changed")).strip(" /")
+    yield expect(file == FILES[world.seed % 3], expected="the file whose layer differs", found=file)
 
 
 @check(
-    title="Level 2: the till runs the audited image, pinned by digest",
+    title="Level 2: the tag is restored, the evidence is kept, and the till is pinned",
     points=3,
-    out_of=2,
-    cell="level-2",
+    out_of=3,
+    cell="level-2-repair",
     hint=[
-        "A tag can be moved. A digest always refers to the same content.",
-        "Example: %docker run -d --name demo busybox@sha256:DIGEST sleep 3600",
+        "`docker tag` needs an image on your host. Which image must you save first?",
+        "An image that has lost its tag can still be pulled by its digest.",
     ],
 )
-def pinned(world):
-    till = world.container("till")
-    yield expect(
-        till.running,
-        expected="a running container till",
-        found=till.state,
-        look="docker ps -a",
-    )
-    yield expect(
-        till.image.endswith(f"@{audited(world)}"),
-        expected="started by the auditors' digest",
-        found=till.image,
-        look="docker inspect -f '{{.Config.Image}}' till",
-    )
+def repaired(world: World) -> Iterator[Verdict]:
+    audited = noted(world, "digest")
+    yield expect_stored(world, "warehouse", "till", audited)
+    yield expect_stored(world, "warehouse", "evidence/till", noted(world, "suspect"))
+    image = world.container("till").image
+    yield expect(image.endswith(f"@{audited}"), expected="till pinned by digest", found=image)
 
 
 @check(
-    title="Level 3: the vault requires the password",
+    title="Level 3: the vault admits only keeper",
     points=2,
-    out_of=2,
-    cell="level-3",
+    cell="level-3-vault",
     hint=[
-        (
-            "The registry reads three variables that begin with REGISTRY_AUTH. If it exits, read "
-            "docker logs vault."
-        ),
-        (
-            "Example: -v keys:/auth -e REGISTRY_AUTH=htpasswd -e REGISTRY_AUTH_HTPASSWD_REALM=demo "
-            "-e REGISTRY_AUTH_HTPASSWD_PATH=/auth/htpasswd, with one line USER:HASH in that file"
-        ),
+        "The registry reads three variables that begin with REGISTRY_AUTH.",
+        "Each line of the password file is one account.",
     ],
 )
-def locked(world):
-    refused = world.exec("vault", ASK)
-    yield expect(
-        "401" in refused.output,
-        expected="401 Unauthorized without a password",
-        found=refused.output.strip()[:200] or "nothing",
-        look="docker exec vault wget -O - http://127.0.0.1:5000/v2/_catalog",
+def locked(world: World) -> Verdict:
+    admits_keeper = expect(
+        is_admitted(world, "keeper:s3same"),
+        expected="keeper is admitted",
+        found="keeper is refused",
+        look="docker logs vault",
     )
-    header = "Authorization: Basic " + base64.b64encode(b"keeper:s3same").decode()
-    authenticated = world.exec("vault", [*ASK, "--header", header])
-    yield expect(
-        "repositories" in authenticated.stdout,
-        expected="keeper is accepted",
-        found=authenticated.output.strip()[:200] or "nothing",
-        look="docker login -u keeper {vault}",
+    return admits_keeper and expect(
+        not is_admitted(world, "contractor:hunter2"),
+        expected="the leaked password is refused",
+        found="it is accepted",
     )
 
 
 @check(
     title="Level 3: the vault has the audited image as till:1.0",
     points=2,
-    out_of=1,
-    cell="level-3",
-    hint=[
-        (
-            "Log in, give the image a name in the vault, and push that name. docker tag accepts a "
-            "digest as its source."
-        ),
-        "Example: %docker tag busybox {vault}/demo:1, then %docker push {vault}/demo:1",
-    ],
+    cell="level-3-push",
+    hint=["Log in first.", "An image's name decides which registry it is pushed to."],
 )
-def kept(world):
-    link = world.exec("vault", ["cat", TAG])
-    yield expect(
-        link.stdout.strip() == audited(world),
-        expected="till:1.0 with the auditors' digest",
-        found=link.output.strip()[:200] or "nothing",
-        look="docker manifest inspect {vault}/till:1.0",
-    )
+def pushed(world: World) -> Verdict:
+    return expect_stored(world, "vault", "till", noted(world, "digest"))

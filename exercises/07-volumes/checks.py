@@ -1,129 +1,112 @@
 """The checks of exercise 07."""
 
-from labkit.checks import check, expect
+import random
+from collections.abc import Iterator
 
-VOLUME = "ledger-data"
-
-
-def amounts(world):
-    """The numbers that the accident's cell wrote for this seed."""
-    return [(world.seed * 37 + number * 53) % 90 + 10 for number in range(12)]
+from labkit.checks import Verdict, World, check, expect, expect_equal, expect_in
 
 
-def mount_at(container, target):
-    """The mount of a container at `target`, or {}."""
-    return next(
-        (mount for mount in container.details["Mounts"] if mount["Destination"] == target), {}
-    )
+def amounts(world: World) -> list[int]:
+    return [(world.seed * 37 + line * 53) % 90 + 10 for line in range(12)]
+
+
+def ledger_mounts(world: World, container: str) -> list[str]:
+    mounts = []
+    for mount in world.inspect(container)["Mounts"]:
+        if mount.get("Name") == "ledger-data":
+            mode = "writable" if mount["RW"] else "read-only"
+            mounts.append(f"ledger-data {mode} at {mount['Destination']}")
+    return mounts
 
 
 @check(
     title="Level 1: you found the data",
-    points=3,
-    out_of=1,
+    points=2,
     cell="level-1",
     hint=[
-        (
-            "docker rm without -v leaves anonymous volumes behind. List them with docker volume ls "
-            "-f dangling=true."
-        ),
-        "Example: %docker run --rm -v VOLUME:/look:ro busybox ls /look",
+        "`docker rm` leaves anonymous volumes behind. `docker volume ls` lists them.",
+        "To look into a volume, mount it in a temporary container.",
     ],
 )
-def total(world):
-    answer = world.answer("total")
-    yield expect(
-        str(answer).strip() == str(sum(amounts(world))),
-        expected="the sum of the lines in amounts",
-        found=repr(answer),
-        look="docker run --rm -v VOLUME:/look:ro busybox cat /look/amounts",
-    )
+def total(world: World) -> Verdict:
+    answer = str(world.answer("total")).strip()
+    return expect(answer == str(sum(amounts(world))), expected="the sum of amounts", found=answer)
 
 
 @check(
-    title="Level 2: the ledger is in a named volume",
-    points=4,
-    out_of=4,
-    cell="level-2",
+    title="Level 2: the image can write to a new volume",
+    points=3,
+    cell="level-2-image",
     hint=[
-        (
-            "A temporary container that mounts both volumes can copy the files and, as root, "
-            "change their owner."
-        ),
-        (
-            'Example: %docker run --rm -v old:/old -v new:/new busybox sh -c "cp -a /old/. /new/ '
-            '&& chown -R 2000 /new"'
-        ),
+        "A new volume gets the files and the owner of the image's directory at that path.",
+        "Only root can change an owner, so the order of the instructions matters.",
     ],
 )
-def back(world):
+def image(world: World) -> Verdict:
     world.require_user_ids()
-    container = world.container("ledger")
-    yield expect(container.running, expected="running", found=container.state, look="docker ps -a")
-    mount = mount_at(container, "/var/ledger")
-    yield expect(
-        mount.get("Name") == VOLUME and mount.get("RW"),
-        expected=f"the volume {VOLUME} at /var/ledger, writable",
-        found=f"{mount.get('Name') or mount.get('Source') or 'nothing'} there",
-        look="docker inspect -f '{{json .Mounts}}' ledger",
-    )
-    lines = world.exec("ledger", ["cat", "/var/ledger/amounts"]).stdout.split()
-    expected = [str(amount) for amount in amounts(world)]
-    yield expect(
-        lines[: len(expected)] == expected,
-        expected="every line of the old ledger",
-        found=f"{len(lines)} lines" if lines else "no file amounts",
-        look="docker exec ledger cat /var/ledger/amounts",
-    )
-    user = world.exec("ledger", ["id", "-u"]).stdout.strip()  # also where an image says who it is
-    may = world.exec("ledger", ["test", "-w", "/var/ledger/amounts"]).exit_code == 0
-    yield expect(
-        user == "1000" and may,
-        expected="user 1000, with write permission",
-        found=f"user {user or 'unknown'}, {'with' if may else 'without'} write permission",
-        look="docker exec ledger ls -ln /var/ledger",
+    return expect_in("user 2000 added 5;", world.logs("trial"), look="docker logs trial")
+
+
+@check(
+    title="Level 2: the old ledger continues in a named volume",
+    points=2,
+    cell="level-2-move",
+    hint=[
+        "A temporary container can mount both volumes.",
+        "Who owns the copied file? `ls -ln` shows it.",
+    ],
+)
+def moved(world: World) -> Verdict:
+    world.require_user_ids()
+    log = world.logs("clerk")
+    return (
+        expect_in("ledger-data writable at /var/ledger", ledger_mounts(world, "clerk"))
+        and expect_in("user 2000 added 25;", log)
+        and expect(" ".join(map(str, amounts(world))) in log, expected="all old amounts", found=log)
     )
 
 
 @check(
-    title="Level 3: the auditor can read but not write",
+    title="Level 3: the audit changes nothing, and leaves no copy",
     points=2,
     out_of=2,
-    cell="level-3",
+    cell="level-3-audit",
     hint=[
-        "Several containers can mount one volume, each with its own options.",
-        "Example: %docker run -d -v config:/config:ro busybox sleep 3600",
+        "Read ledger.sh, or the error: where does the audit write?",
+        "Which kind of mount lasts only until its container stops?",
     ],
 )
-def auditor(world):
-    container = world.container("auditor")
-    yield expect(container.running, expected="running", found=container.state, look="docker ps -a")
-    mounts = [mount for mount in container.details["Mounts"] if mount.get("Name") == VOLUME]
-    modes = {mount["Destination"]: "writable" if mount["RW"] else "read only" for mount in mounts}
-    yield expect(
-        "/audit" in modes and "writable" not in modes.values(),
-        expected=f"the volume {VOLUME} at /audit, and nowhere writable",
-        found=", ".join(f"{mode} at {path}" for path, mode in modes.items()) or "it is not mounted",
-        look="docker inspect -f '{{json .Mounts}}' auditor",
+def auditor(world: World) -> Iterator[Verdict]:
+    world.require_user_ids()
+    has_run = expect_in("the largest amounts", world.logs("auditor"))
+    yield has_run and expect_equal(
+        ledger_mounts(world, "auditor"), ["ledger-data read-only at /var/ledger"]
+    )
+    host = world.inspect("auditor")["HostConfig"]
+    paths = list(host.get("Tmpfs") or ())
+    paths += [mount["Target"] for mount in host.get("Mounts") or () if mount["Type"] == "tmpfs"]
+    yield has_run and expect(
+        {"/scratch", "/scratch/"} & set(paths),
+        expected="the working copy is gone",
+        found="it is still on the disk",
     )
 
 
 @check(
-    title="Level 3: the exercise's unused volumes are gone",
+    title="Level 3: of the old volumes, only the original ledger is left",
     points=1,
-    out_of=1,
-    cell="level-3",
+    cell="level-3-audit",
     hint=[
-        "docker volume --help lists a command that removes unused anonymous volumes.",
-        "Example: %docker volume prune -f --filter label=team=shop.",
+        "Both are unused and anonymous, so `prune` would remove both.",
+        "If the original is gone, choose Start again and run your cells from the top.",
     ],
 )
-def tidy(world):
-    world.container("auditor")
-    names = [volume["Name"] for volume in world.volumes(dangling="true", label="exercise=07")]
-    yield expect(
-        not names,
-        expected="no unused volumes with the label exercise=07",
-        found=", ".join(name[:12] for name in names) or "none",
-        look="docker volume ls -f dangling=true -f label=exercise=07",
+def tidy(world: World) -> Verdict:
+    original = random.Random(f"{world.seed} amounts").randbytes(32).hex()
+    names = [volume["Name"] for volume in world.volumes(label="exercise=07")]
+    return expect(
+        names == [original],
+        expected="only the volume with the original ledger",
+        found="both volumes" if original in names else "the original is gone",
+        look="docker volume ls",
     )
