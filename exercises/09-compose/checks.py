@@ -1,210 +1,183 @@
 """The checks of exercise 09."""
 
-from labkit.checks import Missing, check, eventually, expect
+import re
+from collections.abc import Iterator
+from functools import partial
+from pathlib import PurePosixPath
+from typing import Any
 
-COMPOSE = "com.docker.compose."
+from labkit.checks import (
+    Missing,
+    Verdict,
+    World,
+    check,
+    dig,
+    eventually,
+    expect,
+    expect_available,
+    expect_equal,
+    expect_in,
+)
+
+COMPOSE = "com.docker.compose"
 
 
-def service(world, project, name):
-    """The containers of a service, whoever started them."""
-    labels = {f"{COMPOSE}project": project, f"{COMPOSE}service": name}
-    return [
-        container
-        for container in world.containers(all=True)
-        if all(container.labels.get(key) == value for key, value in labels.items())
+def replicas(world: World, project: str, service: str) -> list[str]:
+    labels = [
+        f"{COMPOSE}.project={project}",
+        f"{COMPOSE}.service={service}",
+        f"{COMPOSE}.oneoff=False",
     ]
+    names = [container.name for container in world.containers(label=labels)]
+    if not names:
+        raise Missing(f"the service {service} of the project {project}", look="%docker ps -a")
+    return names
 
 
-def running(world, project, name):
-    return [container for container in service(world, project, name) if container.running]
+def port_of(world: World, name: str) -> str:
+    return world.container(name).env.get("PORT", "8080")
 
 
-def published(container):
-    """Port of the machine to port inside, as text."""
-    ports = container.details["NetworkSettings"]["Ports"] or {}
-    return {
-        binding["HostPort"]: inside.partition("/")[0]
-        for inside, bindings in ports.items()
-        for binding in bindings or ()
-    }
+def home_page(world: World, name: str) -> str:
+    """Return a shop's answer to `/`, once it listens."""
+    request = ["wget", "-T", "5", "-qO-", f"127.0.0.1:{port_of(world, name)}"]
+    eventually(lambda: expect_in("listens", world.logs(name)), 15)
+    return world.exec(name, request).output
 
 
-def tests_readiness(world, store):
-    """Return whether the store's health check would fail while nothing listens on its port."""
-    kind, *args = (store.details["Config"].get("Healthcheck") or {}).get("Test") or ["NONE"]
-    if kind == "NONE" or "7000" in " ".join(args):
-        return kind != "NONE"
-    # A page has the same image and no store in it, so a real test fails there.
-    pages = running(world, "board", "page") + running(world, "crowd", "page")
-    if not pages:
-        return args[0].split()[0] not in ("sleep", "true", "exit", "echo")
-    command = ["sh", "-c", *args] if kind == "CMD-SHELL" else args
-    return world.exec(pages[0].name, command).exit_code != 0
+def published(world: World, name: str) -> list[str]:
+    ports = dig(world.inspect(name), "NetworkSettings", "Ports", default={})
+    return [port.partition("/")[0] for port, bindings in ports.items() if bindings]
 
 
-def report_has_ended(world):
-    states = [report.state for report in service(world, "morning", "report")]
+def expect_published(world: World, name: str) -> Verdict:
+    ports = published(world, name)
     return expect(
-        states and "running" not in states,
-        expected="a report that has ended",
-        found=", ".join(states) or "none",
-        look="%lab view compose morning",
+        port_of(world, name) in ports,
+        expected=f"{name} publishes the port on which it listens",
+        found=", ".join(ports) or "no published port",
     )
 
 
-def page(world, container, port="80"):
-    """What a visitor of a port of the container reads."""
-    visit = ["timeout", "3", "wget", "-qO-", f"http://127.0.0.1:{port}/"]
-    return world.exec(container.name, visit).output
+def orders_volume(world: World, name: str) -> dict[str, Any]:
+    container = world.container(name)
+    directory = PurePosixPath(container.env.get("DATA_DIR", "/data"))
+    for mount in container.details["Mounts"]:
+        if mount["Type"] == "volume" and directory.is_relative_to(mount["Destination"]):
+            return dict(mount)
+    raise Missing(f"a volume for the orders of {name}", look=f"%lab view mounts {name}")
 
 
 @check(
-    title="Level 1: the page shows the notes",
-    points=4,
-    out_of=3,
-    cell="level-1",
-    hint=[
-        "Services are indented below `services:`. In `ports`, the host port comes first.",
-        "In a container, localhost is that container. Other services are reached by their names.",
-        'Example:\nservices:\n  web:\n    ports: ["8000:80"]\n    environment: [DB_HOST=db]',
-    ],
-)
-def repaired(world):
-    pages = running(world, "board", "page")
-    yield expect(
-        bool(pages),
-        expected="a running container of the service page in the project board",
-        found="none",
-        look="%lab view compose board",
-    )
-    if not pages:
-        return
-    ports = published(pages[0])
-    yield expect(
-        "80" in ports.values(),
-        expected="a host port is published to port 80",
-        found=", ".join(f"{here} to {inside}" for here, inside in ports.items()) or "no port",
-        look="%compose -p board ps",
-    )
-    text = page(world, pages[0])
-    yield expect(
-        "milk" in text,
-        expected="a page with the notes of the store",
-        found=text.strip() or "no page",
-        look="%docker exec board-page-1 wget -qO- 127.0.0.1",
-    )
-
-
-@check(
-    title="Level 1: the notes are in a named volume",
-    points=1,
-    out_of=2,
-    cell="level-1",
-    hint=[
-        "A named volume must also be declared under the top-level key `volumes`.",
-        "Example:\nvolumes:\n  db-data:",
-    ],
-)
-def kept(world):
-    stores = running(world, "board", "store")
-    yield expect(bool(stores), expected="a running store", found="none", look="%lab view compose")
-    if not stores:
-        return
-    volumes = {mount["Destination"]: mount.get("Name", "") for mount in stores[0].details["Mounts"]}
-    yield expect(
-        volumes.get("/data", "").endswith("notes"),
-        expected="the volume notes at /data",
-        found=volumes.get("/data") or "nothing is mounted at /data",
-        look="%lab view mounts board-store-1",
-    )
-
-
-@check(
-    title="Level 2: three replicas are behind one proxy",
-    points=4,
-    out_of=3,
-    cell="level-2",
-    hint=[
-        "Only the proxy needs `ports`. It reaches the replicas by their service name.",
-        (
-            "Example:\n  proxy:\n    image: busybox\n    command: nc -ll -p 80 -e nc web 80\n    "
-            'ports: ["8000:80"]'
-        ),
-    ],
-)
-def scaled(world):
-    pages = running(world, "crowd", "page")
-    yield expect(
-        len(pages) == 3 and not any(published(page) for page in pages),
-        expected="three running pages without a published port",
-        found=f"{len(pages)} running, {sum(bool(published(page)) for page in pages)} with a port",
-        look="%compose -p crowd ps",
-    )
-    published_ports = running(world, "crowd", "door")
-    yield expect(
-        len(published_ports) == 1 and bool(published(published_ports[0])),
-        expected="one running door with a published port",
-        found=f"{len(published_ports)} running"
-        if len(published_ports) != 1
-        else f"ports {published(published_ports[0])}",
-        look="%lab view compose crowd",
-    )
-    if not published_ports:
-        return
-    # A door may listen where it likes: its port of the machine leads there.
-    inside = next(iter(published(published_ports[0]).values()), "80")
-    answers = [page(world, published_ports[0], inside) for _ in range(12)]
-    hosts = {text.split("\n")[0] for text in answers if "milk" in text}
-    yield expect(
-        len(hosts) > 1,
-        expected="requests reach different replicas through the proxy, each with the notes",
-        found=f"{len(hosts)} page(s) in twelve requests",
-        look=f"%docker exec {published_ports[0].name} wget -qO- 127.0.0.1:{inside}",
-    )
-
-
-@check(
-    title="Level 3: the report waits until the store is healthy",
+    title="Level 1: the counter takes orders, and the kitchen can only read them",
     points=3,
     out_of=3,
-    cell="level-3",
+    cell="level-1-bakery",
     hint=[
-        "Give the store a `healthcheck` whose `test` fails until the port is open.",
-        "Example of the long form:\n    depends_on:\n      db:\n        condition: service_healthy",
+        "The README names the shop's port, and the directory of its orders.",
+        "Two services can mount one volume, each with the options of `docker run -v`.",
     ],
 )
-def waited(world):
-    ended = eventually(lambda: report_has_ended(world), 5)
-    reports = service(world, "morning", "report")
-    if not reports:
-        yield ended
-        return
-    report = reports[0]
-    if not any(tests_readiness(world, store) for store in service(world, "morning", "store")):
-        raise Missing(
-            "a health check that fails until the store listens",
-            found="none, or one that passes without a store",
-            look="%docker inspect -f '{{json .Config.Healthcheck}}' morning-store-1",
+def orders(world: World) -> Iterator[Verdict]:
+    counter = replicas(world, "bakery", "counter")[0]
+    yield expect_published(world, counter)
+    writer = orders_volume(world, counter)
+    reader = orders_volume(world, replicas(world, "bakery", "kitchen")[0])
+    yield expect(writer["Name"] == reader["Name"], expected="one volume for both", found="two")
+    yield expect(
+        writer["RW"] and not reader["RW"],
+        expected="only the counter can write",
+        found="the kitchen can" if reader["RW"] else "neither can",
+    )
+
+
+@check(
+    title="Level 1: the recipe stays in the kitchen",
+    points=2,
+    out_of=2,
+    cell="level-1-bakery",
+    hint=[
+        "A secret is a file in the container. Which setting makes the shop answer with a file?",
+        "All services without the key `networks` share one network.",
+    ],
+)
+def recipe(world: World) -> Iterator[Verdict]:
+    counter, kitchen = (replicas(world, "bakery", name)[0] for name in ("counter", "kitchen"))
+    holders, networks = [], []
+    for name in (counter, kitchen):
+        details = world.inspect(name)
+        networks.append(set(details["NetworkSettings"]["Networks"]))
+        if any(mount["Source"].endswith("/recipe.txt") for mount in details["Mounts"]):
+            holders.append(name)
+    is_served = expect_in(f"{400 + world.seed % 200} g of flour", home_page(world, kitchen))
+    yield is_served and expect(
+        holders == [kitchen],
+        expected="only the kitchen has the secret",
+        found=" and ".join(holders) or "neither has it",
+    )
+    paths = [f"the network {name}" for name in set.intersection(*networks)]
+    paths += [f"the published port {port}" for port in published(world, kitchen)]
+    yield expect(not paths, expected="no way to the kitchen", found=", ".join(paths))
+
+
+@check(
+    title="Level 2: the office is published, and both stalls answer it",
+    points=3,
+    out_of=3,
+    cell="level-2-market",
+    hint=[
+        "Try `%compose -f market.yaml exec office wget -qO- stall:8080`, and read the error.",
+        "The logs say where each shop listens. Who can reach a container's 127.0.0.1?",
+    ],
+)
+def market(world: World) -> Iterator[Verdict]:
+    office, stalls = replicas(world, "market", "office")[0], replicas(world, "market", "stall")
+    yield expect_published(world, office)
+    private = [name for name in stalls if not published(world, name)]
+    serving = [name for name in private if "fresh fruit" in home_page(world, name)]
+    yield expect(
+        len(serving) == 2,
+        expected="2 stalls with fresh fruit and no published port",
+        found=len(serving),
+        look="%compose -f market.yaml ps -a",
+    )
+    yield expect_available(partial(world.exec, office), "http://stall:8080", "fresh fruit")
+
+
+def expect_job(world: World, service: str, dependency: str, description: str) -> Verdict:
+    job = world.container(replicas(world, "dairy", service)[0])
+    return (
+        expect(
+            dependency in job.labels.get(f"{COMPOSE}.depends_on", ""),
+            expected=description,
+            found="its container was created without that condition",
         )
-    yield expect(
-        report.exit_code == 0 and "milk" in world.logs(report.name),
-        expected="a report that has read the notes",
-        found=f"exit code {report.exit_code}",
-        look="%compose -p morning logs report",
+        and expect_equal(f"{job.command[0]}, {job.restart_count} restarts", "wget, 0 restarts")
+        and eventually(lambda: expect_in("milk", world.logs(job.name)), 5)
     )
-    needs = report.labels.get(f"{COMPOSE}depends_on", "")
-    yield expect(
-        "store:service_healthy" in needs,
-        expected="it waits until the store is healthy",
-        found="its container was created without that condition",
-        look="%lab view compose morning",
-        hint="A change to `depends_on` alone recreates no container. After correcting it, run "
-        "`%compose -p morning down`, and then the cell.",
+
+
+@check(
+    title="Level 3: each job waits for what it needs",
+    points=4,
+    out_of=2,
+    cell="level-3-dairy",
+    hint=[
+        "Compose learns that a server is ready from its health check. See the README's paths.",
+        "A job never becomes healthy: it ends. Part 3 of the chapter names a condition for that.",
+    ],
+)
+def routine(world: World) -> Iterator[Verdict]:
+    web = world.inspect(replicas(world, "dairy", "web")[0])
+    test = " ".join(dig(web, "Config", "Healthcheck", "Test", default=[]))
+    has_check = expect(
+        re.search(r"8080|PORT", test),
+        expected="a health check that sends web a request",
+        found=test or "none",
     )
-    is_unchanged = report.command == ["nc", "store", "7000"] and report.restart_count == 0
-    yield expect(
-        is_unchanged and "store:service_healthy" in needs,
-        expected="the report's own command, started once",
-        found=f"{' '.join(report.command)}, restarted {report.restart_count} times",
-        look="%docker inspect morning-report-1",
+    yield has_check and expect_job(
+        world, "order", "web:service_healthy", "order waits until web is ready"
+    )
+    yield expect_job(
+        world, "report", "order:service_completed_successfully", "report waits for order's success"
     )

@@ -1,155 +1,149 @@
 """The checks of exercise 10."""
 
-from labkit.checks import check, expect, recording
+import re
+from collections.abc import Iterator
 
-NAMES = ("anton", "berta", "carla", "doris", "emil")
+from labkit.checks import (
+    ExecResult,
+    Verdict,
+    World,
+    check,
+    dig,
+    eventually,
+    expect,
+    expect_equal,
+    expect_in,
+    expect_output,
+)
+
+BRANCHES = ("north", "south", "west")
+SECOND_NS = 10**9
+UNITS = {"": 1, "k": 10**3, "m": 10**6, "g": 10**9}
 
 
-def crash(world):
-    """Exit code, missing file and number of restarts of `loop` for this seed."""
-    name = ("loop", "queue", "till", "mail", "stock")[(world.seed * 3 + 1) % 5]
-    return str(64 + world.seed * 5 % 15), f"/etc/{name}.conf", str(3 + world.seed % 3)
-
-
-def memory_hog(world):
-    """The container that the patients' cell made hungry for this seed."""
-    return NAMES[(world.seed * 7 + 3) % len(NAMES)]
+def get(world: World, name: str, port: int) -> ExecResult:
+    return world.exec(name, ["wget", "-T", "5", "-qO-", f"127.0.0.1:{port}"])
 
 
 @check(
-    title="Level 1: you found and stopped the container that uses the most memory",
-    points=4,
+    title="Level 1: you found and stopped the branch that uses the most memory",
+    points=3,
     out_of=2,
-    cell="level-1",
+    cell="level-1-memory",
     hint=[
-        (
-            "docker stats shows the memory use of each container. Stop the container; do "
-            "not remove it."
-        ),
-        "Example: %docker stats --no-stream, then %docker stop web",
+        "Memory use is in neither the log nor the events.",
+        "Which command shows what each running container uses?",
     ],
 )
-def hungry(world):
+def hungry(world: World) -> Iterator[Verdict]:
     if not any(limit["holds"] for limit in world.status()["limits"] if limit["name"] == "memory"):
         raise world.not_gradable("docker stats cannot measure memory on this machine")
-    culprit = memory_hog(world)
-    answer = str(world.answer("hungry")).strip()
-    yield expect(
-        answer == culprit,
-        expected="the container with the most memory",
-        found=answer,
-        look="docker stats --no-stream",
-    )
-    stopped = [name for name in NAMES if world.container(name).state == "exited"]
+    culprit = BRANCHES[(world.seed + 1) % 3]
+    answer = str(world.answer("branch")).strip()
+    yield expect(answer == culprit, expected="the branch with the most memory", found=answer)
+    stopped = [name for name in BRANCHES if not world.container(name).running]
     yield expect(
         stopped == [culprit],
-        expected="that one stopped, the other four running",
+        expected="that one stopped, the other two running",
         found=f"stopped: {', '.join(stopped) or 'none'}",
         look="docker ps -a",
     )
 
 
 @check(
-    title="Level 2: the health check detects the hang",
-    points=4,
-    out_of=3,
-    cell="level-2",
+    title="Level 2: the image has the port and the check's timing",
+    points=2,
+    out_of=4,
+    cell="level-2-image",
     hint=[
-        "A useful health check does what a client does: it fetches the page, with a timeout.",
-        (
-            'Example: --health-cmd "timeout 1 wget -qO- 127.0.0.1:80" --health-interval 1s '
-            "--health-retries 2"
-        ),
+        "The README names the variable for the port. Which instruction sets a variable?",
+        "The chapter's table of health options has one for each requirement.",
     ],
 )
-def health(world):
-    container = world.container("shop")
-    healthcheck = container.details["Config"].get("Healthcheck") or {}
-    interval_s = (healthcheck.get("Interval") or 30_000_000_000) / 1e9
-    yield expect(
-        bool(healthcheck.get("Test")) and interval_s <= 2,
-        expected="a health check at least every two seconds",
-        found=f"one every {interval_s:g} s" if healthcheck.get("Test") else "no health check",
-        look="docker inspect -f '{{json .Config.Healthcheck}}' shop",
-    )
-    actions = [event["Action"] for event in world.events(type="container", container="shop")]
-    yield expect(
-        "health_status: healthy" in actions,
-        expected="healthy while it works",
-        found="never healthy",
-        look="docker events --since 10m --until 0s --filter container=shop",
-    )
-    now = (container.details["State"].get("Health") or {}).get("Status", "no health")
-    hangs = (
-        world.exec("shop", ["test", "-e", "/tmp/hang"]).exit_code == 0 if container.running else 0
-    )
-    yield expect(
-        now == "unhealthy" and bool(hangs),
-        expected="unhealthy, because it hangs",
-        found=f"{now}; it {'hangs' if hangs else 'does not hang'}",
-        look="docker ps",
+def image(world: World) -> Iterator[Verdict]:
+    config = world.image(world.inspect("kiosk")["Image"])["Config"]
+    yield expect("PORT=9000" in config["Env"], expected="port 9000", found="another port")
+    options = config.get("Healthcheck") or {}
+    interval_s = options.get("Interval", 0) / SECOND_NS or 30
+    yield expect(interval_s <= 2, expected="at most 2 s between checks", found=f"{interval_s:g} s")
+    retries = options.get("Retries") or 3
+    yield expect(retries == 2, expected="unhealthy after 2 failures", found=f"after {retries}")
+    start_s = options.get("StartPeriod", 0) / SECOND_NS
+    yield expect(start_s >= 60, expected="a minute to start", found=f"{start_s:g} s")
+
+
+@check(
+    title="Level 2: the health check notices the incident",
+    points=3,
+    cell="level-2-fault",
+    hint=[
+        "Which of the README's paths fail with the fault `unready`, and which one does not?",
+        "`docker inspect -f '{{json .State.Health}}' kiosk` shows the last results.",
+    ],
+)
+def health(world: World) -> Verdict:
+    def is_unhealthy() -> Verdict:
+        return expect_equal(dig(world.inspect("kiosk"), "State", "Health", "Status"), "unhealthy")
+
+    events = world.events(type="container", container=world.container("kiosk").id)
+    was_healthy = any(event["Action"] == "health_status: healthy" for event in events)
+    # The daemon keeps only recent events, and each run of the check adds some.
+    results = dig(world.inspect("kiosk"), "State", "Health", "Log", default=[])
+    saw_fault = any("503" in result["Output"] for result in results)
+    return (
+        expect(was_healthy or saw_fault, expected="healthy before the fault", found="never healthy")
+        and expect_in("503", get(world, "kiosk", 9000).output)
+        and eventually(is_unhealthy, 10)
     )
 
 
 @check(
     title="Level 3: you found the cause of the crash loop",
-    points=2,
-    out_of=3,
-    cell="level-3",
+    points=1,
+    out_of=2,
+    cell="level-3-checkout",
     hint=[
-        "Wait until docker ps -a shows Exited. Then read the logs and the state.",
-        "Example: %docker inspect -f '{{.State.ExitCode}} {{.RestartCount}}' web",
+        "A Python traceback ends with the failed line and the error.",
+        "`docker inspect` has the container's variables, and counts its restarts.",
     ],
 )
-def cause(world):
-    for name, expected in zip(("code", "file", "restarts"), crash(world), strict=True):
-        answer = str(world.answer(name)).strip()
-        yield expect(
-            answer == expected,
-            expected=f"the right answer to “{name}”",
-            found=answer,
-            look="docker logs loop; docker inspect loop",
-        )
+def cause(world: World) -> Iterator[Verdict]:
+    variable = str(world.answer("variable")).strip().upper()
+    yield expect(
+        variable == ("DELAY", "START_DELAY", "PORT")[world.seed % 3],
+        expected="the variable with an invalid value",
+        found=variable,
+    )
+    restarts = str(world.answer("restart-count")).strip()
+    yield expect(restarts == str(1 + world.seed % 2), expected="its restarts", found=restarts)
 
 
 @check(
-    title="Level 3: the fixed container runs",
-    points=2,
+    title="Level 3: the replacement works, with limits on restarts and on its log",
+    points=3,
     out_of=3,
-    cell="level-3",
+    cell="level-3-checkout",
     hint=[
-        (
-            "docker inspect -f '{{index .Args 1}}' loop prints the program. Copy the file in "
-            "before the start, or bind-mount it."
-        ),
-        (
-            "Example: %docker create --name demo busybox cat /app.conf, %docker cp app.conf "
-            "demo:/, %docker start demo"
-        ),
+        "An exited container still has its settings: see Config.Env in `docker inspect`.",
+        "The size that you give the logging driver applies to each file.",
     ],
 )
-def runs(world):
-    container = world.container("loop-fixed")
-    yield expect(container.running, expected="running", found=container.state, look="docker ps -a")
-    missing = crash(world)[1]
-    with recording():  # the file's name is the answer to another question
-        readable = (
-            container.running and world.exec("loop-fixed", ["test", "-r", missing]).exit_code == 0
-        )
+def replacement(world: World) -> Iterator[Verdict]:
+    name = "checkout-2"
+    host = world.inspect(name)["HostConfig"]
+    listens = eventually(lambda: expect_in("listens", world.logs(name)), 10)
+    yield listens and expect_output(get(world, name, 8080), f"lane {10 + world.seed % 90}")
+    policy, attempts = host["RestartPolicy"]["Name"], host["RestartPolicy"]["MaximumRetryCount"]
     yield expect(
-        readable,
-        expected="the missing file exists and is readable",
-        found="missing or unreadable",
-        look="docker exec loop-fixed ls -l /etc",
+        policy == "on-failure" and 0 < attempts <= 5,
+        expected="at most five restarts after a crash",
+        found=f"{policy}:{attempts}" if attempts else policy,
     )
-    # A wrapper that makes the file first is as good; so is a program retyped with other blanks.
-    old, new = (
-        "".join(" ".join(candidate.command).split())
-        for candidate in (world.container("loop"), container)
-    )
+    options = dig(host, "LogConfig", "Config", default={})
+    files = int(options.get("max-file", 1))
+    size = re.match(r"([\d.]+) ?([kmg]?)", options.get("max-size", "").lower())
     yield expect(
-        old.partition("-c")[2] in new,
-        expected="the same program as in loop",
-        found="a different program",
-        look="docker inspect -f '{{index .Args 1}}' loop-fixed",
+        size and files >= 2 and files * float(size[1]) * UNITS[size[2]] <= 10 * 2**20,
+        expected="two files or more, with at most 10 MB together",
+        found=f"{files} of {size[0]}" if size else "no limit",
     )
