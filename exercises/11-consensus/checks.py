@@ -1,18 +1,21 @@
 """The checks of exercise 11."""
 
 import re
+from collections.abc import Iterator, Mapping
+from functools import partial
 
-from labkit.checks import check, expect
+from labkit.checks import Verdict, World, check, eventually, expect
 
 PREDICTED = {"leads": "one of the three", "term": "higher", "entry": "discarded"}
 CULPRIT, STEP = 4, 507
 RULE = "one vote in each term"
 
 
-def same(given, expected):
-    """Return whether an answer is the wanted one, as text or as a number."""
-    text = str(given).strip().lower().removesuffix(".0")
-    return {"thrown away": "discarded"}.get(text, text) == str(expected)  # earlier wording
+def expect_answers(world: World, expected: Mapping[str, object], look: str) -> Iterator[Verdict]:
+    for key, value in expected.items():
+        answer = world.answer(key)
+        is_right = str(answer).strip().lower() == str(value)
+        yield expect(is_right, expected=f"the right answer for {key!r}", found=answer, look=look)
 
 
 @check(
@@ -28,21 +31,39 @@ def same(given, expected):
         "Example: %lab view raft minority-leader replays a similar partition.",
     ],
 )
-def foretold(world):
-    for key, expected in PREDICTED.items():
-        given = world.answer(key)
-        yield expect(
-            same(given, expected),
-            expected=f"the right prediction for {key!r}",
-            found=given,
-            look="%lab view raft minority-leader",
-        )
+def predicted(world: World) -> Iterator[Verdict]:
+    yield from expect_answers(world, PREDICTED, "%lab view raft minority-leader")
+
+
+def partition_sides(world: World) -> list[set[str]]:
+    """Return the groups of running managers that can reach each other, the smallest first."""
+    cut = [{wire["from"], wire["to"]} for wire in world.chaos()["wires"] if wire["cut"]]
+    sides: list[set[str]] = []
+    for name in sorted(manager["name"] for manager in world.raft() if manager["up"]):
+        for side in sides:
+            if all({name, other} not in cut for other in side):
+                side.add(name)
+                break
+        else:
+            sides.append({name})
+    return sorted(sides, key=len)
+
+
+def expect_leader_among(world: World, majority: set[str]) -> Verdict:
+    leaders = {manager["name"] for manager in world.raft() if manager.get("role") == "leader"}
+    return expect(
+        len(leaders) == 1 and leaders <= majority,
+        expected="one leader, among the three",
+        found=", ".join(sorted(leaders)) or "no leader",
+        look="%lab raft",
+    )
 
 
 @check(
     title="Level 1: you partitioned the swarm, and the majority elected a leader",
     points=4,
     out_of=3,
+    stop=True,
     cell="prove",
     hint=[
         (
@@ -55,53 +76,25 @@ def foretold(world):
         ),
     ],
 )
-def proved(world):
-    managers = [member for member in world.raft() if "role" in member]
-    cut = {(wire["from"], wire["to"]) for wire in world.chaos()["wires"] if wire["cut"]}
-    names = {manager["name"] for manager in managers if manager["up"]}
-    groups = sides(names, cut)
+def partitioned(world: World) -> Iterator[Verdict]:
+    sides = partition_sides(world)
     yield expect(
-        sorted(map(len, groups)) == [2, 3],
+        [len(side) for side in sides] == [2, 3],
         expected="five running managers, partitioned into two and three",
-        found=" | ".join(", ".join(sorted(group)) for group in groups),
+        found=" | ".join(", ".join(sorted(side)) for side in sides),
         look="%lab chaos ls",
     )
-    few, many = min(groups, key=len, default=set()), max(groups, key=len, default=set())
-    leading = {
-        manager["name"] for manager in managers if manager["role"] == "leader" and manager["up"]
-    }
-    yield expect(
-        len(leading) == 1 and leading <= many and len(many) == 3,
-        expected="one leader, among the three",
-        found=", ".join(sorted(leading)) or "no leader",
-        look="%lab raft",
-    )
+    minority, majority = sides
+    yield eventually(partial(expect_leader_among, world, majority), 20)
     # The old leader voted for itself, and in a minority it keeps that term and vote.
-    now = max((manager["term"] for manager in managers), default=0)
-    deposed = {
-        manager["name"]
-        for manager in managers
-        if manager["name"] in few and manager["vote"] == manager["id"] and manager["term"] < now
-    }
+    term = max(manager.get("term", 0) for manager in world.raft())
+    isolated = [manager for manager in world.raft() if manager["name"] in minority]
     yield expect(
-        deposed and len(few) == 2,
+        any(manager["vote"] == manager["id"] and manager["term"] < term for manager in isolated),
         expected="the old leader among the two",
-        found=f"the two are {', '.join(sorted(few))}" if len(few) == 2 else "no group of two",
+        found=f"the two are {', '.join(sorted(minority))}",
         look="%lab raft",
     )
-
-
-def sides(names, cut):
-    """Return the groups of managers that can still reach each other."""
-    groups = []
-    for name in sorted(names):
-        for group in groups:
-            if all((name, other) not in cut and (other, name) not in cut for other in group):
-                group.add(name)
-                break
-        else:
-            groups.append({name})
-    return groups
 
 
 @check(
@@ -121,16 +114,9 @@ def sides(names, cut):
         ),
     ],
 )
-def found(world):
+def diagnosed(world: World) -> Iterator[Verdict]:
     expected = {"culprit": CULPRIT, "broken at": STEP, "rule": RULE}
-    for key, right in expected.items():
-        given = world.answer(key)
-        yield expect(
-            same(given, right),
-            expected=f"the right answer for {key!r}",
-            found=given,
-            look="%lab view raft mystery.jsonl",
-        )
+    yield from expect_answers(world, expected, "%lab view raft mystery.jsonl")
 
 
 @check(
@@ -149,7 +135,7 @@ def found(world):
         ),
     ],
 )
-def zones(world):
+def zones(world: World) -> Iterator[Verdict]:
     five = world.answer("five")
     counts = sorted(float(n) for n in re.findall(r"-?\d+(?:\.\d+)?", str(five)))
     yield expect(
@@ -158,11 +144,5 @@ def zones(world):
         found=five,
         look="the quorum of five is three",
     )
-    for key, right in {"ways": 3, "smallest": 9, "two zones": "none"}.items():
-        given = world.answer(key)
-        yield expect(
-            same(given, right),
-            expected=f"the right number for {key!r}",
-            found=given,
-            look="the quorum of n managers is n // 2 + 1",
-        )
+    expected = {"ways": 3, "smallest": 9, "two zones": "none"}
+    yield from expect_answers(world, expected, "the quorum of n managers is n // 2 + 1")
