@@ -1,145 +1,153 @@
 """The checks of exercise 12."""
 
 import re
+from collections.abc import Iterator, Sequence
+from functools import partial
 
-from labkit.checks import check, expect
+from labkit.checks import (
+    ExecResult,
+    Missing,
+    Verdict,
+    World,
+    check,
+    dig,
+    eventually,
+    expect,
+    expect_available,
+    expect_output,
+    expect_tasks,
+)
 
-FAST = {"east", "south"}
-
-
-def parse(constraint):
-    """Return the key, the operator and the value of a constraint."""
-    key, operator, value = [*re.split("(==|!=)", constraint.lower(), maxsplit=1), "", ""][:3]
-    return key.strip(), operator, value.strip()
-
-
-def is_eligible(node, constraints):
-    """Return whether a node meets the constraints on its labels, role, name and ID."""
-    facts = {f"node.labels.{key}".lower(): value for key, value in node.labels.items()}
-    facts |= {"node.hostname": node.name, "node.id": node.id, "node.role": node.role}
-    return all(
-        (facts.get(key, "").lower() == value) == (operator == "==")
-        for key, operator, value in map(parse, constraints)
-        if key in facts or key.startswith("node.labels.")
-    )
+MANAGER = "manager-1"
+FAST_NODES = ["worker-2", "worker-3"]
+TOWNS = ["Bergen", "Ghent", "Lyon", "Porto", "Turin"]
+START_S = 30
 
 
-def nodes_of(tasks):
-    """Return the nodes of these tasks as text."""
-    return ", ".join(sorted(task.node for task in tasks)) or "none"
+def run_in_task(swarm: World, service: str, argv: Sequence[str]) -> ExecResult:
+    for task in swarm.tasks(service):
+        if task.running:
+            container = task.details["Status"]["ContainerStatus"]["ContainerID"]
+            return swarm.on(task.node).exec(container, argv)
+    look = f"docker service ps --no-trunc {service}"
+    raise Missing(f"a running task of {service}", found="none", look=look)
 
 
 @check(
     title="Level 1: the swarm works after losing a manager",
     points=5,
-    out_of=3,
-    cell="level-1",
+    out_of=5,
+    stop=True,
+    cell="level-1-outage",
     hint=[
-        (
-            "The quorum of two managers is two, so two tolerate no failure. Promote workers, and "
-            "wait until docker node ls shows them as Reachable."
-        ),
-        "If you killed north too early, %lab chaos restart north starts it again.",
-        (
-            "Example: %docker node promote NODE, then %docker service create -d --name demo "
-            "--replicas 2 busybox sleep 1d"
-        ),
+        "What is the quorum of two managers? A new manager counts once it is Reachable.",
+        "If you cut the power too early, `%lab chaos restart worker-1` restores the quorum.",
+        "The shop answers with its variable MESSAGE. `service create` takes -e and -p, like `run`.",
     ],
 )
-def survives(world):
-    managers = [node for node in world.nodes() if node.role == "manager"]
-    names = sorted(node.name for node in managers)
+def survives(world: World) -> Iterator[Verdict]:
+    members = [member for member in world.raft() if "role" in member or not member["up"]]
+    names = sorted(member["name"] for member in members)
     yield expect(
-        len(managers) >= 3 and "north" in names,
-        expected="enough managers to lose any one of them, including north",
+        len(names) >= 3 and "worker-1" in names,
+        expected="enough managers to lose any one of them, including worker-1",
         found=", ".join(names),
         look="docker node ls",
+        weight=2,
     )
-    lost = [node.name for node in managers if not node.ready]
+    down = [member["name"] for member in members if not member["up"]]
     yield expect(
-        lost == ["north"],
-        expected="north is the only manager that is down",
-        found=f"down: {', '.join(lost) or 'none'}",
+        down == ["worker-1"],
+        expected="worker-1 is the only manager that is down",
+        found=f"down: {', '.join(down) or 'none'}",
         look="docker node ls",
     )
-    running = [task for task in world.tasks("web") if task.running]
-    yield expect(
-        lost == ["north"] and len(running) == 4 and "north" not in {task.node for task in running},
-        expected="four tasks of web on the remaining nodes",
-        found=f"north is {'down' if lost else 'up'}; tasks run on: {nodes_of(running)}",
-        look="docker service ps web",
+    swarm = world.on(MANAGER)
+    port = dig(swarm.service("web").details, "Endpoint", "Ports", 0, "PublishedPort")
+    yield eventually(partial(expect_tasks, swarm, "web", 2), START_S)
+    if not port:
+        raise Missing("a published port of web", found="none", look="docker service ls")
+    address = next(node["address"] for node in world.machines() if node["name"] == MANAGER)
+    shell = partial(run_in_task, swarm, "web")
+    town = TOWNS[world.seed % len(TOWNS)]
+    yield eventually(partial(expect_available, shell, f"{address}:{port}", town), START_S)
+
+
+def expect_search_on_fast_nodes(swarm: World) -> Verdict:
+    nodes = sorted(task.node for task in swarm.tasks("search") if task.running)
+    is_placed = expect(
+        nodes == FAST_NODES,
+        expected="one task on worker-2, and one on worker-3",
+        found=f"tasks on: {', '.join(nodes) or 'no node'}",
+        look="docker service ps --no-trunc search",
     )
+    request = ["wget", "-qO-", "127.0.0.1:8080"]
+    return is_placed and expect_output(run_in_task(swarm, "search", request))
 
 
 @check(
-    title="Level 2: the database runs only on nodes with a fast disk",
+    title="Level 2: each node with a fast disk runs one task of search",
     points=4,
-    out_of=2,
-    cell="level-2",
+    out_of=3,
+    stop=True,
+    cell="level-2-search",
     hint=[
-        (
-            "Label the nodes, and let the constraint select that label. If a task is Pending, "
-            "docker service ps --no-trunc db says why."
-        ),
-        (
-            "Example: %docker node update --label-add zone=a NODE, then %docker service create "
-            "-d --constraint node.labels.zone==a busybox sleep 1d"
-        ),
+        "The scheduler knows nothing about disks until you describe the nodes.",
+        "A number of replicas does not grow with the swarm. Constraints apply in either mode.",
     ],
 )
-def placed(world):
-    service = world.service("db")
-    keys = {parse(constraint)[0] for constraint in service.constraints}
+def placed(world: World) -> Iterator[Verdict]:
+    swarm = world.on(MANAGER)
+    service = swarm.service("search")
+    constraints = ", ".join(service.constraints)
+    look = "docker service inspect --pretty search"
+    requires_label = re.search(r"node\.labels\.[\w.-]+ *==", constraints, re.IGNORECASE)
+    names_node = re.search(r"node\.(hostname|id)\b", constraints, re.IGNORECASE)
     yield expect(
-        any(key.startswith("node.labels.") for key in keys)
-        and not keys & {"node.hostname", "node.id"},
-        expected="a constraint that selects a label, and none that names a node",
-        found=", ".join(service.constraints) or "no constraint",
-        look="docker service inspect --pretty db",
+        requires_label and not names_node,
+        expected="a rule that admits a new node only for its disk, and names no node",
+        found=constraints or "no constraint",
+        look=look,
     )
-    running = [task for task in world.tasks("db") if task.running]
-    eligible = {node.name for node in world.nodes() if is_eligible(node, service.constraints)}
     yield expect(
-        len(running) == 4 and eligible == FAST,
-        expected="four tasks, and a constraint that allows exactly east and south",
-        found=f"tasks on: {nodes_of(running)}; allowed: {', '.join(sorted(eligible)) or 'none'}",
-        look="docker service ps db",
+        "Global" in service.details["Spec"]["Mode"],
+        expected="as many tasks as there are such nodes, also next month",
+        found=f"a fixed number: {service.replicas}",
+        look=look,
+    )
+    yield eventually(partial(expect_search_on_fast_nodes, swarm), START_S)
+
+
+def expect_replacement(swarm: World) -> Verdict:
+    tasks = [task for task in swarm.tasks("orders") if task.restart_condition == "any"]
+    ended_slots = {task.slot for task in tasks if task.state in ("failed", "complete")}
+    running_slots = {task.slot for task in tasks if task.running}
+    return expect(
+        len(running_slots) == 2 and ended_slots & running_slots,
+        expected="two running tasks, of which one replaces a task that you stopped",
+        found=f"{len(running_slots)} running; {len(ended_slots)} stopped since the update",
+        look="docker service ps orders",
     )
 
 
 @check(
-    title="Level 3: the shop replaces its tasks",
+    title="Level 3: orders replaces its tasks however they end",
     points=5,
     out_of=2,
-    cell="level-3",
+    stop=True,
+    cell="level-3-repair",
     hint=[
-        (
-            "Read the restart policy in docker service inspect shop. Its condition is none, "
-            "on-failure or any."
-        ),
-        (
-            "Example: %docker service update --restart-condition on-failure web, then %docker ps "
-            "--filter name=web and %docker kill ID"
-        ),
+        "`docker ps -a` shows the stopped container's exit code. What is it after `docker kill`?",
+        "Compare RestartPolicy in `docker service inspect` for orders and for another service.",
     ],
 )
-def keeps(world):
-    tasks = world.tasks("shop")
-    running = [task for task in tasks if task.running and task.restart_condition == "any"]
+def heals(world: World) -> Iterator[Verdict]:
+    swarm = world.on(MANAGER)
+    template = swarm.service("orders").details["Spec"]["TaskTemplate"]
     yield expect(
-        len(running) == 6,
-        expected="six running tasks that are replaced however they end",
-        found=f"{len(running)} such tasks",
-        look="docker service ps shop; docker service inspect --pretty shop",
+        dig(template, "RestartPolicy", "Condition", default="any") == "any",
+        expected="a task is replaced however it ends",
+        found="a task that exits with status 0 is not",
+        look="docker service inspect orders",
     )
-    ended = {
-        task.slot
-        for task in tasks
-        if task.state in ("failed", "complete") and task.restart_condition != "none"
-    }
-    yield expect(
-        ended & {task.slot for task in tasks if task.running},
-        expected="a task that was killed after the update, and was replaced",
-        found="no such task",
-        look="docker service ps shop",
-    )
+    yield eventually(partial(expect_replacement, swarm), START_S)
