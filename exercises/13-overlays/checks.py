@@ -1,137 +1,97 @@
 """The checks of exercise 13."""
 
-from labkit.checks import check, expect
+from collections.abc import Iterator
 
-PEOPLE = {"10.9.0.11": "ann", "10.9.0.12": "bob", "10.9.0.13": "cho", "10.9.0.14": "dan"}
+from labkit.checks import Verdict, World, check, expect
+
+NODES = {"ann": "east", "bob": "north", "cho": "north", "dan": "south"}
+ADDRESSES = {"ann": "10.9.0.11", "bob": "10.9.0.12", "cho": "10.9.0.13", "dan": "10.9.0.14"}
 
 
-def explained(world):
-    """Return the right answers, read from the captured packet."""
-    layers = world.answer("letter")
-    outer, inner = (layer["fields"] for layer in layers if layer["name"] == "IPv4")
-    machines = {machine["address"]: machine["name"] for machine in world.machines()}
-    names = [layer["name"] for layer in layers]
-    tunnel = names.index("VXLAN")
-    return {
-        "overlay": layers[tunnel]["fields"]["vni"],
-        "from machine": machines.get(outer["src"]),
-        "to machine": machines.get(outer["dst"]),
-        "from container": PEOPLE[inner["src"]],
-        "to container": PEOPLE[inner["dst"]],
-        "envelope": sum(layer["length"] for layer in layers[: tunnel + 1]),
-    }
+def vni_of(world: World) -> int:
+    return 100 + (764 + 37 * world.seed) % 900
+
+
+def expect_reply(world: World, sender: str, receiver: str) -> Verdict:
+    node, address = NODES[sender], ADDRESSES[receiver]
+    # The first packet is lost if it joins an ARP request from before the repair.
+    ping = f"ping -c 1 -W 2 {address}"
+    result = world.on(node).exec(sender, ["sh", "-c", f"{ping} || {ping}"])
+    return expect(
+        result.exit_code == 0,
+        expected=f"{receiver} replies to a ping from {sender}",
+        found="no reply" if result.exit_code else "a reply",
+        look=f"%host --node {node} bridge fdb show",
+    )
 
 
 @check(
     title="Level 1: you decoded the packet",
     points=6,
     out_of=6,
-    cell="level-1",
+    cell="level-1-headers",
     hint=[
-        (
-            "The outer IP header has the nodes' addresses (%lab nodes). The inner one has the "
-            "containers' addresses (see the setup cell)."
-        ),
-        "The overhead is the length of all headers before the inner Ethernet header.",
-        (
-            "Example: an IP-in-IP tunnel adds one IPv4 header, so you would record "
-            'answer("envelope", 20).'
-        ),
+        "The outer IP header has the nodes' addresses, and the inner one has the containers'.",
+        "The underlay's MTU must hold everything from the outer IP header on.",
     ],
 )
-def letter(world):
-    for key, right in explained(world).items():
-        given = world.answer(key, None)
-        yield expect(
-            str(given).strip().lower().removesuffix(".0") == str(right).lower(),
-            expected=f"the packet's value for {key!r}",
-            found="no answer" if given is None else given,
-            look='letter["layers"]',
-        )
-
-
-def reaches(world, address, node="east", container="ann"):
-    """Return whether a container gets a reply to a ping."""
-    return world.on(node).exec(container, ["ping", "-c", "1", "-W", "5", address]).exit_code == 0
+def decoded(world: World) -> Iterator[Verdict]:
+    peer = ["bob", "cho"][world.seed % 2]
+    is_request = world.seed % 4 > 1
+    sender, receiver = ("ann", peer) if is_request else (peer, "ann")
+    expected = {
+        "vni": vni_of(world),
+        "from node": NODES[sender],
+        "to node": NODES[receiver],
+        "sender": sender,
+        "receiver": receiver,
+        "mtu": 1410,
+    }
+    for key, value in expected.items():
+        answer = world.answer(key)
+        is_right = str(answer).strip().lower() == str(value)
+        yield expect(is_right, expected=f"the right value for {key!r}", found=answer)
 
 
 @check(
     title="Level 2: ann reaches bob and cho again",
     points=4,
     out_of=2,
-    cell="level-2",
+    cell="level-2-entries",
     hint=[
-        (
-            'IPRoute("east").fdb("dump", ifindex=tunnel) lists the entries. Each maps a MAC '
-            "address to the node that has it."
-        ),
-        "Here a MAC address ends with the IP address in hexadecimal: 0a:09:00:0c is 10.9.0.12.",
-        (
-            'Example: here.fdb("del", ifindex=tunnel, lladdr="02:42:0a:09:00:63", '
-            'dst=address["south"]). "append" adds an entry with the same arguments.'
-        ),
+        "Here a MAC address ends with the IP address in hexadecimal: 0a:09:00:0e is 10.9.0.14.",
+        "A reply needs the right entry too, and an entry for its address overrides the default.",
+        "`bridge fdb del` takes the same arguments as `bridge fdb append`.",
     ],
 )
-def repaired(world):
-    for address in ("10.9.0.12", "10.9.0.13"):
-        reachable = reaches(world, address)
-        yield expect(
-            reachable,
-            expected=f"{PEOPLE[address]} replies when ann pings {address}",
-            found="a reply" if reachable else "no reply",
-            look=f"docker exec ann ping -c 1 {address}",
-        )
+def repaired(world: World) -> Iterator[Verdict]:
+    yield expect_reply(world, "ann", "bob")
+    yield expect_reply(world, "ann", "cho")
 
 
 @check(
     title="Level 3: the third node is part of the overlay",
     points=5,
     out_of=3,
-    cell="level-3",
+    stop=True,
+    cell="level-3-south",
     hint=[
+        "south needs a VTEP like those of the other nodes.",
         (
-            "south needs a VXLAN interface with the same VNI, attached to the bridge shop0. The "
-            "setup cell creates one on the other nodes."
-        ),
-        (
-            "Broadcasts must go both ways: south needs an all-zeros entry for each other node, "
-            "and each of them needs one for south."
-        ),
-        (
-            'Example: node = IPRoute("east"); node.fdb("append", '
-            'ifindex=node.link_lookup(ifname="tunnel0")[0], lladdr="00:00:00:00:00:00", '
-            'dst=address["north"])'
+            "A node does not pass a frame from the tunnel on to a third node. "
+            "To which nodes must each one send its ARP requests?"
         ),
     ],
 )
-def joined(world):
-    numbers = {
-        machine: {
-            row["vxlan_id"]
-            for row in world.iproute(machine, "link", "dump")
-            if "vxlan_id" in row and row.get("bridge") == "shop0"
-        }
-        for machine in ("north", "south")
-    }
+def joined(world: World) -> Iterator[Verdict]:
+    links = [link for link in world.iproute("south", "link", "dump") if "vxlan_id" in link]
+    vnis = [link["vxlan_id"] for link in links if link.get("bridge") == "shop0"]
     yield expect(
-        numbers["south"] and numbers["south"] == numbers["north"],
-        expected="a VXLAN interface with the same VNI on the bridge shop0 of south",
-        found=f"VNIs there: {sorted(numbers['south']) or 'none'}",
-        look='IPRoute("south").link("dump")',
+        vni_of(world) in vnis,
+        expected="a VTEP with the overlay's VNI on the bridge shop0 of south",
+        found=f"VNIs there: {vnis or 'none'}",
+        look="%host --node south ip link show master shop0",
     )
-    reachable = reaches(world, "10.9.0.14")
-    yield expect(
-        reachable,
-        expected="dan replies when ann pings 10.9.0.14",
-        found="a reply" if reachable else "no reply",
-        look="docker exec ann ping -c 1 10.9.0.14",
-    )
+    yield expect_reply(world, "ann", "dan")
     # Two different pairs, so that the first ping fills no ARP cache for the second.
-    outward = reaches(world, "10.9.0.14", "north", "bob")
-    back = outward and reaches(world, "10.9.0.13", "south", "dan")
-    yield expect(
-        back,
-        expected="bob reaches dan, and dan reaches cho",
-        found="replies" if back else f"no reply from {'cho' if outward else 'dan'}",
-        look='IPRoute("north").fdb("dump")',
-    )
+    yield expect_reply(world, "bob", "dan") and expect_reply(world, "dan", "cho")
