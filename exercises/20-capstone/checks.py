@@ -1,126 +1,167 @@
 """The checks of exercise 20."""
 
-import re
+from collections.abc import Iterator, Sequence
+from datetime import datetime
+from functools import partial
+from typing import Any
 
-from labkit.checks import Missing, check, expect
-
-SERVICE = "deployment/vote"
-
-
-def election(world):
-    """Return the last election load test, and the vote counts before and after it."""
-    loads = sorted(world.loads(SERVICE), key=lambda load: load["started_at"])
-    last = max((n for n, load in enumerate(loads) if load["url"].endswith("/?tea")), default=None)
-    if last is None:
-        raise Missing(
-            "a load test with votes", found="none", look="run the cells under Election day"
-        )
-    before = [votes for load in loads[:last] for votes in vote_counts(load)]
-    after = [votes for load in loads[last + 1 :] for votes in vote_counts(load)]
-    return loads[last], max(before, default=0), min(after, default=None)
-
-
-def vote_counts(load):
-    """Return the vote counts that the page reported during a load test."""
-    matches = (re.fullmatch(r"(\d+) votes", text) for text in load["answers"])
-    return [int(item[1]) for item in matches if item]
-
-
-def thanked(load):
-    return load["answers"].get("Thank you.", 0)
-
-
-def image(obj):
-    """Return the image of a Deployment or ReplicaSet."""
-    return obj["spec"]["template"]["spec"]["containers"][0]["image"]
-
-
-@check(
-    title="Every confirmed vote was counted",
-    points=3,
-    cell="prepare",
-    hint=[
-        (
-            "An emptyDir belongs to one Pod and is deleted with it. All replicas need the same "
-            "persistent volume."
-        ),
-        (
-            "Example of a claim spec: {accessModes: [ReadWriteMany], resources: {requests: "
-            "{storage: 1Gi}}}. In the Pod: volumes: [{name: data, persistentVolumeClaim: "
-            "{claimName: data}}]"
-        ),
-    ],
+from labkit.checks import (
+    ExecResult,
+    Missing,
+    Verdict,
+    World,
+    check,
+    dig,
+    eventually,
+    expect,
+    expect_available,
+    expect_output,
 )
-def counted(world):
-    voters, before, after = election(world)
-    more = 0 if after is None else after - before
+
+MIN_REQUESTS = 50
+START_S = 30
+
+
+def image_of(workload: dict[str, Any]) -> str:
+    return str(workload["spec"]["template"]["spec"]["containers"][0]["image"])
+
+
+def ready_pod(world: World, app: str) -> dict[str, Any]:
+    pods = world.ready_pods(app)
+    if not pods:
+        expected = f"a controller's ready Pod behind the Service {app}"
+        raise Missing(expected, found="none", look="%kubectl get pods --show-labels")
+    return pods[0]
+
+
+def run_in_pod(world: World, app: str, argv: Sequence[str]) -> ExecResult:
+    return world.pod_exec(ready_pod(world, app)["metadata"]["name"], argv)
+
+
+def election_day(world: World) -> dict[str, Any]:
+    """Return the last load test in which Pods changed. No Pod may have outlasted its drains."""
+    look = "the output of the cells under Election day"
+    loads = [load for load in world.loads("deployment/vote") if load["phases"]]
+    if not loads or "vote:2" not in map(image_of, world.objects("replicasets.apps")):
+        raise Missing("an election day with both drains and the release", found="none", look=look)
+    load = max(loads, key=lambda load: load["started_at"])
+    for pod in world.ready_pods("vote") + world.ready_pods("redis"):
+        created_at = datetime.fromisoformat(pod["metadata"]["creationTimestamp"]).timestamp()
+        if created_at < int(load["started_at"]):
+            name = pod["metadata"]["name"]
+            raise Missing("both drains succeed", found=f"{name} was not evicted", look=look)
+    return load
+
+
+def expect_all_votes(world: World) -> Verdict:
+    postal_votes = 1200 + world.seed % 800
+    count = run_in_pod(world, "redis", ["redis-cli", "get", "visits"]).output.strip() or "0"
     return expect(
-        0 < thanked(voters) <= more,
-        expected=f"{thanked(voters)} confirmed votes, all of them stored",
-        found=f"{more} votes more than before"
-        if after is not None
-        else "no count after the election",
+        count.isdecimal() and int(count) > postal_votes,
+        expected=f"{postal_votes} postal votes, and the vote of election day",
+        found=f"the count is {count}",
         look="%kubectl get pvc,pods",
+        final=count.isdecimal(),
     )
 
 
+def expect_one_writer(world: World) -> Verdict:
+    writers = 0
+    for workload in world.objects("statefulsets.apps") + world.objects("deployments.apps"):
+        spec = workload["spec"]
+        if dig(spec, "template", "metadata", "labels", "app") == "redis":
+            writers += spec["replicas"]
+            if dig(spec, "strategy", "rollingUpdate", "maxSurge", default=0) not in (0, "0%"):
+                writers += 1
+    return expect(writers == 1, expected="one Redis process, also during an update", found=writers)
+
+
 @check(
-    title="At most one in fifty requests failed",
-    points=4,
-    cell="prepare",
+    title="Level 1: every confirmed vote is counted",
+    points=3,
+    out_of=3,
+    cell="level-1-database",
     hint=[
-        "%lab view rollout shows when requests failed, and what happened to the Pods at that time.",
-        (
-            "You need several replicas, a readiness probe, a preStop hook that delays shutdown, "
-            "and a PodDisruptionBudget that limits evictions."
-        ),
-        (
-            "Example for a container: readinessProbe: {httpGet: {path: /health, port: 8080}, "
-            "periodSeconds: 1} and lifecycle: {preStop: {sleep: {seconds: 3}}}. For a budget: "
-            "spec: {minAvailable: 1, selector: {matchLabels: {app: web}}}"
-        ),
+        "Which claim has the postal votes, and which does your Pod use? See `kubectl get pvc`.",
+        "Redis reads the clerk's files only with the clerk's option. Part 20.4 has one more.",
+        "A StatefulSet's Pod can have `volumes` too. To change its claims, delete it first.",
     ],
 )
-def served(world):
-    voters, _, _ = election(world)
-    answered = voters["answered"] + voters["failed"]
-    return expect(
-        answered > 0 and (answered - thanked(voters)) * 50 <= answered,
-        expected=f"at most {answered // 50} of {answered} requests fail",
-        found=f"{answered - thanked(voters)} failed",
+def counted(world: World) -> Iterator[Verdict]:
+    election_day(world)
+    has_votes = eventually(partial(expect_all_votes, world), START_S)
+    yield has_votes
+    setting = run_in_pod(world, "redis", ["redis-cli", "config", "get", "appendfsync"])
+    hint = "Redis confirms a vote before it is on the disk."
+    yield has_votes and expect_output(setting, "always", hint=hint)
+    yield expect_one_writer(world)
+
+
+@check(
+    title="Level 2: at most one in fifty requests failed",
+    points=4,
+    cell="level-2-application",
+    hint=[
+        "`%lab view rollout` shows when requests failed, and what happened to the Pods then.",
+        "After the first drain, all Pods share a node. What keeps the second from evicting all?",
+        "Which page tells the two versions apart, but does not depend on the database?",
+    ],
+)
+def served(world: World) -> Verdict:
+    load = election_day(world)
+    sent = load["answered"] + load["failed"]
+    if sent < MIN_REQUESTS:
+        raise Missing(f"at least {MIN_REQUESTS} requests", found=f"only {sent} were sent")
+    # A busy machine causes timeouts. An outage causes refused connections and error pages.
+    timeouts = sum(count for reason, count in load["failures"].items() if "no answer" in reason)
+    failed = load["failed"] - timeouts if timeouts * 4 <= sent else load["failed"]
+    meets_objective = expect(
+        failed * 50 <= sent,
+        expected=f"at most {sent // 50} of {sent} requests fail",
+        found=f"{failed} failed",
         look="%lab view rollout",
     )
+    # With a long probe period or on a busy machine, vote:2 may become ready only after the load.
+    pod_spec = world.object("deployments.apps", "vote")["spec"]["template"]["spec"]
+    container = pod_spec["containers"][0]
+    probes = [container.get("readinessProbe"), container.get("startupProbe")]
+    requests = [dig(probe, "httpGet") or dig(probe, "exec") for probe in probes]
+    return meets_objective and expect(
+        any(request and "/health" not in str(request) for request in requests),
+        expected="a Pod of vote:2 never becomes ready",
+        found="no probe fails for it",
+        look="shop/README.md",
+    )
+
+
+def expect_recovered(world: World) -> Verdict:
+    deployment = world.object("deployments.apps", "vote")
+    desired = deployment["spec"]["replicas"]
+    updated = dig(deployment, "status", "updatedReplicas", default=0)
+    available = dig(deployment, "status", "availableReplicas", default=0)
+    return expect(
+        updated == available == desired,
+        expected=f"{desired} Pods that are up to date and available",
+        found=f"{updated} up to date, {available} available",
+        look="%kubectl get pods",
+    ) and expect_available(partial(run_in_pod, world, "vote"), "vote")
 
 
 @check(
-    title="The working version is back",
+    title="Level 3: the working version is back",
     points=3,
-    out_of=2,
-    cell="evening",
+    cell="level-3-return",
     hint=[
-        (
-            "A Deployment keeps its earlier revisions. kubectl rollout history deployment/vote "
-            "lists them."
-        ),
-        "Example: %kubectl rollout undo deployment/web --to-revision=3",
+        "`kubectl rollout history deployment/vote` lists the revisions. How many have vote:2?",
+        "`kubectl rollout undo --help` shows how to choose a revision.",
     ],
 )
-def back(world):
-    vote = world.object("deployments.apps", "vote")
-    tried = any(image(replica_set) == "vote:2" for replica_set in world.objects("replicasets.apps"))
-    status, expected = vote.get("status", {}), vote["spec"]["replicas"]
-    available = status.get("availableReplicas", 0)
-    yield expect(
-        tried and image(vote) == "vote:1",
-        expected="vote:2 was released and rolled back",
-        found=f"the Deployment has {image(vote)}" if tried else "it was never released",
-        look="%kubectl rollout history deployment/vote",
-    )
-    yield expect(
-        tried
-        and image(vote) == "vote:1"
-        and available == status.get("updatedReplicas") == expected > 0,
-        expected="all Pods are up to date and available",
-        found=f"{available} of {expected}",
-        look="%kubectl get pods",
-    )
+def back(world: World) -> Verdict:
+    image = image_of(world.object("deployments.apps", "vote"))
+    was_released = "vote:2" in map(image_of, world.objects("replicasets.apps"))
+    return expect(
+        was_released and image == "vote:1",
+        expected="vote:1, after the release of vote:2",
+        found=image if was_released else "vote:2 was never released",
+        look="%kubectl get replicasets -o wide",
+    ) and eventually(partial(expect_recovered, world), START_S)
