@@ -1,64 +1,66 @@
 """The checks of exercise 23."""
 
 import re
+from collections.abc import Iterator
+from functools import partial
 
-from labkit.checks import check, expect, parse_quantity
+from labkit.checks import (
+    Missing,
+    Verdict,
+    World,
+    check,
+    dig,
+    eventually,
+    expect,
+    expect_available,
+    parse_quantity,
+)
 
 
 @check(
     title="Level 1: the overlay adapts the base",
     points=4,
     out_of=4,
-    cell="level-1",
+    cell="level-1-overlay",
     hint=[
+        "`%kubectl kustomize live` shows the result. Does the ConfigMap still have every key?",
         (
-            "%kubectl kustomize {workdir}/live shows the result. You need namePrefix, replicas, a "
-            "configMapGenerator with behavior: merge, and a patch for the limit."
-        ),
-        (
-            "Example of a patch:\n"
-            "patches:\n"
-            "  - target: {kind: Deployment, name: shop}\n"
-            "    patch: |\n"
-            "      - op: add\n"
-            "        path: /spec/template/spec/containers/0/resources\n"
-            "        value: {requests: {cpu: 100m}}"
+            "A patch can change any field. The path of the container is "
+            "/spec/template/spec/containers/0, and the operations include add and replace."
         ),
     ],
 )
-def overlay(world):
+def overlay(world: World) -> Iterator[Verdict]:
     deployment = world.object("deployments.apps", "live-shop")
-    container = deployment["spec"]["template"]["spec"]["containers"][0]
-    look = "%kubectl kustomize {workdir}/live"
-    ready = deployment.get("status", {}).get("readyReplicas", 0)
+    template = deployment["spec"]["template"]
+    container = template["spec"]["containers"][0]
+    look = "%kubectl kustomize live"
+    ready = dig(deployment, "status", "readyReplicas", default=0)
     yield expect(
-        deployment["spec"]["replicas"] == 2 and ready >= 2,
-        expected="live-shop has two ready replicas",
-        found=f"{ready} of {deployment['spec']['replicas']} are ready",
+        deployment["spec"]["replicas"] == 2 and ready >= 2 and container["image"] == "shop:2",
+        expected="live-shop has two ready replicas of shop:2",
+        found=f"{ready} ready, of {container['image']}",
         look="%kubectl get deployments,pods",
     )
-    limit = container.get("resources", {}).get("limits", {}).get("memory", "0")
+    limit = dig(container, "resources", "limits", "memory")
     yield expect(
-        parse_quantity(limit) == parse_quantity("64Mi"),
-        expected="its container has a memory limit of 64Mi",
-        found="no limit" if limit == "0" else limit,
+        limit and parse_quantity(limit) == parse_quantity("96Mi"),
+        expected="its container has a memory limit of 96Mi",
+        found=limit or "no limit",
         look=look,
     )
-    generated = [
-        name
-        for source in container.get("envFrom", ())
-        if re.fullmatch(
-            r"live-settings-\w{10}", name := source.get("configMapRef", {}).get("name", "")
-        )
-    ]
-    data = world.object("configmaps", generated[0]).get("data", {}) if generated else {}
-    for key, value in (("GREETING", "Welcome"), ("CURRENCY", "EUR")):
-        yield expect(
-            data.get(key) == value,
-            expected=f"its generated ConfigMap has {key}={value}",
-            found=data.get(key, "no such key") if generated else "it uses no generated ConfigMap",
-            look=look,
-        )
+    message = "no generated ConfigMap"
+    for source in container.get("envFrom", ()):
+        name = dig(source, "configMapRef", "name", default="")
+        if re.fullmatch(r".+-\w{10}", name):
+            message = dig(world.object("configmaps", name), "data", "MESSAGE", default="no MESSAGE")
+    expected = "a generated ConfigMap with the message Welcome"
+    yield expect(message == "Welcome", expected=expected, found=message, look=look)
+    pods = world.ready_pods(template["metadata"]["labels"].get("app", "shop"))
+    if not pods:
+        raise Missing("the Service live-shop answers", found="no ready Pod")
+    shell = partial(world.pod_exec, pods[0]["metadata"]["name"])
+    yield eventually(partial(expect_available, shell, "live-shop", "Welcome"), 10)
 
 
 @check(
@@ -71,21 +73,16 @@ def overlay(world):
             "kubectl api-resources shows the current version, and kubectl explain "
             "ingress.spec.rules.http.paths shows the fields. One of them is new and required."
         ),
-        (
-            "Example of a path: {path: /shop, pathType: Prefix, backend: {service: {name: shop, "
-            "port: {number: 80}}}}"
-        ),
+        "`kubectl explain ingress.spec.rules.http.paths.backend --recursive` shows the backend.",
     ],
 )
-def ingress(world):
+def ingress(world: World) -> Iterator[Verdict]:
     rules = world.object("ingresses.networking.k8s.io", "cart")["spec"].get("rules", ())
-    paths = [
-        path
-        for rule in rules
-        if rule.get("host") == "shop.example.com"
-        for path in rule.get("http", {}).get("paths", ())
-        if path.get("path", "").rstrip("/") == "/cart"
-    ]
+    paths = []
+    for rule in rules:
+        if rule.get("host") == "shop.example.com":
+            paths += dig(rule, "http", "paths", default=[])
+    paths = [path for path in paths if path.get("path") in ("/cart", "/cart/")]
     services = [path["backend"].get("service") for path in paths]
     yield expect(
         {"name": "cart", "port": {"number": 8080}} in services,
@@ -106,32 +103,31 @@ def ingress(world):
     title="Level 3: the API server validates Banners",
     points=2,
     out_of=2,
-    cell="level-3-crd",
+    cell="level-3-definition",
     hint=[
         "Start from the CustomResourceDefinition for Shops in part 3 of the chapter.",
-        (
-            "Example, in the schema of spec: required: [city] and properties: {city: {type: "
-            "string, maxLength: 20}}"
-        ),
+        "`maximum` is only for numbers. A list of allowed values is called an enumeration.",
     ],
 )
-def definition(world):
+def definition(world: World) -> Iterator[Verdict]:
     crd = world.object("customresourcedefinitions.apiextensions.k8s.io", "banners.example.com", "")
     versions = {version["name"]: version for version in crd["spec"]["versions"]}
-    schema = versions.get("v1", {}).get("schema", {}).get("openAPIV3Schema", {})
-    spec = schema.get("properties", {}).get("spec", {})
-    text = spec.get("properties", {}).get("text", {})
+    spec = dig(versions, "v1", "schema", "openAPIV3Schema", "properties", "spec", default={})
+    text = dig(spec, "properties", "text", default={})
+    style = dig(spec, "properties", "style", default={})
+    required = spec.get("required", [])
     look = "%kubectl explain banner.spec"
     yield expect(
-        text.get("type") == "string" and "text" in spec.get("required", ()),
-        expected="spec.text is a required string",
-        found=f"type: {text.get('type')}, required: {spec.get('required', [])}",
+        text.get("type") == "string" and text.get("maxLength") == 40 and "text" in required,
+        expected="spec.text is a required string of at most 40 characters",
+        found=f"{text}; required: {required}",
         look=look,
     )
     yield expect(
-        text.get("maxLength") == 40,
-        expected="it has at most 40 characters",
-        found=text.get("maxLength", "no limit"),
+        set(map(str, style.get("enum", ()))) == {"loud", "plain"}
+        and style.get("default") == "loud",
+        expected="spec.style has the list of values loud and plain, and is loud by default",
+        found=style or "no such field",
         look=look,
     )
 
@@ -139,27 +135,28 @@ def definition(world):
 @check(
     title="Level 3: the operator reconciles the Banner",
     points=2,
-    cell="level-3",
+    out_of=2,
+    stop=True,
+    cell="level-3-permissions",
     hint=[
-        (
-            "The operator lists Banners and applies ConfigMaps. Applying an object that does not "
-            "exist yet needs the verbs patch and create."
-        ),
-        (
-            "Example of a rule: {apiGroups: [example.com], resources: [shops], verbs: [list]}. "
-            'ConfigMaps are in the API group "". Bind the Role to the ServiceAccount '
-            "banner-operator."
-        ),
+        "Each refusal in the log names a verb and a resource. The next appears once you allow it.",
+        "Creating a ConfigMap and changing it are different requests: read `reconcile`.",
     ],
 )
-def operator(world):
-    configmap = world.object("configmaps", "sale")
-    owners = {owner["uid"] for owner in configmap["metadata"].get("ownerReferences", ())}
-    is_owned = world.object("banners.example.com", "sale")["metadata"]["uid"] in owners
-    text = configmap.get("data", {}).get("text")
-    return expect(
-        is_owned and text == "HALF PRICE",
-        expected="the operator has written the ConfigMap sale, with the text HALF PRICE",
-        found=text if is_owned else "the Banner does not own it",
-        look="%kubectl logs deployment/banner-operator",
+def operator(world: World) -> Iterator[Verdict]:
+    look = "%kubectl logs deployment/banner-operator --tail 3"
+    owner = dig(world.object("configmaps", "sale"), "metadata", "ownerReferences", 0, "uid")
+    yield expect(
+        owner == world.object("banners.example.com", "sale")["metadata"]["uid"],
+        expected="the operator has created the ConfigMap sale",
+        found="the Banner does not own it",
+        look=look,
     )
+
+    def has_new_text() -> Verdict:
+        text = dig(world.object("configmaps", "sale"), "data", "text")
+        expected = f"{10 + world.seed % 40} PERCENT OFF"
+        hint = "Run the cell that changes the Banner after yours."
+        return expect(text == expected, expected=expected, found=text, look=look, hint=hint)
+
+    yield eventually(has_new_text, 15)
