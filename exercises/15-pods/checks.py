@@ -1,169 +1,159 @@
 """The checks of exercise 15."""
 
 import re
+from collections.abc import Iterator
+from typing import Any
+from uuid import uuid4
 
-from labkit.checks import Missing, check, expect
-
-WAITS = "until [ -e /tmp/loaded ]"
-FREEZES = "killall -STOP httpd"
-PAGES = {"group", "hostname", "hosts", "localtime", "nsswitch.conf", "passwd", "resolv.conf"}
-
-
-def state(pod, kind="containerStatuses"):
-    """Return the status of a pod's first container."""
-    statuses = pod.get("status", {}).get(kind)
-    if not statuses:
-        name = pod["metadata"]["name"]
-        raise Missing(f"{name} started", found="not yet", look=f"%kubectl describe pod {name}")
-    return statuses[0]
-
-
-def main(pod):
-    return pod["spec"]["containers"][0]
-
-
-def program(pod):
-    return " ".join((*main(pod).get("command", ()), *main(pod).get("args", ())))
-
-
-def reaches_server(pod, probe):
-    """Return whether a probe addresses the server, which serves /etc on port 80."""
-    if "exec" in probe:
-        command = " ".join(probe["exec"].get("command", ()))
-        is_relevant = re.search(r"wget|\bnc\b|httpd|/proc/|/tmp/loaded", command)
-        return bool(is_relevant) and set(re.findall(r":(\d+)", command)) <= {"80"}
-    target = probe.get("httpGet") or probe.get("tcpSocket") or {}
-    named = {port.get("name"): port["containerPort"] for port in main(pod).get("ports", ())}
-    page = target.get("path", "").partition("?")[0].strip("/")
-    has_page = page in PAGES or f"/etc/{page or 'index.html'}" in program(pod)
-    port = target.get("port")
-    return port is not None and named.get(port, port) == 80 and ("tcpSocket" in probe or has_page)
-
-
-def mounted(container):
-    return {mount["name"] for mount in container.get("volumeMounts", ())}
-
-
-@check(
-    title="Level 1: an init container prepares the page",
-    points=3,
-    out_of=2,
-    cell="level-1",
-    hint=[
-        (
-            "spec.initContainers has the same format as spec.containers. Both containers must "
-            "mount the same emptyDir volume."
-        ),
-        (
-            "Example:\n"
-            "  volumes: [{name: data, emptyDir: {}}]\n"
-            "  initContainers:\n"
-            "    - name: prepare\n"
-            "      image: busybox\n"
-            '      command: [sh, -c, "date > /data/started"]\n'
-            "      volumeMounts: [{name: data, mountPath: /data}]"
-        ),
-    ],
+from labkit.checks import (
+    ExecResult,
+    Missing,
+    Verdict,
+    World,
+    check,
+    dig,
+    eventually,
+    expect,
+    expect_all,
+    expect_output,
+    expect_pod_running,
 )
-def prepared(world):
-    pod = world.pod("shop")
-    before = pod["spec"].get("initContainers") or []
-    yield expect(
-        any(mounted(container) & mounted(main(pod)) for container in before),
-        expected="an init container that shares a volume with web",
-        found="no shared volume" if before else "no init container",
-        look="%kubectl describe pod shop",
+
+READINESS_PAGES = ("/ready", "/", "/hostname", "/orders")
+START_S = 15
+
+
+def wget(world: World, pod: str, *arguments: str) -> ExecResult:
+    return world.pod_exec(pod, ["timeout", "10", "wget", "-qO-", *arguments])
+
+
+def probed_page(container: Any, kind: str, port: int) -> str | None:
+    """Return the path that a probe requests at `port`, "" if it only connects, or else None."""
+    command = " ".join(dig(container, kind, "exec", "command", default=()))
+    if url := re.search(rf":{port}\b(/\w*)?", command):
+        return url[1] or "/"
+    target = dig(container, kind, "httpGet") or dig(container, kind, "tcpSocket")
+    numbers = {entry.get("name"): entry["containerPort"] for entry in container.get("ports", ())}
+    if not target or numbers.get(target["port"], target["port"]) != port:
+        return None
+    return "/" + target["path"].lstrip("/") if "path" in target else ""
+
+
+def seconds_to_fail(probe: Any) -> int:
+    return int(
+        probe.get("initialDelaySeconds", 0) + probe["periodSeconds"] * probe["failureThreshold"]
     )
-    ended = state(pod, "initContainerStatuses")["state"].get("terminated") if before else None
-    page = world.pod_exec("shop", ["timeout", "10", "wget", "-qO-", "http://127.0.0.1/index.html"])
-    yield expect(
-        ended and ended["exitCode"] == 0 and page.exit_code == 0,
-        expected="the init container has completed, and web serves its page",
-        found=page.stderr.strip() or ("no completed init container" if not ended else page.stdout),
-        look="%kubectl exec shop -- wget -qO- http://127.0.0.1",
+
+
+def expect_readiness(container: Any, port: int) -> Verdict:
+    return expect(
+        probed_page(container, "readinessProbe", port) in READINESS_PAGES,
+        expected=f"{container['name']} is not ready while port {port} cannot serve customers",
+        found=container.get("readinessProbe", "no probe for that"),
+        look="shop/README.md",
     )
 
 
 @check(
-    title="Level 2: only the Pod with data is ready",
-    points=4,
+    title="Level 1: menu serves the kitchen's file, and cannot change it",
+    points=3,
     out_of=3,
-    cell="level-2",
+    stop=True,
+    cell="level-1-menu",
     hint=[
-        "A readiness probe decides whether a Pod receives traffic. It never restarts a container.",
-        "kubectl exec POD -- COMMAND runs a command in a Pod.",
+        "Containers share files only through a volume. Which container can put the menu there?",
         (
-            "Example:\n"
-            "      readinessProbe:\n"
-            "        httpGet: {path: /health, port: 8080}\n"
-            "        periodSeconds: 1"
+            "An emptyDir starts empty, and hides what the image has at its mountPath. "
+            "`%kubectl logs menu -c NAME` shows why an init container failed."
         ),
     ],
 )
-def honest(world):
-    early, late = world.pod("early"), world.pod("late")
-    same = all(
-        main(early).get(part) == main(late).get(part)
-        for part in ("command", "args", "readinessProbe", "livenessProbe", "startupProbe")
+def menu(world: World) -> Iterator[Verdict]:
+    spec = world.pod("menu")["spec"]
+    volumes = set()
+    for container in spec.get("initContainers", ()):
+        if container["image"].endswith("menu:1"):
+            volumes |= {mount["name"] for mount in container.get("volumeMounts", ())}
+    mounts = spec["containers"][0].get("volumeMounts", ())
+    shared = [
+        mount
+        for mount in mounts
+        if mount["name"] in volumes and not mount["name"].startswith("kube-api-access")
+    ]
+    if not shared:
+        raise Missing("a volume that menu:1 fills before the server starts", found="none")
+    text = f"Soup for {4 + world.seed % 9} euros"
+    if text in str(spec):
+        raise Missing("the file from menu:1", found="its text is in the manifest")
+    yield eventually(
+        lambda: expect_output(wget(world, "menu", "localhost:8080"), text, weight=2), START_S
     )
-    given = WAITS in program(early)
-    probe = main(early).get("readinessProbe") or main(early).get("startupProbe") or {}
-    works = bool(probe) and (state(late)["ready"] or reaches_server(early, probe))
-    problem = "no probe that can succeed" if same else "two different Pods"
-    yield expect(
-        same and given and works,
-        expected="the given program, and the same working probe in both Pods",
-        found=problem if given else "another program",
-        look="%kubectl get pods early late -o yaml",
+    yield expect_all(
+        shared,
+        lambda mount: mount.get("readOnly"),
+        expected="the server cannot write to the volume",
+        describe=lambda mount: f"{mount['mountPath']} is writable",
     )
-    for pod, expected in ((early, False), (late, True)):
-        name, now = pod["metadata"]["name"], state(pod)
-        yield expect(
-            same
-            and given
-            and works
-            and "running" in now["state"]
-            and now["ready"] == expected
-            and now["restartCount"] == 0,
-            expected=f"{name} runs, {'ready' if expected else 'not ready'}, never restarted",
-            found=f"{'ready' if now['ready'] else 'not ready'}, {now['restartCount']} restarts",
-            look=f"%kubectl describe pod {name}",
-        )
 
 
 @check(
-    title="Level 3: the hung server was restarted",
+    title="Level 2: the kitchen sees the counter's orders",
     points=3,
-    out_of=2,
-    cell="level-3",
+    out_of=3,
+    cell="level-2-till",
     hint=[
-        (
-            "The kubelet restarts a container whose liveness probe fails. A hung server still "
-            "accepts connections, so request a page that exists."
-        ),
-        (
-            "Example:\n"
-            "      livenessProbe:\n"
-            "        httpGet: {path: /health, port: 8080}\n"
-            "        periodSeconds: 1\n"
-            "        failureThreshold: 2"
-        ),
+        "The containers of a Pod share their ports, but not their files. Read both logs.",
+        "shop/README.md says how to choose the port, and where the orders are stored.",
     ],
 )
-def restarted(world):
-    pod = world.pod("sturdy")
-    probe = main(pod).get("livenessProbe") or {}
-    given = FREEZES in program(pod)
-    detects = given and "tcpSocket" not in probe and reaches_server(pod, probe)
-    yield expect(
-        detects,
-        expected="the given program, with a liveness probe that requests one of its pages",
-        found=(probe or "no liveness probe") if given else "another program",
-        look="%kubectl describe pod sturdy",
+def till(world: World) -> Iterator[Verdict]:
+    containers = {entry["name"]: entry for entry in world.pod("till")["spec"]["containers"]}
+    if not {"counter", "kitchen"} <= containers.keys():
+        raise Missing("the containers counter and kitchen", found=", ".join(containers))
+    urls = ("localhost:8080/ready", "localhost:8081/ready")
+    if not eventually(lambda: expect_output(wget(world, "till", *urls)), START_S):
+        raise Missing(
+            "servers on the ports 8080 and 8081",
+            found="at least one does not answer",
+            look="%kubectl logs till --all-containers",
+        )
+    order = f"soup-{uuid4().hex[:6]}"
+    wget(world, "till", "--post-data", order, "localhost:8080/orders")
+    yield expect_output(wget(world, "till", "localhost:8081/orders"), order, weight=2)
+    counter, kitchen = containers["counter"], containers["kitchen"]
+    yield expect_readiness(counter, 8080) and expect_readiness(kitchen, 8081)
+
+
+@check(
+    title="Level 3: archive is restarted only when it hangs",
+    points=4,
+    out_of=4,
+    cell="level-3-archive",
+    hint=[
+        "Each situation has its own kind of probe. Which page still answers during a backup?",
+        "A probe gives up after about periodSeconds times failureThreshold seconds.",
+    ],
+)
+def archive(world: World) -> Iterator[Verdict]:
+    pod = world.pod("archive")
+    container = pod["spec"]["containers"][0]
+    is_running = eventually(lambda: expect_pod_running(world, "archive"), START_S)
+    can_start = probed_page(container, "startupProbe", 8080) in ("", "/health", *READINESS_PAGES)
+    yield is_running and expect(
+        can_start and seconds_to_fail(container["startupProbe"]) >= 300,
+        expected="the server has five minutes to open port 8080",
+        found=container.get("startupProbe", "no probe for that"),
     )
+    yield is_running and expect_readiness(container, 8080)
+    probe = container.get("livenessProbe", "no probe for that")
+    if probed_page(container, "livenessProbe", 8080) != "/health":
+        raise Missing("a probe that fails in a hang, but not in a backup", found=str(probe))
+    if probe["failureThreshold"] < 3 or seconds_to_fail(probe) > 10:
+        raise Missing("more than two failed tests, within ten seconds", found=str(probe))
     yield expect(
-        detects and state(pod)["restartCount"] > 0,
-        expected="a restart because that probe detected the hang",
-        found=f"{state(pod)['restartCount']} restarts",
-        look="%kubectl get pod sturdy",
+        dig(pod, "status", "containerStatuses", 0, "restartCount"),
+        expected="a restart after the hang",
+        found="no restart",
+        hint="Run the cell that makes the server hang.",
+        weight=2,
     )
