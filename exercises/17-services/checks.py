@@ -1,138 +1,126 @@
 """The checks of exercise 17."""
 
-from labkit.checks import check, expect
+from collections.abc import Iterator
+from functools import partial
+
+from labkit.checks import (
+    Missing,
+    Verdict,
+    World,
+    check,
+    dig,
+    eventually,
+    expect,
+    expect_available,
+    expect_in,
+    other_sources,
+)
+
+PAYMENTS_PORT = 9000
+GATEWAY = "http://entrance-nginx"
 
 
-def fetch(world, client, url):
-    """Return the page that a Pod gets from a URL, or the error."""
-    result = world.pod_exec(client, ["timeout", "5", "wget", "-qO-", url])
-    return (result.stdout or result.stderr).strip() or "no response"
-
-
-def behind(world, service):
-    """Return the names of a Service's ready endpoints."""
-    slices = [
-        endpoint_slice
-        for endpoint_slice in world.objects("endpointslices.discovery.k8s.io")
-        if endpoint_slice["metadata"].get("labels", {}).get("kubernetes.io/service-name") == service
-    ]
-    return sorted(
-        end["targetRef"]["name"]
-        for endpoint_slice in slices
-        for end in endpoint_slice.get("endpoints") or ()
-        if end.get("conditions", {}).get("ready") and end.get("targetRef")
-    )
+def expect_page(world: World, arguments: str, text: str, wait_s: float = 5) -> Verdict:
+    """Judge the answers to many requests from the Pod site."""
+    shell = partial(world.pod_exec, "site")
+    hint = f"`%kubectl exec site -- wget -qO- {arguments}` must always print `{text}`."
+    return eventually(lambda: expect_available(shell, arguments, text, hint=hint), wait_s)
 
 
 @check(
-    title="Level 1: the Service party answers",
-    points=4,
+    title="Level 1: the Service films leads only to the site, also from outside",
+    points=2,
     out_of=2,
-    cell="level-1",
+    stop=True,
+    cell="level-1-service",
+    hint=[
+        "Compare the Pods' labels. A selector needs all of its labels to match.",
+        "Only some types of Service have a node port. It is a field beside port and targetPort.",
+    ],
+)
+def service(world: World) -> Iterator[Verdict]:
+    ports = dig(world.object("services", "films"), "spec", "ports", default=())
+    yield expect_page(world, "http://films", "Now showing")
+    node, node_port = world.pod("site")["status"]["hostIP"], 30010 + world.seed % 70
+    has_port = expect_in(
+        node_port, [port.get("nodePort") for port in ports], look="%kubectl get service films"
+    )
+    yield has_port and expect_page(world, f"http://{node}:{node_port}", "Now showing")
+
+
+@check(
+    title="Level 2: the site reaches http://payments",
+    points=2,
+    out_of=2,
+    stop=True,
+    cell="level-2-payments",
     hint=[
         (
-            "If describe service party has no endpoints, compare the selector (get service -o "
-            "wide) with the labels (get pods --show-labels)."
+            "First make the request work with the Service's full name. Does the Service have "
+            "endpoints, and do they have the port from the server's log?"
         ),
         (
-            "targetPort must be the port on which the container listens. kubectl describe pod "
-            "kitchen shows its command."
-        ),
-        (
-            "Example: %kubectl label --overwrite pod web app=shop, and %kubectl patch service "
-            'shop -p "spec: {ports: [{port: 80, targetPort: 3000}]}"'
+            "A short name resolves in the client's namespace. One type of Service is an alias "
+            "for another DNS name, which must be complete."
         ),
     ],
 )
-def party(world):
-    backends = behind(world, "party")
-    yield expect(
-        backends == ["kitchen"],
-        expected="kitchen is the endpoint of the Service party",
-        found=", ".join(backends) or "no endpoints",
-        look="%kubectl describe service party",
-    )
-    page = fetch(world, "guest", "http://party")
-    yield expect(
-        page == "Welcome",
-        expected="guest gets the page of kitchen from http://party",
-        found=page,
-        look="%kubectl exec guest -- wget -qO- http://party",
-    )
+def discovery(world: World) -> Iterator[Verdict]:
+    yield expect_page(world, "http://payments.billing.svc.cluster.local", "Paid", wait_s=2)
+    yield expect_page(world, "http://payments", "Paid")
 
 
 @check(
-    title="Level 2: friend is an alias for grandmother",
+    title="Level 3: only the site may connect to payments",
     points=3,
     out_of=2,
-    cell="level-2",
+    stop=True,
+    cell="level-3-policy",
     hint=[
-        (
-            "A Service of type ExternalName is a DNS alias. The full name of a Service is "
-            "SERVICE.NAMESPACE.svc.cluster.local."
-        ),
-        "Example:\nspec:\n  type: ExternalName\n  externalName: db.prod.svc.cluster.local",
+        "A policy belongs in the namespace of the Pods that it protects, and names their ports.",
+        "A client must match one item of `from`, but every selector of that item.",
     ],
 )
-def friend(world):
-    service = world.object("services", "friend")
-    kind = service["spec"].get("type")
+def policy(world: World) -> Iterator[Verdict]:
+    server, site = world.pod("payments", "billing"), world.pod("site")
+    if not world.objects("networkpolicies.networking.k8s.io", "billing"):
+        raise Missing("a NetworkPolicy for payments", found="none in its namespace")
+    look = "%kubectl -n billing describe networkpolicies"
+    others = other_sources(world, server, PAYMENTS_PORT, [site])
+    is_closed = expect(not others, expected="no other client", found="; ".join(others), look=look)
+    address = dig(server, "status", "podIP")
+    yield is_closed and expect_page(world, f"http://{address}:{PAYMENTS_PORT}", "Paid")
+    open_ports = [port for port in (80, 8080, 8999, 9001) if other_sources(world, server, port, [])]
     yield expect(
-        kind == "ExternalName",
-        expected="a Service of type ExternalName",
-        found=f"type {kind}",
-        look="%kubectl get service friend",
-    )
-    page = fetch(world, "postman", "http://friend")
-    yield expect(
-        page == "Cake",
-        expected="postman gets the page of grandmother from http://friend",
-        found=page,
-        look="%kubectl exec postman -- nslookup -type=cname friend.default.svc.cluster.local",
+        not open_ports,
+        expected="only the server's port is open",
+        found=f"other ports are open too, such as {open_ports}",
+        look=look,
     )
 
 
 @check(
-    title="Level 3: each Service reaches its own Pod",
+    title="Level 4: the Gateway routes by host, header and path",
     points=3,
-    out_of=2,
-    cell="level-3",
+    out_of=3,
+    cell="level-4-route",
     hint=[
         (
-            "Both Pods have the same label house, so select by the other label. A NodePort "
-            "Service opens a port on every node."
+            "Write one rule for each row. A backend has its Service's port, and "
+            "`%kubectl describe httproute cinema` says whether it was found."
         ),
-        (
-            "Example:\n"
-            "spec:\n"
-            "  type: NodePort\n"
-            "  selector: {app: web}\n"
-            "  ports: [{port: 80, targetPort: 8080, nodePort: 30080}]"
-        ),
+        "A filter can replace the path. Among equal paths, a rule with more headers wins.",
     ],
 )
-def bells(world):
-    specs = {service["metadata"]["name"]: service["spec"] for service in world.objects("services")}
-    for name, client, kind, field, number in (
-        ("anna", "bert", "ClusterIP", "port", 80),
-        ("bert", "anna", "NodePort", "nodePort", 30303),
-    ):
-        spec, endpoints = specs.get(name, {}), behind(world, name)
-        ports = [port["port"] for port in spec.get("ports") or () if port.get(field) == number]
-        if not spec:
-            problem = "no such Service"
-        elif spec.get("type") != kind:
-            problem = f"type {spec.get('type')}"
-        elif not ports:
-            problem = f"no {field} {number}"
-        elif endpoints != [name]:
-            problem = f"endpoints: {', '.join(endpoints) or 'none'}"
-        else:
-            page = fetch(world, client, f"http://{name}:{ports[0]}")
-            problem = "" if page == name else page
-        yield expect(
-            not problem,
-            expected=f"a {kind} Service with {field} {number} that answers from {name} only",
-            found=problem or "it answers",
-            look=f"%kubectl describe service {name}",
-        )
+def route(world: World) -> Iterator[Verdict]:
+    world.require_user_ids()
+    spec = world.object("httproutes.gateway.networking.k8s.io", "cinema")["spec"]
+    hosts = spec.get("hostnames", ["every host"])
+    is_one_host = expect(hosts == ["cinema.test"], expected="cinema.test", found=", ".join(hosts))
+    request = f"--header 'Host: cinema.test' {GATEWAY}"
+    serves_site = expect_page(world, f"{request}/hostname", "site", wait_s=20)
+    yield is_one_host and serves_site
+    yield serves_site and expect_page(
+        world, f"--header 'X-Track: preview' {request}/hostname", "preview"
+    )
+    yield expect_page(world, f"{request}/status", "ready")
