@@ -1,145 +1,181 @@
 """The checks of exercise 18."""
 
-from labkit.checks import check, expect
+from collections.abc import Iterator
+from pathlib import PurePosixPath
+from typing import Any
+
+from labkit.checks import (
+    ExecResult,
+    Missing,
+    Verdict,
+    World,
+    check,
+    dig,
+    eventually,
+    expect,
+    expect_equal,
+    expect_output,
+    leaks_in_namespace,
+    parse_quantity,
+)
+
+TOKEN_FILE = "/etc/supplier/token"
 
 
-def is_ready(pod):
-    conditions = pod["status"].get("conditions", ())
-    ready = any(
-        condition["type"] == "Ready" and condition["status"] == "True" for condition in conditions
-    )
-    return ready and "deletionTimestamp" not in pod["metadata"]
+def pod_of(world: World, app: str) -> Any:
+    world.object("deployments.apps", app)
+    pods = world.ready_pods(app)
+    if not pods:
+        look = f"%kubectl describe pods -l app={app}"
+        raise Missing(f"a ready Pod with the label app={app}", found="none", look=look)
+    return pods[0]
 
 
-def is_given(pod, args):
-    """Return whether the Pod's program or probe still contains the given text."""
-    container = pod["spec"]["containers"][0]
-    probe = " ".join(container.get("readinessProbe", {}).get("exec", {}).get("command", ()))
-    return args in " ".join((*container.get("command", ()), *container.get("args", ()), probe))
+def run(world: World, pod: Any, *argv: str) -> ExecResult:
+    return world.pod_exec(pod["metadata"]["name"], ["timeout", "10", *argv])
 
 
-def claims_of(pod, path):
-    """Return the claims that a Pod mounts at a path."""
+def expect_page(world: World, pod: Any, text: str, *arguments: str) -> Verdict:
+    return eventually(lambda: expect_output(run(world, pod, "wget", "-qO-", *arguments), text), 8)
+
+
+def mount_of(pod: Any, path: str) -> dict[str, Any]:
+    """Return the innermost mount that holds a path, with the fields of its volume."""
+    volumes = {volume["name"]: volume for volume in pod["spec"].get("volumes", ())}
     mounts = pod["spec"]["containers"][0].get("volumeMounts", ())
-    names = {mount["name"] for mount in mounts if mount["mountPath"].rstrip("/") == path}
-    volumes = pod["spec"].get("volumes", ())
-    return {
-        volume["persistentVolumeClaim"]["claimName"]
-        for volume in volumes
-        if "persistentVolumeClaim" in volume and volume["name"] in names
-    }
+    for mount in sorted(mounts, key=lambda mount: len(mount["mountPath"]), reverse=True):
+        if PurePosixPath(path).is_relative_to(mount["mountPath"]):
+            return {**mount, **volumes[mount["name"]]}
+    return {}
+
+
+def expect_source(pod: Any, path: str, kind: str, name: str) -> Verdict:
+    """Judge whether a file comes from a ConfigMap or Secret, directly or in a projected volume."""
+    mount = mount_of(pod, path)
+    sources = dig(mount, "projected", "sources", default=[mount])
+    names = [dig(source, kind, "name") or dig(source, kind, "secretName") for source in sources]
+    return expect(
+        name in names,
+        expected=f"{path or 'a file'} from the {kind} {name}",
+        found=mount or "no such mount",
+    )
+
+
+def claim_of_orders(world: World, pod: Any) -> Any:
+    directory = run(world, pod, "printenv", "DATA_DIR").stdout.strip() or "/data"
+    return dig(mount_of(pod, directory), "persistentVolumeClaim", "claimName")
 
 
 @check(
-    title="Level 1: the running Pod sees the new value",
+    title="Level 1: desk gets its page and its notice from the ConfigMap",
+    points=2,
+    out_of=2,
+    cell="level-1-desk",
+    hint=[
+        "A volume hides the whole directory at its mountPath, unless the mount picks one file.",
+        "Variables and single-file mounts are never updated. A volume can be mounted twice.",
+    ],
+)
+def settings(world: World) -> Iterator[Verdict]:
+    pod = pod_of(world, "desk")
+    yield expect_source(pod, "/app/index.html", "configMap", "desk") and expect_page(
+        world, pod, "Welcome to the library", "--header", "Accept: text/html", "localhost:8080"
+    )
+    notice = dig(world.object("configmaps", "desk"), "data", "notice", default="").strip()
+    if not notice:
+        raise Missing("the key notice in the ConfigMap desk", found="it is missing or empty")
+    path = run(world, pod, "printenv", "MESSAGE_FILE").stdout.strip()
+    if mount_of(pod, path).get("subPath"):
+        raise Missing("a notice that follows the ConfigMap", found="a mount that is never updated")
+    is_mounted = expect_source(pod, path, "configMap", "desk")
+    yield is_mounted and expect_page(world, pod, notice, "localhost:8080")
+
+
+@check(
+    title="Level 1: desk gets one key of the Secret, and only as a file",
+    points=2,
+    out_of=2,
+    stop=True,
+    cell="level-1-desk",
+    hint=[
+        "By default, a Secret's volume has one file for each key, with the key's name.",
+        "Read `%kubectl explain pod.spec.volumes.secret.items`.",
+    ],
+)
+def secret(world: World) -> Iterator[Verdict]:
+    pod, token = pod_of(world, "desk"), f"supplier-token-{1000 + world.seed % 9000}"
+    keys = set(dig(world.object("secrets", "accounts"), "data", default={}))
+    yield (
+        expect_equal(keys, {"bank", "supplier"}, hint="Do not change the Secret.")
+        and expect_source(pod, TOKEN_FILE, "secret", "accounts")
+        and expect_output(run(world, pod, "cat", TOKEN_FILE), token)
+    )
+    leaks = leaks_in_namespace(world, token)
+    variables = run(world, pod, "printenv").stdout
+    if token in variables or "for-the-treasurer" in variables:
+        leaks.append("a variable has a value of the Secret")
+    paths = [mount["mountPath"] for mount in pod["spec"]["containers"][0]["volumeMounts"]]
+    if run(world, pod, "grep", "-rls", "for-the-treasurer", *paths).stdout:
+        leaks.append("a file has the key bank")
+    yield expect(not leaks, expected="nothing else from the Secret", found="; ".join(leaks))
+
+
+@check(
+    title="Level 2: the loans have moved to a claim",
     points=3,
     out_of=2,
-    cell="level-1",
+    cell="level-2-loans",
     hint=[
-        (
-            "The events in kubectl describe pod porter name the missing ConfigMap. After a "
-            "change, the kubelet updates the mounted file within seconds."
-        ),
-        (
-            "Example: %kubectl create configmap app --from-literal color=red, and later %kubectl "
-            'patch configmap app -p "data: {color: blue}"'
-        ),
+        "The emptyDir is deleted when you apply a new template. What must you do before that?",
+        "Part 3 of the chapter has a strategy for the update, and a group for the volume.",
     ],
 )
-def hours(world):
-    data = world.object("configmaps", "rules").get("data") or {}
-    yield expect(
-        data.get("hours", "").strip() == "10-22",
-        expected="the ConfigMap rules has the new hours",
-        found=f"hours: {data.get('hours', 'missing')}",
-        look="%kubectl get configmap rules -o yaml",
-    )
-    porter = world.pod("porter")
-    state = (porter["status"].get("containerStatuses") or [{}])[0]
-    yield expect(
-        is_ready(porter) and is_given(porter, "10-22") and state.get("restartCount") == 0,
-        expected="porter has seen both values, without a restart",
-        found="it is not ready" if not is_ready(porter) else "it was restarted or changed",
-        look="%kubectl exec porter -- head /tmp/first /rules/hours",
+def loans(world: World) -> Iterator[Verdict]:
+    pod = pod_of(world, "loans")
+    name = claim_of_orders(world, pod)
+    if not name:
+        raise Missing("the orders are stored in a claim", found="they are not")
+    size = world.object("persistentvolumeclaims", name)["spec"]["resources"]["requests"]["storage"]
+    yield expect_page(world, pod, f"book-{100 + world.seed % 900}", "localhost:8080/orders")
+    spec = world.object("deployments.apps", "loans")["spec"]
+    yield (
+        expect(parse_quantity(size) >= parse_quantity("20Mi"), expected="20Mi or more", found=size)
+        and expect(
+            spec["replicas"] == 1 and spec["strategy"]["type"] == "Recreate",
+            expected="one Pod, which has stopped before the next one starts",
+            found=f"{spec['replicas']}, with the strategy {spec['strategy']['type']}",
+        )
+        and expect(
+            dig(pod, "spec", "securityContext", "fsGroup") is not None,
+            expected="a group of the Pod may write to a new disk",
+            found="the Pod names no group for its volumes",
+        )
     )
 
 
 @check(
-    title="Level 2: the catalogue survives the replacement of its Pod",
-    points=4,
-    out_of=2,
-    cell="level-2",
-    hint=[
-        (
-            "An emptyDir is deleted with its Pod; a claim is not. The Deployment replaces a Pod "
-            "that you delete."
-        ),
-        (
-            "Example of a claim spec: {accessModes: [ReadWriteOnce], resources: {requests: "
-            "{storage: 1Gi}}}. In the Pod: volumes: [{name: data, persistentVolumeClaim: "
-            "{claimName: data}}]"
-        ),
-    ],
-)
-def catalogue(world):
-    claim = world.object("persistentvolumeclaims", "shelf")
-    phase = claim.get("status", {}).get("phase")
-    pods = [
-        pod
-        for pod in world.objects("pods")
-        if pod["metadata"].get("labels", {}).get("app") == "library"
-        and "shelf" in claims_of(pod, "/shelf")
-    ]
-    yield expect(
-        phase == "Bound" and pods,
-        expected="the claim shelf is bound, and mounted at /shelf",
-        found=f"the claim is {phase}, and {'a pod' if pods else 'no pod'} mounts it there",
-        look="%kubectl get pvc,pods",
-    )
-    yield expect(
-        any(is_ready(pod) and is_given(pod, "sort -u /shelf/catalogue") for pod in pods),
-        expected="two Pods have written to the same catalogue",
-        found="no ready Pod with the given probe",
-        look="%kubectl exec deployment/library -- cat /shelf/catalogue",
-    )
-
-
-@check(
-    title="Level 3: each replica has its own claim and DNS name",
+    title="Level 3: each branch has its own claim and DNS name",
     points=3,
-    out_of=2,
-    cell="level-3",
+    out_of=3,
+    cell="level-3-branches",
     hint=[
-        (
-            "Pods get DNS names from a headless Service (clusterIP: None), which the StatefulSet "
-            "names in serviceName."
-        ),
-        (
-            "Example, in the spec of a StatefulSet:\n"
-            "  serviceName: db\n"
-            "  volumeClaimTemplates:\n"
-            "    - metadata: {name: data}\n"
-            "      spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}"
-        ),
+        "A StatefulSet uses an existing claim if that has the name which it would choose itself.",
+        "The DNS names come from the headless Service in serviceName. MESSAGE is the answer to /.",
     ],
 )
-def branches(world):
-    claims = {
-        pod["metadata"]["name"]: claims_of(pod, "/books")
-        for pod in world.objects("pods")
-        if is_ready(pod)
-    }
-    yield expect(
-        all(claims.get(f"branch-{n}") == {f"books-branch-{n}"} for n in (0, 1)),
-        expected="branch-0 and branch-1 are ready, each with its own claim mounted at /books",
-        found={name: sorted(claims[name]) for name in claims if name.startswith("branch")}
-        or "neither is ready",
-        look="%kubectl get pods,pvc",
+def branches(world: World) -> Iterator[Verdict]:
+    policy = world.object("statefulsets.apps", "branch")["spec"]["podManagementPolicy"]
+    first, second = world.pod("branch-0"), world.pod("branch-1")
+    yield expect_equal(
+        [claim_of_orders(world, first), claim_of_orders(world, second)],
+        ["shelves-branch-0", "shelves-branch-1"],
+        look="%kubectl get pvc",
     )
-    courier = world.pod("courier")
+    reaches_first = expect_page(world, second, "branch-0", "http://branch-0.branches:8080")
+    yield reaches_first and expect_page(world, first, "branch-1", "http://branch-1.branches:8080")
     yield expect(
-        is_ready(courier) and is_given(courier, "http://branch-1.branch"),
-        expected="courier has reached branch-1 by its DNS name",
-        found="it is not ready, or was changed",
-        look="%kubectl exec courier -- nslookup branch-1.branch.default.svc.cluster.local",
+        policy == "Parallel",
+        expected="the replicas start independently",
+        found="each waits for the one before it",
+        look="%kubectl explain statefulset.spec",
     )
