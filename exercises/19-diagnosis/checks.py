@@ -1,144 +1,129 @@
 """The checks of exercise 19."""
 
-from labkit.checks import check, expect
+from typing import Any
 
-
-def pod_spec(deployment):
-    return deployment["spec"]["template"]["spec"]
-
-
-def command_line(deployment):
-    """Return the command and arguments of the first container."""
-    container = pod_spec(deployment)["containers"][0]
-    return " ".join((*container.get("command", ()), *container.get("args", ())))
-
-
-def serves(world, name, is_given):
-    """Judge whether a Deployment is rolled out, and `is_given` accepts its changes."""
-    deployment = world.object("deployments.apps", name)
-    expected, status = deployment["spec"]["replicas"], deployment.get("status", {})
-    available = status.get("availableReplicas", 0)
-    return expect(
-        is_given(deployment)
-        and available == status.get("updatedReplicas") == status.get("replicas") == expected > 0,
-        expected=f"all Pods of {name} are up to date and available",
-        found=f"{available} of {expected}"
-        if is_given(deployment)
-        else "a part that had to stay was changed or removed",
-        look=f"%kubectl get pods -l app={name}",
-    )
-
-
-@check(
-    title="The Pods of cinema start",
-    points=2,
-    cell="cinema",
-    hint=[
-        (
-            "Read STATUS in kubectl get pods -l app=cinema, and the events in kubectl describe. "
-            "Check the spelling of the image."
-        ),
-        "Example: %kubectl set image deployment/web server=nginx",
-    ],
+from labkit.checks import (
+    Missing,
+    Verdict,
+    World,
+    check,
+    dig,
+    expect,
+    expect_output,
+    parse_quantity,
+    selector_matches,
 )
-def cinema(world):
-    return serves(world, "cinema", lambda deployment: "sleep 1d" in command_line(deployment))
 
 
-@check(
-    title="The container of station stays up",
-    points=2,
-    cell="station",
-    hint=[
-        (
-            "kubectl logs deployment/station shows why it exits. Its environment comes from a "
-            "ConfigMap."
-        ),
-        (
-            'Example: %kubectl patch configmap web -p "data: {MODE: fast}", then %kubectl '
-            "rollout restart deployment/web"
-        ),
-    ],
-)
-def station(world):
-    return serves(
-        world, "station", lambda deployment: "= winter || exit 1" in command_line(deployment)
-    )
-
-
-@check(
-    title="The Pod of hospital is scheduled",
-    points=2,
-    cell="hospital",
-    hint=[
-        (
-            "The events in kubectl describe pod -l app=hospital say why no node fits. Compare "
-            "its nodeSelector with the node labels."
-        ),
-        "Example: %kubectl label node kube-1 disk=ssd",
-    ],
-)
-def hospital(world):
-    expected = {"power": "emergency"}
-    return serves(
-        world, "hospital", lambda deployment: pod_spec(deployment).get("nodeSelector") == expected
-    )
-
-
-@check(
-    title="The Pods of school are ready",
-    points=2,
-    cell="school",
-    hint=[
-        (
-            "kubectl describe pod -l app=school shows which port the probe tries, and on which "
-            "port the server listens."
-        ),
-        (
-            'Example: %kubectl patch deployment web -p "spec: {template: {spec: {containers: '
-            '[{name: server, readinessProbe: {httpGet: {port: 3000}}}]}}}"'
-        ),
-    ],
-)
-def school(world):
-    def is_given(deployment):
-        probe = pod_spec(deployment)["containers"][0].get("readinessProbe", {})
-        probes_server = probe.keys() & {"httpGet", "tcpSocket"} or "8000" in str(probe.get("exec"))
-        return "httpd -f -p 8000" in command_line(deployment) and probes_server
-
-    return serves(world, "school", is_given)
-
-
-@check(
-    title="The Service library answers",
-    points=2,
-    cell="library",
-    hint=[
-        (
-            "If describe service library has no endpoints, compare the selector (get service -o "
-            "wide) with the labels (get pods --show-labels)."
-        ),
-        'Example: %kubectl patch service web -p "spec: {selector: {tier: front}}"',
-    ],
-)
-def library(world):
-    behind = [
-        end["targetRef"]["name"]
-        for endpoint_slice in world.objects("endpointslices.discovery.k8s.io")
-        if endpoint_slice["metadata"].get("labels", {}).get("kubernetes.io/service-name")
-        == "library"
-        for end in endpoint_slice.get("endpoints") or ()
-        if end.get("conditions", {}).get("ready") and end.get("targetRef")
-    ]
-    problem = f"endpoints: {', '.join(behind) or 'none'}"
-    if behind and all(name.startswith("library-") for name in behind):
-        page = world.pod_exec(
-            behind[0], ["timeout", "5", "wget", "-qO-", "http://library/hostname"]
+def repaired_pod(world: World, name: str) -> Any:
+    """Return a Pod of a Deployment, if that is rolled out and still has a readiness probe."""
+    deployment, pods = world.object("deployments.apps", name), world.ready_pods(name)
+    desired, status = deployment["spec"]["replicas"], deployment.get("status", {})
+    if not len(pods) == status.get("updatedReplicas") == status.get("replicas") == desired > 0:
+        raise Missing(
+            f"{name} has Pods, and all are up to date and ready",
+            found=f"{len(pods)} of {status.get('replicas', 0)} are ready",
+            look=f"%kubectl get pods -l app={name}",
         )
-        problem = (page.stderr.strip() or "no response") if page.exit_code else ""
+    if not dig(pods[0], "spec", "containers", 0, "readinessProbe"):
+        raise Missing("a readiness probe", found="it was removed")
+    return pods[0]
+
+
+def expect_page(world: World, pod: Any, text: str = "") -> Verdict:
+    """Judge the page at the Pod's own address, which other Pods would use."""
+    argv = ["timeout", "10", "wget", "-qO-", f"http://{pod['status']['podIP']}:8080"]
+    return expect_output(world.pod_exec(pod["metadata"]["name"], argv), text)
+
+
+@check(
+    title="cinema shows its film",
+    points=2,
+    cell="repair-cinema",
+    hint=[
+        "A container that never started has no log. Read the Pod's events, and list what exists.",
+        "A ready Pod can still fail. Request its page, read its log, and list the mounted files.",
+    ],
+)
+def cinema(world: World) -> Verdict:
+    film = f"Metropolis, on screen {1 + world.seed % 9}"
+    return expect_page(world, repaired_pod(world, "cinema"), film)
+
+
+@check(
+    title="station shows its timetable",
+    points=2,
+    cell="repair-station",
+    hint=[
+        "The end of the log names the value that the program rejects. Where does it come from?",
+        "A ConfigMap's values are text, so quote a number. Variables are read only at the start.",
+    ],
+)
+def station(world: World) -> Verdict:
+    pod = repaired_pod(world, "station")
+    delay = world.pod_exec(pod["metadata"]["name"], ["printenv", "DELAY"]).stdout.strip()
+    has_delay = expect(delay.strip("0") == ".1", expected="a delay of 0.1 s", found=delay or "none")
+    return has_delay and expect_page(world, pod, "winter timetable")
+
+
+@check(
+    title="hospital runs with emergency power and its memory",
+    points=2,
+    cell="repair-hospital",
+    hint=[
+        "The Pod's events say why no node fits. Is the Pod wrong, or the node?",
+        "The scheduler reports one reason for each node. Read the events again after a repair.",
+    ],
+)
+def hospital(world: World) -> Verdict:
+    spec = repaired_pod(world, "hospital")["spec"]
+    if dig(spec, "nodeSelector", "power") != "emergency":
+        raise Missing("the node selector for emergency power", found="it was changed or removed")
+    memory = dig(spec, "containers", 0, "resources", "requests", "memory", default="0")
     return expect(
-        not problem,
-        expected="the Service library answers from the Pods of library",
-        found=problem or "it answers",
-        look="%kubectl describe service library",
+        parse_quantity(memory) >= parse_quantity("48Mi"),
+        expected="at least 48Mi of memory are reserved",
+        found=memory,
+    )
+
+
+@check(
+    title="school is ready and reachable",
+    points=2,
+    cell="repair-school",
+    hint=[
+        "The events show where the probe connects. The log shows where the server listens.",
+        "The ports agree, so compare the addresses. Who can connect to a loopback address?",
+    ],
+)
+def school(world: World) -> Verdict:
+    return expect_page(world, repaired_pod(world, "school"))
+
+
+@check(
+    title="library allows an eviction, but keeps a Pod",
+    points=2,
+    cell="repair-library",
+    wait_s=2,
+    hint=[
+        "Which object can refuse an eviction? Read its column ALLOWED DISRUPTIONS.",
+        "How many Pods does it take, if one may go and one must stay?",
+    ],
+)
+def library(world: World) -> Verdict:
+    labels = repaired_pod(world, "library")["metadata"]["labels"]
+    budgets = [
+        budget
+        for budget in world.objects("poddisruptionbudgets.policy")
+        if "selector" in budget["spec"] and selector_matches(budget["spec"]["selector"], labels)
+    ]
+    # The API server refuses to evict a Pod that has several budgets.
+    if len(budgets) != 1:
+        raise Missing("exactly one budget for library", found=str(len(budgets)))
+    allowed = dig(budgets[0], "status", "disruptionsAllowed", default=0)
+    required = dig(budgets[0], "status", "desiredHealthy", default=0)
+    return expect(
+        allowed >= 1 and required >= 1,
+        expected="at least one Pod may be evicted, and at least one must stay",
+        found=f"{allowed} may be evicted, and {required} must stay",
     )
