@@ -1,14 +1,24 @@
 """The checks of exercise 21."""
 
-from labkit.checks import Permission, check, expect, permissions_of
+from collections.abc import Iterable, Iterator
+from typing import Any
 
-NEEDED = {
-    Permission("reports", "", "pods", "list"),
-    Permission("reports", "", "configmaps", "get", "settings"),
-}
+from labkit.checks import (
+    Missing,
+    Permission,
+    Verdict,
+    World,
+    check,
+    dig,
+    expect,
+    expect_output,
+    permissions_of,
+)
+
+WGET = ("timeout", "10", "wget", "-qO-")
 
 
-def describe(permissions):
+def describe(permissions: Iterable[Permission]) -> list[str]:
     return sorted(map(str, permissions))
 
 
@@ -16,35 +26,33 @@ def describe(permissions):
     title="Level 1: reporter has only the permissions that it needs",
     points=3,
     out_of=3,
-    cell="level-1",
+    cell="level-1-roles",
     hint=[
-        (
-            "You need a ServiceAccount, a Role and a RoleBinding, and the Deployment must name the "
-            "ServiceAccount. A rule with resourceNames applies to those objects only."
-        ),
-        (
-            "Example: %kubectl create role one --verb get --resource secrets --resource-name key, "
-            "%kubectl create rolebinding one --role one --serviceaccount default:app, and "
-            "%kubectl set serviceaccount deployment shop app"
-        ),
+        "A Role and its binding belong in the namespace where the permission applies.",
+        "Deployments are not in the core API group. A rule can name single objects.",
     ],
 )
-def rbac(world):
+def rbac(world: World) -> Iterator[Verdict]:
+    settings = f"settings-{1 + world.seed % 99}"
+    needed = {
+        Permission("default", "apps", "deployments", "list"),
+        Permission("reports", "", "configmaps", "get", settings),
+    }
     look = "%kubectl -n reports auth can-i --list --as system:serviceaccount:reports:"
     pods = world.ready_pods("reporter", "reports")
     accounts = {pod["spec"].get("serviceAccountName") for pod in pods}
     granted = permissions_of(world, "reporter", "reports")
-    missing = [need for need in NEEDED if not any(have.covers(need) for have in granted)]
+    missing = [need for need in needed if not any(have.covers(need) for have in granted)]
     yield expect(
         accounts == {"reporter"} and not missing,
-        expected="the Pod runs as reporter, which may list Pods and get the ConfigMap settings",
+        expected=f"the Pod runs as reporter, which may list Deployments and get {settings}",
         found=f"it may not {describe(missing)[0]}" if missing else "no ready Pod uses reporter",
         look=f"{look}reporter",
     )
     yield expect(
-        granted and granted <= NEEDED,
+        granted and granted <= needed,
         expected="reporter may do nothing else",
-        found=describe(granted - NEEDED)[:3] or "it has no permissions yet",
+        found=describe(granted - needed)[:3] or "it has no permissions yet",
         look=f"{look}reporter",
     )
     remaining = permissions_of(world, "default", "reports")
@@ -57,29 +65,26 @@ def rbac(world):
 
 
 @check(
-    title="Level 2: kiosk is confined and serves its page",
+    title="Level 2: kiosk is confined and takes orders",
     points=4,
     out_of=4,
-    cell="level-2",
+    cell="level-2-kiosk",
     hint=[
-        (
-            "The Pod hardened in part 3 has all these settings. If the new Pod crashes, read its "
-            "log: the program needs one writable directory."
-        ),
-        (
-            "Example, in a container: securityContext: {runAsUser: 1000, readOnlyRootFilesystem: "
-            "true, allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}. Mount an "
-            "emptyDir at /tmp, and set automountServiceAccountToken: false in the Pod's spec."
-        ),
+        "Some of these settings belong to the Pod, and some to its container: see part 3.",
+        "If an order fails, read the log. A volume is writable even if the root filesystem is not.",
     ],
 )
-def confinement(world):
+def confinement(world: World) -> Iterator[Verdict]:
     world.require_user_ids()
     names = [pod["metadata"]["name"] for pod in world.ready_pods("kiosk", "default")]
+    if not names:
+        raise Missing("a ready Pod of kiosk", found="none", look="%kubectl get pods")
+    order = world.pod_exec(names[0], [*WGET, "--post-data", "tea", "localhost:8080/orders"])
+    if order.exit_code:
+        look = "%kubectl logs deployment/kiosk"
+        raise Missing("kiosk takes an order", found=order.output.strip(), look=look)
     tests = {
-        "it serves its page as a non-root user": (
-            "! grep -q '^Uid:.0' /proc/1/status && wget -qO- 127.0.0.1:8080 | grep -q open"
-        ),
+        "it runs as a non-root user": "! grep -q '^Uid:.0' /proc/1/status",
         "it has no capabilities and cannot gain privileges": (
             "grep -q '^CapBnd:.0*$' /proc/1/status && grep -q '^NoNewPrivs:.1' /proc/1/status"
         ),
@@ -89,19 +94,19 @@ def confinement(world):
     for expected, script in tests.items():
         failed = [name for name in names if world.pod_exec(name, ["sh", "-c", script]).exit_code]
         yield expect(
-            names and not failed,
+            not failed,
             expected=expected,
-            found=f"not so in {failed[0]}" if failed else "kiosk has no ready Pod",
+            found=f"not so in {', '.join(failed)}",
             look="%kubectl describe pods -l app=kiosk",
         )
 
 
-def is_restricted(pod):
+def is_restricted(pod: Any) -> bool:
     """Return whether a Pod has the settings that the restricted standard found missing."""
     spec = pod["spec"]
     contexts = [
         (spec.get("securityContext") or {}) | (container.get("securityContext") or {})
-        for container in spec["containers"]
+        for container in (*spec.get("initContainers", ()), *spec["containers"])
     ]
     return not spec.get("hostPID") and all(
         context.get("runAsNonRoot")
@@ -115,24 +120,24 @@ def is_restricted(pod):
 @check(
     title="Level 3: teller runs in the restricted namespace",
     points=3,
-    cell="level-3",
+    cell="level-3-teller",
     hint=[
-        "The events in kubectl -n bank describe replicasets list every violation.",
-        (
-            "Remove hostPID. Set runAsNonRoot, runAsUser and seccompProfile: {type: "
-            "RuntimeDefault} for the Pod, and allowPrivilegeEscalation and capabilities for the "
-            "container."
-        ),
+        "The events in `%kubectl -n bank describe replicasets` list every violation.",
+        "The standard applies to every container of the Pod. Which user does each image have?",
     ],
 )
-def admission(world):
+def admission(world: World) -> Verdict:
     world.require_user_ids()
     labels = world.object("namespaces", "bank", "")["metadata"].get("labels", {})
     level = labels.get("pod-security.kubernetes.io/enforce", "nothing")
     pods = [pod for pod in world.ready_pods("teller", "bank") if is_restricted(pod)]
-    return expect(
-        level == "restricted" and pods,
-        expected="bank enforces restricted, and a ready Pod of teller meets that standard",
-        found=f"bank enforces {level}, and has {len(pods)} such Pods",
-        look="%kubectl -n bank describe replicasets",
-    )
+    if level != "restricted" or not pods:
+        raise Missing(
+            "bank enforces restricted, and a ready Pod of teller meets that standard",
+            found=f"bank enforces {level}, and has {len(pods)} such Pods",
+            look="%kubectl -n bank describe replicasets",
+        )
+    if not dig(pods[0], "spec", "initContainers"):
+        raise Missing("the init container fetch", found="it was removed")
+    page = world.pod_exec(pods[0]["metadata"]["name"], [*WGET, "localhost:8080"], "bank")
+    return expect_output(page, "2 percent")
