@@ -1,67 +1,62 @@
 """The checks of exercise 22."""
 
-from labkit.checks import check, expect, parse_quantity
+from collections.abc import Iterator, Sequence
+from typing import Any
 
-BUDGET = {"requests.cpu": "400m", "requests.memory": "128Mi"}
+from labkit.checks import (
+    Missing,
+    Verdict,
+    World,
+    check,
+    dig,
+    eventually,
+    expect,
+    expect_all,
+    expect_equal,
+    parse_quantity,
+)
 
 
-def requests(pod, resource):
-    """Return the request of each container of a Pod, with 0 for none."""
-    return [
-        parse_quantity(container.get("resources", {}).get("requests", {}).get(resource, "0"))
-        for container in pod["spec"]["containers"]
-    ]
+def request_of(pod: Any, resource: str) -> Any:
+    return dig(pod, "spec", "containers", 0, "resources", "requests", resource, default="0")
 
 
 @check(
     title="Level 1: api fits into its quota",
     points=3,
     out_of=3,
-    cell="level-1",
+    cell="level-1-resources",
     hint=[
-        (
-            "kubectl -n team describe replicasets says what the quota demands. Divide the quota by "
-            "four. In a Guaranteed Pod, the requests for CPU and memory equal the limits."
-        ),
-        "Example: %kubectl set resources deployment shop --limits cpu=250m,memory=64Mi",
+        "`%kubectl -n team describe replicasets` says what the quota demands.",
+        "The class depends on how requests and limits compare. How many Pods share the quota?",
     ],
 )
-def quota(world):
-    is_unchanged = world.object("resourcequotas", "budget", "team")["spec"] == {"hard": BUDGET}
+def quota(world: World) -> Iterator[Verdict]:
+    budget = {"requests.cpu": "600m", "requests.memory": f"{200 + 20 * (world.seed % 10)}Mi"}
+    if world.object("resourcequotas", "budget", "team")["spec"] != {"hard": budget}:
+        raise Missing("the given quota", found="it was changed")
     pods = world.ready_pods("api", "team")
-    is_running = is_unchanged and len(pods) >= 3
-    actual = f"{len(pods)} ready Pods" if is_unchanged else "the quota was changed"
-    yield expect(
-        is_running,
-        expected="api has three ready Pods, within the given quota",
-        found=actual,
-        look="%kubectl -n team describe replicasets",
-    )
+    if len(pods) < 3:
+        look = "%kubectl -n team describe replicasets"
+        raise Missing("three ready Pods of api", found=str(len(pods)), look=look)
     classes = {pod["status"].get("qosClass") for pod in pods}
-    yield expect(
-        is_running and classes == {"Guaranteed"},
-        expected="their QoS class is Guaranteed",
-        found=sorted(classes) if is_running else actual,
-        look="%kubectl -n team describe pods",
-    )
-    has_room = all(
-        0 < 4 * sum(requests(pod, name)) <= parse_quantity(BUDGET[f"requests.{name}"])
-        for pod in pods
-        for name in ("cpu", "memory")
-    )
-    yield expect(
-        is_running and has_room,
-        expected="the quota has room for a fourth Pod",
-        found="it has not" if is_running else actual,
-        look="%kubectl -n team describe resourcequota",
-    )
+    yield expect_equal(classes, {"Guaranteed"}, look="%kubectl -n team describe pods")
+    for resource in ("cpu", "memory"):
+        total = parse_quantity(budget[f"requests.{resource}"])
+        yield expect_all(
+            [float(4 * parse_quantity(request_of(pod, resource)) / total) for pod in pods],
+            lambda share: 0.9 <= share <= 1,
+            expected=f"four Pods request 90% to 100% of the quota for {resource}",
+            describe=lambda share: f"{share:.0%}",
+            look="%kubectl -n team describe resourcequota",
+        )
 
 
-def satisfies(labels, expression):
+def satisfies(labels: dict[str, str], expression: Any) -> bool:
     value, values = labels.get(expression["key"]), expression.get("values", ())
     if expression["operator"] in ("Gt", "Lt"):
         sign = 1 if expression["operator"] == "Gt" else -1
-        return (value or "").isdecimal() and sign * (int(value) - int(values[0])) > 0
+        return value is not None and value.isdecimal() and sign * (int(value) - int(values[0])) > 0
     return {
         "In": value in values,
         "NotIn": value not in values,
@@ -70,7 +65,7 @@ def satisfies(labels, expression):
     }.get(expression["operator"], False)
 
 
-def selects(spec, node):
+def selects(spec: Any, node: Any) -> bool:
     """Return whether a Pod's node selector and required node affinity allow a node."""
     labels = node["metadata"].get("labels", {})
     affinity = spec.get("affinity", {}).get("nodeAffinity", {})
@@ -83,8 +78,8 @@ def selects(spec, node):
     )
 
 
-def tolerates(toleration, taint):
-    return (
+def tolerates(toleration: Any, taint: Any) -> bool:
+    return bool(
         toleration.get("key", taint["key"]) == taint["key"]
         and toleration.get("effect", taint["effect"]) == taint["effect"]
         and (
@@ -93,97 +88,102 @@ def tolerates(toleration, taint):
     )
 
 
-def intolerance(tolerations, taints):
+def intolerance(tolerations: Sequence[Any], taints: Sequence[Any]) -> str:
     """Return why a Pod cannot stay on a node with these taints, or "" if it can."""
     for taint in taints:
         # The first toleration that matches decides when a Pod is evicted.
         toleration = next((entry for entry in tolerations if tolerates(entry, taint)), None)
         if toleration is None:
-            return "batch does not tolerate it"
+            return "payroll does not tolerate it"
         if taint["effect"] == "NoExecute" and "tolerationSeconds" in toleration:
-            return f"batch tolerates it for only {toleration['tolerationSeconds']} seconds"
+            return f"payroll tolerates it for only {toleration['tolerationSeconds']} seconds"
     return "" if taints else "it has no such taint"
 
 
 @check(
-    title="Level 2: kube-2 is dedicated to batch",
+    title="Level 2: kube-2 is dedicated to payroll",
     points=4,
     out_of=2,
-    cell="level-2",
+    cell="level-2-payroll",
     hint=[
-        (
-            "A taint keeps other Pods away. batch needs a toleration for it, and also a node "
-            "selector or node affinity. kubectl get nodes --show-labels lists the labels."
-        ),
-        (
-            "Example: %kubectl taint node kube-3 team=red:NoSchedule. In the Pod's spec: "
-            "tolerations: [{key: team, value: red, effect: NoSchedule}] and nodeSelector: "
-            "{kubernetes.io/hostname: kube-3}"
-        ),
+        "A taint keeps other Pods away, and a toleration lets yours in. What sends them there?",
+        "Both fields go beside `containers`. `%kubectl get nodes --show-labels` lists the labels.",
     ],
 )
-def placement(world):
+def placement(world: World) -> Iterator[Verdict]:
     taints = [
         taint
         for taint in world.object("nodes", "kube-2", "")["spec"].get("taints", ())
         if taint["key"] == "dedicated" and taint["effect"] != "PreferNoSchedule"
     ]
-    spec = world.object("deployments.apps", "batch")["spec"]["template"]["spec"]
+    spec = world.object("deployments.apps", "payroll")["spec"]["template"]["spec"]
     problem = intolerance(spec.get("tolerations", ()), taints)
     yield expect(
         not problem,
-        expected="kube-2 has a taint that keeps other Pods away, and batch tolerates it",
+        expected="kube-2 has a taint that keeps other Pods away, and payroll tolerates it",
         found=problem,
         look="%kubectl describe node kube-2",
     )
     allowed = [
         node["metadata"]["name"] for node in world.objects("nodes", "") if selects(spec, node)
     ]
-    used = [pod["spec"]["nodeName"] for pod in world.ready_pods("batch")]
+    used = [pod["spec"]["nodeName"] for pod in world.ready_pods("payroll")]
     yield expect(
         allowed == ["kube-2"] and len(used) >= 2 and set(used) == {"kube-2"},
-        expected="batch selects only kube-2, and both Pods run there",
+        expected="payroll selects only kube-2, and both Pods run there",
         found=f"it selects {allowed}, and runs on {used}",
-        look="%kubectl get pods -l app=batch -o wide",
+        look="%kubectl get pods -l app=payroll -o wide",
     )
 
 
 @check(
-    title="Level 3: an autoscaler controls cruncher",
+    title="Level 3: an autoscaler controls search",
     points=3,
-    out_of=2,
-    cell="level-3",
+    out_of=3,
+    cell="level-3-autoscaler",
     hint=[
-        "Utilization is a percentage of the request, so the container needs a CPU request.",
-        (
-            "Example: %kubectl set resources deployment shop --requests cpu=100m, and %kubectl "
-            "autoscale deployment shop --cpu 80% --min 1 --max 5"
-        ),
+        "Utilization is the usage as a percentage of the request.",
+        "`kubectl autoscale` has no flag for the behavior. Patch the object, or write a manifest.",
     ],
 )
-def autoscaling(world):
+def autoscaling(world: World) -> Iterator[Verdict]:
     specs = [
         scaler["spec"]
         for scaler in world.objects("horizontalpodautoscalers.autoscaling")
         if scaler["spec"]["scaleTargetRef"]["kind"] == "Deployment"
-        and scaler["spec"]["scaleTargetRef"]["name"] == "cruncher"
+        and scaler["spec"]["scaleTargetRef"]["name"] == "search"
     ]
-    settings = [
-        (spec.get("minReplicas"), spec["maxReplicas"], resource["target"].get("averageUtilization"))
-        for spec in specs
-        for metric in spec.get("metrics", ())
-        if (resource := metric.get("resource", {})).get("name") == "cpu"
-    ]
+    if len(specs) != 1:
+        raise Missing("one autoscaler for search", found=str(len(specs)), look="%kubectl get hpa")
+    spec = specs[0]
+    request = request_of(world.object("deployments.apps", "search")["spec"]["template"], "cpu")
+    if parse_quantity(request) != parse_quantity("50m"):
+        raise Missing("50m of CPU reserved for each Pod", found=request)
+
+    def has_scaled() -> Verdict:
+        count = len(world.ready_pods("search"))
+        return expect(count >= 2, expected="at least two ready Pods", found=count)
+
+    bounds = f"{spec['minReplicas']} to {spec['maxReplicas']} replicas"
+    yield expect_equal(bounds, "2 to 4 replicas") and eventually(has_scaled, 30)
+    metric = dig(spec, "metrics", 0, "resource", default={})
+    target = metric.get("target", {})
+    is_30m = target.get("averageUtilization") == 60 or target.get("averageValue") == "30m"
     yield expect(
-        settings == [(2, 4, 60)],
-        expected="one autoscaler with a minimum of 2, a maximum of 4 and a CPU target of 60%",
-        found=settings or "none for the CPU of cruncher",
-        look="%kubectl get hpa",
+        metric.get("name") == "cpu" and is_30m,
+        expected="a target that equals 30m of CPU for each Pod",
+        found=metric or "no target for a resource",
+        look="%kubectl describe hpa",
     )
-    pods = [pod for pod in world.ready_pods("cruncher") if all(requests(pod, "cpu"))]
+    rules = dig(spec, "behavior", "scaleUp", default={})
+    are_slow = [
+        (policy["type"], policy["value"]) == ("Pods", 1) and policy["periodSeconds"] >= 60
+        for policy in rules.get("policies", ())
+    ]
+    selection = rules.get("selectPolicy")
     yield expect(
-        specs and len(pods) >= 2,
-        expected="it runs at least two Pods, whose utilization it can compute",
-        found=f"{len(pods)} ready Pods have a CPU request" if specs else "no autoscaler",
+        (selection == "Max" and all(are_slow)) or (selection == "Min" and any(are_slow)),
+        expected="it adds one Pod per minute at most",
+        found=rules or "the default behavior",
         look="%kubectl describe hpa",
     )
