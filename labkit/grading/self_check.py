@@ -175,6 +175,8 @@ def run_self_check(
         ids = f"ids from {factory.id_base}"
     limits = ", ".join(sorted(factory.controllers & _LIMIT_NEEDS)) or "none enforced by the kernel"
     self_check.lines.append(f"sandbox: a user namespace with {ids}; limits: {limits}")
+    if not factory.has_user_ids:
+        self_check.lines.append("a container's non-root user runs as ID 0, and owns every file")
     if unknown := sorted(set(exercise.needs) - _KNOWN_NEEDS):
         self_check.lines.append(
             f"warning: exercise.toml needs {', '.join(map(repr, unknown))}, which labkit cannot "

@@ -419,6 +419,7 @@ def _environments(exercise: Exercise, *, shared: bool) -> tuple[dict[str, str], 
         "LANG": "C.UTF-8",
         "LABKIT_HOME": LAB_HOME,
         "LABKIT_RUN": LAB_RUN,
+        "LABKIT_GRADING": "1",
         "PYTHONPATH": os.pathsep.join(
             [str(Path(labkit.__file__).resolve().parent.parent), *_package_folders()]
         ),
@@ -434,7 +435,6 @@ def _environments(exercise: Exercise, *, shared: bool) -> tuple[dict[str, str], 
         "USER": "student",
         "LABKIT_EXERCISE": exercise.name,
         "LABKIT_ANSWERS": f"{STUDENT_HOME}/.labkit/answers.json",
-        "LABKIT_GRADING": "1",
         "OPENBLAS_NUM_THREADS": "1",
         "MPLBACKEND": "module://matplotlib_inline.backend_inline",
     }

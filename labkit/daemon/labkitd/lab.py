@@ -29,6 +29,7 @@ from labkit.daemon.labkitd.lesson import Lesson, ask_lessons_for_ports
 from labkit.daemon.swarm.agent.membership import Membership
 from labkit.daemon.swarm.agent.shared_state import SharedAgentState
 from labkit.host.isolation.cgroups import CgroupDriver
+from labkit.host.isolation.single_id import shares_single_id
 from labkit.host.network.overlay.underlay import GATEWAY
 
 if TYPE_CHECKING:
@@ -294,7 +295,7 @@ class Lab:
             "uptime_s": round(time.time() - self.started_at, 3),
             "nodes": self.nodes,
             "obstacle": obstacle(self.machine, plumbing.rules_error if plumbing else ""),
-            "warnings": warnings(self.machine, is_lesson=self.lesson is not None)
+            "warnings": warnings(self.machine, is_lesson=shares_single_id(self.paths))
             + report.warnings(self.paths.home)
             + self._network_warnings()
             + [f"{failure} (see `labkit logs`)" for failure in failing_tasks()]

@@ -1,4 +1,4 @@
-"""A lesson's lab with only one user ID, where that ID stands in for every user and group.
+"""A lesson's or the grader's lab with only one user ID, which stands in for every user and group.
 
 The lessons' images have a non-root USER, and would not start otherwise. Any other lab refuses such
 a container, because its files would not have the permissions that they have elsewhere.
@@ -29,7 +29,8 @@ def has_single_id(uid_map: Path = UID_MAP) -> bool:
 
 def shares_single_id(paths: LabPaths) -> bool:
     """Return whether all users of this daemon's containers run under one ID."""
-    return paths.own != paths and has_single_id()
+    runs_lessons = paths.own != paths or bool(os.environ.get("LABKIT_GRADING"))
+    return runs_lessons and has_single_id()
 
 
 def with_single_id(process: ProcessSpec) -> ProcessSpec:

@@ -1,4 +1,4 @@
-"""With one user ID, only a lesson's lab lets that ID stand in for the others."""
+"""With one user ID, only a lesson's or the grader's lab lets that ID stand in for the others."""
 
 import errno
 import os
@@ -22,17 +22,18 @@ def test_a_process_keeps_its_users_capabilities_and_gains_none(uid):
     )
 
 
-@pytest.mark.parametrize("is_lesson", [False, True])
+@pytest.mark.parametrize("lab", ["own", "lesson", "grader"])
 @pytest.mark.parametrize("has_one_id", [False, True])
-def test_only_a_lesson_with_one_id_accepts_an_unmapped_owner(
-    short_tmp, monkeypatch, is_lesson, has_one_id
+def test_only_a_lesson_or_grader_with_one_id_accepts_an_unmapped_owner(
+    short_tmp, monkeypatch, lab, has_one_id
 ):
     own = LabPaths(short_tmp / "home", short_tmp / "run")
-    paths = own.lesson("chapter-07") if is_lesson else own
+    paths = own.lesson("chapter-07") if lab == "lesson" else own
+    monkeypatch.setenv("LABKIT_GRADING", "1" if lab == "grader" else "")
     monkeypatch.setattr(LabPaths, "from_environment", lambda: paths)
     monkeypatch.setattr(single_id, "has_single_id", lambda: has_one_id)
     monkeypatch.setattr(os, "fchown", Mock(side_effect=OSError(errno.EINVAL, "unmapped")))
-    if is_lesson and has_one_id:
+    if lab != "own" and has_one_id:
         single_id.set_owner(-1, 1000, 1000)
     else:
         with pytest.raises(OSError, match="unmapped"):
