@@ -25,7 +25,9 @@ from types import FrameType
 
 from labkit.base.disk_space import require_free_space
 from labkit.base.errors import InvalidParameter, LabkitError, SystemFailure
+from labkit.base.listing import abbreviate
 from labkit.base.paths import LabPaths
+from labkit.base.sanitize import for_terminal
 from labkit.base.syscalls import die_with_parent
 from labkit.commands.grammar.dispatch import (
     CommandLineError,
@@ -58,6 +60,7 @@ from labkit.judging.exercise import Exercise
 __all__ = ["TABLE", "Options", "main", "open_grader", "read_options"]
 
 _INTERRUPTED = 130
+_MAX_NAMED = 8
 _MAX_CODE = 20_000
 _TABLE_INTERVAL_S = 10.0
 
@@ -268,7 +271,7 @@ def _grade(options: Options) -> int:
             cancelled=cancel.is_set,
         )
         try:
-            if not _self_check(grader, options, len(submissions)):
+            if not _check_editions(grader, options, submissions):
                 return 2
             grader = replace(grader, executed=out / "notebooks", products=products)
             if roster is not None:
@@ -307,6 +310,19 @@ def _read_roster(path: Path, submissions: Sequence[Submission]) -> Roster:
             f"and the submissions have {submissions[0].student!r}",
         )
     return roster
+
+
+def _check_editions(grader: Grader, options: Options, submissions: Sequence[Submission]) -> bool:
+    """Run the self-check of the exercise, and of each earlier edition that was handed in."""
+    exercise = grader.exercise
+    counts = Counter(exercise.for_notebook(s.notebook).edition for s in submissions)
+    if not _self_check(grader, options, counts.pop(exercise.edition, 0)):
+        return False
+    for edition, count in counts.items():
+        print(f"the earlier edition {edition}, for {count} of {len(submissions)} submissions:")
+        if not _self_check(grader.for_edition(exercise.earlier_editions[edition]), options, count):
+            return False
+    return True
 
 
 def _self_check(grader: Grader, options: Options, count: int) -> bool:
@@ -568,6 +584,9 @@ class _GradingRun:
         )
         if absent := sum(row.reason == ABSENT for row in publication.grades):
             print(f"{absent} on the roster handed in nothing")
+        if earlier := sorted(name for name, result in self._results.items() if result.edition):
+            names = for_terminal(abbreviate(earlier, _MAX_NAMED))
+            print(f"{len(earlier)} handed in an earlier edition, graded by its own checks: {names}")
         review = sum(bool(row.review) for row in publication.grades)
         if review or publication.similar:
             print(f"{review} to review, {publication.similar} similar: {publication.review_page}")

@@ -21,6 +21,7 @@ from typing import Any
 from labkit.base.errors import InvalidParameter, LabkitError, Unavailable
 from labkit.base.extraction import extracting_to
 from labkit.base.version import __version__
+from labkit.coursefiles.editions import EDITIONS_DIRECTORY
 from labkit.grading.reports.result import Result, private_folder, slug
 from labkit.grading.runner import Cancelled, Grader, open_grader
 from labkit.grading.self_check import run_self_check
@@ -68,7 +69,9 @@ class DaskCluster:
                 "--scheduler needs Dask, which is not installed",
                 hint="in labkit's source directory: pip install '.[dask]'",
             ) from None
-        self._address, self._force, self._id = address, force, uuid.uuid4().hex
+        self._address, self._force = address, force
+        self._runs: dict[str, _Run] = {}
+        """One for each edition of the exercise."""
         self._is_deserted = False
         for name in ("distributed", "distributed.client"):  # they log tracebacks of what they raise
             logging.getLogger(name).setLevel(logging.CRITICAL)
@@ -91,15 +94,21 @@ class DaskCluster:
 
     def start(self, grader: Grader) -> Callable[[Submission], Result]:
         """Return a function like `grader.grade` that runs notebooks on the workers."""
+        for exercise in (grader.exercise, *grader.exercise.earlier_editions.values()):
+            self._runs[exercise.edition] = self._describe(grader.for_edition(exercise))
+        return partial(self._grade, grader)
+
+    def _describe(self, grader: Grader) -> _Run:
         exercise = grader.exercise
+        parent = f"{EDITIONS_DIRECTORY}/{exercise.edition}/" if exercise.edition else ""
         files = tuple(
             (str(path.relative_to(exercise.folder)), path.stat().st_mode, path.read_bytes())
             for path in exercise.graded_files
         )
-        run = _Run(
-            id=self._id,
+        return _Run(
+            id=uuid.uuid4().hex,
             version=__version__,
-            exercise=exercise.name,
+            exercise=parent + exercise.name,
             files=files,
             limits=grader.limits,
             seed=grader.seed,
@@ -107,18 +116,19 @@ class DaskCluster:
             private=grader.private,
             is_forced=self._force,
         )
-        return partial(self._grade, grader, run)
 
     def close(self) -> None:
         """Remove this run's sandboxes from the workers, and disconnect."""
         if self._client.status == "running":
             with suppress(Exception):  # a worker that is gone has nothing left to remove
-                self._client.run(_finish, self._id, on_error="ignore")
+                for run in self._runs.values():
+                    self._client.run(_finish, run.id, on_error="ignore")
         self._client.close()
 
-    def _grade(self, grader: Grader, run: _Run, submission: Submission) -> Result:
+    def _grade(self, grader: Grader, submission: Submission) -> Result:
         if submission.notebook is None or grader.exercise.is_blank(submission.notebook):
             return grader.grade(submission)
+        run = self._runs[grader.exercise.for_notebook(submission.notebook).edition]
         try:
             result, notebooks = self._remote(grader, run, submission)
         except (Cancelled, _NoWorkers):

@@ -14,6 +14,7 @@ from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.paths import LabPaths
 from labkit.client.ownership import files, history, record
 from labkit.coursefiles.answers import answers_for
+from labkit.coursefiles.editions import edition_folder
 from labkit.coursefiles.markup import source_of
 from labkit.coursefiles.notebook_file import parse_document
 from labkit.grading.replay.recorded_ids import describe_pasted
@@ -69,6 +70,13 @@ class ExerciseHistory:
         self._answers: dict[str, Any] = {}
         self._stamps = _stamps(self.path.parent)
         self._run = ""
+        self._edition: Path | None = None
+
+    def edition(self, folder: Path) -> Path:
+        """Return the directory of the notebook's edition of the exercise in `folder`."""
+        if self.path.exists():  # a kernel is not told when its notebook is renamed
+            self._edition = edition_folder(folder, self.path)
+        return self._edition or folder
 
     def install(self) -> None:
         """Register the hooks, and begin with the cell that loads labkit."""

@@ -16,6 +16,7 @@ from labkit.base.stored_file import replace_file
 from labkit.commands.grammar.dispatch import parse_command_line
 from labkit.commands.grammar.tree import Command
 from labkit.commands.terminal import TerminalSurface
+from labkit.coursefiles.editions import edition_folder
 from labkit.coursefiles.notebook_file import (
     Attachment,
     parse_notebook,
@@ -75,7 +76,7 @@ def main(argv: Sequence[str]) -> int:
         print(json.dumps(asdict(outcome)))
         return 0
     history = ExerciseHistory(None, folder.name, path)
-    live = instant.check(str(folder), seed=notebook_seed(read_notebook(path)))
+    live = instant.check(str(edition_folder(folder, path)), seed=notebook_seed(read_notebook(path)))
     outcome.warn_unless_current(history.has_run_since_saved())
     print(outcome.text(live, history.compare()[0]))
     return 0
@@ -90,6 +91,7 @@ def hand_in(path: Path, exercise: Exercise) -> HandIn:
             hint="work in a release or a copy of the course; authors use labkit exercise validate",
         )
     work = _collect(path, exercise)
+    exercise = exercise.for_notebook(parse_notebook(work.notebook))
     target = path.with_name(f"{exercise.name}.zip")
     outcome = HandIn(
         exercise=exercise.name,

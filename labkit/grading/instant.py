@@ -19,6 +19,8 @@ from labkit.base.exam_journal import refuse_during_exam
 from labkit.base.paths import LabPaths
 from labkit.coursefiles.answers import answers_for
 from labkit.coursefiles.course_location import exercise_files
+from labkit.coursefiles.editions import Editions, edition_folder
+from labkit.grading.exercise_history import notebook_file
 from labkit.grading.reports.report import Report, run_all
 from labkit.judging.checks import CannotJudge, hidden_points, load_checks
 from labkit.judging.state.bounded_http import (
@@ -74,7 +76,7 @@ def check(exercise: str | None = None, *, seed: int | None = None) -> Report:
         if request_check := getattr(_shell(), "request_check", None):
             request_check()
         return Report(exercise or os.environ.get("LABKIT_EXERCISE", ""), ())
-    folder = find_exercise(exercise)
+    folder = _find_edition(exercise)
     world = local_world(folder.name, seed=seed)
     report = run_checks(folder, world).visible()
     record_mark(Path(), folder.name, "check", report.score, report.max_score)
@@ -83,7 +85,16 @@ def check(exercise: str | None = None, *, seed: int | None = None) -> Report:
         images=image_ids(world, _image_names(folder)),
         target=world.target,
         hidden_points=hidden_points(folder),
+        edition=Editions(folder).own,
     )
+
+
+def _find_edition(exercise: str | None) -> Path:
+    """Return the directory of the calling notebook's edition, unless `exercise` is a directory."""
+    folder = find_exercise(exercise)
+    if exercise and "/" in exercise:
+        return folder
+    return edition_folder(folder, Path(notebook_file(folder.name, _shell())))
 
 
 def _image_names(folder: Path) -> list[str]:
@@ -188,7 +199,7 @@ def exercise_folders(here: Path) -> list[Path]:
 
 def hints_for(exercise: str | None = None) -> dict[str, tuple[str, ...]]:
     """Return the hints of each visible check that has any, by title."""
-    checks = load_checks(find_exercise(exercise))
+    checks = load_checks(_find_edition(exercise))
     return {
         definition.title: definition.hints
         for definition in checks
@@ -204,7 +215,7 @@ def next_hint(exercise: str | None = None, check: str | None = None) -> Hint | N
     """
     if os.environ.get("LABKIT_GRADING"):
         return None
-    folder = find_exercise(exercise)
+    folder = _find_edition(exercise)
     hints = hints_for(str(folder))
     title = next((name for name in hints if check and check.lower() in name.lower()), None)
     if check is None:

@@ -49,9 +49,11 @@ def grade_notebook(manager: Any, saved: str, directory: Path, options: Mapping[s
     document["cells"] = [c for c in document["cells"] if _INJECTED not in _tags(c)]
     data = json.dumps(document).encode()
     with ExitStack() as stack:
-        exercise = _exercise_of(parse_notebook(data), directory, stack)
+        notebook = parse_notebook(data)
+        exercise = _exercise_of(notebook, directory, stack)
         if exercise is None:
             return False
+        exercise = exercise.for_notebook(notebook)
         try:
             refuse_without_namespaces()
         except LabkitError as error:
@@ -169,6 +171,7 @@ def _store_result(document: Any, result: Result) -> None:
     checks = (result.report or {}).get("checks", [])
     document.metadata.setdefault("labkit", {})["grade"] = {
         "exercise": result.exercise,
+        "edition": result.edition,
         "status": result.status,
         "reason": result.reason,
         "score": result.score,

@@ -14,12 +14,14 @@ from labkit.base.errors import InvalidParameter, Unavailable
 from labkit.commands.grammar.dispatch import parse_command_line, whole_number
 from labkit.commands.grammar.tree import Command
 from labkit.commands.terminal import TerminalSurface
+from labkit.coursefiles.editions import edition_folder
 from labkit.grading import instant
+from labkit.grading.needs import unmet_needs
 from labkit.grading.reports.comparison import describe_rehearsal
 from labkit.grading.reports.gradebook import student_view
 from labkit.grading.reports.result import Result
 from labkit.grading.runner import Grader, open_grader
-from labkit.grading.self_check import prepare_images, unmet_needs
+from labkit.grading.self_check import prepare_images
 from labkit.grading.submissions.discovery import find_submissions
 from labkit.grading.submissions.original import original_exercise
 from labkit.grading.submissions.packing import collect_work
@@ -58,7 +60,11 @@ def main(argv: Sequence[str]) -> int:
     if flags["json"]:
         print(json.dumps(view))
     else:
-        print(describe_rehearsal(view, _live_report(exercise, view["seed"])))
+        print(
+            describe_rehearsal(
+                view, _live_report(edition_folder(exercise.folder, path), view["seed"])
+            )
+        )
     return 0
 
 
@@ -87,6 +93,7 @@ def grade_archive(
     ):
         Path(submissions, "you.zip").write_bytes(archive)
         submission = find_submissions(Path(submissions), exercise)[0]
+        grader = grader.for_edition(exercise.for_notebook(submission.notebook))
         grader.seed = seed
         if submission.notebook is not None and not exercise.is_blank(submission.notebook):
             prepare_grader(grader, _print_progress)
@@ -106,7 +113,7 @@ def _print_progress(text: str) -> None:
     print(text, file=sys.stderr)
 
 
-def _live_report(exercise: Exercise, seed: int) -> dict[str, Any] | None:
+def _live_report(folder: Path, seed: int) -> dict[str, Any] | None:
     """Return the checks' results in the student's own lab, or None if it does not respond."""
-    report = instant.check(str(exercise.folder), seed=seed)
+    report = instant.check(str(folder), seed=seed)
     return None if report.undecided else report.to_json()

@@ -13,7 +13,7 @@ import sys
 import time
 import warnings
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -21,6 +21,7 @@ from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.paths import LabPaths
 from labkit.coursefiles.notebook_file import Attachment, Notebook
 from labkit.grading.cell_runner import Journal, session_engine
+from labkit.grading.needs import unmet_needs
 from labkit.grading.replay.confirmations import reply_files
 from labkit.grading.replay.difference import first_difference
 from labkit.grading.replay.exclusive import RunLock
@@ -109,11 +110,28 @@ class Grader:
     def __post_init__(self) -> None:
         self._maximum = self.exercise.max_score
 
+    def for_edition(self, exercise: Exercise) -> Grader:
+        """Return a grader with these options for one of the exercise's editions."""
+        if exercise is self.exercise:
+            return self
+        overridden = asdict(self.limits).items() - asdict(self.exercise.limits).items()
+        grader = replace(
+            self,
+            exercise=exercise,
+            limits=replace(exercise.limits, **dict(overridden)),
+            private=(*self.private, exercise.folder),
+            unmet_needs=unmet_needs(exercise, self.factory),
+        )
+        grader._lock = self._lock
+        return grader
+
     def grade(self, submission: Submission) -> Result:
         """Grade one submission. Raises only Cancelled; other errors are recorded in the result."""
         start = time.monotonic()
         try:
-            result = self._graded(submission)
+            edition = self.exercise.for_notebook(submission.notebook)
+            result = self.for_edition(edition)._graded(submission)
+            result.fingerprint, result.conditions = self.mark(submission), self.conditions
         except Cancelled:
             raise
         except Exception as error:  # noqa: BLE001 - logged, and recorded in this student's result
@@ -199,6 +217,9 @@ class Grader:
     def mark(self, submission: Submission) -> str:
         """Return the fingerprint that changes when the submission must be regraded."""
         conditions = repr((self.conditions, self._seed_doubts(submission)))
+        exercise = self.exercise.for_notebook(submission.notebook)
+        if exercise.edition:
+            conditions += exercise.digest.hex()
         return submission_digest(submission, conditions + str(submission.receipt or ""))
 
     def seed_for(self, notebook: Notebook | None) -> int:
@@ -219,7 +240,7 @@ class Grader:
 
     def own_code(self, submission: Submission) -> str:
         """Return the cells that a student wrote, and the editable text files that they changed."""
-        exercise = self.exercise
+        exercise = self.exercise.for_notebook(submission.notebook)
         texts = list(exercise.own_code(submission.notebook)) if submission.notebook else []
         for file in submission.attachments:
             is_new = not os.path.exists(exercise.folder / file.path)
@@ -230,9 +251,11 @@ class Grader:
 
     def given_code(self) -> str:
         """Return what every student got, which is therefore no sign of copying."""
-        texts = [cell.source for cell in self.exercise.notebook.cells]
-        paths = [p for p in self.exercise.given_files if p.stat().st_size <= _MAX_GIVEN_BYTES]
-        texts += [path.read_text("utf-8", "replace") for path in paths]
+        texts = []
+        for exercise in (self.exercise, *self.exercise.earlier_editions.values()):
+            texts += [cell.source for cell in exercise.notebook.cells]
+            paths = [p for p in exercise.given_files if p.stat().st_size <= _MAX_GIVEN_BYTES]
+            texts += [path.read_text("utf-8", "replace") for path in paths]
         return "\n".join(texts)
 
     def solution_code(self) -> list[str]:
@@ -240,7 +263,8 @@ class Grader:
         return ["\n\n".join(cells) for cells in self.exercise.solutions]
 
     def written_answers(self, submission: Submission) -> list[WrittenAnswer]:
-        return written_answers(self.exercise, submission.notebook, submission.attachments)
+        exercise = self.exercise.for_notebook(submission.notebook)
+        return written_answers(exercise, submission.notebook, submission.attachments)
 
     def written_solutions(self) -> dict[str, str]:
         return written_solutions(self.exercise)
@@ -254,9 +278,10 @@ class Grader:
     def run_notebook(self, notebook: Notebook) -> Result:
         """Grade the solution or the untouched exercise, even if it is blank."""
         own = Submission(_OURSELVES, "", "", b"", notebook)
-        result = self._result(own)
+        grader = self.for_edition(self.exercise.for_notebook(notebook))
+        result = grader._result(own)
         start = time.monotonic()
-        if overload := self._run(notebook, result).overload:
+        if overload := grader._run(notebook, result).overload:
             result.reason += f"; {overload}, so try again when it is less busy"
         result.seconds = round(time.monotonic() - start, 2)
         return result
@@ -266,6 +291,11 @@ class Grader:
         if submission.twins:
             review.append(
                 "the same code, character for character, as: " + ", ".join(submission.twins)
+            )
+        notes = list(submission.notes)
+        if edition := self.exercise.edition:
+            notes.append(
+                f"this is the exercise's earlier edition {edition}, graded by its own checks"
             )
         return Result(
             student=submission.student,
@@ -277,9 +307,10 @@ class Grader:
             attempt=submission.attempt,
             seconds=0.0,
             fingerprint=self.mark(submission),
-            notes=list(submission.notes),
+            notes=notes,
             review=review,
             conditions=self.conditions,
+            edition=edition,
         )
 
     def _run(

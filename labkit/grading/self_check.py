@@ -18,6 +18,7 @@ from labkit.base.stored_file import replace_file
 from labkit.client import Client
 from labkit.coursefiles.notebook_file import read_notebook
 from labkit.grading.downloads import download_images, download_packages, has_registry
+from labkit.grading.needs import KNOWN_NEEDS, LIMIT_NEEDS, USER_IDS_NEED, unmet_needs
 from labkit.grading.reports.report import format_points
 from labkit.grading.reports.result import Result
 from labkit.grading.runner import Grader
@@ -27,17 +28,11 @@ from labkit.kubeapi.programs import (
     DIRECTORY_VARIABLE,
     PROGRAMS,
     UPSTREAM_NEED,
-    installed_programs,
 )
 from labkit.sandbox.lab import Lab, LabFactory
-from labkit.sandbox.outer_index import PACKAGES_NEED
 
 __all__ = ["SelfCheck", "describe_losses", "format_duration", "prepare_images", "run_self_check"]
 
-_LIMIT_NEEDS = frozenset({"memory", "pids", "cpu", "blkio", "cpuset", "freezer"})
-_USER_IDS_NEED = "user-ids"
-# Every sandbox can run a box; released exercises name it all the same.
-_KNOWN_NEEDS = _LIMIT_NEEDS | {_USER_IDS_NEED, PACKAGES_NEED, UPSTREAM_NEED, "box"}
 _PULL_S = 300.0
 _STORED_IMAGE = (sys.executable, "-P", "-m", "labkit.daemon.docker_host.stored_image")
 
@@ -52,17 +47,6 @@ class SelfCheck:
     seconds: float = 0.0
     images: dict[str, str] = field(default_factory=dict)
     """The IDs of the images that the reference solution ran with."""
-
-
-def unmet_needs(exercise: Exercise, factory: LabFactory) -> tuple[str, ...]:
-    """Return the exercise's needs that this host cannot meet."""
-    limits = [need for need in exercise.needs if need in _LIMIT_NEEDS]
-    unmet = [need for need in limits if need not in factory.controllers]
-    if UPSTREAM_NEED in exercise.needs and not installed_programs():
-        unmet.append(UPSTREAM_NEED)
-    if _USER_IDS_NEED in exercise.needs and not factory.has_user_ids:
-        unmet.append(_USER_IDS_NEED)
-    return tuple(unmet)
 
 
 def prepare_images(
@@ -173,14 +157,14 @@ def run_self_check(
     ids = "this user's subordinate ids" if factory.has_user_ids else "one id, this user's"
     if factory.id_base is not None:
         ids = f"ids from {factory.id_base}"
-    limits = ", ".join(sorted(factory.controllers & _LIMIT_NEEDS)) or "none enforced by the kernel"
+    limits = ", ".join(sorted(factory.controllers & LIMIT_NEEDS)) or "none enforced by the kernel"
     self_check.lines.append(f"sandbox: a user namespace with {ids}; limits: {limits}")
     if not factory.has_user_ids:
         self_check.lines.append("a container's non-root user runs as ID 0, and owns every file")
-    if unknown := sorted(set(exercise.needs) - _KNOWN_NEEDS):
+    if unknown := sorted(set(exercise.needs) - KNOWN_NEEDS):
         self_check.lines.append(
             f"warning: exercise.toml needs {', '.join(map(repr, unknown))}, which labkit cannot "
-            f"check; it knows {', '.join(sorted(_KNOWN_NEEDS))}"
+            f"check; it knows {', '.join(sorted(KNOWN_NEEDS))}"
         )
     self_check.unmet = unmet_needs(exercise, factory)
     if UPSTREAM_NEED in self_check.unmet:
@@ -189,7 +173,7 @@ def run_self_check(
             f"{DIRECTORY_VARIABLE} (`labkit tools install kubernetes` gets them)"
         )
         return self_check
-    if _USER_IDS_NEED in self_check.unmet:
+    if USER_IDS_NEED in self_check.unmet:
         self_check.problems.append(
             f"{exercise.name} is not gradable here: its containers do not all run as root, and "
             "you have no range of user IDs; `labkit setup` adds one"

@@ -23,7 +23,6 @@ exercise.toml:
 from __future__ import annotations
 
 import hashlib
-import json
 import math
 import os
 import tomllib
@@ -41,12 +40,12 @@ from labkit.base.quantities import parse_bytes
 from labkit.base.text_files import check_keys, decode, describe_unusual_whitespace
 from labkit.coursefiles.course_config import load_course
 from labkit.coursefiles.course_location import course_files
+from labkit.coursefiles.editions import EDITIONS_FILE, HANDOUT, Editions, Handout, read_handouts
 from labkit.coursefiles.given_files import OWN_FILES, given_entries, given_files
 from labkit.coursefiles.markup import without_marks
 from labkit.coursefiles.notebook_file import (
     Cell,
     Notebook,
-    parse_notebook,
     public_notebook,
     read_notebook,
 )
@@ -55,14 +54,8 @@ from labkit.judging.similarity import is_same_code
 
 __all__ = ["EDITIONS_FILE", "HANDOUT", "PLANTED", "Exercise", "Limits", "lines_digest"]
 
-EDITIONS_FILE = "earlier-editions.json"
-"""The file beside the exercises with their earlier editions: {name: [{notebook, solution}]}."""
-
 PLANTED = "planted"
 """The directory of an exercise with the wrong solutions that `labkit exercise validate` grades."""
-
-HANDOUT = ".handout"
-"""The directory in a release that keeps the exercise as it was handed out, for rehearsals."""
 
 _CACHES = frozenset({"__pycache__", ".ipynb_checkpoints", ".git", ".DS_Store", HANDOUT})
 # The minimum length of a distinctive cell, and the share of such cells that must match.
@@ -293,11 +286,28 @@ class Exercise:
             return False
         return lines_digest(data) not in (lines_digest(given), *self._earlier_files.get(path, ()))
 
+    @property
+    def edition(self) -> str:
+        """Return the name of the earlier edition that this is, or "" for the current one."""
+        return self._family.own
+
+    @cached_property
+    def earlier_editions(self) -> dict[str, Exercise]:
+        """The editions that this one has replaced, each with its own checks, by name."""
+        folders = {} if self.edition else self._family.earlier
+        return {edition: Exercise.load(folder) for edition, folder in folders.items()}
+
+    def for_notebook(self, submitted: Notebook | None) -> Exercise:
+        """Return the edition of the exercise by which a notebook is judged."""
+        if submitted is None or not self.earlier_editions:
+            return self
+        return self.earlier_editions.get(self._family.of(submitted), self)
+
     def editions(self, submitted: Notebook) -> list[Notebook]:
-        """Return the editions of the exercise's notebook, the most similar to `submitted` first."""
+        """Return the notebooks handed out in the edition of `submitted`, the most similar first."""
         texts = {cell.normal for cell in submitted.cells}
         return sorted(
-            self._editions,
+            self.for_notebook(submitted)._notebooks,
             key=lambda edition: -sum(cell.normal in texts for cell in edition.cells),
         )
 
@@ -305,8 +315,9 @@ class Exercise:
         """Return the code cells that the student wrote, without those that the exercise
         provides.
         """
-        given = {cell.normal for cell in self.editions(submitted)[0].code}
-        handed_out = {(c.grade_id, c.normal) for edition in self._editions for c in edition.code}
+        editions = self.editions(submitted)
+        given = {cell.normal for cell in editions[0].code}
+        handed_out = {(c.grade_id, c.normal) for edition in editions for c in edition.code}
         return tuple(
             cell.normal
             for cell in submitted.code
@@ -369,28 +380,33 @@ class Exercise:
     @cached_property
     def _roots(self) -> list[Path]:
         """Return the directories of related exercises: this one's parent, and the course's."""
+        parent = self._family.root if self.edition else self.folder.parent
         with suppress(LabkitError):
-            return list(dict.fromkeys([self.folder.parent, course_files() / "exercises"]))
-        return [self.folder.parent]
+            return list(dict.fromkeys([parent, course_files() / "exercises"]))
+        return [parent]
 
     @cached_property
-    def _earlier(self) -> list[tuple[str, Notebook, Notebook, dict[str, str]]]:
-        """Return (name, notebook, solution, files) for earlier editions of related exercises."""
-        paths = [root / EDITIONS_FILE for root in self._roots]
-        return [edition for path in paths if path.is_file() for edition in _read_editions(path)]
+    def _family(self) -> Editions:
+        return Editions(self.folder)
+
+    @cached_property
+    def _handouts(self) -> list[Handout]:
+        """Return the recorded handouts of this edition."""
+        handouts = [handout for root in self._roots for handout in read_handouts(root, self.name)]
+        return [handout for handout in handouts if self._family.of_handout(handout) == self.edition]
 
     @cached_property
     def _earlier_files(self) -> dict[str, list[str]]:
-        """Return the digests of each supporting file in earlier editions."""
+        """Return the digests of each supporting file in earlier handouts."""
         digests: dict[str, list[str]] = {}
-        for name, _, _, files in self._earlier:
-            for path in files if name == self.name else ():
-                digests.setdefault(path, []).append(files[path])
+        for handout in self._handouts:
+            for path, digest in handout.files.items():
+                digests.setdefault(path, []).append(digest)
         return digests
 
     @cached_property
-    def _editions(self) -> list[Notebook]:
-        editions = [self.notebook, *(book for name, book, *_ in self._earlier if name == self.name)]
+    def _notebooks(self) -> list[Notebook]:
+        editions = [self.notebook, *(handout.notebook for handout in self._handouts)]
         original = read_notebook(self.notebook_path)
         if original.cells != self.notebook.cells:
             # The solution is a copy of the original, so its given cells may have hidden tests.
@@ -403,7 +419,8 @@ class Exercise:
     @cached_property
     def _neighbours(self) -> frozenset[str]:
         """Return the cell texts of other exercises, in sibling directories and in the course."""
-        notebooks = [notebook for name, notebook, *_ in self._earlier if name != self.name]
+        handouts = [handout for root in self._roots for handout in read_handouts(root)]
+        notebooks = [handout.notebook for handout in handouts if handout.exercise != self.name]
         for checks in (path for root in self._roots for path in root.glob("*/checks.py")):
             name = checks.parent.name
             if name != self.name:
@@ -430,32 +447,16 @@ class Exercise:
     @cached_property
     def solutions(self) -> list[tuple[str, ...]]:
         """Return the answer cells of each edition's solution, the current one last."""
-        solutions = [solution for name, _, solution, _ in self._earlier if name == self.name]
+        solutions = [handout.solution for handout in self._handouts]
         with suppress(InvalidParameter):  # the self-check reports a missing solution
             solutions.append(read_notebook(self.solution_path))
-        return [self.own_code(solution) for solution in solutions]
+        earlier = [code for edition in self.earlier_editions.values() for code in edition.solutions]
+        return earlier + [self.own_code(solution) for solution in solutions]
 
 
 def lines_digest(data: bytes) -> str:
     """Return a digest of a file that does not depend on its line ends."""
     return hashlib.sha256(b"\n".join(data.splitlines())).hexdigest()
-
-
-def _read_editions(path: Path) -> list[tuple[str, Notebook, Notebook, dict[str, str]]]:
-    def parse(document: object) -> Notebook:
-        return parse_notebook(json.dumps(document).encode())
-
-    try:
-        return [
-            (name, parse(edition["notebook"]), parse(edition["solution"]), edition.get("files", {}))
-            for name, editions in json.loads(path.read_bytes()).items()
-            for edition in editions
-        ]
-    except (OSError, ValueError, LookupError, TypeError, AttributeError, LabkitError) as error:
-        raise InvalidParameter(
-            f"cannot read {path}: {error}",
-            hint='expected {"NAME": [{"notebook": NOTEBOOK, "solution": NOTEBOOK}]}',
-        ) from error
 
 
 def _distinctive_cells(notebook: Notebook) -> list[Cell]:

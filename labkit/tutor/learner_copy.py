@@ -3,7 +3,8 @@
 `.labkit-course.json` records a hash of each cell and file as it was distributed. A chapter is
 merged by cell ID, and becomes NAME.earlier.ipynb only if the IDs or that record are lost. An
 exercise is graded as a whole, so it is merged only if the course's code is unchanged up to the
-learner's last work. Otherwise it keeps its name, and the new one becomes NAME.new.ipynb.
+learner's last work, and that work is not on an earlier edition. Otherwise it keeps its name, and
+the new one becomes NAME.new.ipynb.
 """
 
 from __future__ import annotations
@@ -30,6 +31,7 @@ from labkit.client.trash.displaced import trash_unrecorded
 from labkit.client.trash.files import FileTrash
 from labkit.coursefiles.answers_directory import answers_of_copy, prepare_copy
 from labkit.coursefiles.course_config import Course, load_course, number_of
+from labkit.coursefiles.editions import edition_folder
 from labkit.coursefiles.given_files import given_files
 from labkit.coursefiles.links import GLOSSARY, notebooks_of, supporting_files
 from labkit.coursefiles.notebook_file import document_text, parse_document, read_document
@@ -155,7 +157,7 @@ def copy_course(folder: Path, trashed: Iterable[str] = ()) -> CopyResult:
                 if name.startswith("notebooks/") and name not in manifest.notebooks:
                     dropped = manifest.notebooks.keys() - notebooks.keys()
                     _follow_rename(name, document, sorted(dropped), manifest, result)
-                _sync_notebook(name, document, manifest, result)
+                _sync_notebook(name, path, document, manifest, result)
             for name in sorted(manifest.notebooks.keys() - notebooks.keys()):
                 _remove_if_untouched(name, manifest, result)
             _write(folder / MARK, json.dumps({"format": _FORMAT, **asdict(manifest)}, indent=1))
@@ -188,6 +190,7 @@ def given_cells(folder: Path, name: str) -> list[dict[str, Any]]:
     original = notebooks_of(course).get(name)
     if original is None:
         return []
+    original = edition_folder(original.parent, folder / name) / original.name
     with answers_of_copy(folder):
         document = _learners_edition(name, original, Navigation(course, chosen_route()))
     given = _read_manifest(folder / MARK).notebooks.get(name, {})
@@ -325,7 +328,7 @@ def _sync_files(sources: dict[str, Path], manifest: _Manifest, result: CopyResul
 
 
 def _sync_notebook(
-    name: str, document: Mapping[str, Any], manifest: _Manifest, result: CopyResult
+    name: str, original: Path, document: Mapping[str, Any], manifest: _Manifest, result: CopyResult
 ) -> None:
     """Create or update one notebook, and record what was distributed."""
     path, text, ours = result.folder / name, document_text(document), document["cells"]
@@ -340,7 +343,7 @@ def _sync_notebook(
         return
     elif manifest.files.get(name) == revision:
         return
-    elif cells := _merged(name, theirs["cells"], ours, given):
+    elif cells := _merged(name, theirs["cells"], ours, given, _is_superseded(path, original)):
         if cells != theirs["cells"]:
             if any(has_work(cell, given) for cell in theirs["cells"]):
                 # A cell that the course has changed or deleted loses its output.
@@ -350,13 +353,13 @@ def _sync_notebook(
             result.updated.append(name)
         # In a chapter, the correction replaces the cell, and the learner's version becomes a note.
         if is_exercise and (positions := unapplied_corrections(cells, ours, given)):
-            _sync_notebook(beside, document, manifest, result)
+            _sync_notebook(beside, original, document, manifest, result)
             result.notices.append(
                 f"{name} lacks a correction of what you had edited or deleted: "
                 f"see cell {', '.join(map(str, positions))} of {beside}"
             )
     elif is_exercise:
-        _sync_notebook(beside, document, manifest, result)
+        _sync_notebook(beside, original, document, manifest, result)
         result.kept[name] = beside
         manifest.files[name] = revision
         return
@@ -367,8 +370,13 @@ def _sync_notebook(
     manifest.notebooks[name], manifest.files[name] = hashes(ours), revision
 
 
+def _is_superseded(path: Path, original: Path) -> bool:
+    """Return whether a learner's notebook is an earlier edition of the exercise `original`."""
+    return edition_folder(original.parent, path) != original.parent
+
+
 def _merged(
-    name: str, theirs: list[Any], ours: list[Any], given: Mapping[str, str]
+    name: str, theirs: list[Any], ours: list[Any], given: Mapping[str, str], is_superseded: bool
 ) -> list[Mapping[str, Any]] | None:
     """Return the cells of an updated notebook, or None if both versions must be kept."""
     if hashes(theirs) == hashes(ours):
@@ -378,6 +386,8 @@ def _merged(
         return None
     if name.startswith("notebooks/"):
         return merge_chapter(theirs, ours, given)
+    if is_superseded and any(has_work(cell, given) for cell in theirs):
+        return None
     return merge(theirs, ours, given) if is_work_unaffected(theirs, ours, given) else None
 
 

@@ -18,7 +18,7 @@ from pathlib import Path
 from tokenize import TokenError
 
 from labkit.authoring.course.released_ids import record_ids
-from labkit.authoring.exercise.editions import public_editions, record_edition
+from labkit.authoring.exercise.editions import handed_out_editions, public_editions, record_edition
 from labkit.authoring.exercise.hidden_checks import without_checks
 from labkit.authoring.exercise.release import release_exercise
 from labkit.authoring.toml_text import toml_lines
@@ -30,6 +30,7 @@ from labkit.base.stored_file import locked, replace_file
 from labkit.base.text_files import read_text
 from labkit.base.written_files import WrittenFiles
 from labkit.coursefiles.course_config import Course, load_course
+from labkit.coursefiles.editions import EDITIONS_DIRECTORY
 from labkit.coursefiles.links import (
     links_in,
     notebooks_of,
@@ -231,7 +232,7 @@ def _write_source(course: Course, root: Path) -> dict[str, str]:
             if checks.exists():
                 copied[f"notebooks/{checks.name}"] = checks, "the chapter's checks and hints"
         for folder in week.exercises:
-            reasons |= _write_exercise(folder, root, week.title)
+            reasons |= _write_exercise(course, folder, root, week.title)
     if course.page:
         copied[_PAGE] = course.page, "the page that course.toml names"
     targets = {*notebooks_of(course), *files}
@@ -251,7 +252,7 @@ def _write_source(course: Course, root: Path) -> dict[str, str]:
     return reasons | {LIST_FILE: "the list that a student's labkit verifies"}
 
 
-def _write_exercise(folder: Path, root: Path, week: str) -> dict[str, str]:
+def _write_exercise(course: Course, folder: Path, root: Path, week: str) -> dict[str, str]:
     exercise = Exercise.load(folder)
     own_files = {
         exercise.notebook_path.name: f"an exercise of {week}",
@@ -262,6 +263,10 @@ def _write_exercise(folder: Path, root: Path, week: str) -> dict[str, str]:
     for name in files_in(release_exercise(exercise, root / "exercises")):
         reason = own_files.get(name, "given by exercise.toml, unchanged")
         reasons[f"exercises/{exercise.name}/{name}"] = reason
+    for earlier in handed_out_editions(exercise, course.root / "exercises"):
+        parent = f"exercises/{EDITIONS_DIRECTORY}/{earlier.edition}"
+        for name in files_in(release_exercise(earlier, root / parent)):
+            reasons[f"{parent}/{exercise.name}/{name}"] = "judges work on an earlier edition"
     return reasons
 
 

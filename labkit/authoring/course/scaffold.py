@@ -10,6 +10,7 @@ import tempfile
 from pathlib import Path
 
 from labkit.authoring.course.released_ids import record_own_exercise
+from labkit.authoring.exercise.editions import handed_out_editions
 from labkit.authoring.exercise.template import create_exercise
 from labkit.base.course_directory import COURSE_FILE, builtin_course
 from labkit.base.errors import Conflict, InvalidParameter
@@ -17,9 +18,10 @@ from labkit.base.image_lock import LOCK_NAME
 from labkit.base.stored_file import replace_file
 from labkit.base.text_files import read_text
 from labkit.coursefiles.course_config import BUILTIN, CHAPTER_NAME, Course, load_course
+from labkit.coursefiles.editions import EDITIONS_DIRECTORY, EDITIONS_FILE
 from labkit.coursefiles.links import links_in, supporting_files
 from labkit.coursefiles.notebook_file import notebook_cell, notebook_text
-from labkit.judging.exercise import EDITIONS_FILE
+from labkit.judging.exercise import Exercise
 from labkit.tutor.learner_copy import copy_file
 
 __all__ = ["add_chapter", "add_exercise", "create_course", "take_over"]
@@ -114,7 +116,9 @@ def repeat_course(course: Course, folder: Path, start: datetime.date) -> datetim
     text = _DATE.sub(lambda match: f"{match[1]}{start.fromisoformat(match[2]) + shift}", text)
     used = [course.page, course.image_lock, course.root / ".gitignore"]
     used += supporting_files(course).values()
-    records = shutil.ignore_patterns("__pycache__", "released-ids.json", f"*{EDITIONS_FILE}*")
+    records = shutil.ignore_patterns(
+        "__pycache__", "released-ids.json", f"*{EDITIONS_FILE}*", EDITIONS_DIRECTORY
+    )
     folder.parent.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=folder.parent) as staging:
         copy = Path(staging, "course")
@@ -202,7 +206,12 @@ def take_over(course: Course, kind: str, name: str) -> list[Path]:
     created = [target] if kind == "exercise" else [target, target.with_suffix(".checks.py")]
     _require_absent(*created)
     if kind == "exercise":
-        shutil.copytree(source, target, ignore=shutil.ignore_patterns("__pycache__"))
+        caches = shutil.ignore_patterns("__pycache__")
+        shutil.copytree(source, target, ignore=caches)
+        for earlier in handed_out_editions(Exercise.load(source), target.parent):
+            copy = target.parent / earlier.folder.relative_to(source.resolve().parent)
+            if not copy.exists():
+                created.append(shutil.copytree(earlier.folder, copy, ignore=caches))
         record_own_exercise(course, source.name)
     else:
         for link in sorted(set(links_in(f"notebooks/{source.name}", source))):

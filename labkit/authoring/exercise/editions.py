@@ -9,12 +9,13 @@ from typing import Any
 
 from labkit.base.stored_file import locked, replace_file
 from labkit.base.text_files import read_settings
+from labkit.coursefiles.editions import Editions, read_handouts
 from labkit.coursefiles.markup import source_of
-from labkit.coursefiles.notebook_file import read_document
+from labkit.coursefiles.notebook_file import parse_notebook, read_document
 from labkit.coursefiles.private_content import is_for_instructors, public_document
 from labkit.judging.exercise import EDITIONS_FILE, Exercise, lines_digest
 
-__all__ = ["public_editions", "record_edition"]
+__all__ = ["handed_out_editions", "public_editions", "record_edition"]
 
 
 def record_edition(exercise: Exercise, directory: Path) -> None:
@@ -25,6 +26,12 @@ def record_edition(exercise: Exercise, directory: Path) -> None:
         if edition not in editions:
             editions.append(edition)
             replace_file(directory / EDITIONS_FILE, json.dumps(record, indent=1) + "\n")
+
+
+def handed_out_editions(exercise: Exercise, directory: Path) -> list[Exercise]:
+    """Return the earlier editions of which `directory` has recorded a handout."""
+    names = set(map(Editions(exercise.folder).of_handout, read_handouts(directory, exercise.name)))
+    return [earlier for name, earlier in exercise.earlier_editions.items() if name in names]
 
 
 def public_editions(exercises: Iterable[Path], directory: Path) -> str:
@@ -40,6 +47,9 @@ def public_editions(exercises: Iterable[Path], directory: Path) -> str:
 
 def _public(edition: dict[str, Any], exercise: Exercise) -> dict[str, Any]:
     """Return an edition without its solution, and without what the author has hidden since."""
+    exercise = exercise.for_notebook(parse_notebook(json.dumps(edition["notebook"]).encode()))
+    if exercise.edition:
+        edition = {**edition, "edition": exercise.edition}
     private = filter(is_for_instructors, read_document(exercise.notebook_path)["cells"])
     texts = set(map(source_of, private))
     cells = [cell for cell in edition["notebook"]["cells"] if source_of(cell) not in texts]

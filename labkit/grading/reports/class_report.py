@@ -129,12 +129,13 @@ def _hardest_checks(grades: Sequence[Result]) -> list[_CheckStatistics]:
     for row in {row.submitted_as or row.student: row for row in grades}.values():
         for entry in _decided_checks(row):
             if entry["state"] not in ("broken", "ungradable"):
-                check = checks.setdefault(entry["name"], _CheckStatistics(entry["title"]))
+                name, title = row.with_edition(entry["name"]), row.with_edition(entry["title"])
+                check = checks.setdefault(name, _CheckStatistics(title))
                 check.shares.append(entry["score"] / entry["max"])
                 check.wrong.update(list(dict.fromkeys(loss["found"] for loss in entry["losses"])))
         for number, answer in enumerate(row.written, 1):
             if answer.score is not None:
-                title = f"written question {number}"
+                title = row.with_edition(f"written question {number}")
                 check = checks.setdefault(title, _CheckStatistics(title))
                 check.shares.append(answer.score / answer.points)
                 if answer.comment and answer.score < answer.points:

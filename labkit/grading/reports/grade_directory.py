@@ -40,6 +40,7 @@ _OUTDATED = (
     "graded in an earlier run, with another version of the exercise or other options: "
     "grade this submission again"
 )
+_EARLIER = "handed in the earlier edition {}, and others the current one"
 _LIKE_SOLUTION = "the code overlaps with the reference solution"
 
 
@@ -92,6 +93,17 @@ def _with_solution_doubts(results: Sequence[Result], settings: RunSettings) -> l
             reason = f"{_LIKE_SOLUTION}; it has {pair.share:.0%} of its unusual code"
             listed[result.student] = replace(result, review=[*result.review, reason])
     return [listed.get(result.student, result) for result in results]
+
+
+def _with_edition_doubts(results: Sequence[Result], settings: RunSettings) -> list[Result]:
+    """List an earlier edition for review in a class that has the current one: it may be easier."""
+    latest = [row for row in results if row.report and row.conditions == settings.conditions]
+    if all(row.edition for row in latest):
+        return list(results)
+    return [
+        replace(row, review=[*row.review, _EARLIER.format(row.edition)]) if row.edition else row
+        for row in results
+    ]
 
 
 class GradeDirectory:
@@ -197,7 +209,7 @@ class GradeDirectory:
             else result
             for result in (self.store.load_all() if results is None else results)
         ]
-        results = _with_solution_doubts(results, settings)
+        results = _with_edition_doubts(_with_solution_doubts(results, settings), settings)
         if settings.is_course_due:
             results = [_in_timezone(result, settings.timezone) for result in results]
         graded = {result.student for result in results}

@@ -149,11 +149,12 @@ def _points(result: Result) -> dict[tuple[str, int], float]:
         return {}
     points: dict[tuple[str, int], float] = {}
     for entry in (result.report or {}).get("checks", []):
-        number = 1 + sum(title == entry["title"] for title, _ in points)
-        points[entry["title"], number] = entry["score"]
+        title = result.with_edition(entry["title"])
+        number = 1 + sum(other == title for other, _ in points)
+        points[title, number] = entry["score"]
     for number, answer in enumerate(result.written, 1):
         if answer.score is not None:
-            points[f"written question {number}", 1] = answer.score
+            points[result.with_edition(f"written question {number}"), 1] = answer.score
     return points
 
 

@@ -63,6 +63,8 @@ class Report:
     unsaved: tuple[Unsaved, ...] = ()
     pasted: tuple[dict[str, Any], ...] | None = None
     """The objects that the IDs in the notebook name, if its kernel has recorded them."""
+    edition: str = ""
+    """The earlier edition of the exercise that was checked, or "" for the current one."""
 
     @property
     def score(self) -> float:
@@ -126,6 +128,12 @@ class Report:
             points = format_points(self.hidden_points)
             remarks.append(
                 f"Hidden checks, which only the grader runs, are worth another {points}."
+            )
+        if self.edition:
+            remarks.append(
+                f"This notebook is the exercise's earlier edition {self.edition}, judged by its "
+                "own checks. `labkit course copy DIR` updates your copy of the course, and puts "
+                f"the current edition beside your work, as {self.exercise}.new.ipynb."
             )
         return [*remarks, _LIVE]
 

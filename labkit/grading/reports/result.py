@@ -78,10 +78,16 @@ class Result:
     """Then also the `cells` of `first_difference`, and the saved `warnings` and `scores`."""
     written: list[WrittenAnswer] = field(default_factory=list)
     """The written answers. Only in a final grade do `score` and `max` include them."""
+    edition: str = ""
+    """The earlier edition of the exercise whose checks graded it, or "" for the current one."""
 
     def __post_init__(self) -> None:
         if self.status in NEVER_ZERO:
             self.score = None
+
+    def with_edition(self, check: str) -> str:
+        """Return a check's name or title for a table, where editions must not be added up."""
+        return f"{check} (edition {self.edition})" if self.edition else check
 
     @property
     def written_score(self) -> float:

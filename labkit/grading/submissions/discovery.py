@@ -218,6 +218,7 @@ def _submission(student: str, files: _StudentFiles, source: Path, exercise: Exer
     beside: dict[str, Upload] = {}
     if submission is not None and submission.notebook is not None:
         beside = dict(_beside(submission.label, files))
+        exercise = exercise.for_notebook(submission.notebook)
     elif exercise.files_only and (beside := _bare_files(files, exercise)):
         latest = max(beside.values(), key=lambda upload: upload.modified)
         attempt = "files without a notebook"
@@ -350,9 +351,10 @@ def _mark_twins(submissions: list[Submission], exercise: Exercise) -> list[Submi
     written = {name: exercise.own_code(book) for name, book in notebooks.items()}
     holders = Counter(cells for cells in written.values() if cells)
     limit = max_unusual_holders(holders.total())
-    given = {line for cell in exercise.notebook.code for line in cell.normal.splitlines()}
     unusual = {}
     for name, cells in written.items():
+        handout = exercise.for_notebook(notebooks[name]).notebook
+        given = {line for cell in handout.code for line in cell.normal.splitlines()}
         own_lines = [line for line in "\n".join(cells).splitlines() if line not in given]
         if holders[cells] <= limit and is_distinctive(own_lines):
             unusual[name] = cells

@@ -20,6 +20,7 @@ from labkit.base.errors import CommandError, InvalidParameter
 from labkit.base.exam_journal import running_exam
 from labkit.base.lesson_labs import current_lab, is_enabled
 from labkit.base.polling import wait_until
+from labkit.coursefiles.editions import edition_folder
 from labkit.coursefiles.notebook_file import parse_document
 from labkit.grading.nbgrader import is_running
 from labkit.notebook.jupyter import SERVER_VARIABLE
@@ -159,7 +160,9 @@ def _own_exercise() -> str | None:
     from labkit.grading import instant
 
     history = _history()
-    return str(instant.find_exercise(None, history.path.parent)) if history else None
+    if history is None:
+        return None
+    return str(history.edition(instant.find_exercise(None, history.path.parent)))
 
 
 def _with_history(report: Any) -> Any:
@@ -251,7 +254,7 @@ def run_handin(notebook: Notebook, text: str) -> None:
         output = os.urandom(8).hex()
         saved_path = _save_notebook(notebook, directory, output, history.compare()[1])
         path = history.path = saved_path or history.path
-        live, unsaved = instant.check(str(folder)), history.compare()[0]
+        live, unsaved = instant.check(str(edition_folder(folder, path))), history.compare()[0]
         outcome = HandIn(**_run_json("handin", ["--exercise", str(folder), str(path)]))
         if not saved_path:
             outcome.warn_unless_current(history.has_run_since_saved())
@@ -310,7 +313,7 @@ def run_rehearse(notebook: Notebook, text: str) -> None:
         folder = instant.find_exercise()
         path = args[0] if args else notebook_file(folder.name, notebook.shell)
         notebook.session.ensure()
-        live = instant.check(str(folder))
+        live = instant.check(str(edition_folder(folder, Path(path))))
         surface.out(f"Grading {path}, as last saved, in a new lab…\n")
         view = _run_json("rehearse", ["--exercise", str(folder), path])
         surface.out(describe_rehearsal(view, live.to_json()) + "\n")

@@ -76,6 +76,7 @@ class ExerciseSetup:
         from labkit.tutor.lesson_entry import entry_of
 
         self.history = exercise_history.ExerciseHistory(self._shell, folder.name)
+        folder = self.history.edition(folder)
         self._number = folder.name.partition("-")[0]
         self._entry = entry_of(self._shell)
         try:

@@ -59,7 +59,7 @@ def test_every_image_that_the_course_declares_is_locked():
     for path in course_files().glob("notebooks/*.ipynb"):
         for cell in read_marks(json.loads(path.read_text()))["cells"]:
             declared += cell["metadata"].get("labkit", {}).get("pulls", [])
-    for path in course_files().glob("exercises/*/exercise.toml"):
+    for path in course_files().glob("exercises/**/exercise.toml"):
         declared += tomllib.loads(path.read_text()).get("images", [])
     lock = read_lock(course_lock())
     declared.append("redis:7")  # the project's

@@ -44,7 +44,7 @@ def test_a_sound_exercise_passes_and_the_findings_are_listed(grader, monkeypatch
     ],
 )
 def test_an_unmet_need_is_explained_and_nothing_runs(grader, monkeypatch, need, advice):
-    monkeypatch.setattr(self_check, "installed_programs", dict)
+    monkeypatch.setattr("labkit.grading.needs.installed_programs", dict)
     grader.exercise, grader.factory.has_user_ids = replace(grader.exercise, needs=(need,)), False
     findings = check(grader)
     assert (findings.unmet, grader.factory.opened) == ((need,), [])

@@ -102,7 +102,7 @@ def test_an_assignment_has_one_notebook() -> None:
     exercises = course_files() / "exercises"
     runpy.run_path(str(exercises / "nbgrader_config.py"), {"get_config": lambda: config})
     pattern = f"{config.CourseDirectory.notebook_id}.ipynb"
-    for folder in exercises.iterdir():
+    for folder in exercises.glob("[0-9]*"):
         if folder.is_dir():
             names = [path.name for path in folder.glob("*.ipynb") if fnmatch(path.name, pattern)]
             assert names == [f"{folder.name}.ipynb"]

@@ -1,0 +1,131 @@
+"""The earlier editions of an exercise, and the one that a notebook belongs to.
+
+    exercises/NAME/                           the current edition
+    exercises/earlier-editions/EDITION/NAME/  a copy from before its tasks were replaced
+    exercises/earlier-editions.json           each notebook that was handed out
+
+A correction makes a new handout, which the same checks judge. New tasks make a new edition.
+"""
+
+from __future__ import annotations
+
+import json
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import cached_property
+from pathlib import Path
+
+from labkit.base.errors import InvalidParameter, LabkitError
+from labkit.coursefiles.notebook_file import Notebook, parse_notebook, read_notebook
+
+__all__ = [
+    "EDITIONS_DIRECTORY",
+    "EDITIONS_FILE",
+    "HANDOUT",
+    "Editions",
+    "Handout",
+    "edition_folder",
+    "read_handouts",
+]
+
+EDITIONS_DIRECTORY = "earlier-editions"
+EDITIONS_FILE = "earlier-editions.json"
+
+HANDOUT = ".handout"
+"""The directory in a release that keeps the exercise as it was handed out, for rehearsals."""
+
+
+@dataclass(frozen=True)
+class Handout:
+    """An entry of EDITIONS_FILE. `files` has the digest of each given file."""
+
+    exercise: str
+    notebook: Notebook
+    solution: Notebook
+    files: dict[str, str]
+    edition: str
+
+
+class Editions:
+    """The editions of the exercise in `folder`. The name of the current one is ""."""
+
+    def __init__(self, folder: Path) -> None:
+        if folder.parent.name == HANDOUT:
+            folder = folder.parents[1]
+        is_earlier = folder.parent.parent.name == EDITIONS_DIRECTORY
+        self.own = folder.parent.name if is_earlier else ""
+        """The edition that `folder` holds."""
+        self.root = folder.parents[2] if is_earlier else folder.parent
+        self._name = folder.name
+
+    @cached_property
+    def earlier(self) -> dict[str, Path]:
+        """The directory of each earlier edition."""
+        folders = (path / self._name for path in sorted(self.root.glob(f"{EDITIONS_DIRECTORY}/*")))
+        return {path.parent.name: path for path in folders if (path / "checks.py").is_file()}
+
+    def of(self, notebook: Notebook) -> str:
+        """Return a notebook's edition, by the texts and IDs in which the editions differ."""
+        present, chosen = _features(notebook), ""
+        for edition in reversed(self.earlier):
+            only_older = self._features[edition] - self._features[chosen]
+            only_newer = self._features[chosen] - self._features[edition]
+            older, newer = len(present & only_older), len(present & only_newer)
+            # Old cells that were pasted into a newer notebook must not outvote its own.
+            if older > newer and 2 * newer <= len(only_newer):
+                chosen = edition
+        return chosen
+
+    def of_handout(self, handout: Handout) -> str:
+        """Return a handout's edition. Its entry names none if it was current when recorded."""
+        return handout.edition if handout.edition in self.earlier else self.of(handout.notebook)
+
+    @cached_property
+    def _features(self) -> dict[str, set[str]]:
+        features = {}
+        for edition, folder in {"": self.root / self._name, **self.earlier}.items():
+            path = folder / f"{self._name}.ipynb"
+            features[edition] = _features(read_notebook(path)) if path.exists() else set()
+        for handout in read_handouts(self.root, self._name):
+            if handout.edition in self.earlier:
+                features[handout.edition] |= _features(handout.notebook)
+        return features
+
+
+def edition_folder(folder: Path, notebook: Path) -> Path:
+    """Return the directory of the edition that judges a saved notebook, or else `folder`."""
+    editions = Editions(folder)
+    if editions.earlier:
+        with suppress(InvalidParameter):  # a console has no notebook
+            return editions.earlier.get(editions.of(read_notebook(notebook.resolve())), folder)
+    return folder
+
+
+def read_handouts(root: Path, exercise: str = "") -> list[Handout]:
+    """Return the handouts recorded in `root`, of one exercise or all. Raises InvalidParameter."""
+    path = root / EDITIONS_FILE
+    if not path.is_file():
+        return []
+    handouts = []
+    try:
+        for name, entries in json.loads(path.read_bytes()).items():
+            for entry in entries if exercise in ("", name) else ():
+                notebook, solution = _parse(entry["notebook"]), _parse(entry["solution"])
+                files, edition = entry.get("files", {}), str(entry.get("edition", ""))
+                handouts.append(Handout(name, notebook, solution, files, edition))
+    except (OSError, ValueError, LookupError, TypeError, AttributeError, LabkitError) as error:
+        raise InvalidParameter(
+            f"cannot read {path}: {error}",
+            hint='expected {"NAME": [{"notebook": NOTEBOOK, "solution": NOTEBOOK}]}',
+        ) from error
+    return handouts
+
+
+def _parse(document: object) -> Notebook:
+    return parse_notebook(json.dumps(document).encode())
+
+
+def _features(notebook: Notebook) -> set[str]:
+    """Return the texts and the grade IDs. A student may delete the one, and an editor the other."""
+    texts = {f"text:{cell.normal}" for cell in notebook.cells if cell.normal}
+    return texts | {f"id:{cell.grade_id}" for cell in notebook.cells if cell.grade_id}

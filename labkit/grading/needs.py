@@ -1,0 +1,26 @@
+"""What an exercise can need of the machine that grades it."""
+
+from __future__ import annotations
+
+from labkit.judging.exercise import Exercise
+from labkit.kubeapi.programs import UPSTREAM_NEED, installed_programs
+from labkit.sandbox.lab import LabFactory
+from labkit.sandbox.outer_index import PACKAGES_NEED
+
+__all__ = ["KNOWN_NEEDS", "LIMIT_NEEDS", "USER_IDS_NEED", "unmet_needs"]
+
+LIMIT_NEEDS = frozenset({"memory", "pids", "cpu", "blkio", "cpuset", "freezer"})
+USER_IDS_NEED = "user-ids"
+# Every sandbox can run a box; released exercises name it all the same.
+KNOWN_NEEDS = LIMIT_NEEDS | {USER_IDS_NEED, PACKAGES_NEED, UPSTREAM_NEED, "box"}
+
+
+def unmet_needs(exercise: Exercise, factory: LabFactory) -> tuple[str, ...]:
+    """Return the exercise's needs that this host cannot meet."""
+    limits = [need for need in exercise.needs if need in LIMIT_NEEDS]
+    unmet = [need for need in limits if need not in factory.controllers]
+    if UPSTREAM_NEED in exercise.needs and not installed_programs():
+        unmet.append(UPSTREAM_NEED)
+    if USER_IDS_NEED in exercise.needs and not factory.has_user_ids:
+        unmet.append(USER_IDS_NEED)
+    return tuple(unmet)
