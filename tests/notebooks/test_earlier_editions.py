@@ -1,0 +1,43 @@
+"""The solutions of release 0.4 (25150eff) keep their marks."""
+
+import json
+
+import pytest
+
+from labkit.coursefiles.editions import EDITIONS_DIRECTORY, read_handouts
+from labkit.grading.needs import unmet_needs
+from labkit.grading.runner import Grader
+from labkit.grading.self_check import prepare_images
+from labkit.grading.submissions.discovery import find_submissions
+from labkit.judging.exercise import Exercise
+
+from .conftest import ROOT, need_images
+from .test_chapters_and_exercises import factory  # noqa: F401  # a fixture
+
+EXERCISES, EDITION = ROOT / "exercises", "0.4"
+NAMES = [
+    pytest.param(path.name, marks=[] if path.name == "07-volumes" else [pytest.mark.slow])
+    for path in sorted((EXERCISES / EDITIONS_DIRECTORY / EDITION).iterdir())
+]
+
+
+def released_solution(name):
+    """Return the cells of the edition's last handout, with its solution's answers."""
+    handout = [entry for entry in read_handouts(EXERCISES, name) if entry.edition == EDITION][-1]
+    cells = [*handout.notebook.document["cells"], *handout.solution.document["cells"]]
+    return list({cell["metadata"]["nbgrader"]["grade_id"]: cell for cell in cells}.values())
+
+
+@pytest.mark.namespaces
+@pytest.mark.timeout(1200)
+@pytest.mark.parametrize("name", NAMES)
+def test_a_released_solution_earns_all_points(name, factory, private_lab, tmp_path):  # noqa: F811
+    exercise = Exercise.load(EXERCISES / name)
+    earlier = exercise.earlier_editions[EDITION]
+    need_images(private_lab, earlier.folder)
+    if unmet := unmet_needs(earlier, factory) or prepare_images(earlier, factory, print):
+        pytest.skip(", ".join(unmet))
+    (tmp_path / "ada.ipynb").write_text(json.dumps({"cells": released_solution(name)}))
+    (submission,) = find_submissions(tmp_path, exercise)
+    result = Grader(exercise, factory, exercise.limits).grade(submission)
+    assert (result.score, result.edition) == (exercise.max_score, EDITION), result
