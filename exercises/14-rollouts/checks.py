@@ -1,196 +1,175 @@
 """The checks of exercise 14."""
 
-import re
-from datetime import datetime
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
+from typing import Any
 
-from labkit.checks import check, expect, leaks_in_swarm
+from labkit.checks import (
+    ExecResult,
+    Missing,
+    Verdict,
+    World,
+    check,
+    dig,
+    eventually,
+    expect,
+    expect_available,
+    expect_no_failures,
+    expect_output,
+    expect_tasks,
+    leaks_in_swarm,
+)
 
-KEY = "open-sesame"
+Load = dict[str, Any]
+
 MANAGER = "manager-1"
+SERVICE = "ferry_tickets"
+KEY_FILE = "/run/secrets/payment-key"
+NEW_KEY = "summer-island"
+TASKS = f"docker service ps --no-trunc {SERVICE}"
+TIMELINE = f"%lab view rollout {SERVICE}"
 
 
-def missed(visit):
-    """Return how many requests did not get the shop's page."""
-    observed = sum(n for text, n in visit["answers"].items() if text.startswith("shop, version"))
-    return visit["failed"] + visit["answered"] - observed
+def container_spec(swarm: World) -> Any:
+    return swarm.service(SERVICE).details["Spec"]["TaskTemplate"]["ContainerSpec"]
 
 
-def visits(world, belongs):
-    """Return the best of the load tests for which `belongs` is true."""
-    service = world.on(MANAGER).service("shop")
-    created_at = datetime.fromisoformat(service.details["CreatedAt"]).timestamp()
-    fitting = [
-        load
-        for load in world.loads("shop")
-        if load["started_at"] > created_at and load["answered"] and belongs(load)
-    ]
-    return min(fitting, key=missed, default=None)
+def run_in_task(swarm: World, argv: Sequence[str]) -> ExecResult:
+    for task in swarm.tasks(SERVICE):
+        if task.running:
+            container = task.details["Status"]["ContainerStatus"]["ContainerID"]
+            return swarm.on(task.node).exec(container, argv)
+    raise Missing(f"a running task of {SERVICE}", found="none", look=TASKS)
 
 
-def succeeded(visit):
-    """Return whether the requests succeeded. One in fifty may fail, because a grading host can be
-    overloaded. Without a health check, one in four fails."""
-    return visit is not None and missed(visit) * 50 <= visit["answered"]
+def expect_delays(swarm: World) -> Verdict:
+    variables = container_spec(swarm).get("Env") or []
+    return expect(
+        {"START_DELAY=1", "DELAY=1"} <= {variable.removesuffix(".0") for variable in variables},
+        expected="START_DELAY=1 and DELAY=1",
+        found=", ".join(variables) or "no variables",
+    )
 
 
-def describe_load(visit):
-    """Describe the result of a load test."""
-    if visit is None:
-        return "no such load test"
-    reasons = ", ".join(f"{n} × {reason}" for reason, n in visit["failures"].items())
-    return f"{missed(visit)} requests failed" + (f" ({reasons})" if reasons else "")
+def last_load(world: World, predicate: Callable[[Load], bool], event: str) -> Load:
+    """Return the last load test that includes an event. It must have had many slow requests."""
+    loads = [load for load in world.loads(SERVICE) if predicate(load)]
+    if not loads:
+        raise Missing(f"a run of %lab load that includes {event}", found="none", look=TIMELINE)
+    load = max(loads, key=lambda load: load["started_at"])
+    if load["rate"] < 20 or (load["answered"] and load["p50_ms"] < 1000):
+        raise Missing(
+            "at least 20 requests per second, for a page that takes a second",
+            found=f"{load['rate']:g} per second, which took {load['p50_ms']:.0f} ms",
+        )
+    return load
 
 
-def secrets_of(service):
-    spec = service.details["Spec"]["TaskTemplate"]["ContainerSpec"]
-    return {secret["SecretID"] for secret in spec.get("Secrets") or ()}
+def expect_none_lost(load: Load, weight: float = 1) -> Verdict:
+    # A busy machine causes timeouts. A bad rollout causes broken connections and error pages.
+    timeouts = sum(count for reason, count in load["failures"].items() if "no answer" in reason)
+    failed = load["failed"]
+    if timeouts * 4 <= load["answered"] + failed:
+        failed -= timeouts
+    return expect_no_failures(load["answered"], failed, weight=weight)
 
 
-def other_holders(manager):
-    """Describe where the key is, apart from the vault's secret."""
-    vault = manager.service("vault")
-    leaks = leaks_in_swarm(manager, KEY)
-    if KEY in str(vault.details.get("PreviousSpec")):
-        leaks.append("the vault's previous specification has it")
-    others = [service for service in manager.services() if service.id != vault.id]
-    sharing = [service.name for service in others if secrets_of(service) & secrets_of(vault)]
-    return leaks + [f"the service {name} has the secret too" for name in sharing]
+def has_rollout(load: Load) -> bool:
+    # A version is an image, followed by a number if only other settings have changed.
+    images = [{name.split()[0] for name in sample["versions"]} for sample in load["replicas"]]
+    return bool(images) and "shop:1" in images[0] and images[-1] == {"shop:2"}
 
 
-def was_rolled_out(visit):
-    """Return whether all tasks changed to version 2 during this load test."""
-    versions = [moment["versions"] for moment in visit["replicas"]]
-    return any(version.get("shop:1") for version in versions) and versions[-1] == {"shop:2": 3}
-
-
-def was_rolled_back(visit):
-    """Return whether an update was rolled back during this load test."""
-    phases = [moment["phase"] for moment in visit["phases"]]
-    return "rollback_started" in phases or phases[-1:] == ["rollback_completed"]
+def has_automatic_rollback(load: Load) -> bool:
+    phases = [sample["phase"] for sample in load["phases"]]
+    if "updating" not in phases:
+        return False
+    outcome = phases[phases.index("updating") + 1 :]
+    return bool(outcome) and outcome[0] in ("rollback_started", "rollback_completed")
 
 
 @check(
-    title="Level 1: version 2 was rolled out without failed requests",
+    title="Level 1: the stack serves customers",
     points=5,
     out_of=5,
-    cell="level-1",
+    cell="level-1-stack",
     hint=[
-        (
-            "Without a health check, a task receives traffic as soon as its container starts. "
-            "Add one before you change the image."
-        ),
-        (
-            "The shop needs a second to start, so --health-interval and --health-retries must "
-            "allow for that."
-        ),
-        (
-            'Example: %docker service update --health-cmd "wget -qO /dev/null '
-            'http://127.0.0.1:8000" --health-interval 500ms --health-retries 10 web, then %lab '
-            "load web -- docker service update --image web:2 web"
-        ),
+        "`environment` and `healthcheck` are as in chapter 09. The image has wget.",
+        "If tasks keep failing, does the health check allow enough retries for the start?",
     ],
 )
-def good_release(world):
-    images = {task.image for task in world.on(MANAGER).tasks("shop") if task.running}
+def stack(world: World) -> Iterator[Verdict]:
+    swarm = world.on(MANAGER)
+    service = swarm.service(SERVICE).details
+    if dig(service, "Spec", "Labels", "com.docker.stack.namespace") != "ferry":
+        raise Missing("a service of the stack ferry", found="a service of no stack")
+    yield eventually(partial(expect_tasks, swarm, SERVICE, 2), 30) and expect_delays(swarm)
+    test = dig(container_spec(swarm), "Healthcheck", "Test", default=[])
     yield expect(
-        images == {"shop:2"},
-        expected="all tasks of shop run shop:2",
-        found=", ".join(sorted(images)) or "no task runs",
-        look="docker service ps shop",
+        "8080" in " ".join(test) or "PORT" in " ".join(test),
+        expected="Swarm sends a task a request of its own before those of customers",
+        found=" ".join(test) or "a task gets requests as soon as its process starts",
         weight=2,
     )
-    visit = visits(world, was_rolled_out)
-    yield expect(
-        succeeded(visit),
-        expected="a load test during the update from shop:1 to shop:2, without failed requests",
-        found=describe_load(visit),
-        look="%lab view rollout shop",
-        weight=3,
-    )
+    shell = partial(run_in_task, swarm)
+    yield eventually(lambda: expect_output(shell(["wc", "-c", KEY_FILE])), 10)
+    port = dig(service, "Endpoint", "Ports", 0, "PublishedPort")
+    if not port:
+        raise Missing("a published port", found="none", look="docker service ls")
+    address = next(node["address"] for node in world.machines() if node["name"] == MANAGER)
+    yield eventually(partial(expect_available, shell, f"{address}:{port}/health"), 20)
 
 
 @check(
-    title="Level 2: the bad release was rolled back automatically",
+    title="Level 2: version 2 and its key were released without a failed request",
     points=5,
     out_of=5,
-    cell="level-2",
+    cell="level-2-release",
     hint=[
-        (
-            "The service keeps its health check when the image changes. docker service update "
-            "--help lists the actions after a failed update."
-        ),
-        (
-            "Example: %lab load web -- docker service update --update-failure-action pause "
-            "--image web:3 web"
-        ),
+        f"`{TIMELINE}` shows when requests failed, and how many tasks served.",
+        "Which comes first by default: the end of an old task, or the start of its replacement?",
+        "One `service update` can change the image and the secrets. With -d, the load ends early.",
     ],
 )
-def bad_release(world):
-    tried = any(task.image == "shop:3" for task in world.on(MANAGER).tasks("shop"))
-    images = {task.image for task in world.on(MANAGER).tasks("shop") if task.running}
+def good_release(world: World) -> Iterator[Verdict]:
+    swarm = world.on(MANAGER)
+    problems = leaks_in_swarm(swarm, NEW_KEY)
+    for secret in container_spec(swarm).get("Secrets") or ():
+        if secret["SecretName"] == "payment-key":
+            problems.append("the service still has the old secret")
+    if run_in_task(swarm, ["cat", KEY_FILE]).stdout.strip() != NEW_KEY:
+        problems.append("the file does not have the new key")
     yield expect(
-        tried and images and "shop:3" not in images,
-        expected="shop:3 was released, and no longer runs",
-        found=f"running: {', '.join(sorted(images)) or 'nothing'}; {'' if tried else 'not '}tried",
-        look="docker service ps shop",
-        weight=2,
+        not problems,
+        expected=f"only the new key, and only in {KEY_FILE}",
+        found="; ".join(problems),
+        look=f"docker service inspect --pretty {SERVICE}",
     )
-    visit = visits(world, was_rolled_back)
+    load = last_load(world, has_rollout, "the whole rollout from shop:1 to shop:2")
+    yield expect_none_lost(load, weight=3)
+    fewest = min(sum(sample["versions"].values()) for sample in load["replicas"])
     yield expect(
-        succeeded(visit),
-        expected="a load test during the rollback, without failed requests",
-        found=describe_load(visit),
-        look="%lab view rollout shop",
-        weight=3,
+        fewest >= 2,
+        expected="at least two tasks at every moment",
+        found=f"{fewest} at one moment",
+        look=TIMELINE,
     )
 
 
 @check(
-    title="Level 3: only the vault has the secret",
+    title="Level 3: Swarm rolled the bad release back without a failed request",
     points=5,
-    out_of=5,
-    cell="level-3",
+    cell="level-3-release",
     hint=[
-        (
-            "With %%docker secret create NAME -, the rest of the cell is the secret. --secret "
-            "source=NAME,target=FILE mounts it."
-        ),
-        (
-            "Example: %docker service create -d --secret source=db-password,target=password "
-            "--constraint node.hostname==worker-2 busybox sleep 1d"
-        ),
-        (
-            "Example of a search on one node: %docker run --rm -v /var/lib/docker/swarm:/swarm "
-            "busybox grep -rls WORD /swarm"
-        ),
+        "Swarm rolls back only if a new task fails, and only if you have asked for that.",
+        "Does your health check fail for shop:3? Compare the pages in shop/README.md.",
     ],
 )
-def one_key(world):
-    constraints = world.on(MANAGER).service("vault").constraints
-    nodes = {task.node for task in world.on(MANAGER).tasks("vault") if task.running}
-    yield expect(
-        nodes == {"worker-1"} and constraints,
-        expected="vault runs on worker-1, because of a constraint",
-        found=f"nodes: {', '.join(sorted(nodes)) or 'none'}; constraints: {len(constraints)}",
-        look="docker service ps vault",
-    )
-    inside = world.on("worker-1").containers(all=False, label="com.docker.swarm.service.name=vault")
-    read = [
-        world.on("worker-1").exec(entry.id, ["cat", "/run/secrets/key"]).stdout for entry in inside
-    ]
-    leaks = other_holders(world.on(MANAGER))
-    yield expect(
-        not leaks and [text.strip() for text in read] == [KEY],
-        expected="the key in the vault's /run/secrets/key, and nowhere else",
-        found="; ".join(leaks) or f"in the file: {read or 'nothing'}",
-        look="docker service inspect vault",
-        weight=2,
-    )
-    given = world.answer("found on", None)
-    yield expect(
-        re.findall(r"[\w-]+", str(given).lower()) == ["worker-1"],
-        expected="the nodes that have the key in plain text",
-        found="no answer" if given is None else given,
-        look='answer("found on", […])',
-        weight=2,
-    )
+def bad_release(world: World) -> Verdict:
+    tasks = [task for task in world.on(MANAGER).tasks(SERVICE) if task.image.startswith("shop:3")]
+    is_running = any(task.running for task in tasks)
+    if is_running or not tasks:
+        state = "it runs" if is_running else "it was not released"
+        raise Missing("shop:3 was released, and no longer runs", found=state, look=TASKS)
+    load = last_load(world, has_automatic_rollback, "an update and its automatic rollback")
+    return expect_none_lost(load)

@@ -86,11 +86,11 @@ def test_a_load_test_still_counts_after_its_lab_has_stopped(course):
         for cell in nbformat.read(ROOT / directory / "solution.ipynb", 4).cells:
             if cell.cell_type == "code":
                 kernel.run(cell.source, cell.id)
-            if cell.metadata.nbgrader.solution:
+            if cell.metadata.nbgrader.grade_id == "level-2-release":
                 break
     shell("labkit down", course)
     with closing(Kernel(course / directory)) as kernel:
-        assert score(kernel.run("%check", "added").outputs) == 5
+        assert score(kernel.run("%check", "added").outputs) == 10
 
 
 def test_an_earlier_edition_keeps_the_learners_lab(course):
