@@ -80,6 +80,7 @@ gap:1px 16px;align-items:center;font-variant-numeric:tabular-nums}
 .lk-charts .t{font-weight:600;font-size:12px}
 .lk-charts .s{fill:var(--lk-soft);font-size:10.5px}.lk-charts .a{fill:none;stroke:var(--lk-edge)}
 .jp-OutputArea .jp-RenderedText pre{word-break:normal;overflow-wrap:anywhere}
+.jp-OutputArea-child+.jp-OutputArea-child>.jp-RenderedMarkdown{padding-top:.7em}
 .lk pre.lk-paste{user-select:all;padding:6px 10px;border:1px solid var(--lk-line);
 border-radius:7px;white-space:pre-wrap}
 """

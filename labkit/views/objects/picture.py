@@ -93,7 +93,7 @@ def objects_state(past: Mapping[str, Any]) -> JsonDict:
     return {
         "name": "objects",
         "title": f"{kind} {name} and its dependents",
-        "facts": [f"namespace {namespace}", f"{len(frames)} moments", *lost],
+        "facts": [f"namespace {namespace}", f"{len(frames)} changes", *lost],
         "parts": pool.parts,
         "frames": frames,
         "start": len(frames) - 1,
