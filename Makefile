@@ -176,7 +176,7 @@ dist: $(VENV)/bin/python ## an sdist and, built from it, a manylinux abi3 wheel,
 site: packages $(VENV)/.site ## the manual and the executed course, in build/site; CHAPTERS="01 04" executes only those
 	PATH="$(abspath $(BIN)):$$PATH" $(BIN)/python docs/site/build.py $(CHAPTERS)
 
-screenshots: packages-browser $(VENV)/.dev ## take the images in docs/img again, in JupyterLab
+screenshots: packages-browser $(VENV)/.dev ## make docs/img and docs/samples again, in JupyterLab
 	$(PYTEST) -q tests/browser/screenshots.py
 
 sim: $(VENV)/.dev ## live through SEEDS simulated clusters (default 1000) on every core

@@ -36,8 +36,14 @@ from labkit.tutor.navigation import Navigation
 
 ROOT = Path(__file__).resolve().parents[2]
 NAVIGATION = Navigation(load_course(ROOT))
-PAGES = ("*.md", "docs/*.md", "notebooks/*.md")
-ASSETS = ("docs/img/*", "docs/site/*.css", "docs/site/*.js", "notebooks/diagrams/*")
+PAGES = ("*.md", "docs/*.md", "docs/samples/*.md", "notebooks/*.md")
+ASSETS = (
+    "docs/img/*",
+    "docs/samples/*.png",
+    "docs/site/*.css",
+    "docs/site/*.js",
+    "notebooks/diagrams/*",
+)
 NOT_EXECUTED = '!!! note "This chapter was not executed for this site, so it has no outputs."'
 RECORDED_VIEW = re.compile(
     r"^%lab view ((?:raft|packets|overlay|layers|namespaces)\b[\w =:.-]*?)"

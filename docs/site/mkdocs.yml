@@ -8,7 +8,9 @@ strict: true
 validation:
   omitted_files: warn
   anchors: warn
-not_in_nav: /exercises/*
+not_in_nav: |
+  /exercises/*
+  /docs/samples/*
 
 theme:
   name: material

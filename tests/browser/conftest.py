@@ -89,6 +89,7 @@ def running_lab(
     if not has_presenter:  # as for students
         extensions = Path(sys.prefix).glob("share/jupyter/labextensions/@deathbeds/*")
         config = {"disabledExtensions": {f"@deathbeds/{path.name}": True for path in extensions}}
+        config["disabledExtensions"]["@jupyter/nbgrader"] = True
         (paths["config"] / "labconfig").mkdir()
         (paths["config"] / "labconfig/page_config.json").write_text(json.dumps(config))
     port = _free_port()

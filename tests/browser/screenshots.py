@@ -1,4 +1,4 @@
-"""`make screenshots`: the images in docs/img, taken in JupyterLab from a running lab.
+"""`make screenshots`: docs/img and docs/samples, made in JupyterLab from a running lab.
 
 pytest collects this file only when it is named, so a test run never changes the images.
 """
@@ -8,18 +8,21 @@ from __future__ import annotations
 import random
 import re
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
-from PIL import Image
 
 from labkit.grading.reports.class_report import render_class_report
 from labkit.grading.reports.result import Result
 from labkit.grading.reports.term import GradedExercise
+from tests.browser.conftest import ROOT, running_lab
+from tests.browser.recording import record
+from tests.browser.sample_parts import SamplePage
+from tests.browser.workbench import Workbench, save_picture
 
-ROOT = Path(__file__).parents[2]
+SAMPLES = {"docker": ("04", 2), "kubernetes": ("16", 2)}
 README_CELL = re.search(r"```ipython\n(.*?)\n```", (ROOT / "README.md").read_text(), re.DOTALL)[1]
 LAYERS = """%docker run -d --name edited busybox sleep 1d
 %docker exec edited sh -c 'echo hi >> /etc/passwd; rm /bin/vi; echo hi > /notes.txt'"""
@@ -58,17 +61,24 @@ def test_take_screenshot(name: str, notebook: Callable[..., Any]) -> None:
         view.locator("[role=button]", has_text="httpd").first.click()
     page.page.mouse.move(0, 0)
     page.page.wait_for_timeout(2000)  # for the transitions
-    # The first image of the README shows the code too.
-    selector = ".jp-Cell" if name == "namespaces" else ".jp-OutputArea section"
-    screenshot = page.shoot(selector, f"{name}.png")
+    screenshot = page.shoot(".jp-OutputArea section", f"{name}.png")
     assert page.errors() == []
-    save(screenshot, name)
+    save_picture(screenshot, ROOT / f"docs/img/{name}.png")
 
 
-def save(screenshot: Path, name: str) -> None:
-    with Image.open(screenshot) as image:
-        small = image.convert("RGB").quantize(256, Image.Quantize.MEDIANCUT)
-    small.save(ROOT / f"docs/img/{name}.png", optimize=True)
+@pytest.fixture
+def workbench(browser: Any) -> Iterator[Workbench]:
+    with running_lab(has_course=True) as lab, browser.new_page() as page:
+        yield Workbench(page, lab)
+
+
+def test_make_the_recording(workbench: Workbench) -> None:
+    record(workbench, ROOT / "docs/img/workbench.gif")
+
+
+@pytest.mark.parametrize("name", SAMPLES)
+def test_write_sample(name: str, workbench: Workbench) -> None:
+    SamplePage(workbench, ROOT / f"docs/samples/{name}.md").write(*SAMPLES[name])
 
 
 # An invented exercise: each check's title, how often it fails, and its wrong results.
@@ -115,4 +125,4 @@ def test_take_screenshot_of_the_class_report(browser: Any, tmp_path: Path) -> No
     }
     page.screenshot(path=tmp_path / "report.png", clip=clip)
     page.close()
-    save(tmp_path / "report.png", "class-report")
+    save_picture(tmp_path / "report.png", ROOT / "docs/img/class-report.png")

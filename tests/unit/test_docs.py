@@ -15,7 +15,9 @@ from labkit.reference import magics_page
 from labkit.views import VIEWS
 
 ROOT = Path(__file__).resolve().parents[2]
-PAGES = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/*.md")])
+RECORDING = ROOT / "docs/img/workbench.gif"
+SAMPLES = [ROOT / "docs/samples/docker.md", ROOT / "docs/samples/kubernetes.md"]
+PAGES = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/*.md"), *SAMPLES])
 # Set by labkit for its own processes.
 INTERNAL = {
     "CELL_RUN",
@@ -125,3 +127,24 @@ def test_every_source_path_on_a_page_exists(name: str) -> None:
     bases = [ROOT, ROOT / "labkit", ROOT / "labkit/host/engine"]
     assert paths
     assert not [path for path in paths if not any((base / path).exists() for base in bases)]
+
+
+def test_the_readme_links_to_the_samples_and_not_to_the_authors_source() -> None:
+    links = re.findall(r"\]\(([^)#]+)", prose(ROOT / "README.md"))
+    assert {ROOT / link for link in links} >= {RECORDING, *SAMPLES}
+    assert not [link for link in links if link.endswith(".ipynb")]
+
+
+def test_the_recording_and_the_samples_stay_under_3_mb() -> None:
+    files = [RECORDING, *ROOT.glob("docs/samples/*")]
+    assert sum(path.stat().st_size for path in files) < 3_000_000
+
+
+@pytest.mark.parametrize("page", SAMPLES, ids=lambda page: page.stem)
+def test_a_sample_folds_its_answers_and_has_no_marks_scripts_or_styles(page: Path) -> None:
+    text = page.read_text(encoding="utf-8")
+    assert not re.findall(r"#\||\[x\]|%%ask|<script|<style|style=|data:image", text)
+    unfolded = re.sub(r"(?s)<details.*?</details>", "", text)
+    for answer in ("Result:", "✓ Correct"):
+        assert answer in text
+        assert answer not in unfolded
