@@ -1,183 +1,179 @@
 """The checks of exercise 16."""
 
 import re
+from collections.abc import Iterator
+from functools import partial
+from typing import Any
 
-from labkit.checks import Missing, check, expect
-from labkit.controller import judge
+from labkit.checks import (
+    ExecResult,
+    Missing,
+    Verdict,
+    World,
+    check,
+    dig,
+    eventually,
+    expect,
+    expect_available,
+    expect_equal,
+    expect_no_failures,
+    expect_output,
+)
 
-REQUESTS = "timeout 20 wget -qO- shop || echo failed"
+REPLICAS = 3
+LATE_REQUESTS_S = 3
+LOOK = "%kubectl describe deployment checkout"
 
 
-def image(obj):
-    """Return the first container's image, of a Pod or of a Deployment's template."""
-    spec = obj["spec"]
-    return spec.get("template", obj)["spec"]["containers"][0]["image"]
+def fetch(world: World, pod: str, path: str) -> ExecResult:
+    return world.pod_exec(pod, ["timeout", "10", "wget", "-qO-", f"localhost:8080{path}"])
 
 
-def is_ready(pod):
-    conditions = pod["status"].get("conditions", ())
-    ready = any(
-        condition["type"] == "Ready" and condition["status"] == "True" for condition in conditions
-    )
-    return ready and "deletionTimestamp" not in pod["metadata"]
+def slow_checkout(world: World) -> Any:
+    """Return the spec of the Deployment, if it has the replicas and delays of the task."""
+    spec = world.object("deployments.apps", "checkout")["spec"]
+    pods = world.ready_pods("checkout")
+    if spec["replicas"] != REPLICAS or len(pods) < REPLICAS:
+        raise Missing("three ready Pods for the Service", found=str(len(pods)), look=LOOK)
+    result = world.pod_exec(pods[0]["metadata"]["name"], ["printenv", "DELAY", "START_DELAY"])
+    delays = [value.removesuffix(".0") for value in result.stdout.split()]
+    if delays != ["1", "1"]:
+        raise Missing("DELAY=1 and START_DELAY=1", found=" and ".join(delays) or "neither")
+    return spec
+
+
+def in_pods(limit: int | str) -> float:
+    """Return a limit of a rolling update, which may be a percentage, before it is rounded."""
+    return REPLICAS * int(limit.rstrip("%")) / 100 if isinstance(limit, str) else limit
+
+
+def hook_seconds(container: Any) -> float:
+    hook = dig(container, "lifecycle", "preStop")
+    command = " ".join(dig(hook, "exec", "command", default=()))
+    if sleep := re.search(r"sleep\W+(\d+(\.\d+)?)", command):
+        return float(sleep[1])
+    return float(dig(hook, "sleep", "seconds", default=0))
 
 
 @check(
-    title="Level 1: the working version is back",
-    points=2,
+    title="Level 1: checkout answers through its Service, and updates without an extra Pod",
+    points=3,
     out_of=2,
-    cell="level-1",
+    cell="level-1-checkout",
     hint=[
-        (
-            "A Deployment keeps its earlier revisions. kubectl rollout history deployment/news "
-            "lists them."
-        ),
-        "Example: %kubectl rollout undo deployment/web --to-revision=3",
+        "A Pod needs every label of the Service's selector, and a port with the target's name.",
+        "`%kubectl explain deployment.spec.strategy.rollingUpdate` describes the two limits.",
     ],
 )
-def back(world):
-    deployment = world.object("deployments.apps", "news")
-    status = deployment.get("status", {})
-    yield expect(
-        image(deployment) == "site:1",
-        expected="the Deployment news has the image site:1",
-        found=image(deployment),
-        look="%kubectl get rs -o wide",
+def deployment(world: World) -> Iterator[Verdict]:
+    strategy = slow_checkout(world)["strategy"]
+    service = world.object("services", "checkout")["spec"]
+    is_unchanged = expect_equal(
+        [service.get("selector"), dig(service, "ports", 0, "targetPort")],
+        [{"app": "checkout", "team": "sales"}, "payments"],
+        hint="Change your Pods, not the Service.",
     )
-    serving = status.get("availableReplicas", 0)
+    shell = partial(world.pod_exec, "ledger")
+    yield is_unchanged and eventually(lambda: expect_available(shell, "checkout/ready"), 5)
+    limits = strategy.get("rollingUpdate")
     yield expect(
-        image(deployment) == "site:1" and serving == status.get("updatedReplicas") == 4,
-        expected="four available Pods of site:1",
-        found=f"{serving} available",
-        look="%kubectl rollout status deployment/news",
+        limits and in_pods(limits["maxSurge"]) == 0 and in_pods(limits["maxUnavailable"]) < 2,
+        expected="an update adds no Pod, and keeps two available",
+        found=limits or strategy["type"],
+        look=LOOK,
     )
 
 
 @check(
-    title="Level 1: one in five requests reaches the canary",
-    points=2,
-    out_of=2,
-    cell="canary",
+    title="Level 2: version 2 was released, and no request failed",
+    points=3,
+    cell="level-2-release",
     hint=[
+        "When does a new Pod get its first request, and when does an old one close its port?",
         (
-            "A Service balances requests over all ready Pods that match its selector, even if "
-            "they belong to different Deployments."
-        ),
-        "Create a second, smaller Deployment. A second label keeps the selectors of the two apart.",
-        (
-            "Example: a Service selects app=web. Nine Pods with {app: web, track: stable} and "
-            "one with {app: web, track: canary} give the canary 10 % of the requests."
+            "The grace period includes the preStop hook and the last request. The load lasts as "
+            "long as your commands, so let them wait for the rollout."
         ),
     ],
 )
-def some(world):
-    expected = (world.object("services", "news")["spec"].get("selector") or {}).items()
-    behind = [
-        image(pod)
+def release(world: World) -> Verdict:
+    spec = slow_checkout(world)["template"]["spec"]
+    # The lab removes an endpoint much sooner, so a load test alone would miss a short hook.
+    hook_s, grace_s = hook_seconds(spec["containers"][0]), spec["terminationGracePeriodSeconds"]
+    drains = expect(
+        hook_s >= LATE_REQUESTS_S and LATE_REQUESTS_S + 1 <= grace_s <= 10,
+        expected="a deleted Pod accepts requests for 3 s, finishes them, and is gone after 10 s",
+        found=f"it gets SIGTERM after {hook_s:g} s, and SIGKILL after {grace_s} s",
+        look=LOOK,
+    )
+    for load in reversed(world.loads("deployment/checkout")):
+        before = dig(load, "replicas", 0, "versions", default={})
+        after = dig(load, "replicas", -1, "versions", default={})
+        if "shop:1" in before and after == {"shop:2": REPLICAS}:
+            return drains and expect_no_failures(load["answered"], load["failed"])
+    raise Missing("a run of %lab load with the whole rollout from shop:1 to shop:2", found="none")
+
+
+@check(
+    title="Level 3: news runs the newest revision that worked",
+    points=2,
+    cell="level-3-rollback",
+    hint=[
+        "A plain undo goes back one revision, and a second undo returns to where you began.",
+        "Compare the variables of the revisions. A rollback gives its revision a new number.",
+    ],
+)
+def rollback(world: World) -> Verdict:
+    spec = world.object("deployments.apps", "news")["spec"]["template"]["spec"]
+    container, edition = spec["containers"][0], f"edition {100 + world.seed % 900}"
+    variables = {entry["name"]: entry.get("value") for entry in container.get("env", ())}
+    is_restored = expect(
+        container["image"] == "shop:1" and variables.get("MESSAGE") == edition,
+        expected="the image and the message of the newest revision that worked",
+        found=f"{container['image']} with {variables or 'no variables'}",
+        look="%kubectl rollout history deployment/news",
+    )
+
+    def answers() -> Verdict:
+        pods = world.ready_pods("news")
+        if not pods:
+            raise Missing("a ready Pod of news", found="none", look="%kubectl get pods")
+        return expect_output(fetch(world, pods[0]["metadata"]["name"], "/"), edition)
+
+    return is_restored and eventually(answers, 15)
+
+
+@check(
+    title="Level 4: the Job has booked four invoices",
+    points=2,
+    out_of=2,
+    stop=True,
+    cell="level-4-job",
+    hint=[
+        "Only a shell expands $HOSTNAME. `%kubectl logs job/invoices` shows what was booked.",
+        "The Job has a limit for its retries, and the Pod has a policy for restarts.",
+    ],
+)
+def invoices(world: World) -> Iterator[Verdict]:
+    job = world.object("jobs.batch", "invoices")
+    names = {
+        pod["metadata"]["name"]
         for pod in world.objects("pods")
-        if expected and expected <= pod["metadata"].get("labels", {}).items() and is_ready(pod)
-    ]
-    new, old = behind.count("site:2"), behind.count("site:1")
+        if dig(pod, "metadata", "ownerReferences", 0, "uid") == job["metadata"]["uid"]
+    }
+    booked = [name for name in fetch(world, "ledger", "/orders").stdout.split() if name in names]
+    succeeded = dig(job, "status", "succeeded", default=0)
     yield expect(
-        new > 0,
-        expected="a ready pod of site:2 behind the Service news",
-        found="none",
-        look="%kubectl get pods --show-labels",
+        len(booked) == succeeded == 4,
+        expected="four completed Pods, whose names are in the ledger",
+        found=f"{succeeded} completed, and {len(booked)} in the ledger",
+        look="%kubectl exec ledger -- wget -qO- localhost:8080/orders",
     )
+    workers, retries = job["spec"]["parallelism"], job["spec"]["backoffLimit"]
+    policy = job["spec"]["template"]["spec"]["restartPolicy"]
     yield expect(
-        new > 0 and 3 * new <= old <= 5 * new,
-        expected="about four Pods of site:1 for each of site:2",
-        found=f"{old} and {new}",
-        look="%kubectl get pods -l app=news -o wide",
+        (workers, retries, policy) == (2, 0, "Never"),
+        expected="two Pods at a time, without retries or restarts",
+        found=f"{workers} at a time, {retries} retries, and the restart policy {policy}",
+        look="%kubectl describe job invoices",
     )
-
-
-def note(world):
-    """Return how often the given client got each response."""
-    visitor = world.pod("visitor")
-    if REQUESTS not in " ".join(visitor["spec"]["containers"][0].get("command", ())):
-        raise Missing("the given Pod visitor", found="another program", look="run its cell again")
-    state = (visitor["status"].get("containerStatuses") or [{}])[0].get("state", {})
-    if "terminated" not in state:
-        raise Missing(
-            "the Pod visitor has completed", found="it still runs", look="%kubectl get pod visitor"
-        )
-    rows = re.findall(r"^ *(\d+) (.+)$", state["terminated"].get("message") or "", re.MULTILINE)
-    return {response: int(count) for count, response in rows}
-
-
-@check(
-    title="Level 2: the shop was updated without failed requests",
-    points=3,
-    out_of=2,
-    cell="level-2",
-    hint=[
-        "Without a readiness probe, a new Pod receives traffic before it listens.",
-        (
-            "A terminating Pod must keep serving until every node has removed it from the "
-            "endpoints. A preStop hook delays SIGTERM."
-        ),
-        (
-            "Example:\n"
-            "          readinessProbe: {httpGet: {path: /health, port: 8080}, periodSeconds: 1}\n"
-            "          lifecycle: {preStop: {sleep: {seconds: 5}}}"
-        ),
-    ],
-)
-def unnoticed(world):
-    observed = note(world)
-    shop = world.object("deployments.apps", "shop")
-    is_updated = image(shop) == "site:2" and shop["spec"]["replicas"] >= 4
-    both = bool(is_updated and observed.get("version 1") and observed.get("version 2"))
-    yield expect(
-        both,
-        expected="four replicas of site:2, and the client saw both versions",
-        found=f"{shop['spec']['replicas']} of {image(shop)}; responses: {observed}",
-        look="update the shop to site:2 while the Pod visitor runs",
-    )
-    yield expect(
-        both and not observed.get("failed"),
-        expected="every request was answered",
-        found=f"{observed.get('failed', 0)} failed",
-        look="%kubectl describe deployment shop",
-    )
-
-
-DAYS = {
-    "three Pods when nothing fails": (),
-    "the right number after the PodSet is scaled down or deleted": ("fewer", "gone"),
-    "the right number after a node or a Pod fails": ("fewer", "gone", "node", "pod"),
-}
-
-
-@check(
-    title="Level 3: your controller survives the failure scenarios",
-    points=3,
-    out_of=3,
-    cell="level-3",
-    hint=[
-        (
-            "Count the Pods that belong to the PodSet. Create one if there are too few, and "
-            "delete the surplus if there are too many."
-        ),
-        (
-            "Do not count Pods that have a deletionTimestamp or the phase Failed. Predictable "
-            "names keep a repeated write from creating a second Pod."
-        ),
-        (
-            "Example, which only scales down:\n"
-            'mine = [pod for pod in view.every("pods") if belongs(pod, wanted)]\n'
-            'return [Write(pod.key, None) for pod in mine[wanted["spec"]["replicas"]:]]'
-        ),
-    ],
-)
-def holds(world):
-    reconcile = world.controller("reconcile")
-    for day, events in DAYS.items():
-        verdict = judge(reconcile, happenings=events, decisions_max=250)
-        yield expect(
-            verdict.fault is None,
-            expected=day,
-            found=verdict.story() or "no fault",
-            look="%lab judge reconcile",
-        )

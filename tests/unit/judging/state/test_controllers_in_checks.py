@@ -11,7 +11,7 @@ from labkit.judging.checks import evaluate, load_checks
 from labkit.judging.state.controller_proxy import remote_controller
 from labkit.judging.state.world import World
 
-EXERCISE = Path(__file__).parents[4] / "exercises" / "16-deployments"
+EXERCISE = Path(__file__).parents[4] / "exercises/earlier-editions/0.4/16-deployments"
 
 
 @pytest.fixture
