@@ -37,6 +37,9 @@ RELEASED_IDS = "notebooks/released-ids.json"
 """In the course's directory: {chapter number: {kind: IDs, separated by spaces}}."""
 NO_OWN_EXERCISE = "no own exercise"
 """A key beside those kinds: the chapter was published without an exercise of the instructor's."""
+UPGRADE_NOTICE = "this course needs a newer labkit than 0.4.0; upgrade labkit"
+"""A key of a published course.toml. 0.4.0 compares no versions, and would replace a student's
+course with one that it cannot read. An unknown key stops it before that, and is printed."""
 _KEYS = (
     "id title page image_lock share_progress timezone files weeks sections routes prerequisites "
     "topics"
@@ -200,7 +203,9 @@ def load_course(root: Path) -> Course:
         chapters, exercises = (available(root, kind) for kind in ("chapters", "exercises"))
         section = Section("Chapters", tuple(chapters.values()), tuple(exercises.values()))
         return Course(root, root.name, root.name, (section,))
-    top = _Table(file, "", _parse(file), _KEYS)
+    settings = _parse(file)
+    settings.pop(UPGRADE_NOTICE, None)
+    top = _Table(file, "", settings, _KEYS)
     title, identifier = top.get("title", str), top.get("id", str)
     if not title:
         raise top.error("title", "is missing", 'begin the file with: title = "My course"')

@@ -29,7 +29,7 @@ from labkit.base.image_lock import LOCK_NAME, LockedImage, format_lock, read_loc
 from labkit.base.stored_file import locked, replace_file
 from labkit.base.text_files import read_text
 from labkit.base.written_files import WrittenFiles
-from labkit.coursefiles.course_config import Course, load_course
+from labkit.coursefiles.course_config import UPGRADE_NOTICE, Course, load_course
 from labkit.coursefiles.editions import EDITIONS_DIRECTORY
 from labkit.coursefiles.links import (
     links_in,
@@ -302,7 +302,8 @@ def _copy_page(course: Course, path: Path, root: Path, name: str, targets: Conta
 def _course_file(course: Course, files: list[str]) -> str:
     """Return a new course.toml: the author's has comments, and names what is not yet released."""
     numbers = course.chapters
-    text = toml_lines(
+    text = f'"{UPGRADE_NOTICE}" = true\n'
+    text += toml_lines(
         id=course.id,
         title=course.title,
         page=_PAGE if course.page else "",

@@ -7,6 +7,7 @@ import random
 import re
 import shutil
 import subprocess
+import tomllib
 from pathlib import Path
 
 import pytest
@@ -244,6 +245,9 @@ def test_a_copy_is_repaired_or_refused(capsys):
     script.chmod(0o644)
     course("copy ../ann --from ../out --trust")
     assert os.access(copied, os.X_OK)
+    # 0.4.0 reads no list. It stops at the first key that it does not know, and prints it.
+    keys = list(tomllib.loads(Path("../out/.course/course.toml").read_text()))
+    assert "needs a newer labkit" in keys[0]
     for damage, message in (
         (lambda: script.write_text("tr"), "run.sh was changed"),
         (script.unlink, "run.sh is missing"),
