@@ -53,7 +53,8 @@ def magics_page() -> str:
     for function in magics.documented():
         usage, _, text = (function.__doc__ or "").partition(": ")
         magic_rows.append((usage, text.rstrip(".").replace("|", "\\|")))
-    shared_rows, cell_rows = [], []
+    shared_rows: list[tuple[str, str]] = []
+    cell_rows: list[tuple[str, str]] = []
     for name, subcommand in SUBCOMMANDS.items():
         rows = shared_rows if name in cli.COMMANDS else cell_rows
         rows.append((f"%lab {subcommand.usage}", subcommand.help))
