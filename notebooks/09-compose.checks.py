@@ -774,8 +774,10 @@ def project_has_no_containers(world: Attempt) -> Verdict:
 
 @step.check(title="The networks are gone", wrong=["%compose rm -sf"])
 def project_has_no_networks(world: Attempt) -> Verdict:
+    networks = world.read("docker network ls --format {{.Name}} " + PROJECT).split()
     return expect_equal(
-        world.read("docker network ls --format {{.Name}} " + PROJECT).split(),
+        # `down` leaves the network of part 2, which the file no longer uses.
+        [name for name in networks if name != "counter_default"],
         [],
         hint="Removing containers leaves their networks. Use the opposite of `up`.",
     )

@@ -47,6 +47,10 @@ def down(call: ComposeCall) -> int:
     if not call.args:
         networks = _owned_resources(call, "networks", name)
         volumes = _owned_resources(call, "volumes", name) if flags["volumes"] else []
+    if project is not None:  # what an earlier version of the file created stays
+        networks = sorted(_used_networks(project).intersection(networks))
+        declared = {volume["name"] for volume in project.volumes.values()}
+        volumes = sorted(declared.intersection(volumes))
     if flags["rmi"]:
         images = _images(call, project, selected)
     plan = plan_down(
@@ -105,6 +109,13 @@ def _owned_resources(call: ComposeCall, kind: str, project: str) -> list[str]:
     if kind == "volumes":
         listed = listed.get("Volumes") or []
     return sorted(str(resource["Name"]) for resource in listed)
+
+
+def _used_networks(project: Project) -> set[str]:
+    keys: set[str] = set()
+    for service in (*project.services.values(), *project.disabled.values()):
+        keys.update(service.get("networks") or ())
+    return {network["name"] for key, network in project.networks.items() if key in keys}
 
 
 def _images(call: ComposeCall, project: Project | None, containers: list[Container]) -> list[str]:

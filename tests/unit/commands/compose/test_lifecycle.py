@@ -37,6 +37,14 @@ def test_down_with_volumes_removes_named_and_inherited_anonymous_ones(compose, e
     assert engine.volumes == {}
 
 
+def test_down_keeps_the_volumes_and_networks_that_the_file_no_longer_has(compose, engine):
+    compose.write("services: {db: {image: app, networks: [back]}}\nnetworks: {back: }")
+    compose("down --volumes --remove-orphans")
+    assert (list(engine.volumes), list(engine.networks)) == (["shop_data"], ["shop_default"])
+    compose("-p shop down --volumes")
+    assert engine.volumes == engine.networks == {}
+
+
 def test_down_with_a_service_leaves_the_others(compose, engine):
     compose("down web")
     assert (list(engine.containers), list(engine.networks)) == ([DB], ["shop_default"])
