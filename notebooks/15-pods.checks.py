@@ -238,38 +238,36 @@ def _(world: Attempt) -> str | None:
     return None
 
 
+RUN_OUTLET = "%kubectl run outlet --image shop:1 --env MESSAGE=Sale"
+DRAFT_OUTLET = f"{RUN_OUTLET} --dry-run=client -o yaml > outlet-pod.yaml"
+APPLY_OUTLET = f"{DRAFT_OUTLET}\n%kubectl apply -f outlet-pod.yaml"
+
 step = chapter.step(
     "Task 15.2",
-    hint="Use two lines: the command above with another name and > FILE, then `%kubectl apply`. "
-    "See `%kubectl apply --help`.",
+    hint="Use two lines: the command above with another name, `--env` and > FILE, then "
+    "`%kubectl apply`. See `%kubectl apply --help`.",
     mistakes={
         " -- .*--dry-run": (
             "Everything after `--` is the container's command. Put kubectl's own flags before it."
         )
     },
-    undo=["rm -f clock-pod.yaml"],
+    undo=["rm -f outlet-pod.yaml"],
     right=[
         (
-            "%kubectl run clock --image=busybox:latest -o yaml --dry-run=client --command -- "
-            "sleep 1d | tee clock-pod.yaml\n"
-            "%kubectl create -f clock-pod.yaml"
+            "%kubectl run outlet --image=shop:1 --env=MESSAGE=Sale -o yaml --dry-run=client -- "
+            "python shop.py | tee outlet-pod.yaml\n"
+            "%kubectl create -f outlet-pod.yaml"
         )
     ],
 )
 
 
 @step.check(
-    title="clock-pod.yaml is a manifest for the Pod clock",
-    wrong=[
-        "%kubectl run clock --image busybox -- sleep 1d",
-        (
-            "%kubectl run clock --image busybox -- sleep 1d --dry-run=client -o yaml > "
-            "clock-pod.yaml"
-        ),
-    ],
+    title="outlet-pod.yaml is a manifest for the Pod outlet",
+    wrong=[RUN_OUTLET, DRAFT_OUTLET.replace("--dry-run", "-- python shop.py --dry-run")],
 )
 def has_manifest(world: Attempt) -> Iterator[Verdict]:
-    result = world.run("cat clock-pod.yaml")
+    result = world.run("cat outlet-pod.yaml")
     try:
         manifest = yaml.safe_load(result.stdout)
     except yaml.YAMLError:
@@ -280,49 +278,37 @@ def has_manifest(world: Attempt) -> Iterator[Verdict]:
         found="the output below",
         hint="Print the manifest with `--dry-run=client -o yaml`, and redirect it with `>`.",
     )
-    yield expect_equal(dig(manifest, "metadata", "name"), "clock")
+    yield expect_equal(dig(manifest, "metadata", "name"), "outlet")
 
 
 @step.check(
-    title="the Pod clock exists",
-    wrong=[
-        ("%kubectl run clock --image busybox --dry-run=client -o yaml -- sleep 1d > clock-pod.yaml")
-    ],
+    title="the Pod outlet exists",
+    wrong=[DRAFT_OUTLET],
 )
-def clock_exists(world: Attempt) -> Verdict:
+def outlet_exists(world: Attempt) -> Verdict:
     return expect_object(
-        world, "pods", "clock", hint="A dry run creates nothing. Apply the file in a second line."
+        world, "pods", "outlet", hint="A dry run creates nothing. Apply the file in a second line."
     )
 
 
 @step.check(
-    title="it runs sleep 1d in busybox",
-    wrong=[
-        """
-        %kubectl run clock --image busybox --dry-run=client -o yaml -- sleep 1h > clock-pod.yaml
-        %kubectl apply -f clock-pod.yaml
-        """
-    ],
+    title="it runs shop:1 with MESSAGE=Sale",
+    wrong=[APPLY_OUTLET.replace(" --env MESSAGE=Sale", "")],
 )
-def clock_sleeps(world: Attempt) -> Iterator[Verdict]:
-    container = first_container(world, "clock")
-    yield expect_in("busybox", container["image"], hint="`--image` names the image.")
-    command = " ".join(container.get("command", []) + container.get("args", []))
-    yield expect_in("sleep 1d", command, hint="The container's command follows `--`.")
+def outlet_has_message(world: Attempt) -> Iterator[Verdict]:
+    container = first_container(world, "outlet")
+    yield expect_in("shop:1", container["image"], hint="`--image` names the image.")
+    variables = {entry["name"]: entry.get("value") for entry in container.get("env", [])}
+    yield expect_equal(variables.get("MESSAGE"), "Sale", hint="`--env NAME=VALUE` sets a variable.")
 
 
 @step.check(
     title="it starts",
     wait_s=30,
-    wrong=[
-        """
-        %kubectl run clock --image busybox --dry-run=client -o yaml -- "sleep 1d" > clock-pod.yaml
-        %kubectl apply -f clock-pod.yaml
-        """
-    ],
+    wrong=[APPLY_OUTLET.replace(" >", ' -- "python shop.py" >')],
 )
-def clock_starts(world: Attempt) -> Verdict:
-    return expect_pod_running(world, "clock")
+def outlet_starts(world: Attempt) -> Verdict:
+    return expect_pod_running(world, "outlet")
 
 
 # -- Part 15.3 ------------------------------------------------------------------------------------
