@@ -940,10 +940,13 @@ def _(world: Attempt) -> str | None:
 step = chapter.step(
     "no backends",
     waits=[
+        # While nginx reloads, its old worker still accepts some connections, and answers 502.
         Wait(
             "the controller to notice",
-            'curl -si -m 5 -H "Host: bakery.test" {url}/prices',
+            'for i in 1 2 3 4 5 6 7 8; do curl -si -m 5 -H "Host: bakery.test" {url}/prices; '
+            "sleep 0.1; done",
             until="^HTTP/1.1 503",
+            count=8,
         ).before_line('!curl -si -m 5 -H "Host: bakery.test" {url}/prices')
     ],
 )
