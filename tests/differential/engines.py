@@ -7,6 +7,7 @@ import http.client
 import json
 import os
 import re
+import shlex
 import shutil
 import signal
 import socket
@@ -142,25 +143,31 @@ def _labkit(folder: Path) -> Iterator[Engine]:
 
 
 @contextlib.contextmanager
-def docker_engine(folder: Path, *, own_network: bool = True) -> Iterator[Engine]:
+def docker_engine(
+    folder: Path, *, own_network: bool = True, bridge: bool = False
+) -> Iterator[Engine]:
     """Docker Engine in mount and network namespaces of its own: its bridges, firewall rules and
     mounts go with them. Its empty control groups do not, and are removed here.
 
-    Without `own_network` it shares the machine's, and makes no bridge or rule there.
+    Without `own_network` it shares the caller's, and makes no bridge or rule there unless `bridge`.
     """
     parent = f"docker-{folder.name}"
     settings = {"features": {"containerd-snapshotter": True}, "cgroup-parent": f"/{parent}"}
-    if not own_network:
+    if not (own_network or bridge):
         disabled = ("iptables", "ip6tables", "ip-forward", "ip-masq")
         settings |= {"bridge": "none", **dict.fromkeys(disabled, False)}
     (folder / "daemon.json").write_text(json.dumps(settings))
     engine = Engine("dockerd", folder / "dockerd.sock", folder / "dockerd-files")
     engine.folder.mkdir()
+    # Published ports are bound on the loopback interface, which a new namespace has off.
+    # An empty /run hides the machine's own containerd and socket, so a container that mounts
+    # /var/run/docker.sock gets this engine's.
+    setup = (
+        "ip link set lo up && mount -t tmpfs none /run && mount -t tmpfs none /opt && "
+        f'ln -s {shlex.quote(str(engine.socket))} /run/docker.sock && exec "$@"'
+    )
     args = [
-        # Published ports are bound on the loopback interface, which a new namespace has off.
-        # An empty /run hides the machine's own containerd.
-        "unshare", "--mount", *(["--net"] if own_network else []), "sh", "-c",
-        'ip link set lo up && mount -t tmpfs none /run && mount -t tmpfs none /opt && exec "$@"',
+        "unshare", "--mount", *(["--net"] if own_network else []), "sh", "-c", setup,
         "sh", shutil.which("dockerd") or "dockerd", "--data-root", str(folder / "dockerd"),
         "--exec-root", str(folder / "exec"), "--pidfile", str(folder / "dockerd.pid"),
         "-H", f"unix://{engine.socket}", "--config-file", str(folder / "daemon.json"),

@@ -108,9 +108,10 @@ class ImperfectLearner(Learner):
             self.problems.append(f"part {part.number} is not recorded as finished")
 
     def take_step(self, step):
-        if step.task and not step.needs:
+        runs_in_any_lab = step.needs in ("", "lab", "builtin-control-plane")
+        if step.task and runs_in_any_lab:
             return next(self.habits)(step)
-        if step.gap and not step.needs:
+        if step.gap and runs_in_any_lab:
             return self.random.choice([self.make_a_typo, self.try_first])(step)
         is_optional = ONLY_LOOKS.fullmatch(step.source) and not (step.keep or step.waits)
         if is_optional and self.random.random() < 0.5:

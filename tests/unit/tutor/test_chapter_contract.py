@@ -4,14 +4,17 @@ import ast
 import inspect
 import re
 from collections import Counter
+from contextlib import suppress
 from functools import cache
+from types import SimpleNamespace
 
 import pytest
 from IPython.core.inputtransformer2 import TransformerManager
 
 from labkit.coursefiles.files import chapter_document, chapter_path, course_files
+from labkit.tutor.attempt import Attempt
 from labkit.tutor.chapter_checks import load_lesson
-from labkit.tutor.lesson import Gap, read_lesson, source_of
+from labkit.tutor.lesson import Gap, other_engines_note, read_lesson, source_of
 from labkit.tutor.needs import describe_need
 from labkit.tutor.questions import read_question
 from labkit.tutor.waits import with_waits
@@ -60,6 +63,24 @@ def test_an_outcome_reads_the_output_and_runs_no_command(number):
         assert bool(step.question) == bool(step.read_outcome), step.id
         if step.read_outcome:
             assert not COMMAND.search(inspect.getsource(step.read_outcome)), step.id
+
+
+@each_chapter
+def test_an_unrelated_output_does_not_prove_a_prediction(number):
+    world = Attempt(SimpleNamespace(user_ns={}), output="error: something else\n")
+    for step in steps_of(number):
+        if step.question:
+            assert step.expected, step.id
+            outcome = None
+            with suppress(Exception):  # the tutor takes that for no outcome
+                outcome = step.read_outcome(world)
+            assert outcome != step.expected, step.id
+
+
+@each_chapter
+def test_a_chapter_that_skips_cells_on_another_engine_says_so(number):
+    if any("lab" in step.needs.split() for step in steps_of(number)):
+        assert "the lab" in other_engines_note(chapter_document(number))
 
 
 @each_chapter

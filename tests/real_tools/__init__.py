@@ -1,0 +1,1 @@
+"""The chapters on Docker Engine and on the upstream control plane, with the real clients."""

@@ -1,0 +1,32 @@
+"""Every part holds on the real tools, unless its chapter declares that it needs the lab."""
+
+import sys
+
+import pytest
+
+from labkit.tutor.chapter_checks import load_lesson
+from tests.online.internet import ROOT, mock_internet
+from tests.real_tools.__main__ import NOT_RUN
+from tests.real_tools.targets import DOCKER, KUBERNETES, missing, parts_on
+
+
+def walks():
+    for path in sorted((ROOT / "notebooks").glob("*.ipynb")):
+        lesson = load_lesson(path.name[:2])
+        for target in (DOCKER, KUBERNETES):
+            if parts_on(lesson, target):
+                yield target, lesson.number
+
+
+@pytest.mark.slow
+@pytest.mark.root
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize(("target", "number"), list(walks()))
+def test_predictions_and_solutions_hold(target, number):
+    if reason := missing(target):
+        pytest.skip(reason)
+    with mock_internet() as internet:
+        output = internet.run(sys.executable, "-m", "tests.real_tools", target, number)
+    print(output)
+    if not_run := [line for line in output.splitlines() if line.startswith(NOT_RUN)]:
+        pytest.skip(f"the other cells passed; {'; '.join(not_run)}")
