@@ -13,6 +13,7 @@ from labkit.commands.compose.execution.images import find_image
 from labkit.commands.compose.invocation import service_dependencies
 from labkit.commands.compose.planning.down import plan_down
 from labkit.commands.compose.planning.observe import containers_of
+from labkit.commands.compose_file.select import without_unused
 
 if TYPE_CHECKING:
     from labkit.commands.compose.invocation import ComposeCall
@@ -48,9 +49,9 @@ def down(call: ComposeCall) -> int:
         networks = _owned_resources(call, "networks", name)
         volumes = _owned_resources(call, "volumes", name) if flags["volumes"] else []
     if project is not None:  # what an earlier version of the file created stays
-        networks = sorted(_used_networks(project).intersection(networks))
-        declared = {volume["name"] for volume in project.volumes.values()}
-        volumes = sorted(declared.intersection(volumes))
+        used = project if call.options["all-resources"] else without_unused(project)
+        networks = sorted({spec["name"] for spec in used.networks.values()} & set(networks))
+        volumes = sorted({spec["name"] for spec in used.volumes.values()} & set(volumes))
     if flags["rmi"]:
         images = _images(call, project, selected)
     plan = plan_down(
@@ -109,13 +110,6 @@ def _owned_resources(call: ComposeCall, kind: str, project: str) -> list[str]:
     if kind == "volumes":
         listed = listed.get("Volumes") or []
     return sorted(str(resource["Name"]) for resource in listed)
-
-
-def _used_networks(project: Project) -> set[str]:
-    keys: set[str] = set()
-    for service in (*project.services.values(), *project.disabled.values()):
-        keys.update(service.get("networks") or ())
-    return {network["name"] for key, network in project.networks.items() if key in keys}
 
 
 def _images(call: ComposeCall, project: Project | None, containers: list[Container]) -> list[str]:

@@ -238,7 +238,7 @@ def test_external_resources_must_exist_and_are_never_removed(compose, engine):
     assert engine.sent("POST", "/(networks|volumes)/create") == []
     compose("--all-resources up -d")
     assert engine.actions == []
-    compose("down --volumes")
+    compose("--all-resources down --volumes")
     assert (list(engine.networks), list(engine.volumes)) == (["office"], ["rows"])
 
 
