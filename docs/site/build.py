@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import argparse
 import base64
+import logging
 import re
 import shutil
 import subprocess
@@ -36,7 +37,13 @@ from labkit.tutor.navigation import Navigation
 
 ROOT = Path(__file__).resolve().parents[2]
 NAVIGATION = Navigation(load_course(ROOT))
-PAGES = ("*.md", "docs/*.md", "docs/samples/*.md", "notebooks/*.md")
+PAGES = (
+    "*.md",
+    "docs/*.md",
+    "docs/samples/*.md",
+    "notebooks/*.md",
+    "labkit/tutor/sample-apps/shop/README.md",
+)
 ASSETS = (
     "docs/img/*",
     "docs/samples/*.png",
@@ -215,6 +222,7 @@ def main() -> None:
             for chapter in course
         ]
 
+    logging.basicConfig()  # without a handler, MkDocs counts its warnings but does not show them
     config = load_config(str(Path(__file__).with_name("mkdocs.yml")))
     next(section for section in config.nav if "Course" in section)["Course"] = pages
     try:

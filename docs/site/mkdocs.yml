@@ -11,6 +11,7 @@ validation:
 not_in_nav: |
   /exercises/*
   /docs/samples/*
+  /labkit/*
 
 theme:
   name: material
