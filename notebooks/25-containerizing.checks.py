@@ -42,7 +42,8 @@ def text_of(path: str) -> str:
 def expect_server(world: Attempt, image: str, address: str, hint: str) -> Iterator[Verdict]:
     """Judge an image's user, and the address on which its default command listens."""
     user = dig(world.image(image), "Config", "User") or "root"
-    yield expect_equal(user.partition(":")[0], "1000", hint="Put `USER 1000` after the last `RUN`.")
+    user_hint = "Put `USER 1000`, with the number and not a name, after the last `RUN`."
+    yield expect_equal(user.partition(":")[0], "1000", hint=user_hint)
     name = f"labkit-check-{uuid.uuid4().hex[:8]}"
 
     def listens() -> Verdict:

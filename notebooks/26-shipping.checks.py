@@ -135,6 +135,7 @@ def runs_digest(world: Attempt) -> Iterator[Verdict]:
 # -- Part 26.2 ------------------------------------------------------------------------------------
 
 
+ROLLOUT = "kubectl rollout status deployment/shop --watch=false"
 DRY_RUN = "kubectl apply --dry-run=server -f deploy/deployment.yaml"
 DEPLOYMENT = """apiVersion: apps/v1
 kind: Deployment
@@ -190,7 +191,10 @@ def expect_field(document: Any, path: str, *accepted: object) -> Verdict:
     wrong=[DEPLOYMENT.replace('value: "2"', "value: 2"), DEPLOYMENT.replace("name: http, ", "")],
 )
 def fits_service(world: Attempt) -> Iterator[Verdict]:
-    yield expect_output(world.run(DRY_RUN), "deployment.apps/shop ")
+    result = world.run(DRY_RUN)
+    is_unquoted = "env.value of type string" in result.output
+    hint = "A variable's value is a string, so put the number in quotes." if is_unquoted else ""
+    yield expect_output(result, "deployment.apps/shop ", hint=hint)
     deployment = manifest(world)
     yield expect_field(deployment, "spec.replicas", 2)
     yield expect_field(deployment, "spec.template.metadata.labels.app", "shop")
@@ -253,7 +257,7 @@ def becomes_ready(world: Attempt) -> Iterator[Verdict]:
     yield expect_output(world.run("kubectl apply -k deploy"))
 
     def is_rolled_out() -> Verdict:
-        result = world.run("kubectl rollout status deployment/shop --watch=false")
+        result = world.run(ROLLOUT)
         pods = world.read("kubectl get pods -l app=shop")
         return expect(
             "successfully" in result.stdout,
@@ -269,14 +273,19 @@ def becomes_ready(world: Attempt) -> Iterator[Verdict]:
 # -- Part 26.3 ------------------------------------------------------------------------------------
 
 
-step = chapter.step("release under load")
+step = chapter.step("review")
 
 
 @step.outcome
 def _(world: Attempt) -> str | None:
-    counts = re.search(r"shop +(\d+) +0\b", world.output)
-    return "none" if counts and int(counts[1]) >= 30 and "successfully" in world.output else None
+    if not re.search(r"(?m)^- +replicas: 3", world.output):
+        return None
+    return "both" if "name: DEBUG" in world.output else "only the replica"
 
+
+chapter.step(
+    "release under load", waits=[Wait("the colleague's change", ROLLOUT, until="successfully")]
+)
 
 RESTORE = "!cp release-1.yaml deploy/kustomization.yaml"
 step = chapter.step(

@@ -158,13 +158,15 @@ LAST_LINE = "kubectl -n storefront logs deployment/checkout --tail 1"
 chapter.step("outage", waits=[Wait("the symptom", LAST_LINE, until="failed").before_line("logs")])
 chapter.step("recovery", waits=[Wait("the next payment", LAST_LINE, until="accepted")])
 
-step = chapter.step("get all")
+step = chapter.step("two requests")
 
 
 @step.outcome
 def _(world: Attempt) -> str | None:
-    listed_by_all, _, others = world.output.partition("NAME")
-    return "no" if "audit" in others and "audit" not in listed_by_all else None
+    answers = world.output.count("payment accepted")
+    if answers == 1:
+        return "only dispatch" if "checkout: no answer" in world.output else "only checkout"
+    return "both" if answers else "neither"
 
 
 DNS_RULE = "\n  - ports: [{protocol: UDP, port: 53}, {protocol: TCP, port: 53}]"
