@@ -122,7 +122,7 @@ def mounts_at_data(world: Attempt) -> Verdict:
 chapter.step("open shop", waits=[FOR_SHOP.before_line("--post-data")])
 
 
-# We replace the container again, and mount the same volume. The orders are …
+# We remove the container with `-v`, and start a new one as before. The orders are …
 step = chapter.step("kept orders", waits=[FOR_SHOP.after_cell()])
 
 
