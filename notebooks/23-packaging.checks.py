@@ -73,6 +73,7 @@ step = chapter.step(
         resources:
         - ../base
         namePrefix: rome-
+        labels: [{pairs: {site: rome}, includeSelectors: true}]
         patches:
         - target: {kind: Deployment, name: shop}
           patch: '[{"op": "replace", "path": "/spec/replicas", "value": 3}]'
@@ -111,6 +112,21 @@ def has_three_replicas(world: Attempt) -> Verdict:
         dig(rome(world), "Deployment", "spec", "replicas"),
         3,
         hint="Each entry of `replicas` has the `name` of a Deployment in the base, and a `count`.",
+    )
+
+
+@step.check(
+    title="its selector does not match the Pods of Paris",
+    wrong=["resources: [../base]\nnamePrefix: rome-\nreplicas: [{name: shop, count: 3}]"],
+)
+def has_own_selector(world: Attempt) -> Verdict:
+    selector = dig(rome(world), "Deployment", "spec", "selector", "matchLabels", default={})
+    paris = {"app": "shop", "city": "paris"}
+    return expect(
+        not selector.items() <= paris.items(),
+        expected="a label that the Pods of Paris do not have",
+        found=", ".join(f"{key}={value}" for key, value in selector.items()),
+        hint="Add one under `labels`, with `includeSelectors: true`.",
     )
 
 
