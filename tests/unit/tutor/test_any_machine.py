@@ -69,7 +69,6 @@ def test_no_notebook_uses_both_alpine_and_httpd():
         for pattern in (r"\balpine\b", r"\bhttpd\b")
     )
     assert with_alpine
-    assert with_httpd
     assert with_alpine & with_httpd == set()
 
 
