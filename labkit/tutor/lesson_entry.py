@@ -115,7 +115,8 @@ class LessonEntry:
             if _use_selected_lab not in hooks:
                 # The other hooks need a running lab. IPython may be iterating over the old list.
                 shell.events.callbacks["pre_run_cell"] = [_use_selected_lab, *hooks]
-                shell.events.register("post_run_cell", lambda _result: lesson_labs.release())
+                shell.events.register("pre_run_cell", lambda _info: _release_after_hooks(shell))
+                _release_after_hooks(shell)
 
     def start_again(self, owner: str) -> None:
         """Move the lesson's lab and its work directory's files to the trash. Raises LabkitError.
@@ -186,6 +187,16 @@ def _use_selected_lab(_info: object = None) -> None:
             if selected_engine().node:
                 hint = error.hint or "%lab doctor"
                 print(f"{error.message}\ntry next: {hint}", file=sys.stderr)
+
+
+def _release_after_hooks(shell: Any) -> None:
+    """Hold the lab until the cell's other hooks have run, because they run its checks."""
+    others = [hook for hook in shell.events.callbacks["post_run_cell"] if hook is not _release_lab]
+    shell.events.callbacks["post_run_cell"] = [*others, _release_lab]
+
+
+def _release_lab(_result: object) -> None:
+    lesson_labs.release()
 
 
 def _report(removal: ownership.Removal) -> None:

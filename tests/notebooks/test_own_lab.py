@@ -109,6 +109,12 @@ def test_work_outlasts_typos_kernels_and_parts(setting, request, monkeypatch):
     assert bool(all_labs()) == (setting == "on")
 
 
+def test_a_lab_is_held_until_the_checks_of_its_cell_have_run(tab):
+    tab.run("p1")
+    tab.add("from labkit.client import lesson_labs; lesson_labs.release = lambda: print('<free>')")
+    assert "<free>" in tab.run("page", typed="Howdy").partition("Correct.")[2]
+
+
 def test_a_task_is_judged_by_the_state_and_missing_state_is_built(tab):
     tab.run("p1", "page", "volume", "function", "use", typed="Howdy")
     assert "Not yet: task 99.1" in tab.add("%check")
