@@ -163,6 +163,8 @@ class Step:
             return self.task.removeprefix("# ").lower()
         lines = _code_lines(self.shown) or [""]
         line = next((line for line in lines if BLANK in line), lines[0]).strip()
+        if line == BLANK:  # a gap of whole lines
+            line = lines[0].strip()
         return f"`{line}`"
 
     @property

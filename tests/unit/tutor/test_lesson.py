@@ -39,6 +39,12 @@ SMALL = {
 }
 
 
+def test_a_gap_of_whole_lines_is_named_by_its_cells_first_line():
+    source = "%%writefile Dockerfile\n#| begin gap\nFROM busybox\n#| end gap"
+    lesson = read_lesson("99", {"cells": [*SMALL["cells"], cell("code", source, "file")]})
+    assert lesson.steps[-1].title == "`%%writefile Dockerfile`"
+
+
 def test_a_lesson_is_parsed_into_parts_and_steps_with_their_answers():
     lesson = read_lesson("99", SMALL)
     assert [(part.number, part.title, part.minutes) for part in lesson.parts] == [
