@@ -160,6 +160,10 @@ class Call:
             body = merge_patched(body, cause)
         if self.dry_run is DryRun.CLIENT:
             return body
+        metadata = body.get("metadata") if holds_metadata else None
+        if method == "POST" and isinstance(metadata, dict):
+            # An exported manifest has one, which the upstream API server refuses in a new object.
+            body = merge_patched(body, {"metadata": {"resourceVersion": None}})
         dry = {"dryRun": ["All"]} if self.dry_run else {}
         if method == "DELETE":
             # The API server ignores the query of a DELETE that has a body.

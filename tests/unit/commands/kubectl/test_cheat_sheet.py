@@ -306,3 +306,20 @@ def test_a_custom_resource_in_a_kubernetes_group_gets_a_merge_patch():
         for resource in BUILT_IN
         if resource.custom is None
     )
+
+
+@pytest.mark.parametrize("verb", ["create", "apply"])
+def test_an_export_is_created_without_its_resource_version(verb, sandbox, tmp_path, monkeypatch):
+    (tmp_path / "export.yaml").write_text(output(sandbox, "get configmap settings -o yaml"))
+    output(sandbox, "delete configmap settings")
+    request, posted = KubeClient.request, []
+
+    def record(client, method, path, query=None, body=None, **options):
+        if method == "POST":
+            posted.append(body["metadata"])
+        return request(client, method, path, query, body, **options)
+
+    monkeypatch.setattr(KubeClient, "request", record)
+    output(sandbox, f"{verb} -f export.yaml")
+    [metadata] = posted
+    assert "resourceVersion" not in metadata
