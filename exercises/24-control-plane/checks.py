@@ -1,14 +1,17 @@
 """The checks of exercise 24."""
 
-from labkit.checks import check, expect
+from collections.abc import Iterator
+from typing import Any
+
+from labkit.checks import Verdict, World, check, dig, eventually, expect
 
 
-def is_ready(pod):
+def is_ready(pod: dict[str, Any]) -> bool:
     conditions = pod["status"].get("conditions", ())
     return any(entry["type"] == "Ready" and entry["status"] == "True" for entry in conditions)
 
 
-def component_runs(world, name):
+def expect_static_pod(world: World, name: str) -> Verdict:
     """Return the expectation that a component of the control plane runs as a static Pod."""
     pods = [
         pod
@@ -24,74 +27,62 @@ def component_runs(world, name):
     )
 
 
-def shop_pods(world):
-    return [
-        pod
-        for pod in world.objects("pods")
-        if pod["metadata"].get("labels", {}).get("app") == "shop"
-        and pod["metadata"].get("ownerReferences")
-    ]
-
-
 @check(
-    title="Level 1: the Deployment gets its Pods",
+    title="Level 1: the Job gets its Pod",
     points=3,
     out_of=2,
-    cell="level-1",
+    stop=True,
+    cell="level-1-component",
     hint=[
-        "A complete control plane has four Pods in kube-system. Compare them with manifests/.",
-        'Look for the manifest with %docker -H "{engine}" exec shell ls . manifests',
+        "One component runs all control loops. It can be healthy and still not run one of them.",
+        "Read the options in its manifest, in /etc/kubernetes/manifests on kube-1.",
     ],
 )
-def controller_manager(world):
-    pods = shop_pods(world)
+def controller_manager(world: World) -> Iterator[Verdict]:
+    job = world.object("jobs.batch", "inventory")
+    owners = [dig(pod, "metadata", "ownerReferences", 0, "uid") for pod in world.objects("pods")]
     yield expect(
-        len(pods) >= 2,
-        expected="shop has two Pods",
-        found=f"it has {len(pods)}",
-        look="%kubectl get replicasets,pods",
+        job["metadata"]["uid"] in owners,
+        expected="inventory has a Pod",
+        found="it has none",
+        look="%kubectl get jobs,pods",
     )
-    yield component_runs(world, "kube-controller-manager")
+    yield eventually(lambda: expect_static_pod(world, "kube-controller-manager"), 15)
 
 
 @check(
-    title="Level 2: the Pods are scheduled and run",
+    title="Level 2: the Pod is scheduled, and the Job completes",
     points=3,
     out_of=2,
-    cell="level-2",
+    cell="level-2-component",
     hint=[
         "kubectl -n kube-system logs shows the output of a static Pod, also after it has failed.",
-        (
-            "The log names a file that does not exist. Compare the name with the files on the "
-            "node, and correct the manifest with sed -i in the container shell."
-        ),
+        "The log names a file. Compare that name with the files in /etc/kubernetes.",
     ],
 )
-def scheduler(world):
-    ready = sum(map(is_ready, shop_pods(world)))
+def scheduler(world: World) -> Iterator[Verdict]:
     yield expect(
-        ready >= 2,
-        expected="both Pods of shop are ready",
-        found=f"{ready} ready",
+        dig(world.object("jobs.batch", "inventory"), "status", "succeeded"),
+        expected="inventory has completed",
+        found="none of its Pods has succeeded",
         look="%kubectl get pods -o wide",
     )
-    yield component_runs(world, "kube-scheduler")
+    yield expect_static_pod(world, "kube-scheduler")
 
 
 @check(
     title="Level 3: the original ledger is back",
     points=4,
-    out_of=1,
-    cell="level-3",
+    out_of=2,
+    stop=True,
+    cell="level-3-restore",
     hint=[
+        "A restore takes every object back. Which ConfigMap is younger than the snapshot?",
+        "`kubectl get -o yaml` prints an object in a form that `kubectl create -f` reads.",
         "Unpack the snapshot while etcd still runs: the program is in its Pod.",
-        (
-            "Run {etcdutl} snapshot restore with --data-dir, move manifests/ away, wait until the "
-            "containers are gone, replace etcd/member, and move manifests/ back."
-        ),
     ],
 )
-def ledger(world):
+def ledger(world: World) -> Iterator[Verdict]:
     metadata = world.object("configmaps", "ledger")["metadata"]
     audit = world.object("configmaps", "audit")
     # The original ledger was written before audit, which was never changed.
@@ -104,4 +95,11 @@ def ledger(world):
         expected="ledger is the object from the snapshot, and audit is unchanged",
         found="one of them was created or changed later",
         look="%kubectl get configmap ledger audit -o yaml",
+    )
+    orders = dig(world.object("configmaps", "orders"), "data")
+    yield expect(
+        orders == {"count": str(40 + world.seed % 900)},
+        expected="orders has the data that it had before the restore",
+        found=orders,
+        look="%kubectl get configmap orders -o yaml",
     )
