@@ -176,7 +176,7 @@ def _main(
     except FlagError as error:
         raise _flag_error("", error) from None
     if not rest or rest[0] == "help":
-        path, topic, _ = command_tree().find(rest[1:])
+        path, topic, _ = find_command(rest[1:])
         surface.out(help_text(command_tree(), path, topic, columns))
         return 0
     path, command, operands = find_command(_with_subcommand_first(rest))

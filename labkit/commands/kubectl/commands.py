@@ -56,6 +56,10 @@ _MODULES = {
 }
 """The module in `cmd` that declares a command, by the command's first word or first two words."""
 
+_SECRET = Group("create secret", "Create a Secret of one of these types")
+_SERVICE = Group("create service", "Create a Service of one of these types")
+_CREATE_GROUPS = {"create secret": _SECRET, "create service": _SERVICE, "create svc": _SERVICE}
+
 
 def _declared_in(module: str) -> tuple[Command, ...]:
     commands: tuple[Command, ...] = import_module(f"{__package__}.cmd.{module}").COMMANDS
@@ -74,6 +78,8 @@ def command_tree() -> Tree:
             Group("auth", "Inspect authorization and reconcile RBAC objects"),
             Group("certificate", "Approve or deny certificate signing requests"),
             Group("config", "View and modify kubeconfig files"),
+            _SECRET,
+            _SERVICE,
             Group("plugin", "Inspect the plugins on PATH"),
             Group("rollout", "Manage the rollout of a workload"),
             Group("set", "Change specific fields of existing objects"),
@@ -90,6 +96,8 @@ def find_command(args: Sequence[str]) -> tuple[str, Command | Group | None, list
     """
     for size in range(min(len(args), 3), 0, -1):
         spelling = " ".join(args[:size])
+        if group := _CREATE_GROUPS.get(spelling):
+            return group.path, group, list(args[size:])
         words = spelling.split(" ")
         module = _MODULES.get(" ".join(words[:2])) or _MODULES.get(words[0])
         for command in _declared_in(module) if module else ():

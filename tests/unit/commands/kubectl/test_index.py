@@ -6,11 +6,12 @@ import subprocess
 import sys
 from importlib import import_module
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
 from labkit.base.errors import CommandError
-from labkit.commands.kubectl import cmd, commands
+from labkit.commands.kubectl import cmd, commands, main
 from labkit.commands.kubectl.patches import json_patched
 
 MODULES = [module.name for module in pkgutil.iter_modules(cmd.__path__)]
@@ -50,3 +51,13 @@ def test_client_json_patch_keeps_negative_indexes_and_its_message():
     assert json_patched({"a": [1, 2]}, [{"op": "remove", "path": "/a/-1"}]) == {"a": [1]}
     with pytest.raises(CommandError, match=r"^error: remove operation .* missing path: /a/-3$"):
         json_patched({"a": [1, 2]}, [{"op": "remove", "path": "/a/-3"}])
+
+
+@pytest.mark.parametrize("line", ["create {} --help", "create {}", "help create {}"])
+@pytest.mark.parametrize(
+    ("kind", "subcommand"), [("service", "externalname"), ("svc", "nodeport"), ("secret", "tls")]
+)
+def test_help_lists_the_types_that_can_be_created(line, kind, subcommand, tmp_path):
+    surface = Mock(help_columns=100)
+    assert main(line.format(kind).split(), surface=surface, cwd=tmp_path, paths=Mock()) == 0
+    assert f"\n  {subcommand} " in surface.out.call_args.args[0]
