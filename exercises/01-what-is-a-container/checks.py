@@ -117,7 +117,7 @@ def network(world: World) -> Verdict:
 @check(
     title="Level 3: the jail's limits stopped the program",
     points=3,
-    out_of=3,
+    out_of=6,
     cell="level-3-limits",
     hint=[
         "A cgroup enforces limits. Set them before you run the program.",
@@ -134,6 +134,10 @@ def limits(world: World) -> Iterator[Verdict]:
     )
     answer = str(world.answer("exit-code")).strip()
     yield expect(answer == "137", expected="the program's exit code", found=answer) and was_killed
+    effect = str(world.answer("process-limit")).strip().lower()
+    yield expect(
+        effect == "error", expected="what happens at the process limit", found=effect, weight=3
+    )
 
 
 @check(

@@ -86,6 +86,16 @@ def report(world: World) -> Iterator[Verdict]:
         )
 
 
+def expect_download(world: World, image: str, token: str) -> Verdict:
+    customer = hashlib.sha256(f"{token}\n".encode()).hexdigest()[:12]
+    versions = world.in_layers(image, "/catalog.txt")
+    return expect(
+        versions and customer.encode() in versions[-1][1],
+        expected=f"/catalog.txt in {image}, downloaded with the token of that build",
+        found="different content" if versions else "no such file",
+    )
+
+
 @check(
     title="Level 3: the build uses the token, and stores it nowhere",
     points=4,
@@ -97,17 +107,11 @@ def report(world: World) -> Iterator[Verdict]:
 )
 def catalog(world: World) -> Verdict:
     image, token = "catalog:1", f"tk-{world.seed * 7919 + 104729:x}-9c41"
-    customer = hashlib.sha256(f"{token}\n".encode()).hexdigest()[:12]
-    versions = world.in_layers(image, "/catalog.txt")
     steps, look = world.build_steps(image), f"docker history --no-trunc {image}"
     # The history has only the last stage, so a download in an earlier one is missing from it.
     downloads = [step for step in steps if step.startswith("RUN") and "download.sh" in step]
     return (
-        expect(
-            versions and customer.encode() in versions[-1][1],
-            expected="/catalog.txt, downloaded with the token",
-            found="different content" if versions else "no such file",
-        )
+        expect_download(world, image, token)
         and in_no_layer(world, image, token)
         and expect(
             not fields_with([steps, world.image(image)["Config"]], token),
@@ -121,4 +125,5 @@ def catalog(world: World) -> Verdict:
             found="the catalog comes from elsewhere",
             look=look,
         )
+        and expect_download(world, "catalog:2", f"server-{token}")
     )

@@ -28,11 +28,12 @@ def get(world: World, name: str, port: int) -> ExecResult:
 @check(
     title="Level 1: you found and stopped the branch that uses the most memory",
     points=3,
-    out_of=2,
+    out_of=3,
     cell="level-1-memory",
     hint=[
         "Memory use is in neither the log nor the events.",
         "Which command shows what each running container uses?",
+        "Which directory of a container is in memory? The chapter fills it to imitate a leak.",
     ],
 )
 def hungry(world: World) -> Iterator[Verdict]:
@@ -41,6 +42,12 @@ def hungry(world: World) -> Iterator[Verdict]:
     culprit = BRANCHES[(world.seed + 1) % 3]
     answer = str(world.answer("branch")).strip()
     yield expect(answer == culprit, expected="the branch with the most memory", found=answer)
+    path = str(world.answer("file")).strip()
+    yield expect(
+        path == f"/dev/shm/cache-{10 + world.seed % 90}{BRANCHES.index(culprit)}",
+        expected="the file that takes up its memory",
+        found=path,
+    )
     stopped = [name for name in BRANCHES if not world.container(name).running]
     yield expect(
         stopped == [culprit],

@@ -148,8 +148,10 @@ def archive(world: World) -> Iterator[Verdict]:
     probe = container.get("livenessProbe", "no probe for that")
     if probed_page(container, "livenessProbe", 8080) != "/health":
         raise Missing("a probe that fails in a hang, but not in a backup", found=str(probe))
-    if probe["failureThreshold"] < 3 or seconds_to_fail(probe) > 10:
-        raise Missing("more than two failed tests, within ten seconds", found=str(probe))
+    # In a hang, each probe lasts until its timeout, even if that is longer than the period.
+    timeouts_s = probe["timeoutSeconds"] * probe["failureThreshold"]
+    if probe["failureThreshold"] < 3 or max(seconds_to_fail(probe), timeouts_s) > 10:
+        raise Missing("more than two failed probes, within ten seconds", found=str(probe))
     yield expect(
         dig(pod, "status", "containerStatuses", 0, "restartCount"),
         expected="a restart after the hang",
