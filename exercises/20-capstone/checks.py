@@ -71,7 +71,8 @@ def expect_one_writer(world: World) -> Verdict:
         spec = workload["spec"]
         if dig(spec, "template", "metadata", "labels", "app") == "redis":
             writers += spec["replicas"]
-            if dig(spec, "strategy", "rollingUpdate", "maxSurge", default=0) not in (0, "0%"):
+            # Even without a surge, a Deployment starts a Pod while the old one is terminating.
+            if dig(spec, "strategy", "type") == "RollingUpdate":
                 writers += 1
     return expect(writers == 1, expected="one Redis process, also during an update", found=writers)
 
