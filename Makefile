@@ -191,7 +191,10 @@ check: $(VENV)/.dev ## ruff, mypy strict, clang-format, the C compiler's warning
 	$(BIN)/ruff format --check $(LINTED)
 	$(BIN)/ruff check $(LINTED)
 	$(BIN)/mypy
-	$(BIN)/mypy notebooks/*.checks.py
+	@# One run of mypy takes no two modules of one name, so each exercise's checks.py gets a link.
+	@rm -rf build/checks && mkdir -p build/checks && for path in exercises/*/checks.py; do \
+		ln -s ../../$$path build/checks/$$(echo $$path | tr / -); done
+	$(BIN)/mypy notebooks/*.checks.py build/checks/*.py
 	@if command -v npm >/dev/null; then $(BIOME) ci --error-on-warnings; else $(BIOME_SKIPPED); fi
 	@export PATH="$(abspath $(BIN)):$$PATH"; \
 	cmake -S native -B build/werror --log-level=WARNING -DLABKIT_WERROR=$(WERROR) -DCMAKE_C_FLAGS="-U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=3" \

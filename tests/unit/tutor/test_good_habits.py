@@ -1,12 +1,16 @@
 """After chapter 05 the course does what it teaches, except in cells with the tag `mistake`."""
 
+import ast
 import json
 import re
 import tomllib
 
 import pytest
+from IPython.core.inputtransformer2 import TransformerManager
 
 from labkit.coursefiles.files import course_files
+from labkit.coursefiles.notebook_file import read_notebook
+from labkit.judging.exercise import Exercise
 from labkit.tutor.lesson import source_of
 from labkit.tutor.samples import SAMPLES
 
@@ -14,6 +18,9 @@ COURSE = course_files()
 LOCK = tomllib.loads((COURSE / "notebooks/images.lock").read_text())
 PUBLIC_IMAGE = "(?:" + "|".join(sorted({name.partition(":")[0] for name in LOCK})) + ")"
 LESSONS = {f"chapter-{path.name[:2]}": path for path in COURSE.glob("notebooks/*.ipynb")}
+EXERCISES = sorted(path.parent for path in COURSE.glob("exercises/*/checks.py"))
+LESSONS |= {f"exercise-{path.name[:2]}": path / f"{path.name}.ipynb" for path in EXERCISES}
+LESSONS |= {f"solution-{path.name[:2]}": path / "solution.ipynb" for path in EXERCISES}
 SAMPLE_FILES = sorted([*SAMPLES.rglob("*Dockerfile"), *SAMPLES.rglob("*.yaml")])
 SWITCH = r"-[ditqP]+|--(?:rm|init|detach|quiet|privileged|read-only|no-[\w-]+)"
 OPTION = rf"(?>(?:{SWITCH}|--[\w-]+=\S+|-\S+ +\S+) +)"
@@ -23,6 +30,7 @@ BEFORE_IMAGE = (
 )
 UNVERSIONED = re.compile(rf"(?m)(?:{BEFORE_IMAGE})({PUBLIC_IMAGE}(?::[a-z]+)?)(?![\w:@/.-])")
 SCAFFOLDING = re.compile(r"\btrap\b.*exit.*TERM|STOPSIGNAL SIGKILL|\bhttpd\b")
+FILE_TEXT = re.compile(r"(?m)^\s*(?:FROM |apiVersion:|services:).*")
 
 
 def dockerfile_faults(text):
@@ -49,6 +57,20 @@ def faults_in(text):
     ]
 
 
+def files_in_strings(source):
+    """Return the first line of each Dockerfile or manifest in a cell's Python strings."""
+    lines, pending = [], [ast.parse(TransformerManager().transform_cell(source))]
+    while pending:
+        match pending.pop():
+            case ast.Call(func=ast.Attribute(value=ast.Call(func=ast.Name("get_ipython")))):
+                pass  # a magic, such as %%writefile
+            case ast.Constant(str(text)):
+                lines += FILE_TEXT.findall(text)[:1]
+            case node:
+                pending += ast.iter_child_nodes(node)
+    return lines
+
+
 @pytest.mark.parametrize("lesson", sorted(name for name in LESSONS if name[-2:] > "05"))
 def test_a_lesson_shows_good_habits(lesson):
     faults = []
@@ -56,6 +78,26 @@ def test_a_lesson_shows_good_habits(lesson):
         if cell["cell_type"] == "code" and "mistake" not in cell["metadata"].get("tags", ()):
             faults += [f"{cell['id']}: {fault}" for fault in faults_in(source_of(cell))]
     assert faults == []
+
+
+@pytest.mark.parametrize(
+    "folder", [path for path in EXERCISES if path.name[:2] > "05"], ids=lambda path: path.name
+)
+def test_an_exercises_given_files_show_good_habits(folder):
+    for path in Exercise.load(folder).given_files:
+        assert faults_in(path.read_text(encoding="utf-8")) == [], path
+
+
+@pytest.mark.parametrize("folder", EXERCISES, ids=lambda path: path.name)
+def test_an_exercise_has_no_file_in_a_python_string(folder):
+    for path in folder.glob("*.ipynb"):
+        for cell in read_notebook(path).code:
+            assert files_in_strings(cell.source) == [], f"{path.name}: {cell.id}"
+
+
+def test_a_file_in_a_python_string_is_noticed():
+    assert files_in_strings('%cd a\ntext = f"FROM shop:{seed}\\nUSER 1"') == ["FROM shop:"]
+    assert files_in_strings("%%writefile Dockerfile\nFROM shop:1") == []
 
 
 @pytest.mark.parametrize("path", SAMPLE_FILES, ids=lambda path: str(path.relative_to(SAMPLES)))
