@@ -65,15 +65,6 @@ def last_load(world: World, predicate: Callable[[Load], bool], event: str) -> Lo
     return load
 
 
-def expect_none_lost(load: Load, weight: float = 1) -> Verdict:
-    # A busy machine causes timeouts. A bad rollout causes broken connections and error pages.
-    timeouts = sum(count for reason, count in load["failures"].items() if "no answer" in reason)
-    failed = load["failed"]
-    if timeouts * 4 <= load["answered"] + failed:
-        failed -= timeouts
-    return expect_no_failures(load["answered"], failed, weight=weight)
-
-
 def has_rollout(load: Load) -> bool:
     # A version is an image, followed by a number if only other settings have changed.
     images = [{name.split()[0] for name in sample["versions"]} for sample in load["replicas"]]
@@ -146,7 +137,7 @@ def good_release(world: World) -> Iterator[Verdict]:
         look=f"docker service inspect --pretty {SERVICE}",
     )
     load = last_load(world, has_rollout, "the whole rollout from shop:1 to shop:2")
-    yield expect_none_lost(load, weight=3)
+    yield expect_no_failures(load["answered"], load["failed"], weight=3)
     fewest = min(sum(sample["versions"].values()) for sample in load["replicas"])
     yield expect(
         fewest >= 2,
@@ -172,4 +163,4 @@ def bad_release(world: World) -> Verdict:
         state = "it runs" if is_running else "it was not released"
         raise Missing("shop:3 was released, and no longer runs", found=state, look=TASKS)
     load = last_load(world, has_automatic_rollback, "an update and its automatic rollback")
-    return expect_none_lost(load)
+    return expect_no_failures(load["answered"], load["failed"])

@@ -113,9 +113,7 @@ def served(world: World) -> Verdict:
     sent = load["answered"] + load["failed"]
     if sent < MIN_REQUESTS:
         raise Missing(f"at least {MIN_REQUESTS} requests", found=f"only {sent} were sent")
-    # A busy machine causes timeouts. An outage causes refused connections and error pages.
-    timeouts = sum(count for reason, count in load["failures"].items() if "no answer" in reason)
-    failed = load["failed"] - timeouts if timeouts * 4 <= sent else load["failed"]
+    failed = load["failed"]
     meets_objective = expect(
         failed * 50 <= sent,
         expected=f"at most {sent // 50} of {sent} requests fail",

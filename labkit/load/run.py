@@ -9,7 +9,7 @@ import sys
 import time
 from collections import Counter
 from collections.abc import Awaitable, Callable
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import InvalidParameter, LabkitError
@@ -26,7 +26,7 @@ __all__ = ["LOADS_MAX", "Load", "start_load"]
 
 _POLL_INTERVAL_S = 0.2
 LOADS_MAX = 8
-_RATE_MAX, _SECONDS_MAX = 500.0, 3600.0
+_RATE_MAX, _SECONDS_MAX, _TIMEOUT_MAX = 500.0, 3600.0, 20.0
 _EXTRA_POLL_S = 0.4
 """How long the service is still polled after the last request."""
 
@@ -174,7 +174,9 @@ async def start_load(body: JsonDict, find: Callable[[str, str], Awaitable[LoadSu
         raise InvalidParameter("path must not contain spaces: write %20")
     namespace = str(body.get("namespace") or "default")
     subject = await find(str(body.get("service") or ""), namespace)
-    return Load(subject, await subject.target(port, path), rate, seconds)
+    target = await subject.target(port, path)
+    timeout_s = _number(body, "timeout", target.timeout_s, _TIMEOUT_MAX)
+    return Load(subject, replace(target, timeout_s=timeout_s), rate, seconds)
 
 
 def _percentile(ordered: list[float], fraction: float) -> float:

@@ -20,7 +20,6 @@ from labkit.base.syscalls import CLONE_NEWNET, setns
 __all__ = ["BUCKET_S", "Bucket", "Target", "count", "send_request"]
 
 BUCKET_S = 0.25
-_TIMEOUT_S = 3.0
 _IN_FLIGHT_MAX = 100
 _BODY_MAX = 1 << 20
 _TEXT_MAX = 60
@@ -35,6 +34,8 @@ class Target:
     path: str = "/"
     name: str = "localhost"
     """The value of the `Host` header."""
+    timeout_s: float = 3.0
+    """How long a request may take before it counts as failed."""
 
 
 @dataclass(slots=True)
@@ -92,10 +93,10 @@ async def count(target: Target, bucket: Bucket) -> None:
     """Send one request and record its result in `bucket`."""
     started = time.perf_counter()
     try:
-        async with asyncio.timeout(_TIMEOUT_S):
+        async with asyncio.timeout(target.timeout_s):
             first_line = await send_request(target)
     except TimeoutError:
-        bucket.failures[f"no answer within {_TIMEOUT_S:.0f} s"] += 1
+        bucket.failures[f"no answer within {target.timeout_s:g} s"] += 1
     except ConnectionRefusedError:
         bucket.failures["connection refused"] += 1
     except (EOFError, ConnectionResetError):

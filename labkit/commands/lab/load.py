@@ -41,6 +41,7 @@ new connection. With -- COMMAND the load lasts as long as that command.""",
     flags="""
 -r, --rate float       | Requests per second (default 50)
 -s, --seconds float    | Duration of the load in seconds (default 10)
+-t, --timeout float    | Seconds after which a request counts as failed (default 3)
 -p, --port int         | Port of the service to use; by default, the first
 --path string          | URL path to request (default "/")
 -n, --namespace string | Namespace of the Deployment (default "default")
@@ -61,7 +62,8 @@ def run(words: Sequence[str], lab: LabClient, surface: Surface, *, prog: str = "
     command = words[separator + 1 :]
     if not operands or (separator < len(words) and not command):
         raise InvalidParameter("missing service name or command", hint=f"{prog} load web")
-    body = {name: flags[name] for name in ("rate", "seconds", "port", "path", "namespace")}
+    options = ("rate", "seconds", "timeout", "port", "path", "namespace")
+    body = {name: flags[name] for name in options}
     if command and not flags.given("seconds"):
         body["seconds"] = _SECONDS_OF_A_COMMAND
     lab, _, note = load_source(operands[0], lambda: lab, is_sending=True)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import socket
 
 from labkit.load.sender import Bucket, Target, count
 
@@ -63,3 +64,10 @@ def test_a_refused_connection_counts_as_a_failure() -> None:
         return bucket
 
     assert dict(asyncio.run(work()).failures) == {"connection refused": 1}
+
+
+def test_a_request_fails_after_its_targets_timeout() -> None:
+    bucket = Bucket(0.0)
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        asyncio.run(count(Target(*silent.getsockname(), timeout_s=0.05), bucket))
+    assert dict(bucket.failures) == {"no answer within 0.05 s": 1}

@@ -23,7 +23,7 @@ async def list_all(call: Call[Lab]) -> web.Response:
 async def start(call: Call[Lab]) -> web.Response:
     """POST /v1/loads: start a load test.
 
-    The body is {"service": "web", "rate": 50, "seconds": 10, "port": 0, "path": "/"}.
+    The body is {"service": "web", "rate": 50, "seconds": 10, "timeout": 3, "port": 0, "path": "/"}.
     """
     load = await run_shielded(call.state.loads.start(await call.body()))
     return json_response(load.summary(), status=201)

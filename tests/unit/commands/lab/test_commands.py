@@ -49,7 +49,7 @@ class Lab:
 def test_load_arguments_become_the_request_body(line, body):
     lab, surface = Lab(LOAD), BufferSurface()
     assert load.run(line.split(), lab, surface) == 0
-    usual = {"service": "web", "rate": 50, "seconds": 10, "port": 0, "path": "/"}
+    usual = {"service": "web", "rate": 50, "seconds": 10, "timeout": 3, "port": 0, "path": "/"}
     assert lab.asked[0] == ("POST", "/v1/loads", {**usual, "namespace": "default", **body})
     assert "1 × refused" in surface.stdout
 
