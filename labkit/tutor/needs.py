@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import cache
 from typing import TYPE_CHECKING
 
-from labkit.base.errors import InvalidParameter
+from labkit.base.errors import CommandError, InvalidParameter
 from labkit.kubeapi.programs import find_program, installed_programs
 
 if TYPE_CHECKING:
@@ -81,7 +81,10 @@ def _is_available(session: Session, need: str) -> bool:
     if need == "pause":
         return bool(session.docker().json("GET", "/info").get("CgroupDriver") != "none")
     if need == "lab":
-        return bool(session.docker().lab_node)
+        try:
+            return bool(session.docker().lab_node)
+        except CommandError:  # the context's node is gone, and the cell may create it again
+            return True
     if need == "overlayfs":
         return "overlay" in session.docker().json("GET", "/info")["Driver"]
     if need == "upstream":
