@@ -29,6 +29,8 @@ class Journal:
     part: int = 0
     is_building: bool = False
     """Whether the building of a part's starting state has begun and not ended."""
+    is_inherited: bool = False
+    """Whether an earlier release began the chapter, and no step has run since the upgrade."""
     attempted: set[str] = field(default_factory=set)
     done: set[str] = field(default_factory=set)
     wrong: set[str] = field(default_factory=set)

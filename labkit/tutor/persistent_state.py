@@ -19,12 +19,17 @@ from labkit.tutor.journal import Journal, journal_path
 from labkit.tutor.lesson import Lesson, Step, without_task_label
 from labkit.tutor.lesson_entry import LessonEntry
 from labkit.tutor.needs import missing_need
-from labkit.tutor.progress import steps_done
+from labkit.tutor.progress import parts_done, steps_done
 
 __all__ = ["PersistentState"]
 
 _ASSIGNED = re.compile(r"^(\w[\w, ]*?) *=(?!=)", re.MULTILINE)
 _SETS_ENVIRONMENT = re.compile(r"^(?:%env |os\.environ)[^#\n]*", re.MULTILINE)
+_BUILD = re.compile(r"^%((docker(?: --context \w+)?) build .*-t (\S+).* (\w+))$", re.MULTILINE)
+_INHERITED = (
+    "You began this chapter in an earlier version, and your lab is as you left it. If a cell does "
+    "not work with it, click Start again or run `%lab again`. Your answers and progress stay."
+)
 
 
 class PersistentState(ChapterState):
@@ -84,9 +89,11 @@ class PersistentState(ChapterState):
             return Journal()
         ran = set(steps_done(self.lesson.number))
         # After the retired `%lab leave` has run, the progress is that of an earlier visit.
-        reached = creating if ran & self.lesson.retired else creating | ran
+        # Other steps are retired too, so that alone does not show that the visit has ended.
+        is_finished = self.lesson.parts[-1].id in parts_done(self.lesson.number)
+        reached = creating if is_finished and ran & self.lesson.retired else creating | ran
         part = max((step.part for step in self.lesson.steps if step.id in reached), default=1)
-        journal = Journal(part, attempted=creating)
+        journal = Journal(part, is_inherited=not self.entry.lab, attempted=creating)
         for step in self.lesson.steps:
             if (step.id in ran and step.part <= part) or (step.keep and step.part < part):
                 journal.done.add(step.id)
@@ -152,10 +159,32 @@ class PersistentState(ChapterState):
 
     def prepare_step(self, step: Step) -> None:
         self.reopened = 0
+        if self.journal.is_inherited:
+            print(_INHERITED)
+            self._build_missing_samples(step)
+            self.journal.is_inherited = False
         self.resume(step)
         super().prepare_step(step)
         self._in_kernel.add(step.id)
         self.save()  # the kernel may be killed during the step
+
+    def _build_missing_samples(self, step: Step) -> None:
+        """Build the sample applications of the cells above `step`, which earlier releases lacked.
+
+        The rest of those cells must not run again: it would replace the learner's objects.
+        """
+        preambles = "\n".join(part.preamble for part in self.lesson.parts)
+        for earlier in self.lesson.steps[: self.lesson.steps.index(step)]:
+            for command, client, image, directory in _BUILD.findall(earlier.source):
+                if not earlier.keep or f'labkit.sample("{directory}")' not in preambles:
+                    continue
+                self.fetch_images(earlier.part)
+                code = f"%{client} image inspect {image} || {command}"
+                # If it fails, so does the cell that needs it, which then says how to start again.
+                with self.acting(earlier.id), hidden(self.shell), suppress(Exception):
+                    execute(self.shell, code, self.shell.user_ns)
+                    if not earlier.is_changed(f"%{command}"):
+                        self.journal.done.add(earlier.id)
 
     def note_end_of_part(self) -> None:
         keeping = {step.id for step in self.lesson.steps if step.keep}

@@ -50,6 +50,21 @@ with contextlib.redirect_stdout(sys.stderr):
     shell.run_cell(task.source.replace("--name", "--label mine --name"), cell_id=task.id)
 print(json.dumps(lesson.steps[-1].source))
 """
+PART_2_OF_CHAPTER_07 = """
+import contextlib, os, pathlib, sys
+sys.path[0] = os.getcwd()
+from IPython import InteractiveShell
+from labkit.notebook.course.learner_copy import copy_course
+from labkit.notebook.course.progress import record_step
+
+os.chdir(copy_course(pathlib.Path(sys.argv[1])).folder / "notebooks")
+with contextlib.redirect_stdout(sys.stderr):
+    shell = InteractiveShell.instance()
+    shell.run_cell('import labkit; labkit.learn("07.2")', cell_id="e72cbe6f").raise_error()
+record_step("07", "614ad606")  # retired since
+record_step("07", "1732eb93")  # in part 2, and creates nothing
+print("null")
+"""
 
 
 class Tab:
@@ -147,6 +162,20 @@ def test_an_upgrade_in_mid_chapter_loses_nothing(private_lab, tmp_path, request)
         tab.add("%lab again")
         assert "/lessons/chapter-02" in tab.add("%env LABKIT_HOME")
     assert objects(private_lab) == set()
+
+
+@pytest.mark.slow
+def test_a_chapter_that_gained_a_sample_goes_on_after_an_upgrade(private_lab, tmp_path, request):
+    request.addfinalizer(lambda: remove_everything(private_lab))
+    run_release("25150eff", PART_2_OF_CHAPTER_07, tmp_path, private_lab.home)
+    [path] = copy_course(tmp_path / "course").folder.glob("notebooks/07-*.ipynb")
+    steps = {step.name: step.id for step in load_lesson("07").steps}
+    with closing(Tab(path)) as tab:
+        output = tab.run(steps["bind mount"], steps["edit on host"])
+        assert "did not go as planned" not in output
+        assert "version 2" in output
+        assert output.count("in an earlier version") == 1
+        assert "order 1: bread" in tab.add("%docker exec shop cat /data/orders")
 
 
 def test_an_imperfect_learner_is_never_refused(lab, tmp_path):

@@ -13,10 +13,11 @@ from nbclient import NotebookClient
 from labkit.client import ownership
 from labkit.coursefiles.answers import answers_for
 from labkit.coursefiles.files import chapter_document, course_files
+from labkit.tutor.chapter_checks import load_lesson
 from labkit.tutor.learner_copy import copy_course
 from labkit.tutor.lesson import learners_form, read_lesson, source_of
 from labkit.tutor.predictions import stored_predictions
-from labkit.tutor.progress import parts_done
+from labkit.tutor.progress import parts_done, steps_done
 from labkit.tutor.released import earlier_steps
 from labkit.tutor.review import cards
 
@@ -64,6 +65,28 @@ for path in folder.glob("notebooks/*.ipynb"):
 print(json.dumps(finished))
 """
 
+ANSWER_EVERY_GAP = """
+import json, os, pathlib, sys
+sys.path[0] = os.getcwd()
+from labkit.notebook.course.chapter_checks import load_lesson
+from labkit.notebook.course.learner_copy import copy_course
+from labkit.notebook.common.answers import record
+
+os.chdir(copy_course(pathlib.Path(sys.argv[1])).folder / "notebooks")
+chapters = {}
+for path in pathlib.Path().glob("*.ipynb"):
+    lesson, notebook = load_lesson(path.name[:2]), json.loads(path.read_text())
+    answers = {step.id: f"my answer to {step.id}" for step in lesson.steps if step.gap}
+    for cell in notebook["cells"]:
+        if cell["id"] in answers:
+            cell["source"] = "".join(cell["source"]).replace("____", answers[cell["id"]])
+    path.write_text(json.dumps(notebook))
+    steps, parts = [step.id for step in lesson.steps], [part.id for part in lesson.parts]
+    record(f"ran:{lesson.number}", steps, exercise="course")
+    record(f"parts:{lesson.number}", parts, exercise="course")
+    chapters[path.name] = answers, steps, parts
+print(json.dumps(chapters))
+"""
 
 STOP_IN_A_CHAPTER = """
 import json, os, pathlib, sys
@@ -144,6 +167,26 @@ def test_an_update_keeps_every_answer_output_prediction_and_tick(finished, tmp_p
             if step.question_id in ids["%%ask"] and step.expected and not step.needs:
                 assert lesson.question_key(step) in reviewed
     assert copy_course(folder).kept == {}
+
+
+def test_own_answers_stay_in_their_gaps_or_become_notes(tmp_path, monkeypatch):
+    chapters = run_release("25150eff", ANSWER_EVERY_GAP, tmp_path)
+    assert len(chapters) == 26
+    monkeypatch.setenv("LABKIT_HOME", str(tmp_path / "home"))
+    monkeypatch.chdir(tmp_path / "course")
+    assert copy_course(tmp_path / "course").kept == {}
+    for name, (answers, step_ids, part_ids) in chapters.items():
+        lesson, cells = load_lesson(name[:2]), read_cells(tmp_path / "course/notebooks" / name)
+        steps = {step.id: step for step in lesson.steps}
+        assert set(steps_done(lesson.number)) == set(step_ids) <= steps.keys() | lesson.retired
+        assert parts_done(lesson.number) == set(part_ids) <= {part.id for part in lesson.parts}
+        for step_id, answer in answers.items():
+            [cell] = [cell for cell in cells if answer in source_of(cell)]
+            if step_id in lesson.retired:
+                assert cell["cell_type"] == "markdown"
+            else:
+                assert cell["id"] == step_id
+                assert source_of(cell) == steps[step_id].shown.replace("____", answer)
 
 
 def test_a_home_and_a_copy_from_before_the_trash_open_whole(tmp_path, monkeypatch):
