@@ -100,7 +100,7 @@ class CopyResult:
         notices = [
             f"{new} could not be merged; your work is in {theirs}"
             if ".earlier" in theirs
-            else f"{theirs} keeps your work, and is the one to hand in; its new version is {new}"
+            else f"{theirs} keeps your work, and can still be handed in; its new version is {new}"
             for theirs, new in self.kept.items()
         ]
         notices += map(for_terminal, self.notices)

@@ -21,7 +21,7 @@ from labkit.client.ownership import files, record
 from labkit.client.trash import notice
 from labkit.tutor import unattended
 
-__all__ = ["LessonEntry", "current_directory", "entry_of"]
+__all__ = ["LessonEntry", "current_directory", "entry_of", "is_unfinished_in_shared_lab"]
 
 _ATTRIBUTE = "_labkit_lesson_entry"
 
@@ -98,7 +98,7 @@ class LessonEntry:
             os.chdir(self._path)
         if owner != self._owner or self.lab is not None:  # the copy may have been renamed
             lab = lab_of(owner, self.notebook_directory())
-            self.lab = None if _is_unfinished_in_shared_lab(lab) else lab
+            self.lab = None if is_unfinished_in_shared_lab(lab) else lab
         is_new = owner != self._owner or self.lab != current_lab()
         self._owner = owner
         if is_new:
@@ -167,10 +167,12 @@ class LessonEntry:
                 self._is_past_workdir_call = is_past_workdir_call
 
 
-def _is_unfinished_in_shared_lab(lab: LessonLab) -> bool:
+def is_unfinished_in_shared_lab(lab: LessonLab) -> bool:
     """Return whether the lesson was begun in the learner's lab, as before an upgrade."""
     if lab.is_temporary or record.entries(lab.owner, lab.paths):
         return False
+    if (lab.directory / f"{lab.directory.name}.new.ipynb").exists():
+        return False  # that work belongs to the exercise's earlier edition, which asks for no lab
     recorded = record.entries(lab.owner, lab.own)
     return any(not entry.detail.get("is_cache") for entry in recorded)
 

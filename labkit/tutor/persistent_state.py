@@ -27,7 +27,7 @@ _ASSIGNED = re.compile(r"^(\w[\w, ]*?) *=(?!=)", re.MULTILINE)
 _SETS_ENVIRONMENT = re.compile(r"^(?:%env |os\.environ)[^#\n]*", re.MULTILINE)
 _BUILD = re.compile(r"^%((docker(?: --context \w+)?) build .*-t (\S+).* (\w+))$", re.MULTILINE)
 _INHERITED = (
-    "You began this chapter in an earlier version, and your lab is as you left it. If a cell does "
+    "You began this chapter in an earlier version, and its objects are still there. If a cell does "
     "not work with it, click Start again or run `%lab again`. Your answers and progress stay."
 )
 

@@ -126,6 +126,17 @@ def test_a_chapter_by_keyboard_with_its_containers_and_its_place(course, browser
 
 
 @pytest.mark.slow
+def test_the_new_edition_of_a_begun_exercise_has_the_buttons(course, browser):
+    path = "exercises/07-volumes/07-volumes.new.ipynb"
+    (course.folder / path).write_bytes((course.folder / path.replace(".new", "")).read_bytes())
+    learner = Learner(browser, course)
+    learner.page.goto(f"{course.url}/lab/tree/{path}")
+    learner.panel.get_by_role("button", name="Hand in", disabled=False).wait_for()
+    assert learner.problems == []
+    learner.page.close()
+
+
+@pytest.mark.slow
 def test_an_answer_replaces_its_blank_and_is_saved_and_its_part_starts_again(course, browser):
     learner = Learner(browser, course)
     page = learner.page

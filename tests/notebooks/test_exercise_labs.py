@@ -16,9 +16,11 @@ from labkit.authoring.course.kernel import Kernel
 from labkit.base.lesson_labs import all_labs
 from labkit.base.polling import wait_until
 from labkit.grading.reports.report import MIME_TYPE
+from labkit.notebook.jupyter.workloads import lesson_workloads
 from labkit.tutor.learner_copy import copy_course
 
 from .conftest import ROOT, objects, over_unix_sockets, temporary_lab
+from .imperfect_learner import open_notebook
 
 pytestmark = pytest.mark.namespaces
 EXERCISE = "exercises/07-volumes"
@@ -95,11 +97,18 @@ def test_a_load_test_still_counts_after_its_lab_has_stopped(course):
 
 def test_an_earlier_edition_keeps_the_learners_lab(course):
     path = course / EXERCISE / "07-volumes.ipynb"
-    path.write_text(path.read_text().replace("%lab begin 07-volumes", ""))
+    new = path.rename(path.with_suffix(".new.ipynb"))
+    path.write_text(new.read_text().replace("%lab begin 07-volumes", ""))
     with closing(Kernel(path.parent)) as kernel:
-        kernel.run("%load_ext labkit\n%docker volume create earlier", "added")
+        kernel.run("%load_ext labkit", "added")
+        cells = {cell.metadata.nbgrader.grade_id: cell for cell in nbformat.read(path, 4).cells}
+        kernel.run("%docker volume create earlier", cells["accident"].id)
     assert "earlier" in shell("labkit docker volume ls", course)
     assert all_labs() == []
+    with closing(open_notebook(new)) as kernel:
+        assert kernel.run("%docker volume inspect earlier", "added").text.count("no such volume")
+    assert lesson_workloads(course, new)["name"] == "exercise-07"
+    assert lesson_workloads(course, path)["name"] == "own"
 
 
 def test_nbclient_starts_empty_and_leaves_the_learners_work_alone(course, own_lab):

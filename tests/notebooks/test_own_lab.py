@@ -6,6 +6,7 @@ from contextlib import closing
 import pytest
 
 from labkit.base.lesson_labs import all_labs
+from labkit.notebook.jupyter.workloads import lesson_workloads
 from labkit.tutor.chapter_checks import load_lesson
 from labkit.tutor.learner_copy import copy_course
 from labkit.tutor.lesson import BLANK, source_of
@@ -176,6 +177,7 @@ def test_a_chapter_that_gained_a_sample_goes_on_after_an_upgrade(private_lab, tm
         assert "version 2" in output
         assert output.count("in an earlier version") == 1
         assert "order 1: bread" in tab.add("%docker exec shop cat /data/orders")
+    assert lesson_workloads(tmp_path / "course", path)["name"] == "own"
 
 
 def test_an_imperfect_learner_is_never_refused(lab, tmp_path):

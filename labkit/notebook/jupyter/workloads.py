@@ -24,6 +24,7 @@ from labkit.coursefiles.exercise_mark import has_begin_line
 from labkit.coursefiles.notebook_file import read_document
 from labkit.targets.selection import DEFAULT_NODE
 from labkit.tutor.lesson import own_lab_chapter
+from labkit.tutor.lesson_entry import is_unfinished_in_shared_lab
 
 _TIMEOUT_S = 3.0
 _MAX_ROWS = 50
@@ -80,6 +81,9 @@ def _find_lab(folder: Path, notebook: Path) -> tuple[str, LabPaths | None]:
         is_owner = lab.owner == f"chapter:{notebook.name[:2]}" or lab.owner.startswith("exercise:")
         is_lessons = is_owner and lab.directory == notebook.parent and not lab.is_temporary
         if lab.name == PRACTICE if is_drill else is_lessons:
+            is_earlier_edition = lab.owner.startswith("exercise:") and not has_begin_line(notebook)
+            if is_earlier_edition or is_unfinished_in_shared_lab(lab):
+                return own
             return lab.name, lab.paths
     if is_drill or has_begin_line(notebook) or own_lab_chapter(read_document(notebook)):
         return "", None

@@ -46,7 +46,10 @@ export class Course {
     const { root, sections, project, practice } = this.outline;
     const lessons = [project, practice, PLAYGROUND, ...sections.flatMap((section) => section.exercises)];
     for (const chapter of this.chapters) lessons.push(chapter, chapter.exercise);
-    return lessons.find((lesson) => lesson && root + lesson.path === path);
+    // An update puts an exercise's new edition beside the one that the learner has begun.
+    const original = path?.replace(/\.new\.ipynb$/, ".ipynb");
+    const match = lessons.find((lesson) => lesson && root + lesson.path === original);
+    return match && original !== path ? { ...match, path: path.slice(root.length), listed: match } : match;
   }
 
   get lesson() {

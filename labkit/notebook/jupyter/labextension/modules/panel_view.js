@@ -120,8 +120,9 @@ export class PanelView {
     if (kind === "chapter") return [`${countDone(parts)} of ${parts.length} parts done`];
     if (kind === "project") return [`Check judges milestone ${lesson.next} of ${lesson.total}.`];
     if (kind !== "exercise") return [];
+    const listed = lesson.listed ?? lesson;
     const section = this.course.outline.sections.find(
-      ({ chapters, exercises }) => exercises.includes(lesson) || chapters.some(({ exercise }) => exercise === lesson),
+      ({ chapters, exercises }) => exercises.includes(listed) || chapters.some(({ exercise }) => exercise === listed),
     );
     const checked = check ? `Last check: ${points(check)}` : "Not checked yet";
     return [checked, handin && `File to upload: ${points(handin)}`, dueText(section)];
