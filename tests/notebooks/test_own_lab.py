@@ -177,7 +177,9 @@ def test_a_chapter_that_gained_a_sample_goes_on_after_an_upgrade(private_lab, tm
         assert "version 2" in output
         assert output.count("in an earlier version") == 1
         assert "order 1: bread" in tab.add("%docker exec shop cat /data/orders")
-    assert lesson_workloads(tmp_path / "course", path)["name"] == "own"
+        assert lesson_workloads(tmp_path / "course", path)["name"] == "own"
+        tab.add("%lab again")
+        assert "Your own lab has trashed volumes" in tab.add("%lab trash")
 
 
 def test_an_imperfect_learner_is_never_refused(lab, tmp_path):

@@ -130,7 +130,10 @@ def _list(items: _Items, surface: Surface, program: str) -> None:
         surface.out(f"To get an item back: {program} restore ID\n{_LIMITS}\n")
     else:
         surface.out("The trash is empty.\n")
-    if any(lab_trash_path(LabPaths.from_environment().separate).glob("*")):
+    paths = LabPaths.from_environment()
+    if paths.home != paths.own.home and any(lab_trash_path(paths.own).glob("*")):
+        surface.out("Your own lab has trashed volumes: run `%lab trash` in the playground.\n")
+    if any(lab_trash_path(paths.separate).glob("*")):
         surface.out("The separate lab has trashed volumes: `%lab separate`, then `%lab trash`.\n")
 
 
