@@ -23,7 +23,7 @@ from labkit.checks import (
 
 chapter = Chapter()
 chapter.retire("2a1b8c69")
-chapter.retire("fcfbbaa7")
+chapter.retire("6f4bc07e fcfbbaa7")
 chapter.retire("0ea1414f 17dd5ee0 2fdf61c6 31e0a675 7b59ac96 8ca588be a298a329 bbf66eab fc135b73")
 
 
