@@ -9,7 +9,7 @@ from dataclasses import replace
 import pytest
 
 from labkit.base.image_lock import LOCK_NAME, format_lock, read_lock
-from tests.online.internet import mock_internet
+from tests.online.internet import ROOT, mock_internet
 
 pytestmark = [
     pytest.mark.root,
@@ -63,7 +63,12 @@ def mirror(internet, lock):
 
 @pytest.mark.quick
 def test_a_swarm_solution_earns_full_marks_with_one_pull(internet):
-    assert "| 14 of 14 |" in internet.run(*COURSE, "rehearsal:12")
+    # This edition needs only busybox, which the mock builds without downloads.
+    solution = ROOT / "exercises/earlier-editions/0.4/12-swarm/solution.ipynb"
+    folder = internet.directory / "12-swarm"
+    folder.mkdir()
+    (folder / "12-swarm.ipynb").write_bytes(solution.read_bytes())
+    assert "14 of 14" in internet.labkit("rehearse", cwd=folder)
     assert internet.hub.pulls == ["busybox"]
 
 
