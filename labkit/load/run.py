@@ -38,7 +38,7 @@ class Load:
         self.id = new_id()[:12]
         self.name = subject.name
         self._subject, self._target = subject, target
-        self._rate = rate
+        self._rate, self._seconds = rate, seconds
         self.started_at = time.time()
         self.ended_at = 0.0
         self._buckets: list[JsonDict] = []
@@ -46,7 +46,6 @@ class Load:
         self._phases: list[JsonDict] = []
         self._problem = ""
         self._ended = asyncio.Event()
-        self._timer = asyncio.get_running_loop().call_later(seconds, self._ended.set)
         self._work = asyncio.create_task(self._run(), name=f"load-{self.id}")
 
     async def stop(self) -> None:
@@ -64,7 +63,6 @@ class Load:
             await self._send()
             await asyncio.sleep(_EXTRA_POLL_S)
         finally:
-            self._timer.cancel()
             poll_task.cancel()
             await asyncio.gather(poll_task, return_exceptions=True)
             self.ended_at = time.time()
@@ -72,6 +70,7 @@ class Load:
     async def _send(self) -> None:
         namespace = self._subject.namespace
         options = {"target": asdict(self._target), "rate": self._rate, "namespace": namespace}
+        options["seconds"] = self._seconds  # timed there, because its start can take as long
         process = await asyncio.create_subprocess_exec(
             sys.executable, "-P", "-m", "labkit.load.sender", json.dumps(options),
             stdin=asyncio.subprocess.PIPE, stdout=asyncio.subprocess.PIPE,

@@ -1,7 +1,8 @@
 """An HTTP load generator: a steady rate of requests, each on a new connection.
 
 It runs as a separate process (`python -m labkit.load.sender`) so that it does not slow the
-daemon. It prints one JSON line of results per quarter of a second, and exits when stdin closes.
+daemon. It prints one JSON line of results per quarter of a second, and exits when its time is up
+or stdin closes.
 """
 
 from __future__ import annotations
@@ -154,6 +155,8 @@ class _LoadGenerator:
 async def _main(options: dict[str, Any]) -> None:
     ended = asyncio.Event()
     asyncio.get_running_loop().add_reader(sys.stdin.fileno(), ended.set)
+    if "seconds" in options:  # a daemon of an earlier release closes stdin instead
+        asyncio.get_running_loop().call_later(options["seconds"], ended.set)
     await _LoadGenerator(Target(**options["target"]), options["rate"]).run(ended)
 
 

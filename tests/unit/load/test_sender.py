@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import socket
+import time
+from unittest.mock import AsyncMock, Mock
 
+from labkit.load.run import Load
 from labkit.load.sender import Bucket, Target, count
 
 
@@ -71,3 +74,14 @@ def test_a_request_fails_after_its_targets_timeout() -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent:
         asyncio.run(count(Target(*silent.getsockname(), timeout_s=0.05), bucket))
     assert dict(bucket.failures) == {"no answer within 0.05 s": 1}
+
+
+async def test_a_runs_time_begins_with_its_first_request() -> None:
+    subject = Mock(namespace=None, sample=AsyncMock(return_value=({}, "")))
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        load, ended = Load(subject, Target(*closed.getsockname()), 100, 1), asyncio.Event()
+        load.on_end(ended.set)
+        time.sleep(1)  # noqa: ASYNC251  # a busy machine delays the sender's start
+        await ended.wait()
+    assert load.summary()["failures"]["connection refused"] > 2
