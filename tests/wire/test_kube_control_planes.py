@@ -6,6 +6,7 @@ import shutil
 import signal
 import subprocess
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -97,7 +98,13 @@ def started(lab):
 def test_pods_keep_running_when_the_control_plane_grows_to_three(lab):
     wait_for_all_servers(lab)
     assert started(lab) == lab.early
-    status, answer = lab.request("POST", "/v1/kube", {"control_planes": 5}, lab=True)
+    with ThreadPoolExecutor(1) as pool:
+        growth = pool.submit(lab.request, "POST", "/v1/kube", {"control_planes": 5}, lab=True)
+        while not growth.done():  # it replaces the control process
+            status, answer = lab.request("GET", "/v1/kube", lab=True)
+            assert status == 200, answer
+            time.sleep(0.05)
+    status, answer = growth.result()
     assert (status, "only a single control plane can grow" in str(answer)) == (409, True)
 
 

@@ -392,7 +392,7 @@ class KubernetesManager:
         """Wait until the kubelets have joined. Raises Unavailable."""
         deadline = time.monotonic() + _READY_TIMEOUT_S
         while True:
-            status = await self.status()
+            status = await self._status()
             ready = {node["name"] for node in status["nodes"] if node["ready"]}
             if set(names) <= ready:
                 return status
@@ -405,6 +405,15 @@ class KubernetesManager:
 
     async def status(self) -> JsonDict:
         """Return the state of the cluster and of its nodes."""
+        try:
+            return await self._status()
+        except Unavailable:
+            # A start may be replacing the control process, even if its client was interrupted.
+            async with self._lock:
+                pass
+            return await self._status()
+
+    async def _status(self) -> JsonDict:
         record = await asyncio.to_thread(self._read_record)
         if NAME not in self._controls.all:
             state = "stopped" if self._file.exists() else "absent"
@@ -447,7 +456,7 @@ class KubernetesManager:
             problems.append(f"no control-plane node runs ({', '.join(down)})")
         try:
             async with asyncio.timeout(_HEALTH_TIMEOUT_S):
-                status = await self.status()
+                status = await self._status()
                 with contextlib.suppress(NotFound):  # a control process of an earlier release
                     problems += (await self._control().ask("kubelets", "GET", "/health"))[
                         "problems"
