@@ -30,7 +30,13 @@ def lab():
         assert run.returncode == 0, run.stderr
         until(lambda: started(lab), lab.log)
         lab.early = started(lab)
-        status, answer = lab.request("POST", "/v1/kube", {"control_planes": 3}, lab=True)
+        with ThreadPoolExecutor(1) as pool:
+            growth = pool.submit(lab.request, "POST", "/v1/kube", {"control_planes": 3}, lab=True)
+            lab.statuses_while_growing = set()
+            while not growth.done():
+                lab.statuses_while_growing.add(lab.request("GET", "/v1/kube", lab=True)[0])
+                time.sleep(0.05)
+        status, answer = growth.result()
         assert status == 200, answer
         yield lab
 
@@ -98,14 +104,12 @@ def started(lab):
 def test_pods_keep_running_when_the_control_plane_grows_to_three(lab):
     wait_for_all_servers(lab)
     assert started(lab) == lab.early
-    with ThreadPoolExecutor(1) as pool:
-        growth = pool.submit(lab.request, "POST", "/v1/kube", {"control_planes": 5}, lab=True)
-        while not growth.done():  # it replaces the control process
-            status, answer = lab.request("GET", "/v1/kube", lab=True)
-            assert status == 200, answer
-            time.sleep(0.05)
-    status, answer = growth.result()
+    status, answer = lab.request("POST", "/v1/kube", {"control_planes": 5}, lab=True)
     assert (status, "only a single control plane can grow" in str(answer)) == (409, True)
+
+
+def test_the_status_is_available_while_the_control_process_is_replaced(lab):
+    assert lab.statuses_while_growing == {200}
 
 
 def test_each_node_has_an_api_server_and_one_holds_the_leader_lease(lab):
