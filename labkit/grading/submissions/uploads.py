@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import stat
 import unicodedata
+import weakref
 import zipfile
 from collections.abc import Callable, Collection, Iterator
 from contextlib import suppress
@@ -97,9 +98,14 @@ def _walk(source: Path) -> Iterator[Path]:
 def open_zip(source: Path | IO[bytes], name: str) -> zipfile.ZipFile:
     """Open a zip file for reading. Raises InvalidParameter if it is damaged."""
     try:
-        return zipfile.ZipFile(source)
+        archive = zipfile.ZipFile(source)
     except (OSError, ValueError, zipfile.BadZipFile, NotImplementedError) as error:
         raise InvalidParameter(f"cannot read {name}: {error}") from error
+    if isinstance(source, Path) and archive.fp is not None:
+        # It stays open while an entry is in use. Nested archives form a reference cycle, in which
+        # the garbage collector could reach the open file before the archive that closes it.
+        weakref.finalize(archive, archive.fp.close)
+    return archive
 
 
 def list_zip(path: Path) -> Iterator[Upload]:

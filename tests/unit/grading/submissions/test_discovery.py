@@ -1,5 +1,6 @@
 """Whose files are whose: "Submissions" in docs/teaching.md, and docs/grading.md."""
 
+import gc
 import io
 import os
 import zipfile
@@ -7,6 +8,7 @@ import zipfile
 import pytest
 
 from labkit.grading.submissions.receipt import RECEIPT_FILE, Receipt
+from labkit.grading.submissions.uploads import open_zip
 from tests.unit.grading.submissions.walls import NAME, OTHER_TEXTS, notebook
 from tests.unit.grading.test_submissions import by_student, put
 
@@ -91,6 +93,22 @@ def test_each_zip_file_is_its_own_students(find):
 def test_the_zip_file_of_a_class_is_opened_even_if_it_has_only_zip_files(find):
     students = find({"all.zip": zipped({f"{name}.zip": zipped({NAMED: WORK}) for name in "ab"})})
     assert list(students) == ["a", "b"]
+
+
+def test_a_zip_file_in_a_reference_cycle_is_closed_before_any_finalizer_runs(tmp_path):
+    was_closed = []
+
+    class Cycle:
+        def __del__(self):
+            was_closed.append(self.file.closed)
+
+    put(tmp_path / "all.zip", zipped({NAMED: WORK}))
+    cycle = Cycle()
+    cycle.itself, cycle.archive = cycle, open_zip(tmp_path / "all.zip", "all.zip")
+    cycle.file = cycle.archive.fp
+    del cycle
+    gc.collect()
+    assert was_closed == [True]
 
 
 def test_only_the_files_in_and_below_the_notebooks_directory_come_with_it(find):
