@@ -20,6 +20,10 @@ from typing import Any
 
 import pytest
 
+from labkit.base.lesson_labs import all_labs
+from labkit.base.paths import LabPaths
+from labkit.client.shutdown import take_down
+
 ROOT = Path(__file__).parents[2]
 ARTIFACTS = ROOT / "artifacts"
 TOKEN = "browser-test"
@@ -309,5 +313,8 @@ def notebook(lab: Lab, browser: Any) -> Iterator[Callable[..., Page]]:
         with contextlib.suppress(Exception):
             page.page.evaluate("window.jupyterapp.commands.execute('kernelmenu:shutdown')")
     context.close()
+    # A lesson's cluster would otherwise slow down all other tests until it is idle for 30 minutes.
+    for lesson in all_labs(LabPaths(lab.home, lab.run)):
+        take_down(lesson.paths)
     for page in pages:
         assert [url for url in page.outside if not url.startswith(page.allowed)] == []

@@ -37,4 +37,4 @@ def test_the_page_survives_its_container(notebook, tmp_path):
     shop.reload()
     assert answered_by.inner_text() != container
     orders.wait_for()
-    page.execute("%docker rm -f shop\n%lab leave 07")
+    page.execute("%docker rm -f shop")
