@@ -19,7 +19,8 @@ from xdist.scheduler import LoadFileScheduling
 
 TESTS = Path(__file__).parent
 QUICK_DIRECTORIES = (TESTS / "unit", TESTS / "sim")
-DRILL_SHARDS = 3
+SHARDS = {"tests/wire/test_drills.py": 4, "tests/wire/test_project.py": 2}
+"""How many workers share each file whose independent tests would take one worker over an hour."""
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -84,9 +85,8 @@ class _Scheduling(LoadFileScheduling):
         if nodeid.startswith("tests/notebooks/"):
             return nodeid
         file = super()._split_scope(nodeid)
-        # The drills take over an hour, much of it waiting, and are independent of each other.
-        if file == "tests/wire/test_drills.py":
-            return f"{file}:{zlib.crc32(nodeid.encode()) % DRILL_SHARDS}"
+        if file in SHARDS:
+            return f"{file}:{zlib.crc32(nodeid.encode()) % SHARDS[file]}"
         return file
 
 

@@ -55,16 +55,21 @@ def labkit(lab: Lab, line: str, *, check: bool = True) -> subprocess.CompletedPr
     )
 
 
-def inventory(lab: Lab) -> list[list[str]]:
-    lines = (
-        "docker ps -a --format {{.ID}}:{{.State}}",
-        "docker images -f reference=poll -f reference=check* --format {{.Repository}}:{{.ID}}",
-        "docker volume ls -q",
-        "docker network ls -f name=poll -f name=check --format {{.ID}}",
-        "docker info -f {{.Swarm.LocalNodeState}}",
-        "nodes ls",
-    )
-    return [sorted(labkit(lab, line).stdout.splitlines()) for line in lines]
+def inventory(lab: Lab) -> dict[str, object]:
+    def get(path):
+        status, answer = lab.request("GET", path, lab=path.startswith("/v1/"))
+        assert status == 200, answer
+        return answer
+
+    images = {tag: image["Id"] for image in get("/images/json") for tag in image["RepoTags"] or ()}
+    return {
+        "containers": {entry["Id"]: entry["State"] for entry in get("/containers/json?all=1")},
+        "images": {tag: images[tag] for tag in images if tag.startswith(("poll", "check"))},
+        "volumes": {volume["Name"] for volume in get("/volumes")["Volumes"]},
+        "networks": {network["Id"] for network in get("/networks")},
+        "swarm": get("/info")["Swarm"]["LocalNodeState"],
+        "nodes": {node["name"]: node["state"] for node in get("/v1/nodes")},
+    }
 
 
 def write_answer(answer: Answer, directory: Path) -> None:
@@ -104,7 +109,8 @@ def test_an_answer_is_judged_and_the_lab_stays_as_it_was(
     assert (sorted(tmp_path.rglob("*")), inventory(lab)) == (files, before)
 
 
-@pytest.mark.parametrize("number", [4, pytest.param(7, marks=pytest.mark.slow)])
+@pytest.mark.slow
+@pytest.mark.parametrize("number", [4, 7])
 def test_a_milestone_written_for_release_3_runs_beside_the_learners_lab(
     lab: Lab, tmp_path: Path, number: int
 ) -> None:
