@@ -7,7 +7,7 @@ from tests.rotation import SEED
 from .conftest import ROOT
 from .student import attempt
 
-SAMPLE = ("07", "08")
+SAMPLE = ("07",)
 PASTED = {
     **{number: {"container", "prefix"} for number in ("02", "07", "08", "09", "10", "13")},
     **{number: {"node", "prefix"} for number in ("12", "14")},

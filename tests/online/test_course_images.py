@@ -61,7 +61,6 @@ def mirror(internet, lock):
             process.terminate()
 
 
-@pytest.mark.quick
 def test_a_swarm_solution_earns_full_marks_with_one_pull(internet):
     # This edition needs only busybox, which the mock builds without downloads.
     solution = ROOT / "exercises/earlier-editions/0.4/12-swarm/solution.ipynb"
@@ -72,6 +71,7 @@ def test_a_swarm_solution_earns_full_marks_with_one_pull(internet):
     assert internet.hub.pulls == ["busybox"]
 
 
+@pytest.mark.quick
 def test_the_course_follows_the_lock_and_a_typed_pull_follows_the_tag(internet):
     locked, newer = internet.hub.tags[BUSYBOX], internet.hub.tags[MUSL]
     internet.hub.tags[BUSYBOX] = newer

@@ -49,7 +49,7 @@ from .drill_fakes import (
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.busybox]
 
-QUICK = ("volume-name", "loopback-bind")
+TIERS = {"loopback-bind": pytest.mark.quick, "volume-name": pytest.mark.long}
 
 
 @pytest.fixture(scope="module")
@@ -186,10 +186,7 @@ def drill_with(name: str) -> Drill:
 
 
 def cases(names: Iterable[str]) -> list[object]:
-    return [
-        pytest.param(name, marks=pytest.mark.quick if name in QUICK else pytest.mark.slow)
-        for name in names
-    ]
+    return [pytest.param(name, marks=TIERS.get(name, pytest.mark.slow)) for name in names]
 
 
 def assert_refuses(runner: Runner, answer: Wrong) -> set[str]:

@@ -6,6 +6,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import nbformat
+import pytest
 
 from labkit.authoring.course.cli import main
 from labkit.authoring.lecture.edition import write_lecture
@@ -15,6 +16,7 @@ from labkit.tutor.chapter_checks import load_lesson
 from labkit.tutor.questions import read_question
 
 
+@pytest.mark.long
 def test_each_chapter_has_its_cells_diagrams_questions_and_mistakes(tmp_path):
     course = replace(load_course(builtin_course()), root=tmp_path, files=())
     for number, path in course.chapters.items():

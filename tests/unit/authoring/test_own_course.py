@@ -132,6 +132,7 @@ def test_a_written_answer_is_not_published(capsys):
     assert "walrus" not in everything("../out")
 
 
+@pytest.mark.long
 def test_a_published_cell_is_kept_or_retired():
     course("publish ../out")
     cell_id = json.loads(Path(CHAPTER).read_text())["cells"][-1]["id"]
@@ -174,6 +175,7 @@ def test_students_get_only_what_is_listed_linked_and_released():
     assert course("check") == 1
 
 
+@pytest.mark.long
 def test_publishing_overwrites_nothing_made_by_hand(capsys):
     course("publish ../out --until all")
     Path("../out/README.md").write_text("mine")
@@ -190,6 +192,7 @@ def test_publishing_overwrites_nothing_made_by_hand(capsys):
 
 
 @pytest.mark.skipif(not shutil.which("git"), reason="needs git")
+@pytest.mark.long
 def test_students_get_weeks_and_corrections_through_git_with_their_work_kept(tmp_path, capsys):
     def publish(options=""):
         course(f"publish ../out {options}")
@@ -224,6 +227,7 @@ def test_students_get_weeks_and_corrections_through_git_with_their_work_kept(tmp
     assert "was not updated" in capsys.readouterr().err
 
 
+@pytest.mark.long
 def test_consent_to_one_origin_does_not_cover_another():
     course("publish ../out")
     course("copy ../ann --from ../out --trust")
@@ -266,6 +270,7 @@ def test_an_unfit_origin_or_directory_is_refused():
         course("copy --trust ../a --from ../out")
 
 
+@pytest.mark.long
 def test_an_older_handout_is_no_edit():
     change(EXERCISE / "exercise.toml", "minutes", 'files = ["data"]\nminutes')
     (EXERCISE / "data").write_text("old\n")

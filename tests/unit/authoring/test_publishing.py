@@ -31,6 +31,8 @@ from tests.unit.authoring.test_own_course import (
     own_course,  # noqa: F401 - a fixture
 )
 
+pytestmark = pytest.mark.long
+
 HANDOUT, SOLUTION = f"{EXERCISE}/30-first.ipynb", f"{EXERCISE}/solution.ipynb"
 MANUAL = Path(__file__).resolve().parents[3] / "docs/courses.md"
 COMMIT = "git init -q; git add -A; git -c user.name=a -c user.email=a@a.test commit -qm a"

@@ -60,6 +60,7 @@ def test_a_given_cell_that_was_moved_above_a_task_is_reported():
 
 
 @pytest.mark.parametrize("name", EDITIONS)
+@pytest.mark.long
 def test_work_on_an_earlier_edition_is_graded_unchanged(tmp_path, name):
     for edition in EDITIONS[name]:
         assert_is_graded_unchanged(tmp_path, name, edition)

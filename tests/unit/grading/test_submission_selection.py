@@ -18,6 +18,11 @@ from labkit.tutor.learner_copy import copy_course
 
 FOLDERS = sorted(path.parent for path in course_files().glob("exercises/*/checks.py"))
 NAME = "01-what-is-a-container"
+each_exercise = pytest.mark.parametrize(
+    "folder",
+    [pytest.param(path, marks=[] if path.name == NAME else [pytest.mark.slow]) for path in FOLDERS],
+    ids=lambda folder: folder.name[:2],
+)
 
 
 @pytest.fixture(scope="module")
@@ -45,7 +50,7 @@ def only(top: Path, exercise: Exercise) -> Submission:
     return submission
 
 
-@pytest.mark.parametrize("folder", FOLDERS, ids=lambda submission: submission.name[:2])
+@each_exercise
 def test_a_newer_notebook_of_another_exercise_is_not_taken(tmp_path: Path, folder: Path) -> None:
     put(tmp_path / "ann" / folder.name / f"{folder.name}.ipynb", solved(folder), day=1)
     for other in FOLDERS:
@@ -115,7 +120,7 @@ def test_of_equally_good_notebooks_the_newer_is_chosen(tmp_path: Path, exercise:
     assert b"new = 1" in only(tmp_path, exercise).data
 
 
-@pytest.mark.parametrize("folder", FOLDERS, ids=lambda submission: submission.name[:2])
+@each_exercise
 def test_a_learners_copy_of_the_course_can_be_handed_in(tmp_path: Path, folder: Path) -> None:
     copy_course(tmp_path / "ann")
     path = f"exercises/{folder.name}/{folder.name}.ipynb"

@@ -25,6 +25,7 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path / "home"
 
 
+@pytest.mark.long
 def test_the_homes_progress_moves_with_the_first_copy(home: Path, tmp_path: Path) -> None:
     (home / "answers").mkdir(parents=True)
     (home / "answers/course.json").write_text('{"milestones": ["1"]}')
