@@ -10,7 +10,7 @@ import pytest
 
 from labkit.base.paths import LabPaths
 
-from .conftest import private_lab
+from .conftest import Lab, private_lab
 
 pytestmark = pytest.mark.root
 
@@ -225,3 +225,16 @@ def test_a_node_of_an_earlier_release_still_sees_its_data_on_the_machine(tmp_pat
         result = user.container("old", "cat /data/file", "-v", f"{user.outside}:/data")
         assert result.stdout == "out\n"
         assert "WARNING" not in result.stderr
+
+
+def test_a_node_starts_after_the_machine_has_replaced_a_mounted_library_cache(short_tmp):
+    """A grader's sandbox sees this when a package is installed while it runs."""
+    script = """
+        cp /etc/ld.so.cache cache; mount --bind cache /etc/ld.so.cache; rm cache
+        trap '"$0" down' EXIT
+        "$0" nodes add late
+        "$0" host --node late cat /etc/hostname > hostname
+    """
+    command = ["unshare", "-m", "sh", "-ec", script, Path(sys.executable).with_name("labkit")]
+    subprocess.run(command, env=Lab(short_tmp).env, cwd=short_tmp, check=True)
+    assert (short_tmp / "hostname").read_text() == "late\n"

@@ -41,7 +41,8 @@ __all__ = [
 _T = TypeVar("_T")
 
 _PROGRAMS = ("/usr", "/bin", "/sbin", "/lib", "/lib32", "/lib64", "/libx32")
-_PROGRAM_SETTINGS = ("/etc/alternatives", "/etc/ld.so.cache", "/etc/ssl/certs")
+_LIBRARY_CACHE = "/etc/ld.so.cache"
+_PROGRAM_SETTINGS = ("/etc/alternatives", _LIBRARY_CACHE, "/etc/ssl/certs")
 """What the machine's programs need from /etc, and which must follow their upgrades."""
 SYSTEM_PATHS = (*_PROGRAMS, "/etc", "/proc", "/sys", "/dev", "/run", "/var/lib/docker", "/var/run")
 """The paths that a mount must not cover."""
@@ -107,7 +108,13 @@ def switch_root(host: HostNamespaces, root: Path, hostname: str, docker_socket: 
             _mount_tmpfs("/run", 0o755)
             _create_files(files, links)
             for mount, tree in trees:
-                _attach_tree(tree, mount.target)
+                try:
+                    _attach_tree(tree, mount.target)
+                except FileNotFoundError:
+                    # A sandbox's mount of a file that ldconfig has since replaced cannot be mounted
+                    # again. Without the cache, the loader searches its default directories.
+                    if mount.target != _LIBRARY_CACHE:
+                        raise
             if os.path.isdir("/dev/shm"):  # noqa: S108 - on the node
                 _mount_tmpfs("/dev/shm", 0o1777)  # noqa: S108
             _attach_tree(proc[1], "/proc")  # last: `has_root` looks for it
