@@ -85,6 +85,13 @@ check hello docker run --rm hello-world
 check remove docker rm -f web
 check node nodes add extra
 check nodes nodes ls
+check write docker run --rm -v data:/data busybox sh -c 'uname -m > /data/page'
+check volume docker run --rm -v data:/data busybox cat /data/page
+check cluster kube start
+check deploy kubectl create deployment web --image busybox -- httpd -f -h /etc
+check expose kubectl expose deployment web --port 80
+check rollout kubectl rollout status deployment/web --timeout 300s
+check service kubectl exec deployment/web -- wget -qO- http://web/hostname
 check down down
 """
 
@@ -189,12 +196,10 @@ def root(scratch: Path, source: Path) -> Path:
     return root
 
 
-@pytest.mark.parametrize("chapter", ["07", "15"])
-def test_a_chapter_runs_on_aarch64(root: Path, tmp_path: Path, chapter: str) -> None:
+def test_a_chapter_runs_on_aarch64(root: Path, tmp_path: Path) -> None:
+    """Most other chapters need Python's stand-in, which is built from installed packages."""
     (root / "chapter.py").write_text(RUN_CHAPTER)
-    console = boot(
-        root, tmp_path, f"labkit up && python3 /chapter.py {chapter} </dev/null; echo exit $?"
-    )
+    console = boot(root, tmp_path, "labkit up && python3 /chapter.py 01 </dev/null; echo exit $?")
     assert "exit 0\n" in console, console
 
 
@@ -211,6 +216,8 @@ def test_containers_run_on_aarch64(root: Path, tmp_path: Path) -> None:
         "Hello from Docker!",
         "remove: exit 0: web\n",
         "node: exit 0: extra\n",
+        "volume: exit 0: aarch64\n",
+        "service: exit 0: web-",
         "down: exit 0:",
     ):
         assert expected in console, console
