@@ -144,5 +144,7 @@ def test_a_bundle_brings_an_image_and_its_packages_to_a_lab_without_a_network(na
 def test_chapters_and_a_milestone_run_again_after_the_network_is_cut():
     sample = ("chapter:00", "chapter:05", "milestone:1")
     with mock_internet() as internet:
-        internet.run(*COURSE, *sample, "network:cut", *sample, "chapter:12")
-        assert sorted(internet.hub.pulls) == ["alpine", "busybox", "debian", "python", "redis"]
+        # Chapter 12's nodes need the images of chapter 07, which include a second tag of busybox.
+        internet.run(*COURSE, *sample, "chapter:07", "network:cut", *sample, "chapter:12")
+        expected = ["alpine", "busybox", "busybox", "debian", "python", "redis"]
+        assert sorted(internet.hub.pulls) == expected
