@@ -25,7 +25,9 @@ def _request(shell: Any, part: str) -> dict[str, Any]:
 
 def _is_cell(shell: Any) -> bool:
     is_execution = _request(shell, "header").get("msg_type") == "execute_request"
-    return is_execution and _request(shell, "content").get("store_history") is not False
+    content = _request(shell, "content")
+    # In Jupyter's protocol, `silent` overrides `store_history`.
+    return is_execution and not content.get("silent") and content.get("store_history") is not False
 
 
 def is_attended(shell: Any) -> bool:

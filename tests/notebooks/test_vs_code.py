@@ -1,11 +1,13 @@
 """A kernel that gets the requests of VS Code's Jupyter extension."""
 
+import shutil
 import zipfile
 from contextlib import closing
 
 import pytest
 
 from labkit.coursefiles.notebook_file import notebook_cell, notebook_text
+from labkit.tutor.learner_copy import copy_course
 
 from .kernel import Kernel
 
@@ -39,6 +41,16 @@ def test_the_copy_made_by_save_as_is_packed(lab, tmp_path):
         assert "cannot hand in my till.ipynb: there is no such file" in kernel.run("%handin").text
     with zipfile.ZipFile(folder / "till.zip") as archive:
         assert b"my_work" in archive.read("till/till.ipynb")
+
+
+def test_an_exercise_begins_only_after_the_silent_request_that_names_its_notebook(lab, tmp_path):
+    folder = copy_course(tmp_path).folder / "exercises/02-running-containers"
+    copy = shutil.copy(folder / f"{folder.name}.ipynb", folder / "mine.ipynb")
+    with closing(Kernel(folder)) as kernel:
+        kernel.client.execute_interactive(f"__vsc_ipynb_file__ = '{copy}'", silent=True, timeout=60)
+        kernel.run("%load_ext labkit")
+        copy.unlink()
+        assert "cannot hand in mine.ipynb" in kernel.run("%handin").text
 
 
 def test_an_output_that_will_be_updated_is_not_the_newest_with_an_id(tmp_path):
