@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.rotation import SEED
+from tests.rotation import SEED, in_turn
 
 from .conftest import ROOT
 from .student import attempt
@@ -14,9 +14,10 @@ PASTED = {
     **{number: {"pod"} for number in ("16", "18", "19", "20", "21", "22", "23", "24")},
 }
 """What the student must have pasted, or the attempt says nothing about IDs."""
+NUMBERS = sorted(path.parent.name[:2] for path in ROOT.glob("exercises/*/checks.py"))
 EXERCISES = [
     pytest.param(number, marks=[] if number in SAMPLE else [pytest.mark.slow])
-    for number in sorted(path.parent.name[:2] for path in ROOT.glob("exercises/*/checks.py"))
+    for number in in_turn(NUMBERS, always=SAMPLE)
 ]
 
 
