@@ -68,7 +68,7 @@ def inventory(lab: Lab) -> dict[str, object]:
         "volumes": {volume["Name"] for volume in get("/volumes")["Volumes"]},
         "networks": {network["Id"] for network in get("/networks")},
         "swarm": get("/info")["Swarm"]["LocalNodeState"],
-        "nodes": {node["name"]: node["state"] for node in get("/v1/nodes")},
+        "nodes": {node["name"]: node["status"] for node in get("/v1/nodes")},
     }
 
 
