@@ -18,11 +18,12 @@ from .conftest import ROOT, lab_variables, run
 pytestmark = [pytest.mark.platforms, pytest.mark.slow]
 
 NOTEBOOK = r"""
-import os, select, signal, socket, sys
+import os, select, signal, socket, sys, sysconfig
 from IPython.core.interactiveshell import InteractiveShell
 
 shell = InteractiveShell.instance()
 sys.meta_path[:] = [finder for finder in sys.meta_path if "editable" not in str(finder).lower()]
+sysconfig.get_config_vars()  # from a module that is named after the real platform
 sys.platform = "darwin"
 for module, names in {
     os: "O_PATH O_TMPFILE copy_file_range eventfd fdatasync getresuid getxattr listxattr "
