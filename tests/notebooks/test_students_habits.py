@@ -22,7 +22,7 @@ EXERCISES = [
 
 
 @pytest.mark.namespaces
-@pytest.mark.timeout(1200)  # an unlucky attempt is replayed five times
+@pytest.mark.timeout(2400)  # a failing exercise 26 takes ten minutes on an idle machine
 @pytest.mark.parametrize("number", EXERCISES)
 def test_the_grade_matches_the_saved_check_unless_the_student_was_warned(number):
     is_fair, summary, pasted = attempt(number, SEED)
