@@ -42,6 +42,7 @@ PACKAGES = (
     "curl",
     "findutils",
     "grep",
+    "hostname",
     "procps",
     "sed",
     "util-linux",
