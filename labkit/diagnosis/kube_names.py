@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from labkit.base.types import Json
 from labkit.cluster.kube.apiserver.bootstrap import CLUSTER_DNS_IP
+from labkit.cluster.kube.ingress.manifests import NAMESPACE as INGRESS_NAMESPACE
 from labkit.cluster.kube.service_pods import slices_of
 from labkit.diagnosis.kube_facts import (
     WORKLOADS,
@@ -138,6 +139,8 @@ class Lookup:
     def _is_cluster_name(self, host: str) -> bool:
         labels = host.split(".")
         if len(labels) == 1 or "svc" in labels or host.endswith(_DOMAIN):
+            return True
+        if labels[-1] == INGRESS_NAMESPACE:  # created only when its controller has work
             return True
         names = map(name_of, [*self._cluster.all("services"), *self._cluster.all("pods")])
         is_namespace = self._cluster.view.get(f"namespaces/{labels[-1]}") is not None
