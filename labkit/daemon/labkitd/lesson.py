@@ -34,6 +34,7 @@ _LOG = logging.getLogger("labkit.daemon")
 _CHECK_EVERY_S = 1.0
 _POLL_S = 0.05
 _RESUME_TIMEOUT_S = 20.0
+_SERVICES_TIMEOUT_S = 3.0
 _HEALTH_WAIT_NS = 3 * 10**9
 _SIBLING_TIMEOUT_S = 5.0
 
@@ -172,6 +173,25 @@ class Lesson:
             for workload, container_id in (await self._ready_containers()).items():
                 if any(container_id in engine.table.by_id for engine in self._engines):
                     expected.discard(workload)
+        with suppress(TimeoutError):  # a partitioned node never learns the new addresses
+            async with asyncio.timeout(_SERVICES_TIMEOUT_S):
+                await self._wait_for_services()
+
+    async def _wait_for_services(self) -> None:
+        """Wait for the nodes' rules, which follow a pod's readiness with a delay."""
+        from labkit.cluster.kube.conditions import is_condition_true
+
+        cluster = await self._lab.kubernetes()
+        while True:
+            ready = [
+                pod
+                for pod in await self._pods()
+                if is_condition_true(pod.get("status"), "Ready")
+                and not pod["metadata"].get("deletionTimestamp")
+            ]
+            if not ready or cluster.routes_to(ready):
+                return
+            await asyncio.sleep(_POLL_S)
 
     async def _pods(self) -> list[JsonDict]:
         """Return the pods, once the API server responds."""

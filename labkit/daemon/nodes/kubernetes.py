@@ -437,6 +437,11 @@ class KubernetesManager:
             **self._upstream_status(record),
         }
 
+    def routes_to(self, pods: Sequence[JsonDict]) -> bool:
+        """Return whether these pods' Services lead to them on every running node."""
+        kubelets = [agent.kubelet for agent in self._agents.values() if agent.kubelet is not None]
+        return all(kubelet.proxy.routes_to(pods) for kubelet in kubelets)
+
     async def health(self) -> JsonDict:
         """Return `status` with `problems`: what is wrong with the control plane, in sentences.
 

@@ -130,7 +130,7 @@ class Kubelet:
         self._client = line
         self._provide_pause = provide_pause
         self._labels = dict(labels)
-        self._proxy = KubeProxy(node, host.net, outside, publish, folder)
+        self.proxy = KubeProxy(node, host.net, outside, publish, folder)
         self._containers = Containers(engine, turns)
         self._meter = Meter(self._containers, engine.containers)
         self._tasks: list[asyncio.Task[None]] = []
@@ -167,7 +167,7 @@ class Kubelet:
             await self._workloads.close()
         if self._node_context is not None:
             self._node_context.close()
-        await self._proxy.close()
+        await self.proxy.close()
         await self._client.close()
 
     async def _register_and_start(self) -> None:
@@ -235,7 +235,7 @@ class Kubelet:
                 await asyncio.to_thread(node_paths.create)
             await volumes.open()
             await node_context.links.open()
-            await self._proxy.open()
+            await self.proxy.open()
             node_context.names = (CLUSTER_DNS_IP,)
             runner = PodRuntime(
                 node_context,
@@ -359,7 +359,7 @@ class Kubelet:
         self._node_context.objects = self._objects
         proxy_inputs = (*_SERVICE_PREFIXES, COREFILE_KEY)
         if message["whole"] or any(key.startswith(proxy_inputs) for key in changed):
-            await self._sync_network("service proxy", lambda: self._proxy.replace(self._objects))
+            await self._sync_network("service proxy", lambda: self.proxy.replace(self._objects))
         if "guards" in message:
             node_context, self._policy_rules = self._node_context, from_json(message["guards"])
             await self._sync_network(
@@ -369,7 +369,7 @@ class Kubelet:
             self._balancer_addresses = message["carries"]
             await self._sync_network(
                 "load balancers",
-                lambda: self._proxy.set_load_balancer_addresses(self._balancer_addresses),
+                lambda: self.proxy.set_load_balancer_addresses(self._balancer_addresses),
             )
         for pod in filter(None, message["pods"].values()):
             for problem in host_port_problems(pod):
@@ -462,7 +462,7 @@ class Kubelet:
         """Open the hostPorts of the pods that have an address by now."""
         assert self._runner is not None
         pods = [(pod, self._runner.address_of(uid)) for uid, pod in self._known_pods.items()]
-        await self._proxy.open_ports(pods)
+        await self.proxy.open_ports(pods)
 
     async def _refresh_volumes(self, changed: set[str], relabelled: set[str]) -> None:
         """Update the volumes that are built from the changed objects, and those of these pods."""

@@ -18,6 +18,7 @@ from labkit.daemon.kube.proxy.cluster_dns import ClusterDns, ClusterNames
 from labkit.daemon.kube.proxy.component_log import ComponentLog
 from labkit.daemon.kube.proxy.services import (
     PublishedPort,
+    has_endpoints_for,
     host_ports,
     published_ports,
     services_of,
@@ -70,6 +71,7 @@ class KubeProxy:
         self._lb_addresses: set[ipaddress.IPv4Address] | None = None
         self._published_ports: Sequence[PublishedPort] = ()
         self._ports: list[Service] = []
+        self._is_synced = False
 
     async def open(self) -> None:
         """Start the DNS server and route the Service CIDR locally.
@@ -96,6 +98,7 @@ class KubeProxy:
 
     async def replace(self, objects: Mapping[str, Json]) -> None:
         """Replace the Services, slices and Corefile; update the rules. Raises NetlinkError."""
+        self._is_synced = False
         self._names.objects = objects
         is_logging = logs_queries(objects.get(COREFILE_KEY) or {})
         if self._server is not None and is_logging != (self._server.log is not None):
@@ -112,6 +115,11 @@ class KubeProxy:
         if published != self._published_ports:
             self._published_ports = published
             await self._publish(published)
+        self._is_synced = True
+
+    def routes_to(self, pods: Sequence[Json]) -> bool:
+        """Return whether the rules in force lead from these pods' Services to them."""
+        return self._is_synced and has_endpoints_for(self._names.objects, pods)
 
     async def open_ports(self, pods: Iterable[tuple[Json, str]]) -> None:
         """Update the hostPort rules for the node's pods, each given with its IP address."""

@@ -15,11 +15,13 @@ from labkit.kubeapi.endpoint_slices import (
     SLICES,
     SliceEndpoint,
     endpoints_at_port,
+    endpoints_in,
     group_by_service,
 )
 
 __all__ = [
     "PublishedPort",
+    "has_endpoints_for",
     "host_port_problems",
     "host_ports",
     "published_ports",
@@ -77,6 +79,26 @@ def services_of(objects: Mapping[str, Json], node: str = "") -> Iterator[Service
                 if frontends:
                     backends = _backends(endpoints, node if policy == "Local" else None)
                     yield Service(title_, frozenset(frontends), backends, affinity)
+
+
+def has_endpoints_for(objects: Mapping[str, Json], pods: Sequence[Json]) -> bool:
+    """Return whether each pod is a ready endpoint of every Service that selects it."""
+    slices = slices_by_service(objects)
+    for key, service in _proxied_services(objects):
+        selector = service["spec"].get("selector")
+        if not selector or service["spec"].get("type") == "ExternalName":
+            continue
+        namespace, name = key.split("/")[1:]
+        endpoints = endpoints_in(slices.get(f"{namespace}/{name}", ()))
+        ready = {endpoint.address for endpoint in endpoints if endpoint.is_ready}
+        for pod in pods:
+            labels = pod["metadata"].get("labels") or {}
+            is_selected = (
+                pod["metadata"]["namespace"] == namespace and selector.items() <= labels.items()
+            )
+            if is_selected and pod["status"].get("podIP") not in ready:
+                return False
+    return True
 
 
 def _proxied_services(objects: Mapping[str, Json]) -> Iterator[tuple[str, Json]]:

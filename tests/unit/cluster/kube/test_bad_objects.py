@@ -255,8 +255,8 @@ async def test_a_kubelet_starts_the_pods_behind_one_that_it_cannot_read(tmp_path
 
 async def test_a_kubelet_starts_pods_while_its_service_proxy_is_retried(tmp_path):
     kubelet = Kubelet("n", "", Mock(), None, Mock(), tmp_path, AsyncMock(), *[None] * 4, {})
-    await kubelet._proxy.close()
-    kubelet._proxy = AsyncMock(**{"replace.side_effect": OSError("refused")})
+    await kubelet.proxy.close()
+    kubelet.proxy = AsyncMock(**{"replace.side_effect": OSError("refused")})
     kubelet._node_context, kubelet._runner = Mock(cluster="cluster"), Mock()
     workloads = Workloads(PodLifecycle(), lambda *_: asyncio.Event().wait(), tmp_path / "set.json")
     kubelet._workloads = workloads

@@ -3,6 +3,8 @@
 import asyncio
 from ipaddress import IPv4Address
 
+import pytest
+
 from labkit.cluster.control import View, Write
 from labkit.cluster.control.simulation import simulate
 from labkit.cluster.kube.apiserver.admission import drop_stale_node_ports
@@ -15,6 +17,7 @@ from labkit.cluster.kube.controllers.load_balancer import (
 from labkit.cluster.kube.simulation import admitted
 from labkit.daemon.kube.proxy.cluster_dns import ClusterDns, ClusterNames
 from labkit.daemon.kube.proxy.services import (
+    has_endpoints_for,
     host_ports,
     published_ports,
     services_of,
@@ -23,6 +26,7 @@ from labkit.daemon.kube.proxy.services import (
 from labkit.host.network.dns import wire
 from labkit.host.network.dns.server import make_sockets
 from labkit.host.network.firewall.services import Backend, Frontend
+from labkit.kubeapi.endpoint_slices import SLICES
 from tests.unit.cluster.kube.slices import slice_of
 
 
@@ -277,3 +281,31 @@ def test_changing_to_cluster_ip_drops_the_unchanged_node_ports():
         (typed("ClusterIP", None), typed("ClusterIP", 30080)),
     ):
         assert drop_stale_node_ports(before, after) == after
+
+
+@pytest.mark.parametrize(
+    ("namespace", "app", "address", "expected"),
+    [
+        ("default", "web", "10.244.0.2", True),
+        ("default", "web", "10.244.0.3", False),  # listed, but not as ready
+        ("default", "web", "10.244.0.4", False),
+        ("default", "db", "10.244.0.4", True),
+        ("other", "web", "10.244.0.4", True),
+    ],
+)
+def test_a_selected_pod_needs_a_ready_endpoint_at_its_address(namespace, app, address, expected):
+    objects = {
+        "services/default/web": {"spec": {"selector": {"app": "web"}}},
+        "services/default/manual": {"spec": {}},
+        f"{SLICES}/default/web-1": {
+            "metadata": {"namespace": "default", "labels": {"kubernetes.io/service-name": "web"}},
+            "addressType": "IPv4",
+            "endpoints": [
+                {"addresses": ["10.244.0.2"]},
+                {"addresses": ["10.244.0.3"], "conditions": {"ready": False}},
+            ],
+        },
+    }
+    metadata = {"namespace": namespace, "labels": {"app": app}}
+    pod = {"metadata": metadata, "status": {"podIP": address}}
+    assert has_endpoints_for(objects, [pod]) is expected
