@@ -140,6 +140,9 @@ def remove_everything(paths: LabPaths) -> None:
             docker.request("POST", "/swarm/leave", query={"force": "1"})
         with suppress(Conflict):  # none is up
             lab.json("DELETE", "/v1/swarm")
+        # Without `health`, the request fails if a notebook left no API server running.
+        if lab.json("GET", "/v1/kube", query={"health": "1"})["state"] != "absent":
+            lab.request("DELETE", "/v1/kube")
         nodes = [node["name"] for node in lab.json("GET", "/v1/nodes") if node["name"] != "default"]
         if nodes:
             lab.json("DELETE", "/v1/nodes", {"names": nodes})
@@ -155,8 +158,6 @@ def remove_everything(paths: LabPaths) -> None:
                 docker.request("DELETE", f"/images/{tag}", query={"force": "1"})
         for container in lab.json("GET", "/v1/boxes"):
             lab.request("DELETE", f"/v1/boxes/{container['id']}")
-        if lab.json("GET", "/v1/kube")["state"] != "absent":
-            lab.request("DELETE", "/v1/kube")
 
 
 def with_quick(paths: list[Path], *numbers: str) -> list[object]:
