@@ -134,6 +134,7 @@ def test_swarm_and_kubernetes_clusters_survive_a_move(lab):
     assert wait_until(lambda: lab.docker(manager, "node", "ls").stdout.count("Ready") == 2, 120)
 
 
+@pytest.mark.slow
 def test_a_hollow_labs_images_are_there_when_it_gets_a_kernel():
     with lab_for_pods() as outer, pod(outer, "pod") as visitor:
         assert "hollow" in visitor.ok(*LABKIT, "up", "--kernel", "machine")

@@ -324,19 +324,12 @@ def test_a_class_is_graded_under_the_own_kernel(lab, tmp_path):
     assert (ada["score"], float(bob["score"])) == (ada["max"], 0)
 
 
-FURTHER = [
-    f"system/host/{name}" for name in ("isolation", "network", "builder", "image", "oci", "machine")
-]
+HOST_PACKAGES = ("engine", "isolation", "network", "builder", "image", "oci", "machine")
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize(
-    "folder",
-    [
-        "system/host/engine",
-        *(pytest.param(name, marks=pytest.mark.slow) for name in (*FURTHER, "escape")),
-    ],
-)
+@pytest.mark.parametrize("folder", [*(f"system/host/{name}" for name in HOST_PACKAGES), "escape"])
 def test_the_system_tests_pass_under_the_own_kernel(lab, folder):
     """As on the machine's kernel: real containers, and engines that are killed. /tmp lies on the
     kernel's disk, for the machine's own can only be read there; a clone in it stays in sight."""

@@ -54,6 +54,7 @@ def test_acknowledged_writes_survive_a_killed_kernel(lab):
     assert lab.ok(*args, "tail", "-qn1", "/numbers", "/v/file") == "50000\nhere\n"
 
 
+@pytest.mark.slow
 def test_a_kernel_killed_during_a_build_and_a_load_keeps_intact_layers(lab, tmp_path):
     data = random.Random(1).randbytes(1 << 20)
     (tmp_path / "data").write_bytes(data)
@@ -105,6 +106,7 @@ def test_the_other_kernel_is_refused_while_the_lab_is_up(lab):
 
 
 @pytest.mark.namespaces
+@pytest.mark.slow
 def test_a_second_lab_with_an_odd_path_reports_the_state_of_its_other_kernel(lab, short_tmp):
     second = Lab(short_tmp / "a b,c:ü", settings={"LABKIT_LINUX": lab.env["LABKIT_LINUX"]})
 
