@@ -161,8 +161,8 @@ def test_chapter_runs_in_the_image(image, home_volume, chapter, options, kernel)
     with container(image, [*options, home_volume]) as name:
         status = json.loads(podman("exec", name, "labkit", "status", "--json"))
         assert (status["mode"], status.get("kernel", "machine")) == ("rootful", kernel)
-        if chapter == "15" and any("no nftables" in warning for warning in status["warnings"]):
-            pytest.skip("Kubernetes needs nftables: test an image built with KERNEL=source")
+        if chapter != "01" and any("no nftables" in warning for warning in status["warnings"]):
+            pytest.skip("services need nftables: test an image built with KERNEL=source")
         podman("exec", name, "python", "-c", RUN_CHAPTER, chapter)
 
 
