@@ -85,6 +85,7 @@ def _readable_package(base: Path) -> Path:
         )
     for package in ("labkit", "labkit/host"):
         (target / package / "__init__.py").write_text("")
+    shutil.copytree(shim_path().parent, target / "labkit/host/isolation/bin")
     return target
 
 
@@ -94,7 +95,7 @@ def _run_as_ordinary_user(base: Path) -> dict[str, object]:
     python = next((p for p in (sys.executable, "/usr/bin/python3") if _others_may_run(p)), None)
     if python is None:
         pytest.skip("no Python 3.11 that an ordinary user may execute")
-    command = [python, "-c", SCRIPT, str(base / "lab")]
+    command = [python, "-P", "-c", SCRIPT, str(base / "lab")]
     if os.geteuid() == 0:
         setpriv = shutil.which("setpriv")
         if setpriv is None:
