@@ -10,7 +10,7 @@ from labkit.base.types import JsonDict
 from labkit.client.kube_api import KubeApi, KubeError
 from labkit.client.kubeconfig import read_context
 from labkit.commands.lab.gateway_crds import APPROVAL, definitions
-from labkit.kubeapi.gateway_api import CONTROLLER_NAME, GATEWAY_GROUP
+from labkit.kubeapi.gateway_api import CONTROLLER_NAME, GATEWAY_GROUP, GATEWAY_RESOURCES
 
 __all__ = ["GATEWAY_CLASS", "enable"]
 
@@ -31,6 +31,7 @@ def enable(kubeconfig: str, *, is_upstream: bool = False) -> list[str]:
     api = KubeApi(read_context(LabPaths.from_environment(), config=kubeconfig))
     try:
         foreign = []
+        installed = []
         for definition in definitions(with_cel=is_upstream):
             name = definition["metadata"]["name"]
             current = _read(api, f"{_DEFINITIONS}/{name}")
@@ -39,8 +40,11 @@ def enable(kubeconfig: str, *, is_upstream: bool = False) -> list[str]:
                 or APPROVAL.items() <= current["metadata"].get("annotations", {}).items()
             ):
                 _apply(api, f"{_DEFINITIONS}/{name}", definition)
+                installed.append(name)
             else:
                 foreign.append(name)
+        for name in installed:
+            _wait_for_discovery(api, name)
         _ensure_class(api)
         return foreign
     finally:
@@ -62,6 +66,21 @@ def _apply(api: KubeApi, path: str, obj: JsonDict) -> None:
     body = {**obj, "metadata": {**obj["metadata"], "annotations": annotations}}
     query = {"fieldManager": "kubectl", "force": "true"}
     api.request("PATCH", path, query, body, content="application/apply-patch+yaml")
+
+
+def _wait_for_discovery(api: KubeApi, name: str) -> None:
+    """Wait until kubectl can find a CRD's kind; kube-apiserver publishes each one separately."""
+    kind, version = GATEWAY_RESOURCES[name]
+    deadline = time.monotonic() + _TIMEOUT_S
+    while time.monotonic() < deadline:
+        resources = _read(api, f"/apis/{GATEWAY_GROUP}/{version}").get("resources") or ()
+        if any(resource["kind"] == kind for resource in resources):
+            return
+        time.sleep(_POLL_S)
+    raise CommandError(
+        f"the API server does not serve the kind {kind} after {_TIMEOUT_S:.0f} s",
+        hint=f"kubectl describe crd {name}",
+    )
 
 
 def _ensure_class(api: KubeApi) -> None:

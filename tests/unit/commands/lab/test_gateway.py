@@ -1,0 +1,54 @@
+"""`labkit kube gateway` returns only when kubectl can find every kind that it installed."""
+
+from __future__ import annotations
+
+import pytest
+
+from labkit.base.errors import CommandError
+from labkit.commands.lab import gateway
+from labkit.kubeapi.gateway_api import CONTROLLER_NAME
+
+
+class SlowDiscovery:
+    """An API server that accepts the class at once, and lists HTTPRoute only after some reads."""
+
+    def __init__(self):
+        self.reads_left = 6
+        self.kinds = ["GatewayClass", "Gateway", "ReferenceGrant"]
+
+    def get(self, path):
+        if "/customresourcedefinitions/" in path:
+            return {}
+        if "/gatewayclasses/" in path:
+            status = {"conditions": [{"type": "Accepted", "status": "True"}]}
+            return {"spec": {"controllerName": CONTROLLER_NAME}, "status": status}
+        self.reads_left -= 1
+        if self.reads_left == 0:
+            self.kinds.append("HTTPRoute")
+        return {"resources": [{"kind": kind} for kind in self.kinds]}
+
+    def request(self, *args, **options):
+        pass
+
+    def close(self):
+        pass
+
+
+@pytest.fixture
+def server(monkeypatch):
+    server = SlowDiscovery()
+    monkeypatch.setattr(gateway, "read_context", lambda paths, config: None)
+    monkeypatch.setattr(gateway, "KubeApi", lambda context: server)
+    return server
+
+
+def test_enable_waits_for_a_kind_that_is_published_late(server):
+    assert gateway.enable("kubeconfig") == []
+    assert "HTTPRoute" in server.kinds
+
+
+def test_a_kind_that_is_never_published_is_named(server, monkeypatch):
+    server.reads_left = -1
+    monkeypatch.setattr(gateway, "_TIMEOUT_S", 1.0)
+    with pytest.raises(CommandError, match="does not serve the kind HTTPRoute"):
+        gateway.enable("kubeconfig")
