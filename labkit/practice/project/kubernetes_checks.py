@@ -43,6 +43,7 @@ __all__ = [
 GATEWAY_IMAGE = "nginx"
 _HOST = "poll.test"
 _DRAIN_S = 3
+_DELETIONS_WITHOUT_HOOK = 3
 _ROLLOUT = "rollout status deployment/web --timeout=150s"
 _GATEWAYS = "gateways.gateway.networking.k8s.io"
 _ROUTES = "httproutes.gateway.networking.k8s.io"
@@ -71,6 +72,18 @@ def service_answers(trial: KubeTrial) -> Verdict:
 
 @check(title="A Pod of web keeps answering for a few seconds after its deletion")
 def drains(trial: KubeTrial) -> Verdict:
+    # Without a hook, either the application waits or a busy machine was late with SIGTERM.
+    # Only the first happens every time.
+    has_hook = any(values_of(trial.workloads["web"], "preStop"))
+    for _ in range(1 if has_hook else _DELETIONS_WITHOUT_HOOK):
+        verdict = expect_drained(_requests_during_deletion(trial))
+        if not verdict:
+            break
+    return verdict
+
+
+def _requests_during_deletion(trial: KubeTrial) -> list[tuple[int, str]]:
+    """Delete a Pod of web, and return each request's second of the shutdown and its result."""
     trial.kubectl(_ROLLOUT)
     pod = trial.pods("web")[0]
 
@@ -84,7 +97,7 @@ def drains(trial: KubeTrial) -> Verdict:
             raise CannotJudge("the kubelet did not begin to stop the Pod", hint="check again")
         stopped_at = min(_stop_times(trial, pod))
         time.sleep(_DRAIN_S + 1.5)
-    return expect_drained([(second - stopped_at, result) for second, result in requests])
+    return [(second - stopped_at, result) for second, result in requests]
 
 
 def _stop_times(trial: KubeTrial, pod: dict[str, Any]) -> list[int]:

@@ -118,3 +118,20 @@ def test_only_a_late_answer_proves_that_a_pod_drains():
     assert not expect_drained([(1, "failed"), (4, "answered")])
     with pytest.raises(CannotJudge, match="too busy"):
         expect_drained([(0, "answered"), (8, "failed")])
+
+
+@pytest.mark.parametrize(
+    ("lifecycle", "seconds_answered", "is_met"),
+    [
+        ({"preStop": {"sleep": {"seconds": 5}}}, [5], True),
+        ({}, [5, 5, 5], True),
+        ({}, [4, 1], False),
+    ],
+    ids=["hook", "the application waits", "one late signal"],
+)
+def test_without_a_hook_several_pods_must_drain(monkeypatch, lifecycle, seconds_answered, is_met):
+    deletions = Mock(side_effect=[[(s - 1, "answered"), (s, "failed")] for s in seconds_answered])
+    monkeypatch.setattr(kubernetes_checks, "_requests_during_deletion", deletions)
+    trial = Mock(workloads={"web": {"containers": [{"lifecycle": lifecycle}]}})
+    assert bool(kubernetes_checks.drains(trial)) == is_met
+    assert deletions.call_count == len(seconds_answered)
