@@ -71,15 +71,15 @@ def service_answers(trial: KubeTrial) -> Verdict:
 
 
 @check(title="A Pod of web keeps answering for a few seconds after its deletion")
-def drains(trial: KubeTrial) -> Verdict:
+def drains(trial: KubeTrial) -> Verdict | bool:
     # Without a hook, either the application waits or a busy machine was late with SIGTERM.
     # Only the first happens every time.
     has_hook = any(values_of(trial.workloads["web"], "preStop"))
     for _ in range(1 if has_hook else _DELETIONS_WITHOUT_HOOK):
         verdict = expect_drained(_requests_during_deletion(trial))
         if not verdict:
-            break
-    return verdict
+            return verdict
+    return True
 
 
 def _requests_during_deletion(trial: KubeTrial) -> list[tuple[int, str]]:
