@@ -156,7 +156,9 @@ def assert_shows_its_fault(runner: Runner) -> None:
     """Assert that a new drill is broken as its description says, and as its files do or do not."""
     drill = runner.drill
     [fault] = drill.faults
-    assert not drill.judge(fault.breaks, runner.world).passed
+    verdict = drill.judge(fault.breaks, runner.world)
+    assert not verdict.passed
+    assert not fault.http_status or f" {fault.http_status} " in verdict.found
     assert fault.is_task or runner.diagnose(fault)
     if seconds := settling_time_s(drill):  # it is not merely still starting
         assert not passes_within(runner, seconds)

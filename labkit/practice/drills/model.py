@@ -134,6 +134,8 @@ class Fault:
     spares_api: bool = False
     topic: str = "containers"
     """Its topic of practice, unless its scenario is a topic of its own."""
+    http_status: int | None = None
+    """What the Ingress or Gateway answers because of it."""
 
     @property
     def is_task(self) -> bool:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import re
 import shlex
 import subprocess
@@ -253,6 +254,14 @@ class Runner:
         if not wait_until(self._is_ready, _READY_S, every_s=_POLL_S):
             problem = self.drill.judge(PAGE, self.world).found or "its fault has no effect"
             raise CommandError(f"the drill did not become ready: {problem}", hint="%lab doctor")
+        first, *others = self.drill.faults
+        if first.http_status and not others:  # another fault may mask it
+            # nginx starts with the cluster's first route. A slow pull must not lose the drill.
+            with contextlib.suppress(CannotJudge):
+                wait_until(partial(self._shows_http_status, first), _READY_S, every_s=_POLL_S)
+
+    def _shows_http_status(self, fault: Fault) -> bool:
+        return f" {fault.http_status} " in self.drill.judge(fault.breaks, self.world).found
 
     def _is_ready(self) -> bool:
         # A deployment that failed for this reason would pass for the fault, or never be ready.
