@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import hashlib
 import os
 import random
@@ -9,6 +10,7 @@ import signal
 import socket
 import subprocess
 import sys
+import threading
 import time
 from pathlib import Path
 
@@ -52,6 +54,33 @@ def test_acknowledged_writes_survive_a_killed_kernel(lab):
     kill_kernel(lab)
     args = ("run", "--rm", "--network=last", "-v", "kept:/v", "numbers")
     assert lab.ok(*args, "tail", "-qn1", "/numbers", "/v/file") == "50000\nhere\n"
+
+
+@pytest.mark.slow
+def test_a_kernel_killed_during_commits_needs_no_repair(lab):
+    container = lab.ok("create", "busybox").strip()
+    acknowledged = []
+
+    def rename_until_killed():
+        with socket.socket(socket.AF_UNIX) as client, contextlib.suppress(OSError):
+            client.connect(str(lab.paths.docker_socket))
+            while True:
+                number = time.monotonic_ns()
+                line = f"POST /containers/{container}/rename?name={number} HTTP/1.1"
+                client.sendall(f"{line}\r\nHost: lab\r\n\r\n".encode())
+                if not client.recv(4096).startswith(b"HTTP/1.1 204"):
+                    return
+                acknowledged.append(number)
+
+    for _ in range(5):
+        acknowledged.clear()
+        writer = threading.Thread(target=rename_until_killed, daemon=True)
+        writer.start()
+        assert wait_until(lambda: len(acknowledged) >= 5, 60, every_s=0.05)
+        kill_kernel(lab)
+        writer.join()
+        name = lab.ok("inspect", "-f", "{{.Name}}", container)
+        assert int(name.lstrip("/")) >= acknowledged[-1]
 
 
 @pytest.mark.slow

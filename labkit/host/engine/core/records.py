@@ -10,6 +10,9 @@ consistent but may lack the last writes, when the containers are gone anyway. A 
 instead of an fsync (0.5 to 5 ms). The database is read once, at open; after that, memory is the
 source of truth.
 
+The lab's own kernel loses its page cache at a kill -9 or when the host's disk is full, so there the
+mode is FULL. Otherwise the WAL index could reach the disk before the log, which counts as damage.
+
 Interrupted work can be detected without extra rows: a container's directory is created before its
 row and outlives it, the shim's directory is created before the process starts, and `removing` is a
 state. Recovery finishes or undoes such work (recovery.py).
@@ -30,6 +33,7 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import SystemFailure
+from labkit.base.host_socket import HOST_SOCKET_ENV
 from labkit.base.hostfs import sync_to_host
 from labkit.host.engine.core.definition_cipher import DefinitionCipher
 from labkit.host.engine.model.container import HISTORY_KEPT
@@ -361,7 +365,8 @@ def open_database(path: Path) -> sqlite3.Connection:
             )
         if version in (0, _VERSION):
             connection.executescript(_NETWORK_SCHEMA + _RETENTION)
-        connection.execute("PRAGMA synchronous=NORMAL")
+        if HOST_SOCKET_ENV not in os.environ:
+            connection.execute("PRAGMA synchronous=NORMAL")
     except sqlite3.Error as error:
         if connection is not None:
             connection.close()
