@@ -11,7 +11,7 @@ from labkit.tutor.chapter_checks import load_lesson
 from labkit.tutor.learner_copy import copy_course
 from labkit.tutor.lesson import BLANK, source_of
 
-from .conftest import objects, remove_everything
+from .conftest import objects, remove_everything, temporary_lab
 from .imperfect_learner import Route, open_notebook
 from .test_updated_copies import run_release
 
@@ -148,9 +148,16 @@ def test_a_task_is_judged_by_the_state_and_missing_state_is_built(tab):
     assert "DeprecationWarning" not in reply["content"]["matches"]
 
 
-def test_an_upgrade_in_mid_chapter_loses_nothing(private_lab, tmp_path, request):
-    request.addfinalizer(lambda: remove_everything(private_lab))
-    last_cell = run_release("25150eff", HALF_OF_CHAPTER_02, tmp_path, private_lab.home)
+@pytest.fixture
+def unused_lab():
+    """A lab without the journals that other tests leave, which no earlier release wrote."""
+    with temporary_lab() as paths:
+        yield paths
+        remove_everything(paths)
+
+
+def test_an_upgrade_in_mid_chapter_loses_nothing(unused_lab, tmp_path):
+    last_cell = run_release("25150eff", HALF_OF_CHAPTER_02, tmp_path, unused_lab.home)
     assert last_cell == "%lab leave 02"
     [old] = tmp_path.glob("course/notebooks/08-*.ipynb")
     with closing(Tab(old)) as tab:  # the copy has not been updated yet
@@ -162,13 +169,12 @@ def test_an_upgrade_in_mid_chapter_loses_nothing(private_lab, tmp_path, request)
         assert "prepared" in tab.add("%docker ps -a --filter label=mine")
         tab.add("%lab again")
         assert "/lessons/chapter-02" in tab.add("%env LABKIT_HOME")
-    assert objects(private_lab) == set()
+    assert objects(unused_lab) == set()
 
 
 @pytest.mark.slow
-def test_a_chapter_that_gained_a_sample_goes_on_after_an_upgrade(private_lab, tmp_path, request):
-    request.addfinalizer(lambda: remove_everything(private_lab))
-    run_release("25150eff", PART_2_OF_CHAPTER_07, tmp_path, private_lab.home)
+def test_a_chapter_that_gained_a_sample_goes_on_after_an_upgrade(unused_lab, tmp_path):
+    run_release("25150eff", PART_2_OF_CHAPTER_07, tmp_path, unused_lab.home)
     [path] = copy_course(tmp_path / "course").folder.glob("notebooks/07-*.ipynb")
     steps = {step.name: step.id for step in load_lesson("07").steps}
     with closing(Tab(path)) as tab:
