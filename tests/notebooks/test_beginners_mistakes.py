@@ -6,6 +6,7 @@ A line `--` separates its cells, and a cell that begins with `@NAME` is a file.
 
 import os
 import re
+import sysconfig
 from pathlib import Path
 from unittest import mock
 
@@ -22,6 +23,8 @@ pytestmark = [pytest.mark.namespaces, pytest.mark.slow]
 def kernel(tmp_path):
     with private_lab(LABKIT_OFFLINE="1") as lab:
         variables = {k: v for k, v in lab.env.items() if k not in ("DOCKER_HOST", "KUBECONFIG")}
+        # Some cases run `labkit`, and make does not activate the virtual environment.
+        variables["PATH"] = sysconfig.get_path("scripts") + os.pathsep + variables["PATH"]
         with mock.patch.dict(os.environ, variables, clear=True):
             kernel = Kernel(tmp_path)
         kernel.run("%load_ext labkit")
