@@ -287,12 +287,14 @@ def explain(refusal: FitError) -> str:
     return f"no suitable node ({'; '.join(reasons)})" if reasons else "no suitable node"
 
 
-def _rank(want: TaskRequirements, room: NodeInfo) -> tuple[int, int, int]:
+def _rank(want: TaskRequirements, room: NodeInfo) -> tuple[int, int, int, str]:
     failures = room.failures.get((want.service_id, want.spec_version), 0)
     return (
         failures if failures >= _FAILURES_MAX else 0,
         room.by_service.get(want.service_id, 0),
         room.tasks,
+        # Node IDs are random, and a grader's replay should place tasks as the student's swarm did.
+        room.node.hostname,
     )
 
 
