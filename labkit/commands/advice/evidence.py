@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import posixpath
-import re
 import time
 from collections.abc import Callable, Mapping, Sequence
 from functools import cached_property
@@ -23,7 +22,7 @@ if TYPE_CHECKING:
 __all__ = ["EngineEvidence", "FoundFile", "networks_of"]
 
 _TIMEOUT_S = 3.0
-_LIBRARIES = re.compile(r"/(lib|share|include|node_modules)/")
+_LIBRARIES = "lib,share,include,node_modules"
 
 
 class FoundFile(NamedTuple):
@@ -101,20 +100,18 @@ class EngineEvidence:
         """Return a file of this base name outside the libraries of one of the lab's images."""
         import tarfile
 
-        if not self.client.lab_node:
+        if not name or not self.client.lab_node:
             return None
-        deadline = time.monotonic() + _TIMEOUT_S
+        query = {"image": image, "name": name, "prune": _LIBRARIES}
         with (
             contextlib.suppress(LabkitError, OSError, tarfile.TarError),
-            self.client.open("GET", "/build/files", query={"image": image}) as response,
+            self.client.open("GET", "/build/files", query=query, timeout_s=_TIMEOUT_S) as response,
             tarfile.open(fileobj=cast("IO[bytes]", response), mode="r|", bufsize=1 << 16) as tar,
         ):
             for member in tar:
                 path = posixpath.normpath(f"/{member.name}")
-                if path.endswith(f"/{name}") and not member.isdir() and not _LIBRARIES.search(path):
+                if path.endswith(f"/{name}") and not member.isdir():
                     file = tar.extractfile(member) if member.isreg() else None
                     start = file.read(200) if file else b""
                     return FoundFile(path, start.partition(b"\n")[0].decode(errors="replace"))
-                if time.monotonic() > deadline:
-                    break
         return None

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import base64
 import json
-from collections.abc import AsyncIterator, Callable, Mapping
+from collections.abc import AsyncIterator, Callable, Collection, Mapping
 from typing import TYPE_CHECKING, Any, Protocol
 
 from aiohttp import web
@@ -46,7 +46,14 @@ class _Builds(Protocol):
         self, options: BuildOptions, archive: ByteSource
     ) -> AsyncIterator[dict[str, Any]]: ...
     def record(self, reference: str) -> dict[str, Any]: ...
-    def write_files(self, reference: str, write: Callable[[bytes], object]) -> None: ...
+    def write_files(
+        self,
+        reference: str,
+        write: Callable[[bytes], object],
+        *,
+        only_name: str = "",
+        pruned: Collection[str] = (),
+    ) -> None: ...
     async def prune(
         self, filters: Filters, *, include_shared: bool, **limits: int
     ) -> dict[str, Any]: ...
@@ -184,9 +191,15 @@ async def build(call: Call[Host]) -> web.StreamResponse:
 
 
 async def files(call: Call[Host]) -> web.StreamResponse:
-    """GET /build/files?image=: stream the merged files of a built image as a tar archive."""
-    image = call.text("image") or ""
-    chunks = stream_from_thread(lambda write: call.state.builds.write_files(image, write))
+    """GET /build/files?image=: stream the merged files of a built image as a tar archive.
+
+    As with find(1), `name` selects a base name, and `prune` lists directories not to enter.
+    """
+    image, name = call.text("image") or "", call.text("name") or ""
+    pruned = (call.text("prune") or "").split(",")
+    chunks = stream_from_thread(
+        lambda write: call.state.builds.write_files(image, write, only_name=name, pruned=pruned)
+    )
     return await send_bytes(call.request, await prefetch_first_chunk(chunks), "application/x-tar")
 
 

@@ -12,7 +12,7 @@ import contextlib
 import json
 import shutil
 import time
-from collections.abc import AsyncGenerator, Callable, Mapping
+from collections.abc import AsyncGenerator, Callable, Collection, Mapping
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -119,7 +119,14 @@ class Builds:
             raise NotFound(f"no build of {reference or 'an untagged image'} is recorded")
         return {**json.loads(row[0]), "superseded": row[1]}
 
-    def write_files(self, reference: str, write: Callable[[bytes], object]) -> None:
+    def write_files(
+        self,
+        reference: str,
+        write: Callable[[bytes], object],
+        *,
+        only_name: str = "",
+        pruned: Collection[str] = (),
+    ) -> None:
         """Write the merged files of an image as one tar, for `docker build --output`. Blocks."""
         from labkit.host.image.layers.export import write_union
         from labkit.host.image.layers.union import UnionView
@@ -130,7 +137,7 @@ class Builds:
         writer = TarWriter(write)
         if image.diff_ids:
             with store.lease(image.id), UnionView(store.layer_paths(image)[::-1]) as tree:
-                write_union(tree, writer)
+                write_union(tree, writer, only_name=only_name, pruned=pruned)
         writer.close()
 
     async def prune(

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
+
 from labkit.host.image.layers.diff import TreeArchiver
 from labkit.host.image.layers.union import UnionEntry, UnionView
 from labkit.host.image.tar.writer import TarWriter
@@ -9,8 +11,13 @@ from labkit.host.image.tar.writer import TarWriter
 __all__ = ["write_union"]
 
 
-def write_union(tree: UnionView, writer: TarWriter) -> None:
-    """Write the merged tree in sorted order, preserving hard links within a layer."""
+def write_union(
+    tree: UnionView, writer: TarWriter, *, only_name: str = "", pruned: Collection[str] = ()
+) -> None:
+    """Write the merged tree in sorted order, preserving hard links within a layer.
+
+    `only_name` selects the entries of one base name. Directories named in `pruned` are not entered.
+    """
     archiver = TreeArchiver(writer)
     stack: list[tuple[str, UnionEntry, list[str]]] = [("", tree.root, tree.names(tree.root)[::-1])]
     while stack:
@@ -23,6 +30,7 @@ def write_union(tree: UnionView, writer: TarWriter) -> None:
         if child is None:
             continue  # a running container removed it meanwhile
         child_path = f"{path}/{name}" if path else name
-        archiver.add(child_path, child.stat, child.dir_fd, name)
-        if child.is_dir:
+        if only_name in ("", name):
+            archiver.add(child_path, child.stat, child.dir_fd, name)
+        if child.is_dir and name not in pruned:
             stack.append((child_path, child, tree.names(child)[::-1]))
