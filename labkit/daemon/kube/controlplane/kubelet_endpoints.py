@@ -296,9 +296,10 @@ class KubeletEndpoints:
         missing, author, errors = dict(body["pods"]), f"kubelet {name}", []
         for obj in list(self._cluster.view.by("pods", "node", name)):
             uid = mirrored_uid(obj.value)
-            if uid in missing and not is_terminating(obj.value):
-                del missing[uid]
-            elif uid:
+            # A deleted mirror pod returns only at the kubelet's next request: `kubectl delete` can
+            # wait forever for a pod that is replaced at once.
+            is_outdated = missing.pop(uid, None) is None
+            if uid and (is_outdated or is_terminating(obj.value)):
                 await self._cluster.commit([Write(obj.key, None, obj.revision)], author)
         for pod in missing.values():
             check_self_contained(pod)

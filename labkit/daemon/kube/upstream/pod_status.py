@@ -25,6 +25,9 @@ from labkit.kubeapi.errors import StatusError
 __all__ = ["StatusManager"]
 
 _LOG = logging.getLogger("labkit.kubelet")
+# `kubectl delete` gets the pod and then lists it by name. If the pod is replaced between these
+# requests, kubectl waits forever for the deletion of the new one.
+_MIRROR_RECREATION_DELAY_S = 1.0
 
 
 class StatusManager:
@@ -99,10 +102,12 @@ class StatusManager:
         node = self._view.value(f"nodes/{self._node}")
         if node is None:
             return
-        for obj in self._view.by("pods", "node", self._node):
+        for obj in list(self._view.by("pods", "node", self._node)):
             uid = mirrored_uid(obj.value)
             if uid and (uid not in self._static.pods or is_terminating(obj.value)):
                 await self._delete(obj.key, obj.value["metadata"]["uid"])
+                if uid in self._static.pods:
+                    await asyncio.sleep(_MIRROR_RECREATION_DELAY_S)
         for pod in list(self._static.pods.values()):
             if self._view.get(pod_key(pod)) is None:
                 try:
