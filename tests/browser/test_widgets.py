@@ -11,6 +11,12 @@ CONFINED = (
     "--memory 64m --pids-limit 20 --cap-drop ALL --cap-add CHOWN --security-opt no-new-privileges"
 )
 TILE = ".lkn-card[aria-label='container web'] [data-key$='/{kind}']"
+# What anywidget grants a model to load its module; a busy page exceeds it.
+EXPIRE_LOAD_TIMEOUT = """() => {
+    const after = AbortSignal.timeout.bind(AbortSignal);
+    const atOnce = { addEventListener: (_, listener) => listener() };
+    AbortSignal.timeout = ms => (ms === 2000 ? atOnce : after(ms));
+}"""
 
 
 def test_the_namespaces_view_draws_a_running_container_and_follows_it(
@@ -257,11 +263,7 @@ def test_a_view_stays_live_after_its_widget_module_loads_slowly(
     notebook: Callable[..., Any],
 ) -> None:
     page = notebook("slow.ipynb", ["%load_ext labkit\n%lab chapter 10", "%lab view events"])
-    # What anywidget grants a model to load its module; a busy page exceeds it.
-    page.page.evaluate(
-        "() => { const after = AbortSignal.timeout.bind(AbortSignal);"
-        " AbortSignal.timeout = ms => after(ms === 2000 ? 0 : ms); }"
-    )
+    page.page.evaluate(EXPIRE_LOAD_TIMEOUT)
     page.run_all()
     view = page.page.locator(".lke")
     view.wait_for()
@@ -274,4 +276,19 @@ def test_a_view_stays_live_after_its_widget_module_loads_slowly(
         "window.jupyterapp.shell.currentWidget.sessionContext.session.kernel.restart()"
     )
     page.page.get_by_text("This view is old").wait_for()
-    assert page.problems == ["[anywidget] Failed to initialize model."]
+    assert (page.problems, page.widget_timeouts) == ([], 1)
+
+
+def test_a_question_stays_live_after_its_widget_module_loads_slowly(notebook):
+    source = (
+        "from labkit.views.prediction.view import PredictionWidget\n"
+        "widget = PredictionWidget(question='Which?', choices=['red', 'green'])\n"
+        "widget.observe(lambda _: setattr(widget, 'chosen', 'green'), names='chosen')\n"
+        "widget"
+    )
+    page = notebook("slow-question.ipynb", [source])
+    page.page.evaluate(EXPIRE_LOAD_TIMEOUT)
+    page.run_all()
+    page.page.get_by_role("radio", name="red").click()
+    page.page.get_by_role("radio", name="green", checked=True).wait_for()
+    assert (page.problems, page.widget_timeouts) == ([], 1)

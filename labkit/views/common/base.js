@@ -89,7 +89,7 @@ export const newId = () => Math.random().toString(36).slice(2);
 // anywidget gives a model's module two seconds to load. If a busy page takes longer, the model never handles another
 // message and its live view freezes. The module has loaded by now, so this function routes messages directly to the
 // model, which requests the state that it missed.
-function restoreMessageHandler(model) {
+export function restoreMessageHandler(model) {
   const repair = async (real) => {
     if (!real?.comm) return;
     const nothing = { content: { data: { method: "nothing" } } };

@@ -1,6 +1,6 @@
 // Draws a multiple-choice question. Python holds the state.
 
-import { styleElement, THEME } from "../common/base.js";
+import { restoreMessageHandler, styleElement, THEME } from "../common/base.js";
 
 const STYLE = `
 .lk-predict { ${THEME}; border-left: 4px solid var(--focus); padding: .6em 1em; margin: .3em 0;
@@ -29,6 +29,7 @@ function renderInline(text) {
 }
 
 function render({ model, el }) {
+  restoreMessageHandler(model);
   const root = document.createElement("div");
   root.className = "lk-predict";
   const style = styleElement(STYLE);
