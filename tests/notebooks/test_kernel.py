@@ -1,5 +1,9 @@
 """The driver that the other tests use to run cells in a real kernel."""
 
+from contextlib import closing
+
+import pytest
+
 from .kernel import Kernel
 
 
@@ -13,3 +17,9 @@ def test_an_interrupt_between_a_cell_and_its_reply_leaves_the_kernel_usable(tmp_
         assert kernel.run(f"{pause} = 0; print('next')").text == "next\n"
     finally:
         kernel.close()
+
+
+def test_a_timeout_names_the_cell(tmp_path, monkeypatch):
+    monkeypatch.setattr("labkit.authoring.course.kernel._CELL_TIMEOUT_S", 1)
+    with closing(Kernel(tmp_path)) as kernel, pytest.raises(TimeoutError, match=r"sleep\(60\)"):
+        kernel.run("import time; time.sleep(60)")

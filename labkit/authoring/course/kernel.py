@@ -61,6 +61,8 @@ class Kernel:
         shown = Shown()
         pieces: dict[object, str] = {}
         for kind, content in self._messages(request, interrupt_after_s):
+            if content.get("execution_state") == "idle":
+                break
             data = content.get("data", {})
             name = (content.get("transient") or {}).get("display_id") or len(pieces)
             if kind in ("stream", "error", "display_data", "execute_result"):
@@ -74,6 +76,11 @@ class Kernel:
             elif kind in ("display_data", "update_display_data", "execute_result"):
                 pieces[name] = f"{data.get('text/markdown') or data.get('text/plain', '')}\n"
                 shown.html += data.get("text/html", "")
+        else:
+            output = "".join(pieces.values())[-2000:]
+            raise TimeoutError(
+                f"the cell still runs after {_CELL_TIMEOUT_S} s:\n{source}\nIts output:\n{output}"
+            )
         shown.text = "".join(pieces.values())
         reply = self._reply(request)
         assert reply or interrupt_after_s is not None, "the kernel did not reply"
@@ -96,6 +103,7 @@ class Kernel:
     def _messages(
         self, request: str, interrupt_after_s: float | None
     ) -> Iterator[tuple[str, dict[str, Any]]]:
+        """Yield a request's IOPub messages until a cell's time is up."""
         started, interrupt_at = time.monotonic(), None
         while time.monotonic() < started + _CELL_TIMEOUT_S:
             if interrupt_at and time.monotonic() > interrupt_at:
@@ -109,10 +117,7 @@ class Kernel:
                 continue
             if message["msg_type"] == "execute_input" and interrupt_after_s is not None:
                 interrupt_at = time.monotonic() + interrupt_after_s
-            if message["content"].get("execution_state") == "idle":
-                return
             yield message["msg_type"], message["content"]
-        raise TimeoutError(f"the cell still runs after {_CELL_TIMEOUT_S} s")
 
     def close(self) -> None:
         """Stop the kernel."""
