@@ -211,8 +211,9 @@ class Records:
         """Commit all jobs in one transaction. If that fails, retry each alone to isolate
         the error.
         """
+        is_awaited = any(job.done for job in jobs)
         try:
-            self._store([write for job in jobs for write in job.writes])
+            self._store([write for job in jobs for write in job.writes], may_use_reserve=is_awaited)
         except _WRITE_ERRORS as error:
             if len(jobs) > 1:
                 for job in jobs:
@@ -226,13 +227,13 @@ class Records:
             return
         # In a lab with its own kernel, the page cache dies with a kill -9, so flush before
         # answering.
-        if any(job.done for job in jobs):
+        if is_awaited:
             with contextlib.suppress(OSError):  # already committed; a failing disk stops the lab
                 sync_to_host(self._path.parent)
         for job in jobs:
             _complete_job(job, None)
 
-    def _store(self, writes: Sequence[Write]) -> None:
+    def _store(self, writes: Sequence[Write], *, may_use_reserve: bool = True) -> None:
         """Run one transaction; on a full disk, release the reserve and retry once.
 
         Without the reserve a full disk could not be cleaned up, because removing a container is
@@ -241,7 +242,7 @@ class Records:
         try:
             self._transaction(writes)
         except sqlite3.OperationalError as error:
-            if not _is_full(error) or not self._reserve.exists():
+            if not (may_use_reserve and _is_full(error) and self._reserve.exists()):
                 raise
             self._reserve.unlink(missing_ok=True)
             self._transaction(writes)
@@ -397,9 +398,11 @@ def _complete_job(job: _WriteJob, error: Exception | None) -> None:
         if error is None:
             done.set_result(None)
         else:
+            # The advice and clients know a full disk by the kernel's words, not by SQLite's.
+            reason = f"{error}: no space left on device" if _is_full(error) else error
             done.set_exception(
                 SystemFailure(
-                    f"cannot record the change: {error}",
+                    f"cannot record the change: {reason}",
                     hint="check that the disk is not full and LABKIT_HOME is writable",
                 )
             )
