@@ -65,11 +65,14 @@ class Disk:
         return subprocess.CompletedProcess(command, process.returncode, *output)
 
     def resize(self, size):
-        subprocess.run(["mount", "-o", f"remount,size={size}", self.path], check=True)
+        """Return whether the disk took this size, which it does not if it holds more."""
+        return subprocess.run(["mount", "-o", f"remount,size={size}", self.path]).returncode == 0
 
     @contextlib.contextmanager
     def full(self):
-        filler = self.path / "filler"
+        filler, size = self.path / "filler", shutil.disk_usage(self.path).total
+        # Writing hundreds of MiB takes seconds, in which the daemon would get the space it needs.
+        assert wait_until(lambda: self.resize(shutil.disk_usage(self.path).used + (1 << 20)), 30)
         with contextlib.suppress(OSError), filler.open("wb", buffering=0) as file:
             while True:
                 file.write(bytes(1 << 20))
@@ -77,6 +80,7 @@ class Disk:
             yield
         finally:
             filler.unlink()
+            assert self.resize(size)
 
 
 @pytest.fixture(scope="module")
@@ -146,7 +150,7 @@ def test_an_upstream_start_reports_a_full_disk_and_succeeds_later(disk):
     start = ("kube", "start", "--upstream")
     assert_names_the_disk(disk.labkit(*start))  # there is no room for etcd
     assert "There is no cluster" in disk.labkit("kube", "status").stdout
-    disk.resize("400m")
+    assert disk.resize("400m")
     assert_names_the_disk(
         disk.labkit_while_filling((disk.path / "home/kube/nodes.json").exists, *start)
     )
