@@ -137,10 +137,10 @@ def install_labkit(root: Path, source: Path, folder: Path) -> None:
         *project["dependencies"],
         *project["optional-dependencies"]["grading"],
     )
-    settings = (
-        f"-Cbuild-dir={folder}",
-        "-Ccmake.define.LABKIT_WERROR=ON",
-        f"-Ccmake.define.Python_INCLUDE_DIR={root / 'usr/include' / PYTHON}",
+    settings = (  # Debian 12's pip has no -C
+        f"--config-settings=build-dir={folder}",
+        "--config-settings=cmake.define.LABKIT_WERROR=ON",
+        f"--config-settings=cmake.define.Python_INCLUDE_DIR={root / 'usr/include' / PYTHON}",
     )
     flags = f"-idirafter {root / 'usr/include'}"  # Debian keeps pyconfig.h per architecture
     run(*pip_install, "--no-deps", *settings, source, CC=COMPILER, CFLAGS=flags)

@@ -55,4 +55,5 @@ def test_the_core_builds_with_hardening_flags(flags: str, tmp_path: Path) -> Non
 def test_the_core_builds_with_the_newest_compiler_of_conda_forge(
     compiler: str, conda: Callable[[str], Path], tmp_path: Path
 ) -> None:
-    build_core(tmp_path, conda(compiler) / compiler, UBUNTU)
+    # Debian's Python keeps pyconfig.h per architecture, outside this compiler's sysroot.
+    build_core(tmp_path, conda(compiler) / compiler, f"{UBUNTU} -idirafter /usr/include")

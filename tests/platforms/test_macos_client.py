@@ -47,7 +47,10 @@ for cell in sys.argv[1:]:
 def installed(scratch: Path, source: Path) -> Path:
     """The unpacked wheel that pip builds for Darwin without a compiler."""
     folder = scratch / "darwin"
-    settings = ("-Ccmake.define.CMAKE_SYSTEM_NAME=Darwin", f"-Cbuild-dir={folder / 'build'}")
+    settings = (
+        "--config-settings=cmake.define.CMAKE_SYSTEM_NAME=Darwin",
+        f"--config-settings=build-dir={folder / 'build'}",
+    )
     pip_wheel = (sys.executable, "-m", "pip", "wheel", "--no-deps", "-w", folder)
     run(*pip_wheel, *settings, source, CC="false")
     (wheel,) = folder.glob("*.whl")
