@@ -160,7 +160,7 @@ class Lab:
         if self.process.poll() is not None:
             self.start()
         status, answer = self.request("POST", "/v1/shutdown", {"stop_containers": True}, lab=True)
-        assert status == 200, answer
+        assert status == 200, f"{answer}{self.log()}"
         assert self.process.wait(60) == 0, self.log()
 
     # -- what must not be there afterwards -------------------------------------------------------

@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING
 from labkit.base.errors import LabkitError, NotFound, Unavailable
 from labkit.base.package_index import ADDRESS, PYPI_SERVERS
 from labkit.daemon.api.packages.server import authority_certificate
+from labkit.daemon.http.call import run_shielded
 from labkit.host.engine.process.package_access import machine_certificates
 from labkit.host.image.registry.availability import offline_mode
 from labkit.host.isolation.findings import Finding
@@ -77,7 +78,7 @@ async def _container_namespace(engine: Engine) -> AsyncIterator[int]:
         name = f"labkit-doctor-{secrets.token_hex(4)}"
         await engine.containers.create({"Image": image.image_id}, name=name)
         stack.push_async_callback(engine.containers.remove, name, force=True)
-        await engine.containers.start(name)
+        await run_shielded(engine.containers.start(name))
         shim = engine.table.find(name).shim
         if shim is None:
             raise Unavailable("the test's container exited at once")

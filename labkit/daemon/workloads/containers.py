@@ -13,6 +13,7 @@ from typing import Any, Protocol
 from labkit.base.errors import Conflict, LabkitError, NotFound, NotModified
 from labkit.base.types import Json
 from labkit.cluster.control.executor import Logs, ObservedContainer
+from labkit.daemon.http.call import run_shielded
 from labkit.daemon.workloads.memory_reserve import MemoryReserve
 
 __all__ = ["Containers", "ContainersPort", "EnginePort", "EventsPort", "Frames", "LogsPort"]
@@ -108,6 +109,8 @@ class Containers:
 
     `make` and `start` raise InsufficientMemory while the machine is full. They check once they hold
     their semaphore, so that each check sees the memory that earlier starts have taken.
+
+    As for a client of the API, a start or a removal finishes even if its caller is cancelled.
     """
 
     def __init__(
@@ -155,7 +158,7 @@ class Containers:
             await self._wait_for_gap()
             self.reserve.check()
             with contextlib.suppress(NotModified):
-                await self._engine.containers.start(reference)
+                await run_shielded(self._engine.containers.start(reference))
 
     async def stop(self, reference: str, grace_s: float | None = None) -> None:
         """Stop a container, killing it after `grace_s` (None: its own timeout). Ignore a missing
@@ -167,7 +170,7 @@ class Containers:
     async def remove(self, reference: str) -> None:
         """Force-remove a container and its anonymous volumes. Ignore a missing one."""
         with contextlib.suppress(NotFound):
-            await self._engine.containers.remove(reference, force=True, volumes=True)
+            await run_shielded(self._engine.containers.remove(reference, force=True, volumes=True))
 
     def look(self, reference: str) -> ObservedContainer | None:
         """Return a container's state, or None if no container has that name or ID."""

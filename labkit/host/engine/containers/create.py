@@ -227,6 +227,8 @@ class ContainerCreator:
                 row, *other_rows, *networking.endpoint_rows(container.id, endpoints)
             )
         except BaseException:
+            # A cancelled write is still committed.
+            self._records.write_soon(("DELETE FROM containers WHERE id = ?", (definition.id,)))
             # The thread cannot be cancelled; it would create files after they had been deleted.
             await asyncio.wait({files})
             with contextlib.suppress(OSError):
