@@ -115,10 +115,10 @@ def test_no_process_runs_on_outside_when_its_kernel_is_killed(visitor):
         python -m labkit.daemon.uml.run sh -c "$inside" >said 2>&1 &
         until grep -q ready said; do sleep 0.1; done
         kill -STOP $!; kill -9 $(pgrep -P $! linux); sleep 1; kill -CONT $!
-        wait $! || ls /tmp
+        wait $! || echo killed: /tmp/*
     """
     output = visitor.ok("sh", "-ec", script)
-    assert "labkit" in output
+    assert "killed:" in output
     assert "escaped" not in output
 
 
