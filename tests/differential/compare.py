@@ -16,8 +16,9 @@ _RULES: tuple[tuple[re.Pattern[str], str], ...] = tuple(
         (r"\b[0-9a-f]{64}\b", "<id>"),
         (r"\b[0-9a-z]{25}\b", "<id>"),
         (r"\b(?=[a-z]*[0-9])[0-9a-z]{12}\b", "<id>"),
-        # One in fifty of Swarm's short IDs has no digit. Only its column tells it from a word.
+        # One in fifty of Swarm's short IDs has no digit. Only its place tells it from a word.
         (r"^[a-z]{12}(?= {2}|$)", "<id>"),
+        (r'(?<="ID":")[a-z]{12}(?=")', "<id>"),
         (r"\b[0-9a-f]{12}\b", "<id>"),
         (r"\b(?:Less than a second|About an? \w+|\d+ (?:second|minute|hour|day|week|month)s?)\b",
          "<age>"),

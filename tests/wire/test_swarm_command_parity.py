@@ -157,7 +157,7 @@ UPDATED = """
 def _plain(text: str) -> str:
     """Without ids, tokens and revisions."""
     text = re.sub(r"SWMTKN-1-\w+-\w+", "<token>", text)
-    text = re.sub(r"\b(?=\w*\d)[0-9a-z]{25}\b", "<id>", text)
+    text = re.sub(r"\b[0-9a-z]{25}\b", "<id>", text)
     text = re.sub(r"\b(?=[a-z0-9]*\d)[0-9a-z]{12}\b", "<id>", text)
     text = re.sub(r'"Index": \d+', '"Index": <revision>', text)
     if text.startswith("Client:"):  # `info`: the rest is compared elsewhere
