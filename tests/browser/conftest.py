@@ -192,19 +192,10 @@ class Page:
         self.allowed: tuple[str, ...] = ()
         self.failed_requests: list[str] = []
         self.problems: list[str] = []
-        self.widget_timeouts = 0
         page.set_default_timeout(60_000)  # two of these share two cores
         page.on("requestfailed", lambda r: self.failed_requests.append(f"{r.failure} {r.url}"))
         page.on("request", self._note)
-        page.on("pageerror", self._note_error)
-
-    def _note_error(self, error: Any) -> None:
-        # anywidget throws this if a busy page takes two seconds to load a widget. That both kinds
-        # of widget recover is tested in test_widgets.py; a broken module throws another error.
-        if str(error) == "[anywidget] Failed to initialize model.":
-            self.widget_timeouts += 1
-        else:
-            self.problems.append(str(error))
+        page.on("pageerror", lambda error: self.problems.append(str(error)))
 
     def _note(self, request: Any) -> None:
         url = request.url

@@ -276,7 +276,7 @@ def test_a_view_stays_live_after_its_widget_module_loads_slowly(
         "window.jupyterapp.shell.currentWidget.sessionContext.session.kernel.restart()"
     )
     page.page.get_by_text("This view is old").wait_for()
-    assert (page.problems, page.widget_timeouts) == ([], 1)
+    assert page.problems == ["[anywidget] Failed to initialize model."]
 
 
 def test_a_question_stays_live_after_its_widget_module_loads_slowly(notebook):
@@ -291,4 +291,4 @@ def test_a_question_stays_live_after_its_widget_module_loads_slowly(notebook):
     page.run_all()
     page.page.get_by_role("radio", name="red").click()
     page.page.get_by_role("radio", name="green", checked=True).wait_for()
-    assert (page.problems, page.widget_timeouts) == ([], 1)
+    assert page.problems == ["[anywidget] Failed to initialize model."]
