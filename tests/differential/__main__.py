@@ -84,6 +84,8 @@ def compare_sentences(theirs: Engine, ours: Engine) -> tuple[int, list[Differenc
 def compare_shapes(theirs: Engine, ours: Engine) -> tuple[int, list[Difference]]:
     """Keys and types of JSON answers."""
     differences, compared = [], 0
+    # A scenario removes busybox's last tag, and the classic image store drops the digest with it.
+    ours.docker("pull", "-q", "busybox")
     for engine in (theirs, ours):
         _tidy(engine)
         engine.docker("volume", "create", "v1")
@@ -94,6 +96,9 @@ def compare_shapes(theirs: Engine, ours: Engine) -> tuple[int, list[Difference]]
     for path in API:
         prefix = "" if path == "/_ping" else f"/{_API_VERSION}"
         answers = [engine.ask("GET", prefix + path) for engine in (theirs, ours)]
+        if path == "/networks":  # only the first item is compared, and Docker's order is random
+            for _, networks in answers:
+                networks.sort(key=lambda network: network["Name"])
         expected, other = (dict(shape(answer)) for _, answer in answers)
         for key in sorted(expected.keys() | other.keys()):
             compared += 1

@@ -106,8 +106,10 @@ class Engine:
 def _await(path: Path, process: subprocess.Popen[bytes]) -> None:
     deadline = time.monotonic() + _START_S
     while time.monotonic() < deadline and process.poll() is None:
-        with contextlib.suppress(OSError, http.client.HTTPException):
-            connection = _Connection(path)
+        with (
+            contextlib.suppress(OSError, http.client.HTTPException),
+            contextlib.closing(_Connection(path)) as connection,
+        ):
             connection.request("GET", "/_ping")
             if connection.getresponse().read() == b"OK":
                 return
@@ -127,8 +129,10 @@ def _labkit(folder: Path) -> Iterator[Engine]:
         _await(engine.socket, process)
         yield engine
     finally:
-        with contextlib.suppress(OSError, http.client.HTTPException):
-            connection = _Connection(folder / "run" / "labkit.sock")
+        with (
+            contextlib.suppress(OSError, http.client.HTTPException),
+            contextlib.closing(_Connection(folder / "run" / "labkit.sock")) as connection,
+        ):
             connection.request(
                 "POST",
                 "/v1/shutdown",

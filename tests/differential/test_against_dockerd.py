@@ -9,6 +9,7 @@ from tests.differential.engines import missing
 
 
 @pytest.mark.slow
+@pytest.mark.timeout(1200)  # some 900 command lines, on two engines
 def test_every_difference_from_docker_engine_has_a_reason(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
