@@ -335,6 +335,11 @@ def test_the_system_tests_pass_under_the_own_kernel(lab, folder):
     kernel's disk, for the machine's own can only be read there; a clone in it stays in sight."""
     if folder != "system/host/engine":
         need_built_kernel()
+    # These force the fallback for kernels without `fib`. This one has `fib`, and no iptables.
+    need_iptables = (
+        "test_missing_expressions.py::test_iptables_matches_replace_fib_and_socket",
+        "test_services.py::test_a_virtual_ip_and_a_node_port_balance_over_all_backends[False]",
+    )
     ours = sorted({str(ROOT), sys.prefix, sys.base_prefix, str(need_kernel().parent)})
     args = f"""
         set -e
@@ -348,6 +353,7 @@ def test_the_system_tests_pass_under_the_own_kernel(lab, folder):
             *(sys.executable, "-m", "labkit.daemon.uml.run", "sh", "-c", args, "sh"),
             *(sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider"),
             *("-m", "not slow", f"tests/{folder}"),
+            *(f"--deselect=tests/system/host/network/{test}" for test in need_iptables),
         ],
         cwd=ROOT,
         # A thousand random examples take longer than a test may under this kernel.
