@@ -21,6 +21,7 @@ import subprocess
 import sys
 import tempfile
 import time
+import tomllib
 import traceback
 from pathlib import Path
 
@@ -29,6 +30,7 @@ from labkit.client import ensure_daemon
 from labkit.grading.reports.report import MIME_TYPE
 from labkit.host.isolation.cgroups import find_layout
 from labkit.host.offline.catalog import STAND_IN_LABEL
+from labkit.kubeapi.programs import UPSTREAM_NEED, installed_programs
 from labkit.practice.project.files import catch_up
 from labkit.practice.project.milestones import MILESTONES
 from labkit.tutor.learner_copy import copy_course
@@ -74,6 +76,9 @@ def exercise_copy(number, directory):
 
 def solution(number, _paths, directory):
     notebook = exercise_copy(number, directory)
+    settings = tomllib.loads(notebook.with_name("exercise.toml").read_text())
+    if UPSTREAM_NEED in settings.get("needs", ()) and not installed_programs():
+        return "not run: needs etcd and the Kubernetes servers on PATH"
     kernel, outputs = Kernel(notebook.parent), []
     try:
         for cell in json.loads(notebook.read_text())["cells"]:
