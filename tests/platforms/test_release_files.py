@@ -39,3 +39,10 @@ def test_a_git_url_installs(source: Path, short_tmp: Path) -> None:
     # Older releases of pip reject a URL without a host.
     python = pip_install(short_tmp, f"labkit[grading] @ git+file://localhost{source}")
     run_chapters(python, ["01"], short_tmp)
+
+
+def test_the_site_extra_resolves_with_the_lock_file(wheel: Path, short_tmp: Path) -> None:
+    # No test target installs this extra, and a pin can need a newer Python than Debian 12's.
+    options = ("--dry-run", "--ignore-installed", "-c", ROOT / "constraints.txt")
+    output = run(sys.executable, "-m", "pip", "install", *options, f"{wheel}[site]", cwd=short_tmp)
+    assert re.search(r"^Would install .* mkdocs-\d", output, re.MULTILINE)
