@@ -30,7 +30,7 @@ from labkit.base.errors import InvalidParameter, SystemFailure
 from labkit.base.sanitize import replace_surrogates
 from labkit.base.stored_file import locked, replace_file
 from labkit.coursefiles.answers_directory import answers_directory
-from labkit.coursefiles.course_location import exercise_files
+from labkit.coursefiles.course_location import has_exercise
 
 __all__ = [
     "answers_file",
@@ -74,9 +74,9 @@ def _current_exercise() -> str:
         here = Path.cwd()
     except FileNotFoundError:
         return ""
-    is_exercise = (here / "checks.py").is_file() or here.parent.name == "exercises"
-    is_exercise = is_exercise or any(folder.name == here.name for folder in exercise_files())
-    return here.name if is_exercise else ""
+    if (here / "checks.py").is_file() or here.parent.name == "exercises":
+        return here.name
+    return here.name if has_exercise(here.name) else ""
 
 
 def record(key: str, value: Any, *, exercise: str = "") -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from contextlib import suppress
 from pathlib import Path
 
@@ -22,3 +23,10 @@ def exercise_files() -> list[Path]:
     with suppress(CommandError):
         return sorted(path.parent for path in (course_files() / "exercises").glob("*/checks.py"))
     return []
+
+
+def has_exercise(name: str) -> bool:
+    """Return whether the course has an exercise with this directory name."""
+    with suppress(CommandError):
+        return os.path.isfile(course_files() / "exercises" / name / "checks.py")
+    return False

@@ -6,7 +6,8 @@ Pure: nothing in here touches a kernel or a disk.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from functools import cache, lru_cache
 from html.parser import HTMLParser
 from typing import Any
 
@@ -16,10 +17,15 @@ _COMMENT_START = re.compile(r"<!--|^\[[^\]\n]*\]: *(?:#|<>) +[(\"']", re.MULTILI
 _LABEL = "\ue000"  # a private-use character
 
 
-def _tokens(text: str) -> Iterator[dict[str, Any]]:
+@cache
+def _parser() -> Callable[[str], Any]:
     import mistune  # slow to import, and most callers never get here
 
-    pending: list[Any] = list(mistune.create_markdown(renderer=None)(text))
+    return mistune.create_markdown(renderer=None)
+
+
+def _tokens(text: str) -> Iterator[dict[str, Any]]:
+    pending: list[Any] = list(_parser()(text))
     while pending:
         token = pending.pop()
         pending += token.get("children", ())
@@ -37,15 +43,21 @@ class _HtmlLinks(HTMLParser):
 
 def link_addresses(text: str) -> Iterator[str]:
     """Yield the address of each link and image."""
-    if not _MAY_LINK.search(text):
-        return
+    if _MAY_LINK.search(text):
+        yield from _addresses(text)
+
+
+@lru_cache(maxsize=512)  # checking, publishing and copying a course each follow all its links
+def _addresses(text: str) -> tuple[str, ...]:
+    addresses: list[str] = []
     for token in _tokens(text):
         if token["type"] in ("link", "image"):
-            yield token["attrs"]["url"]
+            addresses.append(token["attrs"]["url"])
         elif token["type"] in ("block_html", "inline_html"):
             parser = _HtmlLinks()
             parser.feed(token["raw"])
-            yield from parser.addresses
+            addresses += parser.addresses
+    return tuple(addresses)
 
 
 def without_comments(text: str) -> str:

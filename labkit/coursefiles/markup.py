@@ -45,7 +45,7 @@ def source_of(cell: Mapping[str, Any]) -> str:
 
 def without_marks(source: str) -> str:
     """Return a code cell's text as it runs."""
-    if _MARK.search(source):
+    if "#|" in source and _MARK.search(source):
         ending = "\n" if source.endswith("\n") else ""
         source = _MARK.sub("", source).strip("\n") + ending
     if source.startswith("%%ask"):

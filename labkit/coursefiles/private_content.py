@@ -49,11 +49,12 @@ def _metadata(owner: Mapping[str, Any], keys: tuple[str, ...]) -> dict[str, Any]
 
 def _public_cell(cell: Mapping[str, Any]) -> dict[str, Any]:
     public = {**cell, "metadata": _metadata(cell, _CELL_METADATA)}
+    original = source_of(cell)
     if cell["cell_type"] == "markdown":
-        source = public_markdown(source_of(cell))
+        source = public_markdown(original)
     else:
-        source = _without_regions(source_of(cell), "# YOUR CODE HERE")
-    if source != source_of(cell):
+        source = _without_regions(original, "# YOUR CODE HERE")
+    if source != original:
         public["source"] = source.rstrip()
     # A pasted picture stays in its cell after the text that showed it is deleted.
     for name, picture in (public.pop("attachments", None) or {}).items():
