@@ -8,6 +8,7 @@ from __future__ import annotations
 import ast
 import subprocess
 from collections import defaultdict
+from collections.abc import Iterator
 from functools import cache
 from graphlib import CycleError, TopologicalSorter
 from pathlib import Path
@@ -174,6 +175,14 @@ def layer_of(module: str) -> str:
     return max((layer for layer in ALLOWED if is_within(module, layer)), key=len)
 
 
+def statements(node: ast.AST) -> Iterator[ast.AST]:
+    """Yield the nested statements. Unlike ast.walk, this passes over the many expressions."""
+    for field in ("body", "orelse", "finalbody", "handlers", "cases"):
+        for child in getattr(node, field, ()):
+            yield child
+            yield from statements(child)
+
+
 @cache
 def imports(module: str) -> list[tuple[int, str]]:
     """Return the line and target of each import, including local and type-only imports.
@@ -183,7 +192,7 @@ def imports(module: str) -> list[tuple[int, str]]:
     path = modules()[module]
     package = module if path.name == "__init__.py" else module.rpartition(".")[0]
     targets = []
-    for node in ast.walk(ast.parse(path.read_bytes())):
+    for node in statements(ast.parse(path.read_bytes())):
         if isinstance(node, ast.Import):
             targets += [(node.lineno, alias.name) for alias in node.names]
         elif isinstance(node, ast.ImportFrom):
@@ -296,7 +305,10 @@ def test_endless_tasks_are_supervised() -> None:
     for module, path in modules().items():
         if not module.startswith(("labkit.daemon", "labkit.host", "labkit.world")):
             continue
-        nodes = list(ast.walk(ast.parse(path.read_bytes())))
+        source = path.read_text()
+        if "async def" not in source or "while " not in source:
+            continue
+        nodes = list(ast.walk(ast.parse(source)))
         endless = {
             node.name
             for node in nodes

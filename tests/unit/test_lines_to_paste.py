@@ -49,9 +49,9 @@ def _fields(tree: ast.AST):
                 before += "X"
 
 
-def _quoted(tree: ast.AST):
+def _quoted(nodes: list[ast.AST]):
     """Variables that hold a quoted word."""
-    for node in ast.walk(tree):
+    for node in nodes:
         if isinstance(node, ast.Assign) and ast.unparse(node.value).startswith("quote("):
             yield ast.unparse(node.targets[0])
 
@@ -63,11 +63,11 @@ def test_every_command_line_in_a_hint_quotes_what_it_fills_in():
         text = path.read_text()
         if "hint=" not in text:
             continue
-        tree = ast.parse(text)
-        quoted = set(_quoted(tree))
+        nodes = list(ast.walk(ast.parse(text)))
+        quoted = set(_quoted(nodes)) if "quote(" in text else set()
         hints = [
             keyword.value
-            for node in ast.walk(tree)
+            for node in nodes
             if isinstance(node, ast.Call)
             for keyword in node.keywords
             if keyword.arg == "hint"
