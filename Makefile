@@ -17,10 +17,12 @@ BIOME := npm exec --yes --prefer-offline -- @biomejs/biome@2.6.11
 BIOME_SKIPPED := echo "Skipped the JavaScript linter: npm is not installed."
 LINTED := labkit tests exercises notebooks binder docs/site
 PYTEST := $(BIN)/python -m pytest
-PARALLEL = $(PYTEST) -n $(WORKERS) --dist loadfile -q -rfE --durations=25
-# Only the long tier retries: some of its tests run five nodes on cores that other tests use too.
+PARALLEL = $(PYTEST) -n $(WORKERS) --dist loadfile -q -rfE $(ARGS)
+# Only .ci/run retries: some of its tests run five nodes on cores that other tests use too.
 # A test that passes only when retried is listed by name, and is a bug.
+ifdef RETRY_FAILED
 RETRY := || { test $$? = 1 && echo "Retrying the failed tests, one at a time." && $(PYTEST) -q -rfE --retry --maxfail=3 --last-failed --last-failed-no-failures none; }
+endif
 # Runs a command behind the mock Docker Hub, which needs root; other users test with stand-ins.
 # Each worker has labs of its own to fill, so the rate limit is lifted.
 ONLINE := $(if $(filter 0,$(shell id -u)),$(BIN)/python -m tests.online --pull-limit 10000)
@@ -40,13 +42,13 @@ SETUP := $(PYTHON) -B -m labkit.cli setup
 IS_CONFINED := $(PYTHON) -B -c 'import sys; from labkit.base.uml_installation import is_confined; sys.exit(not is_confined())' 2>/dev/null
 
 .DEFAULT_GOAL := help
-.PHONY: coverage setup test-online test-rootless test-rootless-uml dist site screenshots test-platforms
+.PHONY: coverage setup test-online test-rootless test-rootless-uml dist site screenshots test-platforms packages-platforms
 .PHONY: help lab test test-long test-full test-all diff-docker test-unit test-host test-browser test-vm sim check format bench lock packages packages-test packages-long packages-browser packages-vm packages-kernel kernel kernel-wheel clean
 
-help: ## list the targets
-	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-17s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+help: # list the main targets, whose comments start with two number signs
+	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-9s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
-packages: ## the OS packages: as root installs them, otherwise prints the one line to run
+packages: # the OS packages: as root installs them, otherwise prints the one line to run
 	@$(CHECK_PYTHON)
 	@$(PYTHON) binder/packages.py binder/apt.txt
 
@@ -58,6 +60,9 @@ packages-long: packages-test
 
 packages-browser: packages
 	@$(PYTHON) binder/packages.py tests/browser/apt.txt
+
+packages-platforms: packages-long
+	@$(PYTHON) binder/packages.py tests/platforms/apt.txt
 
 packages-vm:
 	@$(PYTHON) binder/packages.py tests/vm/apt.txt
@@ -75,7 +80,7 @@ $(VENV)/.lab $(VENV)/.dev $(VENV)/.site: $(VENV)/.%: pyproject.toml $(LOCK) $(IN
 	@$(PYTHON) binder/install.py $(VENV) $*
 	@touch $@ $(VENV)/.lab
 
-lock: $(VENV)/bin/python ## renew constraints.txt: the newest versions that pyproject.toml allows
+lock: $(VENV)/bin/python # renew constraints.txt: the newest versions that pyproject.toml allows
 	$(BIN)/python -m pip install --quiet --disable-pip-version-check --upgrade uv
 	$(BIN)/uv pip compile --quiet --upgrade --universal --python-version 3.11 --all-extras --group core \
 		--no-header --no-annotate --output-file $(LOCK) pyproject.toml
@@ -106,42 +111,47 @@ kernel: packages-kernel ## a kernel of the lab's own, for machines that allow no
 	@UNPACKED="$(abspath $(VENV))/lib/labkit/packages" native/kernel/build build/kernel $(KERNEL)
 	@echo 'labkit: a running lab changes to it with `labkit down && labkit up`, and keeps its data.'
 
-kernel-wheel: kernel ## the same as a wheel in dist/, for machines that cannot build it
+kernel-wheel: kernel # the same as a wheel in dist/, for machines that cannot build it
 	@$(PYTHON) native/kernel/wheel.py $(KERNEL) build/kernel dist
 
-test: packages-test check ## the quick tier: lint, types, unit tests, and every part once with real containers
-	$(PARALLEL) --tier quick
-	@command -v npm >/dev/null || $(BIOME_SKIPPED)
+test: packages-test $(VENV)/.dev ## a few minutes: most unit tests, and each main feature once with real containers
+	@$(PARALLEL) --tier quick; status=$$?; \
+	echo 'Not run: linters and types (make check), the longer tests and the browser (.ci/run),'; \
+	echo 'and every lesson, the real Docker and other platforms (make test-all). See docs/testing.md.'; \
+	exit $$status
 
 # Chapters and clusters wait for timers about half of the time, so more workers pay.
 test-long: WORKERS = 4
-test-long: packages-long $(VENV)/.dev ## what CI runs after the quick tier, apart from the browser
+test-long: packages-long $(VENV)/.dev # what CI runs after the quick tier, apart from the browser
 	$(PARALLEL) --cache-clear --tier long -m "not online" --ignore=tests/browser $(RETRY)
 	$(ONLINE) sh -c '$(PARALLEL) --cache-clear --tier long -m online tests/notebooks $(RETRY)'
 
-test-all: ## every test: test-full, then test-platforms
-	$(MAKE) --no-print-directory test-full
-	$(MAKE) --no-print-directory test-platforms
+test-all: packages-long $(VENV)/.peers ## hours, as root: every test, in parts that resume; PARTS="wire drills-2" selects, PARTS=--list lists
+	@$(BIN)/python -m tests.run_parts $(PARTS)
+
+$(VENV)/.peers: $(VENV)/.dev
+	$(PIP_INSTALL) distributed nbgrader
+	@touch $@
 
 # The learner's brief walk through each chapter is contained in the thorough one.
 test-full: WORKERS = 5
-test-full: packages-long packages-browser check ## all tiers and the browser, with the day's seed
-	export HYPOTHESIS_PROFILE=explores; $(PARALLEL) --cache-clear --ignore=tests/platforms \
-		--deselect tests/notebooks/test_learners_copy.py::test_a_learner_works_through_a_chapter $(RETRY)
+test-full: packages-long packages-browser check # all tiers in one run, skipping what the machine lacks
+	$(PARALLEL) --ignore=tests/platforms \
+		--deselect tests/notebooks/test_learners_copy.py::test_a_learner_works_through_a_chapter
 
-test-rootless: packages-long ## chapters, solutions, rehearsals and drills as an ordinary user; ITEMS="chapter:03 rehearsal:07" selects
+test-rootless: packages-long # chapters, solutions, rehearsals and drills as an ordinary user; ITEMS="chapter:03 rehearsal:07" selects
 	$(if $(filter 0,$(shell id -u)),$(PYTHON) tests/rootless/as_user.py --downloads python,$(MAKE) $(VENV)/.dev && $(BIN)/python) -m tests.rootless.course $(ITEMS)
 	$(if $(filter 0,$(shell id -u)),$(PYTHON) tests/rootless/as_user.py --mock-network python -m tests.rootless.outbound)
 	$(if $(filter 0,$(shell id -u)),$(PYTHON) tests/rootless/as_user.py --online sh tests/rootless/late_network.sh)
 
-test-online: packages-long ## as root: the course as an ordinary user behind a mock Docker Hub, with pulls and bytes; ITEMS selects
+test-online: packages-long # as root: the course as an ordinary user behind a mock Docker Hub, with pulls and bytes; ITEMS selects
 	$(PYTHON) tests/rootless/as_user.py --online --path "$(PROGRAMS)" python -m tests.rootless.course $(or $(ITEMS),chapter rehearsal milestone)
 
-test-rootless-uml: packages-long ## test-rootless on cgroup v2, in User-Mode Linux, as root; items with DNS or a cluster need `make kernel`
+test-rootless-uml: packages-long # test-rootless on cgroup v2, in User-Mode Linux, as root; items with DNS or a cluster need `make kernel`
 	$(if $(wildcard $(KERNEL)),LABKIT_LINUX=$(abspath $(KERNEL))) $(PYTHON) tests/rootless/as_user.py --cgroup-v2 --downloads python -m tests.rootless.course $(ITEMS)
 
 # Tracing slows every process, so a test may fail on a deadline here; the report is made anyway.
-coverage: packages-long $(VENV)/.dev ## lines and branches that TIERS reach, in every process; pages in build/coverage/html
+coverage: packages-long $(VENV)/.dev # lines and branches that TIERS reach, in every process; pages in build/coverage/html
 	rm -rf build/coverage
 	-for tier in $(TIERS); do COVERAGE_PROCESS_START=$(abspath pyproject.toml) COVERAGE_DIRECTORY=$(abspath build/coverage) \
 		$(PARALLEL) --tier $$tier --ignore=tests/browser; done
@@ -150,23 +160,22 @@ coverage: packages-long $(VENV)/.dev ## lines and branches that TIERS reach, in 
 	$(BIN)/coverage json --quiet -o build/coverage/report.json
 	$(BIN)/python -m tests.coverage_summary build/coverage/report.json
 
-test-unit: $(VENV)/.dev ## the tests that need no privilege and no daemon
+test-unit: $(VENV)/.dev # the tests that need no privilege and no daemon
 	$(PYTEST) -n $(WORKERS) tests/unit
 
-test-host: $(VENV)/.dev ## real containers: isolation, engine, escapes, wire
+test-host: $(VENV)/.dev # real containers: isolation, engine, escapes, wire
 	$(PARALLEL) tests/system tests/escape tests/wire
 
-test-browser: packages-browser $(VENV)/.dev ## JupyterLab in headless Chromium; screenshots land in artifacts/
-	$(PARALLEL) --cache-clear -m "not slow" tests/browser $(RETRY)
+test-browser: packages-browser $(VENV)/.dev # JupyterLab in headless Chromium; screenshots land in artifacts/
+	$(PARALLEL) --cache-clear --tier long tests/browser $(RETRY)
 
-test-vm: packages-vm $(VENV)/.dev ## what only Debian's own kernel can prove, under QEMU: IPsec, cgroup v2, AppArmor, systemd
+test-vm: packages-vm $(VENV)/.dev # what only Debian's own kernel can prove, under QEMU: IPsec, cgroup v2, AppArmor, systemd
 	$(BIN)/python tests/vm/run.py
 
-test-platforms: packages-long $(VENV)/.dev ## other compilers, Pythons, dependency versions and the image; needs micromamba
-	@$(PYTHON) binder/packages.py tests/platforms/apt.txt
+test-platforms: packages-platforms $(VENV)/.dev # other compilers, Pythons, dependency versions and the image; needs micromamba
 	$(PYTEST) -m platforms tests/platforms
 
-dist: $(VENV)/bin/python ## an sdist and, built from it, a manylinux abi3 wheel, in dist/
+dist: $(VENV)/bin/python # an sdist and, built from it, a manylinux abi3 wheel, in dist/
 	$(PIP_INSTALL) auditwheel build patchelf
 	rm -rf build/dist
 	PIP_CONSTRAINT=$(abspath $(LOCK)) $(BIN)/python -m build --outdir build/dist
@@ -176,15 +185,15 @@ dist: $(VENV)/bin/python ## an sdist and, built from it, a manylinux abi3 wheel,
 site: packages $(VENV)/.site ## the manual and the executed course, in build/site; CHAPTERS="01 04" executes only those
 	PATH="$(abspath $(BIN)):$$PATH" $(BIN)/python docs/site/build.py $(CHAPTERS)
 
-screenshots: packages-browser $(VENV)/.dev ## make docs/img and docs/samples again, in JupyterLab
+screenshots: packages-browser $(VENV)/.dev # make docs/img and docs/samples again, in JupyterLab
 	$(PYTEST) -q tests/browser/screenshots.py
 
-sim: $(VENV)/.dev ## live through SEEDS simulated clusters (default 1000) on every core
+sim: $(VENV)/.dev # live through SEEDS simulated clusters (default 1000) on every core
 	$(BIN)/python -m labkit.cluster.raft_simulation --seeds $(SEEDS)
 	$(BIN)/python -m labkit.cluster.raft_simulation --seeds $(SEEDS) --store
 	$(BIN)/python -m labkit.cluster.swarm.simulation --seeds $(SEEDS)
 
-diff-docker: $(VENV)/.dev ## the same commands against Docker Engine (as root); prints what differs and why
+diff-docker: $(VENV)/.dev # the same commands against Docker Engine (as root); prints what differs and why
 	$(BIN)/python -m tests.differential --verbose
 
 check: $(VENV)/.dev ## ruff, mypy strict, clang-format, the C compiler's warnings; Biome where npm is installed

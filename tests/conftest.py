@@ -9,7 +9,6 @@ import signal
 import subprocess
 import sys
 import tempfile
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -21,20 +20,14 @@ from labkit.base.paths import LabPaths
 from labkit.base.privileges import is_administrator
 from labkit.client.shutdown import take_down
 
-pytest_plugins = ["tests.tiers"]
+pytest_plugins = ["tests.tiers", "tests.durations", "tests.scheduling", "tests.skips"]
 
-SECONDS_PER_DAY = 24 * 3600
-
-# What decides whether a change lands is the same on every run; chance looks for new failures in
-# `make test-all`, whose finds become examples here.
+# Every tier makes the same random choices on every run. To look for new failures, set
+# LABKIT_TEST_SEED or HYPOTHESIS_PROFILE=explores.
 hypothesis.settings.register_profile("lands", derandomize=True, deadline=None)
 hypothesis.settings.register_profile("explores", deadline=None, max_examples=250)
 hypothesis.settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE", "lands"))
-# The same holds for tests with random choices of their own. The workers inherit the seed.
-if os.environ.get("HYPOTHESIS_PROFILE") == "explores":
-    os.environ.setdefault("LABKIT_TEST_SEED", str(int(time.time()) // SECONDS_PER_DAY))
-else:
-    os.environ.setdefault("LABKIT_TEST_SEED", "1")
+os.environ.setdefault("LABKIT_TEST_SEED", "1")
 
 # No test may ask a public registry, also when `make test` runs outside CI.
 if "MOCK_INTERNET" not in os.environ:
@@ -194,7 +187,13 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
                 item.add_marker(pytest.mark.skip(reason=reason))
 
 
-def pytest_collection_finish() -> None:
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Iterator[None]:
     """Exempt the imported modules and thousands of test items from garbage collection."""
-    gc.collect()
-    gc.freeze()
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.collect()
+        gc.freeze()
+        gc.enable()

@@ -1,30 +1,28 @@
-"""A pytest plugin that divides the tests into tiers and reports what did not run.
+"""A pytest plugin that divides the tests into three tiers.
 
-quick   tests/unit and tests/sim, except tests marked `long` or `slow`, and tests marked `quick`
-long    all other tests that are not marked `slow`; CI runs them after the quick tier
+quick   `make test`
+long    `.ci/run`, after the quick tier
+slow    only `make test-all`
 
-Without `--tier` pytest selects tests as usual.
+tiers.toml gives each file its tier, and a marker with a tier's name moves single tests.
+Without `--tier`, pytest selects tests as usual.
 """
 
 from __future__ import annotations
 
 import os
-import re
-import zlib
-from collections import defaultdict
+import tomllib
+from functools import cache
 from pathlib import Path
 
 import pytest
-from xdist.scheduler import LoadFileScheduling
 
-TESTS = Path(__file__).parent
-QUICK_DIRECTORIES = (TESTS / "unit", TESTS / "sim")
-SHARDS = {"tests/wire/test_drills.py": 4, "tests/wire/test_project.py": 2}
-"""How many workers share each file whose independent tests would take one worker over an hour."""
+TIERS = ("slow", "quick", "long")
+"""In the order of precedence, for a test with several markers."""
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--tier", choices=("quick", "long"), help="run only this tier of tests")
+    parser.addoption("--tier", choices=TIERS, help="run only this tier of tests")
     parser.addoption(
         "--retry",
         action="store_true",
@@ -32,38 +30,51 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     )
 
 
-def pytest_configure(config: pytest.Config) -> None:
-    config.addinivalue_line("markers", "long: left out of `make test` although it is a unit test")
+@cache
+def listed_tiers(root: Path) -> dict[Path, str]:
+    """Return the tier of each file and directory that tiers.toml names."""
+    lists = tomllib.loads((root / "tests/tiers.toml").read_text())
+    return {root / "tests" / name: tier for tier, names in lists.items() for name in names}
 
 
-def is_in_quick_directory(path: Path) -> bool:
-    return any(path.is_relative_to(directory) for directory in QUICK_DIRECTORIES)
+@cache
+def tier_of_file(path: Path, root: Path) -> str:
+    listed = listed_tiers(root)
+    for candidate in (path, *path.parents):
+        if candidate in listed:
+            return listed[candidate]
+    return "long"
 
 
 def tier_of(item: pytest.Item) -> str:
-    for marker in ("slow", "quick", "long"):
-        if item.get_closest_marker(marker):
-            return marker
-    return "quick" if is_in_quick_directory(item.path) else "long"
+    markers = {marker.name for marker in item.iter_markers()}
+    for tier in TIERS:
+        if tier in markers:
+            return tier
+    return tier_of_file(item.path, item.config.rootpath)
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """Spare the quick tier the import of files that have no test for it."""
-    if (
-        config.getoption("tier") == "quick"
-        and collection_path.match("test_*.py")
-        and not is_in_quick_directory(collection_path)
-        and not re.search(r"mark\.quick|with_quick", collection_path.read_text(encoding="utf-8"))
-    ):
-        return True
-    return None
+    """Spare a tier the import of files that have no test for it."""
+    tier = config.getoption("tier")
+    if tier in (None, "slow") or not collection_path.match("test_*.py"):
+        return None
+    if tier_of_file(collection_path, config.rootpath) == tier:
+        return None
+    if f"mark.{tier}" in collection_path.read_text(encoding="utf-8"):
+        return None
+    return True
 
 
-@pytest.hookimpl(trylast=True)  # after the conftest files have added their markers
+def keep_only(config: pytest.Config, items: list[pytest.Item], selected: list[pytest.Item]) -> None:
+    """Deselect the other items."""
+    config.hook.pytest_deselected(items=list(set(items) - set(selected)))
+    items[:] = selected
+
+
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     if tier := config.getoption("tier"):
-        config.hook.pytest_deselected(items=[item for item in items if tier_of(item) != tier])
-        items[:] = [item for item in items if tier_of(item) == tier]
+        keep_only(config, items, [item for item in items if tier_of(item) == tier])
 
 
 def pytest_runtest_logstart(nodeid: str) -> None:
@@ -78,50 +89,7 @@ def pytest_runtest_logstart(nodeid: str) -> None:
         coverage.Coverage.current().switch_context(test_file)
 
 
-class _Scheduling(LoadFileScheduling):
-    """Tests of one file share their module's lab and go to one worker; notebooks go one by one."""
-
-    def _split_scope(self, nodeid: str) -> str:
-        if nodeid.startswith("tests/notebooks/"):
-            return nodeid
-        file = super()._split_scope(nodeid)
-        if file in SHARDS:
-            return f"{file}:{zlib.crc32(nodeid.encode()) % SHARDS[file]}"
-        return file
-
-
-@pytest.hookimpl(optionalhook=True)
-def pytest_xdist_make_scheduler(config: pytest.Config, log: object) -> LoadFileScheduling | None:
-    return _Scheduling(config, log) if config.getoption("dist") == "loadfile" else None
-
-
-def summarize_skips(skips: list[tuple[str, str]]) -> list[str]:
-    """Return a line for each reason to skip, with its tests' number and directories.
-
-    `skips` has the node ID and the reason of each skipped test.
-    """
-    if not skips:
-        return ["Skipped: nothing."]
-    by_reason = defaultdict(list)
-    for nodeid, reason in skips:
-        directory = "/".join(Path(nodeid.partition("::")[0]).parent.parts[:2])
-        by_reason[reason.removeprefix("Skipped: ").partition("\n")[0]].append(directory)
-    lines = [f"Skipped {len(skips)} (`pytest -rs` lists them):"]
-    for reason, directories in sorted(by_reason.items(), key=lambda item: -len(item[1])):
-        lines.append(f"{len(directories):5} in {', '.join(sorted(set(directories)))}: {reason}")
-    return lines
-
-
-def pytest_unconfigure(config: pytest.Config) -> None:
-    """Print the closing lines. This hook runs after pytest's own summary."""
-    reporter = config.pluginmanager.get_plugin("terminalreporter")
-    if reporter is None or hasattr(config, "workerinput") or not reporter.stats:
-        return
-    if config.getoption("retry"):
-        for report in reporter.stats.get("passed", []):
-            reporter.write_line(f"FLAKY (a bug: passed only when retried): {report.nodeid}")
-    if "HYPOTHESIS_PROFILE" in os.environ:
-        reporter.write_line(f"To repeat: LABKIT_TEST_SEED={os.environ['LABKIT_TEST_SEED']}")
-    skipped = reporter.stats.get("skipped", [])
-    for line in summarize_skips([(report.nodeid, report.longrepr[2]) for report in skipped]):
-        reporter.write_line(line)
+def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
+    if terminalreporter.config.getoption("retry"):
+        for report in terminalreporter.stats.get("passed", []):
+            terminalreporter.write_line(f"FLAKY (a bug: passed only when retried): {report.nodeid}")

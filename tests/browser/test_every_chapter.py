@@ -5,11 +5,11 @@ import shutil
 from pathlib import Path
 
 import pytest
+from tests.rotation import in_turn
 
 from labkit.coursefiles.files import chapter_document, course_files
 from labkit.tutor.learner_copy import copy_course
 from labkit.tutor.lesson import BLANK, read_lesson, source_of
-from tests.rotation import in_turn
 
 SCREENSHOTS = Path(__file__).parents[2] / "artifacts" / "chapters"
 CHAPTERS = sorted(path.stem for path in (course_files() / "notebooks").glob("[0-9]*.ipynb"))

@@ -23,6 +23,8 @@ from labkit.kubeapi.programs import DIRECTORY_VARIABLE, installed_programs
 from tests.online.control import is_behind_mock
 
 ROOT = Path(__file__).resolve().parents[2]
+CI_LESSONS = ("00", "05", "07", "09", "12", "16")
+"""The chapters and exercises that run before a change lands."""
 
 
 @pytest.fixture(scope="package")
@@ -160,9 +162,9 @@ def remove_everything(paths: LabPaths) -> None:
             lab.request("DELETE", f"/v1/boxes/{container['id']}")
 
 
-def with_quick(paths: list[Path], *numbers: str) -> list[object]:
-    """Return `paths` as test parameters; those of the given chapters belong to the quick tier."""
+def with_tiers(lessons: list[Path]) -> list[object]:
+    """Return lessons as test parameters, of which all but CI_LESSONS are slow."""
     return [
-        pytest.param(path, marks=[pytest.mark.quick] if path.name[:2] in numbers else [])
-        for path in paths
+        pytest.param(path, marks=[] if path.name[:2] in CI_LESSONS else [pytest.mark.slow])
+        for path in lessons
     ]

@@ -20,14 +20,14 @@ from labkit.grading.self_check import run_self_check
 from labkit.judging.exercise import Exercise
 from labkit.sandbox.lab import LabFactory
 from labkit.sandbox.launcher import Zygote
-from tests.rotation import in_turn
 
-from .conftest import ROOT, need_images, over_unix_sockets, remove_everything, with_quick
+from .conftest import ROOT, need_images, over_unix_sockets, remove_everything, with_tiers
 
 CHAPTERS = sorted((ROOT / "notebooks").glob("*.ipynb"))
-UPSTREAM_CHAPTER = ROOT / "notebooks/24-control-plane.ipynb"  # in .ci/slow-sample.txt
 EXERCISES = sorted(path.parent for path in (ROOT / "exercises").glob("*/checks.py"))
 SOLUTIONS = [folder / "solution.ipynb" for folder in EXERCISES]
+# The grader runs every exercise and solution, and tests/rootless every solution in a kernel.
+SAMPLE = [folder for folder in EXERCISES if folder.name[:2] in ("02", "05", "09", "12", "16")]
 ALL = [*CHAPTERS, *SOLUTIONS, *(folder / f"{folder.name}.ipynb" for folder in EXERCISES)]
 
 namespaces = pytest.mark.namespaces
@@ -78,11 +78,9 @@ def test_a_notebook_takes_a_seed(path: Path) -> None:
     assert "seed" in tagged[0]
 
 
-# Outside `slow` each notebook runs once: a chapter in test_learners_copy.py, an exercise and its
-# solution in the grader. Those runs are online; the slow ones use stand-ins.
 @namespaces
 @pytest.mark.slow
-@pytest.mark.parametrize("path", in_turn(CHAPTERS, always=[UPSTREAM_CHAPTER]), ids=name)
+@pytest.mark.parametrize("path", CHAPTERS, ids=name)
 def test_a_chapter_runs_from_top_to_bottom(path: Path, lab: LabPaths, tmp_path: Path) -> None:
     need_images(lab, path)
     result = execute(path, tmp_path / "out.ipynb", engine="labkit", seed=7, cwd=tmp_path)
@@ -94,7 +92,7 @@ def test_a_chapter_runs_from_top_to_bottom(path: Path, lab: LabPaths, tmp_path: 
 
 @namespaces
 @pytest.mark.slow
-@pytest.mark.parametrize("folder", in_turn(EXERCISES), ids=name)
+@pytest.mark.parametrize("folder", SAMPLE, ids=name)
 def test_an_untouched_exercise_runs_and_reports_in_its_notebook(
     folder: Path, private_lab: LabPaths, tmp_path: Path
 ) -> None:
@@ -115,7 +113,7 @@ def test_an_untouched_exercise_runs_and_reports_in_its_notebook(
 
 @namespaces
 @pytest.mark.slow
-@pytest.mark.parametrize("path", in_turn(SOLUTIONS), ids=name)
+@pytest.mark.parametrize("path", [folder / "solution.ipynb" for folder in SAMPLE], ids=name)
 def test_a_solution_runs_in_an_ordinary_kernel_too(
     path: Path, private_lab: LabPaths, tmp_path: Path
 ) -> None:
@@ -159,7 +157,7 @@ def factory() -> Iterator[LabFactory]:
 @namespaces
 @pytest.mark.online
 @pytest.mark.timeout(1200)  # an unrepaired control plane uses up every wait of a replay
-@pytest.mark.parametrize("folder", with_quick(EXERCISES, "07"), ids=name)
+@pytest.mark.parametrize("folder", with_tiers(EXERCISES), ids=name)
 def test_a_solution_earns_all_points_and_an_untouched_exercise_none(
     folder: Path, factory: LabFactory, private_lab: LabPaths
 ) -> None:

@@ -8,15 +8,14 @@ import pytest
 from labkit.coursefiles.files import course_files
 from labkit.tutor.learner_copy import copy_course
 from labkit.tutor.lesson import source_of
-from tests.rotation import SEED
+from tests.seed import SEED
 
-from .conftest import need_images
+from .conftest import need_images, with_tiers
 from .kernel import Kernel
 from .learner import Learner
 
 pytestmark = pytest.mark.namespaces
 CHAPTERS = sorted((course_files() / "notebooks").glob("*.ipynb"))
-each_chapter = pytest.mark.parametrize("path", CHAPTERS, ids=lambda path: path.stem)
 
 
 @pytest.fixture(scope="module")
@@ -47,7 +46,7 @@ def test_a_learner_works_through_one_part(lab, folder):
 
 
 @pytest.mark.online
-@each_chapter
+@pytest.mark.parametrize("path", with_tiers(CHAPTERS), ids=lambda path: path.stem)
 def test_a_learner_works_through_a_chapter(lab, folder, path):
     need_images(lab, path)
     walk(Learner(lab, folder, path.name[:2], thorough=False))
@@ -55,7 +54,7 @@ def test_a_learner_works_through_a_chapter(lab, folder, path):
 
 @pytest.mark.slow
 @pytest.mark.timeout(1200)
-@each_chapter
+@pytest.mark.parametrize("path", CHAPTERS, ids=lambda path: path.stem)
 def test_a_learner_makes_every_listed_mistake(lab, folder, path):
     need_images(lab, path)
     walk(Learner(lab, folder, path.name[:2], SEED))

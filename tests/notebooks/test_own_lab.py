@@ -104,7 +104,7 @@ def tab(lab, tmp_path):
         yield tab
 
 
-@pytest.mark.parametrize("setting", [pytest.param("on", marks=pytest.mark.quick), "off"])
+@pytest.mark.parametrize("setting", [pytest.param("on", marks=pytest.mark.long), "off"])
 def test_work_outlasts_typos_kernels_and_parts(setting, request, monkeypatch):
     monkeypatch.setenv("LABKIT_LESSON_LABS", setting)
     tab = request.getfixturevalue("tab")

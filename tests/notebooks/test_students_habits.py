@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.rotation import SEED, in_turn
+from tests.seed import SEED
 
 from .conftest import ROOT
 from .student import attempt
@@ -16,8 +16,7 @@ PASTED = {
 """What the student must have pasted, or the attempt says nothing about IDs."""
 NUMBERS = sorted(path.parent.name[:2] for path in ROOT.glob("exercises/*/checks.py"))
 EXERCISES = [
-    pytest.param(number, marks=[] if number in SAMPLE else [pytest.mark.slow])
-    for number in in_turn(NUMBERS, always=SAMPLE)
+    pytest.param(number, marks=[] if number in SAMPLE else [pytest.mark.slow]) for number in NUMBERS
 ]
 
 

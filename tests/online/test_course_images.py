@@ -71,7 +71,7 @@ def test_a_swarm_solution_earns_full_marks_with_one_pull(internet):
     assert internet.hub.pulls == ["busybox"]
 
 
-@pytest.mark.quick
+@pytest.mark.long
 def test_the_course_follows_the_lock_and_a_typed_pull_follows_the_tag(internet):
     locked, newer = internet.hub.tags[BUSYBOX], internet.hub.tags[MUSL]
     internet.hub.tags[BUSYBOX] = newer

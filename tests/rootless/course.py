@@ -39,6 +39,8 @@ from tests.notebooks.conftest import ROOT, clients, remove_everything, temporary
 from tests.notebooks.kernel import Kernel
 from tests.notebooks.learner import Learner
 from tests.online.control import control, is_behind_mock
+from tests.scheduling import shard
+from tests.skips import LIST, is_listed
 
 LOG = logging.getLogger(__name__)
 LABKIT = (sys.executable, "-m", "labkit.cli")
@@ -54,7 +56,9 @@ def run(*argv, cwd=ROOT):
 
 
 def summary(skips):
-    return f"skips {' '.join(dict.fromkeys(skips))}" if skips else "whole"
+    """Return an item's entry in the table, and the reasons for what it left out."""
+    entry = f"skips {' '.join(dict.fromkeys(skips))}" if skips else "whole"
+    return entry, skips
 
 
 def chapter(number, paths, directory):
@@ -78,7 +82,7 @@ def solution(number, _paths, directory):
     notebook = exercise_copy(number, directory)
     settings = tomllib.loads(notebook.with_name("exercise.toml").read_text())
     if UPSTREAM_NEED in settings.get("needs", ()) and not installed_programs():
-        return "not run: needs etcd and the Kubernetes servers on PATH"
+        return summary(["everything: needs etcd and the Kubernetes servers on PATH"])
     kernel, outputs = Kernel(notebook.parent), []
     try:
         for cell in json.loads(notebook.read_text())["cells"]:
@@ -93,7 +97,7 @@ def solution(number, _paths, directory):
     assert all(check["state"] == "ungradable" for check in others), json.dumps(others, indent=1)
     if others:
         return summary([f"{check['title']} ({check['problem']})" for check in others])
-    return f"{report['score']:g} of {report['max']:g}"
+    return f"{report['score']:g} of {report['max']:g}", []
 
 
 def rehearsal(number, _paths, directory):
@@ -115,9 +119,9 @@ def milestone(number, _paths, directory):
 def rehearse(folder):
     report = json.loads(run(*LABKIT, "rehearse", "--json", cwd=folder))
     if report["score"] is None and report["reason"].startswith("this machine cannot enforce"):
-        return f"no mark: {report['reason']}"
+        return summary([f"the mark: {report['reason']}"])
     assert report["score"] == report["max"], json.dumps(report, indent=1)
-    return f"{report['score']:g} of {report['max']:g}"
+    return f"{report['score']:g} of {report['max']:g}", []
 
 
 def pytest(path, expression):
@@ -166,13 +170,13 @@ def traffic():
 
 
 def run_item(item, paths, is_online):
-    """Return an item's entry in the table, or raise an exception if it fails."""
+    """Return an item's entry in the table and its skips, or raise an exception if it fails."""
     kind, _, argument = item.partition(":")
     if kind in TEST_FILES:
         return pytest(TEST_FILES[kind], argument)
     if kind == "network":
         control(argument)
-        return "done"
+        return "done", []
     ensure_daemon(paths)
     with tempfile.TemporaryDirectory() as directory:
         try:
@@ -191,7 +195,10 @@ def main():
     parser.add_argument("--no-stand-ins", action="store_true", default=is_behind_mock())
     parser.add_argument("items", nargs="*", default=all_items())
     parser.add_argument("--verbose", action="store_true", help="print each chapter's transcript")
+    parser.add_argument("--shard", type=shard, default="1/1", help="run the Ith of N shares")
+    parser.add_argument("--listed-skips", action="store_true", help=f"fail on skips not in {LIST}")
     args = parser.parse_args()
+    number, count = args.shard
     if args.verbose:
         LOG.addHandler(logging.StreamHandler())
         LOG.setLevel(logging.INFO)
@@ -203,10 +210,13 @@ def main():
     print_row(["---"] * len(columns))
     failures = earlier_pulls = earlier_bytes = 0
     with temporary_lab() as paths:
-        for item in expand(args.items):
+        for item in expand(args.items)[number - 1 :: count]:
             start = time.monotonic()
             try:
-                result = run_item(item, paths, args.no_stand_ins)
+                result, skips = run_item(item, paths, args.no_stand_ins)
+                if args.listed_skips:
+                    unlisted = [skip for skip in skips if not is_listed(ROOT, item, skip)]
+                    assert not unlisted, f"{LIST} does not explain these skips: {unlisted}"
             except Exception:  # noqa: BLE001  # the other items still run
                 print(f"{item}: {traceback.format_exc()[-8000:]}", file=sys.stderr, flush=True)
                 result, failures = "FAILED", failures + 1

@@ -1,14 +1,14 @@
-"""The tiers divide the tests without losing any, and a run reports skips and retries."""
+"""The tiers, shards and resumed runs lose no test, and a run reports skips, retries and costs."""
 
-import shutil
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
 
-from tests import tiers
+from tests import durations, skips, tiers
 
+ROOT = Path(__file__).resolve().parents[2]
 MODULE = """
 import pathlib, pytest
 def test_plain(): pass
@@ -27,56 +27,119 @@ def test_flaky():
     marker.touch()
     assert ran_before
 """
+SKIPPING = """
+import pytest
+def test_listed(): pytest.skip("no IPsec")
+def test_other_message(): pytest.skip("no Helm")
+@pytest.mark.skip(reason="no IPsec")
+def test_unlisted(): pass
+@pytest.mark.xfail
+def test_known_failure(): assert False
+"""
+DETACHING = """
+import subprocess, sys
+def test_daemon():
+    daemon = "import os, time\\nif not os.fork():\\n  while time.process_time() < 0.5: pass"
+    subprocess.run([sys.executable, "-c", daemon], capture_output=True)
+"""
+FILES = {
+    "pytest.ini": "[pytest]\nmarkers =\n quick\n long\n slow\n",
+    "tests/tiers.toml": 'quick = ["unit"]\nslow = ["unit/test_costly.py"]',
+    "tests/skips.toml": '[[skip]]\ntests = "test_(listed|other)"\nmessage = "IPsec"\nreason = "r"',
+    "tests/durations.tsv": "\t".join(durations.COLUMNS),
+    "tests/unit/test_unit.py": MODULE,
+    "tests/unit/test_costly.py": "def test_plain(): pass",
+    "tests/wire/test_wire.py": MODULE,
+}
 
 
 @pytest.fixture
 def project(tmp_path: Path) -> Path:
-    for directory in ("unit", "wire"):
-        (tmp_path / directory).mkdir()
-        (tmp_path / directory / f"test_{directory}.py").write_text(MODULE)
-    (tmp_path / "wire" / "test_flaky.py").write_text(FLAKY)
-    (tmp_path / "pytest.ini").write_text("[pytest]\nmarkers =\n quick\n slow\n")
-    shutil.copy(tiers.__file__, tmp_path / "conftest.py")
+    for name, text in FILES.items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(text)
     return tmp_path
 
 
 def run_pytest(project: Path, *args: str) -> list[str]:
-    command = [sys.executable, "-m", "pytest", "-q", "-rp", *args]
-    environment = {"PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+    command = [sys.executable, "-m", "pytest", "-q", "-rpfE", *args]
+    environment = {
+        "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1",
+        "PYTEST_PLUGINS": "xdist.plugin,tests.tiers,tests.durations,tests.scheduling,tests.skips",
+        "PYTHONPATH": str(ROOT),
+    }
     process = subprocess.run(
         command, cwd=project, env=environment, capture_output=True, text=True, check=False
     )
+    assert process.returncode in (0, 1), process.stdout + process.stderr
     return process.stdout.splitlines()
 
 
-def passed(lines: list[str]) -> set[str]:
-    return {line.partition("/test_")[2] for line in lines if line.startswith("PASSED")}
+def listed(lines: list[str], *outcomes: str) -> set[str]:
+    return {line.split()[1].partition("/test_")[2] for line in lines if line.startswith(outcomes)}
 
 
-def test_the_two_tiers_run_every_test_once_and_a_retry_names_the_flaky_one(project: Path) -> None:
-    assert passed(run_pytest(project, "--tier", "quick")) == {
-        "unit.py::test_plain",
-        "unit.py::test_quick",
-        "wire.py::test_quick",
+def passed(project: Path, *args: str) -> set[str]:
+    return listed(run_pytest(project, *args), "PASSED")
+
+
+def test_the_three_tiers_run_every_test_once(project: Path) -> None:
+    assert {tier: passed(project, "--tier", tier) for tier in tiers.TIERS} == {
+        "quick": {"unit.py::test_plain", "unit.py::test_quick", "wire.py::test_quick"},
+        "long": {"unit.py::test_long", "wire.py::test_long", "wire.py::test_plain"},
+        "slow": {"unit.py::test_slow", "wire.py::test_slow", "costly.py::test_plain"},
     }
-    assert passed(run_pytest(project, "--tier", "long")) == {
-        "unit.py::test_long",
-        "wire.py::test_long",
-        "wire.py::test_plain",
+
+
+def test_the_list_of_tiers_names_only_existing_paths() -> None:
+    assert [path for path in tiers.listed_tiers(ROOT) if not path.exists()] == []
+
+
+def test_a_retry_names_the_flaky_test(project: Path) -> None:
+    (project / "tests/test_flaky.py").write_text(FLAKY)
+    run_pytest(project)
+    lines = run_pytest(project, "--retry", "--last-failed")
+    assert "FLAKY (a bug: passed only when retried): tests/test_flaky.py::test_flaky" in lines
+    assert lines[-1] == "Skipped: nothing."
+
+
+def test_shards_run_every_test_once(project: Path) -> None:
+    first, second = passed(project, "--shard=1/2"), passed(project, "--shard=2/2")
+    assert (len(first), len(second), len(first | second)) == (5, 4, 9)
+
+
+def test_a_resumed_run_repeats_only_the_file_that_was_interrupted(project: Path) -> None:
+    run_pytest(project, "--journal=journal", "--deselect=tests/wire/test_wire.py::test_slow")
+    names = ("plain", "quick", "long", "slow")
+    assert passed(project, "--journal=journal") == {f"wire.py::test_{name}" for name in names}
+
+
+def test_a_skip_fails_unless_it_is_listed(project: Path) -> None:
+    (project / "tests/test_skip.py").write_text(SKIPPING)
+    (project / "tests/test_module.py").write_text("import pytest; pytest.importorskip('absent')")
+    lines = run_pytest(project, "--listed-skips", "--continue-on-collection-errors")
+    assert listed(lines, "FAILED", "ERROR") == {
+        "module.py",
+        "skip.py::test_other_message",
+        "skip.py::test_unlisted",
     }
-    assert run_pytest(project, "--retry", "--last-failed")[-2:] == [
-        "FLAKY (a bug: passed only when retried): wire/test_flaky.py::test_flaky",
-        "Skipped: nothing.",
-    ]
+
+
+def test_a_file_is_charged_with_the_work_of_a_detached_daemon(project: Path) -> None:
+    (project / "tests/test_daemon.py").write_text(DETACHING)
+    run_pytest(project, "-n2", "--dist=loadfile", "--tier=long", "--record-durations")
+    rows = {row["file"]: row for row in durations.read_table(project)}
+    assert rows["tests/wire/test_wire.py"]["tests"] == "2"
+    assert float(rows["tests/test_daemon.py"]["cpu_s"]) >= 0.4  # it counts its own half second
 
 
 def test_skips_are_summarized_by_reason() -> None:
-    skips = [
+    skipped = [
         ("tests/unit/host/test_a.py::test_a", "Skipped: no node\nmore"),
         ("tests/wire/test_b.py::test_b[a/b]", "Skipped: needs root"),
         ("tests/escape/test_c.py", "Skipped: needs root"),
     ]
-    assert tiers.summarize_skips(skips) == [
+    assert skips.summarize_skips(skipped) == [
         "Skipped 3 (`pytest -rs` lists them):",
         "    2 in tests/escape, tests/wire: needs root",
         "    1 in tests/unit: no node",

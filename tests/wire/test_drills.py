@@ -33,7 +33,7 @@ from labkit.practice.drills.model import Goal
 from labkit.practice.drills.runner import Runner
 from labkit.tutor.progress import TOPICS
 from labkit.tutor.review import cards
-from tests.rotation import SEED
+from tests.seed import SEED
 
 from .conftest import Lab, private_lab
 from .drill_connections import CONNECTION_FAULTS, assert_is_diagnosed
@@ -49,7 +49,7 @@ from .drill_fakes import (
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.busybox]
 
-TIERS = {"loopback-bind": pytest.mark.quick, "volume-name": pytest.mark.long}
+TIERS = {"loopback-bind": pytest.mark.long, "volume-name": pytest.mark.long}
 
 
 @pytest.fixture(scope="module")

@@ -21,7 +21,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.rotation import SEED
+from tests.seed import SEED
 from tests.wire.conftest import Lab, private_lab
 
 VICTIMS = ("daemon", "shim", "init", "anchor")

@@ -80,7 +80,7 @@ def remove_cleanly() -> None:
     assert (result.kept, result.failed) == ([], [])
 
 
-@pytest.mark.quick
+@pytest.mark.long
 def test_an_owner_removes_everything_that_it_created_on_an_engine() -> None:
     before = engine_state()
     chapter("docker network create front")
@@ -104,7 +104,7 @@ def test_an_owner_removes_everything_that_it_created_on_an_engine() -> None:
     assert ownership.entries(CHAPTER) == []
 
 
-@pytest.mark.quick
+@pytest.mark.long
 def test_the_learners_objects_survive_under_a_chapters_names_and_labels() -> None:
     chapter("docker build -t base -", "FROM busybox\nENV A=1\n")
     chapter("docker create --name shop -v thesis:/a busybox")
@@ -277,7 +277,7 @@ def test_a_cluster_and_a_namespace_go_only_if_they_hold_nothing_of_the_learners(
     lab_api("DELETE", "/v1/kube")
 
 
-@pytest.mark.quick
+@pytest.mark.long
 @pytest.mark.id_range
 def test_a_volumes_data_goes_to_the_trash_unless_the_learner_removes_it(capsys) -> None:
     trash("empty", "--force")
@@ -301,7 +301,7 @@ def test_a_volumes_data_goes_to_the_trash_unless_the_learner_removes_it(capsys) 
     learner(f"docker volume rm orders-restored {' '.join(volumes)}")
 
 
-@pytest.mark.quick
+@pytest.mark.long
 def test_a_node_is_kept_if_it_holds_the_learners_work_or_cannot_be_inspected(monkeypatch) -> None:
     trash("empty", "--force")
     lab_api("POST", "/v1/nodes", {"names": ["alpha", "beta"]}, CHAPTER)
@@ -330,7 +330,7 @@ def unavailable(*_: object) -> None:
     raise Unavailable("it does not answer")
 
 
-@pytest.mark.quick
+@pytest.mark.long
 def test_a_cluster_is_kept_for_an_object_in_kube_system_and_while_it_is_down(monkeypatch) -> None:
     lab_api("POST", "/v1/kube", {"nodes": 1}, CHAPTER)
     chapter("kubectl cordon kube-1")

@@ -12,7 +12,6 @@ import sysconfig
 import pytest
 
 from labkit.base.polling import wait_until
-from tests.rotation import in_turn
 
 from .conftest import ROOT
 from .pod_kit import HOME, lab_for_pods, need_built_kernel, pod
@@ -192,7 +191,7 @@ def built(lab, tmp_path_factory):
 
 @pytest.mark.slow
 @pytest.mark.timeout(1800)
-@pytest.mark.parametrize("path", in_turn(CHAPTERS), ids=lambda path: path.stem)
+@pytest.mark.parametrize("path", CHAPTERS, ids=lambda path: path.stem)
 def test_a_chapter_runs_in_a_pod_that_installed_the_lab(lab, built, path):
     if path.stem == "24-control-plane":
         pytest.skip("the pod has no etcd and kube-apiserver")
