@@ -1,5 +1,7 @@
 """The names by which the network, clients and the grader know the lab's package index."""
 
+from labkit.base.address_ranges import PACKAGE_INDEX
+
 __all__ = [
     "ADDRESS",
     "CACHE_PACKAGES_LABEL",
@@ -11,7 +13,7 @@ __all__ = [
     "RELAY_VARIABLE",
 ]
 
-ADDRESS = "198.19.255.31"
+ADDRESS = str(PACKAGE_INDEX.network_address)
 """On each lab host's loopback interface, in a range that the internet does not route (RFC 2544)."""
 
 PYPI_SERVERS = ("pypi.org", "files.pythonhosted.org")

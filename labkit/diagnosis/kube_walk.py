@@ -5,6 +5,7 @@ from __future__ import annotations
 import ipaddress
 from dataclasses import dataclass, replace
 
+from labkit.base.address_ranges import PODS, SERVICES
 from labkit.base.types import Json
 from labkit.cluster.kube.ingress.manifests import SERVICE as INGRESS_SERVICE
 from labkit.cluster.kube.network_policy import KIND as POLICIES
@@ -37,7 +38,6 @@ from labkit.kubeapi.gateway_api import GATEWAY_NAME_LABEL
 
 _LOCALHOST = "localhost is this Pod itself, and "
 _NODES = "kubectl get nodes"
-_LAB_RANGES = tuple(map(ipaddress.ip_network, ("10.96.0.0/12", "10.244.0.0/16")))
 
 
 def walk_from_pod(cluster: Cluster, pod: Json, to: Destination) -> Diagnosis:
@@ -220,7 +220,7 @@ class Walk:
         check_listener(result, server, [address], to, lead)
 
     def _unassigned(self, result: Diagnosis, address: str, lead: str) -> None:
-        is_inside = any(ipaddress.ip_address(address) in subnet for subnet in _LAB_RANGES)
+        is_inside = any(ipaddress.ip_address(address) in subnet for subnet in (SERVICES, PODS))
         known = [row["address"] for row in self.cluster.nodes.rows.values()]
         known += [service["spec"].get("clusterIP") for service in self.cluster.all("services")]
         if address in known:

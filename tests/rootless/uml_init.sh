@@ -53,11 +53,11 @@ hostname laptop
 echo "127.0.1.1 laptop" >>/etc/hosts
 ip link set lo up
 if [ -e /sys/class/net/vec0 ]; then
-    ip address add 10.0.2.100/24 dev vec0
+    ip address add 198.19.128.100/24 dev vec0
     ip link set vec0 up
-    ip route add default via 10.0.2.2
+    ip route add default via 198.19.128.2
     rm -f /etc/resolv.conf
-    echo "nameserver 10.0.2.3" >/etc/resolv.conf
+    echo "nameserver 198.19.128.3" >/etc/resolv.conf
 fi
 
 status=0

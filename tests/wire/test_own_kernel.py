@@ -19,7 +19,9 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from labkit import isolation
+from labkit.base.address_ranges import userspace_subnet
 from labkit.base.errors import Unsupported
+from labkit.host.network.machine_routes import machine_routes
 from tests.wire.conftest import ROOT, private_lab
 from tests.wire.pod_kit import need_built_kernel, need_kernel
 
@@ -111,7 +113,7 @@ def test_a_port_that_is_taken_on_the_machine_is_refused(lab):
 
 def test_the_machines_loopback_is_unreachable(lab):
     with serving() as port:
-        for address in ("127.0.0.1", "10.0.2.2"):
+        for address in ("127.0.0.1", str(userspace_subnet(machine_routes())[2])):
             result = lab.docker(
                 "run", "--rm", "--network", "host", "busybox", "nc", "-w", "5", address, str(port),
                 given="GET / HTTP/1.0\r\n\r\n",

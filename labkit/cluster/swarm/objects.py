@@ -16,6 +16,7 @@ from enum import IntEnum
 from functools import lru_cache
 from typing import Any, ClassVar, TypeAlias
 
+from labkit.base.address_ranges import OVERLAY_POOL
 from labkit.base.types import Json
 from labkit.cluster.swarm.states import TaskState
 
@@ -211,7 +212,7 @@ class Cluster:
     unlock_key: str = ""
     generation: int = 1
     """A counter of forced new clusters, after which revisions may be reused."""
-    address_pool: tuple[str, ...] = ("10.0.0.0/8",)
+    address_pool: tuple[str, ...] = (str(OVERLAY_POOL),)
     subnet_size: int = 24
     data_path_port: int = 4789
     created_at: float = 0.0

@@ -9,9 +9,10 @@ from __future__ import annotations
 
 import ipaddress
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
+from labkit.base.address_ranges import OVERLAY_POOL, RESERVED, least_routed
 from labkit.base.errors import Conflict, Forbidden, Unsupported
 from labkit.base.types import Json
 from labkit.cluster.control import Object, View, Write
@@ -38,6 +39,7 @@ __all__ = [
     "published",
     "release_addresses",
     "remove_network",
+    "subnet_from_pools",
     "task_networks",
     "with_virtual_ips",
 ]
@@ -50,9 +52,6 @@ _FIRST_VNI = 4097
 MTU = 1450
 """The MTU left by VXLAN in an Ethernet frame."""
 MTU_OPTION = "com.docker.network.driver.mtu"
-_AVOIDED = (ipaddress.IPv4Network("10.96.0.0/12"), ipaddress.IPv4Network("10.244.0.0/16"),
-            ipaddress.IPv4Network("10.128.0.0/12"))  # fmt: skip
-"""The ranges that a Kubernetes cluster in the same lab uses."""
 
 Address = ipaddress.IPv4Address
 
@@ -61,10 +60,15 @@ Address = ipaddress.IPv4Address
 
 
 def create_network(
-    view: View, identifier: str, body: Json, now: float, secret: str = ""
+    view: View,
+    identifier: str,
+    body: Json,
+    now: float,
+    secret: str = "",
+    routes: Sequence[ipaddress.IPv4Network] = (),
 ) -> list[Write]:
     """Return the writes that create an overlay with a unique subnet and VNI, encrypted if `secret`
-    is set.
+    is set. A subnet from the pool avoids the machine's `routes`.
     """
     name = str(body.get("Name") or "")
     check_name(name)
@@ -100,7 +104,7 @@ def create_network(
     subnet = (
         _requested_subnet(config, taken, others)
         if config.get("Subnet")
-        else _free_subnet(view, taken)
+        else _free_subnet(view, taken, routes)
     )
     try:
         gateway = ipaddress.IPv4Address(config.get("Gateway") or next(subnet.hosts()))
@@ -144,16 +148,37 @@ def _requested_subnet(
     return subnet
 
 
-def _free_subnet(view: View, taken: list[ipaddress.IPv4Network]) -> ipaddress.IPv4Network:
+def _free_subnet(
+    view: View, taken: list[ipaddress.IPv4Network], routes: Sequence[ipaddress.IPv4Network]
+) -> ipaddress.IPv4Network:
     cluster = cluster_of(view)
-    pools, size = (cluster.address_pool, cluster.subnet_size) if cluster else (("10.0.0.0/8",), 24)
-    for pool in pools:
-        for subnet in ipaddress.IPv4Network(pool).subnets(new_prefix=size):
-            # The first subnet of Docker's pool is reserved for the routing mesh.
-            is_mesh = subnet.network_address == ipaddress.IPv4Network(pool).network_address
-            if not is_mesh and not any(subnet.overlaps(other) for other in (*taken, *_AVOIDED)):
-                return subnet
-    raise precondition("no subnet is left in the default address pool")
+    pools, size = [OVERLAY_POOL], 24
+    if cluster:
+        pools, size = list(map(ipaddress.IPv4Network, cluster.address_pool)), cluster.subnet_size
+    # The first subnet of Docker's pool is reserved for the routing mesh.
+    firsts = [next(pool.subnets(new_prefix=size)) for pool in pools]
+    return subnet_from_pools(pools, size, [*firsts, *taken], routes)
+
+
+def subnet_from_pools(
+    pools: Sequence[ipaddress.IPv4Network],
+    size: int,
+    taken: Sequence[ipaddress.IPv4Network],
+    routes: Sequence[ipaddress.IPv4Network],
+) -> ipaddress.IPv4Network:
+    """Return the first subnet that is not taken, if possible apart from `routes` and RESERVED.
+
+    Docker ignores routes here. An overlay's bridge is in the lab host's own namespace, though,
+    where it would hide a home network such as 10.0.0.0/24 from every container.
+    """
+    # A route that covers all pools decides nothing, and would make the search try every subnet.
+    avoided = [other for other in (*RESERVED, *routes) if not all(map(other.supernet_of, pools))]
+    subnets = (subnet for pool in pools for subnet in pool.subnets(new_prefix=size))
+    free = (subnet for subnet in subnets if not any(map(subnet.overlaps, taken)))
+    subnet = least_routed(free, avoided)
+    if subnet is None:
+        raise precondition("no subnet is left in the default address pool")
+    return subnet
 
 
 def remove_network(view: View, found: Object) -> list[Write]:

@@ -72,8 +72,9 @@ def prepare_machine(paths: LabPaths, mode: str) -> Machine:
         # Examine the machine first: in the user namespace this process is uid 0 and looks like
         # root.
         from labkit.host.isolation.outbound import start_outbound
+        from labkit.host.network.machine_routes import machine_routes
 
-        outbound = start_outbound(paths, DEFAULT_NODE, host.anchor_pid)
+        outbound = start_outbound(paths, DEFAULT_NODE, host.anchor_pid, machine_routes())
         others = (
             finding for finding in examine(paths, capabilities) if finding.name != outbound.name
         )

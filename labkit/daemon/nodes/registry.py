@@ -79,6 +79,7 @@ class Nodes:
         except (OSError, ValueError, TypeError, KeyError) as error:
             raise Conflict(f"cannot read {self._file}: {error}") from None
         self.all = {record.name: self._make(record) for record in records}
+        await self._make_room()
         await _gather_all(
             self._restore(node, resumes) for node in self.all.values() if node.name not in dead
         )
@@ -97,6 +98,12 @@ class Nodes:
 
     def _make(self, record: NodeRecord) -> Node:
         return Node(self._paths, record, self._probe, self.underlay, self._commons)
+
+    async def _make_room(self) -> None:
+        if self.underlay is not None and self.all:
+            nodes = self.all.values()
+            connected = [node.namespaces.net for node in nodes if node.namespaces is not None]
+            await self.underlay.make_room(max(node.record.number for node in nodes), connected)
 
     async def close(self) -> None:
         """Release all nodes. Real nodes keep running, and the next daemon restores them."""
@@ -165,6 +172,7 @@ class Nodes:
                     created.append(node)
                     if not hollow:
                         await asyncio.to_thread(node.file_system.create)
+                await self._make_room()
                 await _gather_all(node.start() for node in created)
                 await self._share(new_names, mounts)
             except BaseException:

@@ -19,6 +19,7 @@ import sys
 import termios
 import time
 import tty
+from ipaddress import IPv4Network
 from pathlib import Path
 from typing import Any
 
@@ -87,8 +88,9 @@ def _boot_and_run() -> None:
     for directory in boot_config.get("writable", ()):
         mount_hostfs(directory, directory)
     mounts.find_modules(run)
-    if slirp.configure_network():
-        mounts.use_resolver(slirp.RESOLVER, run)
+    subnet = IPv4Network(boot_config["subnet"])
+    if slirp.configure_network(subnet, boot_config["routes"]):
+        mounts.use_resolver(slirp.resolver_of(subnet), run)
     listener = socket.socket(socket.AF_UNIX)
     listener.bind(str(socket_path))
     listener.listen()

@@ -11,23 +11,28 @@ import ipaddress
 import os
 import shutil
 import subprocess
+from collections.abc import Iterable
 from pathlib import Path
 
+from labkit.base.address_ranges import userspace_subnet
 from labkit.base.polling import wait_until
 from labkit.base.syscalls import loopback_up
 from labkit.base.unpacked_packages import LAUNCHERS, UNPACKED
 from labkit.host.network.netlink import rtnetlink
 from labkit.host.network.netlink.sockets import NetlinkSocket
 
-__all__ = ["RESOLVER", "configure_network", "device", "start"]
+__all__ = ["RESOLVER", "configure_network", "device", "resolver_of", "start"]
 
 _DEVICE = "vec0"
-_ADDRESS, _GATEWAY, RESOLVER = "10.0.2.100/24", "10.0.2.2", "10.0.2.3"
-"""The addresses that slirp4netns provides; its name server forwards to the host's."""
+_GATEWAY, _RESOLVER, _GUEST = 2, 3, 100
+"""The host numbers that slirp4netns uses in its subnet; its name server forwards to the host's."""
+_SUBNET = userspace_subnet()
+RESOLVER = str(_SUBNET[_RESOLVER])
+"""The name server in the default subnet."""
 _READY_S = 10.0
 
 
-def start(door: Path) -> bool:
+def start(door: Path, subnet: ipaddress.IPv4Network = _SUBNET) -> bool:
     """Start slirp4netns on the socket `door`; it exits with this process.
 
     Returns False if it is not installed or does not start.
@@ -41,7 +46,7 @@ def start(door: Path) -> bool:
     exit_fd, _ = os.pipe2(os.O_CLOEXEC)
     flags = ["--target-type=bess", "--disable-host-loopback", f"--exit-fd={exit_fd}"]
     process = subprocess.Popen(
-        [program, *flags, str(door)],
+        [program, *flags, f"--cidr={subnet}", str(door)],
         stdin=subprocess.DEVNULL,
         stdout=subprocess.DEVNULL,
         stderr=subprocess.DEVNULL,
@@ -63,8 +68,16 @@ def device(door: Path) -> str:
     return f"{_DEVICE}:transport=bess,dst={door},depth=128"
 
 
-def configure_network() -> bool:
-    """Bring up the network in the UML kernel; return whether it has outbound access."""
+def resolver_of(subnet: ipaddress.IPv4Network) -> str:
+    """Return the address of the name server that slirp4netns provides in a subnet."""
+    return str(subnet[_RESOLVER])
+
+
+def configure_network(subnet: ipaddress.IPv4Network = _SUBNET, routes: Iterable[str] = ()) -> bool:
+    """Bring up the network in the UML kernel; return whether it has outbound access.
+
+    The host's `routes` are repeated here, where the lab looks for the networks to avoid.
+    """
     loopback_up()
     Path("/proc/sys/net/ipv4/ip_forward").write_text("1")
     index = rtnetlink.index_of(_DEVICE)
@@ -73,9 +86,11 @@ def configure_network() -> bool:
     with NetlinkSocket() as netlink:
         netlink.send(
             [
-                rtnetlink.add_address(index, _ADDRESS),
+                rtnetlink.add_address(index, f"{subnet[_GUEST]}/{subnet.prefixlen}"),
                 rtnetlink.set_link(index, up=True),
-                rtnetlink.add_route("0.0.0.0/0", gateway=ipaddress.ip_address(_GATEWAY)),
+                rtnetlink.add_route("0.0.0.0/0", gateway=subnet[_GATEWAY]),
             ]
         )
+        for route in routes:
+            netlink.send([rtnetlink.add_route(route, gateway=subnet[_GATEWAY], metric=1)])
     return True

@@ -20,6 +20,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from labkit.base.address_ranges import userspace_subnet
 from labkit.base.errors import LabkitError, SystemFailure, Unsupported
 from labkit.base.lab_state import ASKED, DISK
 from labkit.base.paths import LabPaths
@@ -35,6 +36,7 @@ from labkit.daemon.uml.process import kill, spawn
 from labkit.daemon.uml.relay import Relay
 from labkit.daemon.uml.ring_buffer import MEMORY_BYTES, RingTransport, write_boot_config
 from labkit.daemon.uml.watchdog import Watchdog
+from labkit.host.network.machine_routes import machine_routes
 
 if TYPE_CHECKING:
     from labkit.daemon.common.machine import Machine
@@ -272,14 +274,17 @@ def start(
         cleanup.callback(os.close, memory)
         os.ftruncate(memory, MEMORY_BYTES)
         shared = mmap.mmap(memory, MEMORY_BYTES)
-        has_outbound = slirp.start(paths.run / _NETWORK_SOCKET)
+        routes = [route for route in machine_routes() if not route.is_global]
+        subnet = userspace_subnet(routes)
+        has_outbound = slirp.start(paths.run / _NETWORK_SOCKET, subnet)
         missing_json = json.dumps(
             [*missing, *_missing_features(directory, has_outbound=has_outbound)]
         )
         boot_config = _boot_config(
             paths, work, {kernel_selection.INSIDE: reason, kernel_selection.MISSING: missing_json}
         )
-        write_boot_config(shared, json.dumps(boot_config).encode())
+        network = {"subnet": str(subnet), "routes": list(map(str, routes))}
+        write_boot_config(shared, json.dumps({**boot_config, **network}).encode())
         ours, theirs = socket.socketpair()
         ours.setblocking(False)
         devices = [slirp.device(_NETWORK_SOCKET)] if has_outbound else []

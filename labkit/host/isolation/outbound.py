@@ -16,8 +16,10 @@ import signal
 import subprocess
 import time
 from collections.abc import Sequence
+from ipaddress import IPv4Network
 from pathlib import Path
 
+from labkit.base.address_ranges import userspace_subnet
 from labkit.base.paths import LabPaths
 from labkit.base.polling import wait_until
 from labkit.base.syscalls import pidfd_open, pidfd_send_signal
@@ -30,26 +32,23 @@ TOOLS = ("pasta", "slirp4netns")
 """The supported programs, in order of preference."""
 _READY_TIMEOUT_S, _EXIT_TIMEOUT_S, _ROUTE_REMOVAL_TIMEOUT_S = 10.0, 15.0, 1.0
 _DEFAULT_ROUTE = "00000000"
+_FORMAT = 1
+"""The record's format. A program recorded without one has addresses that overlays use too."""
 
 
 def _record_path(paths: LabPaths, node: str) -> Path:
     return paths.host_data(node).parent / "outbound.json"
 
 
-def _commands(tool: str, program: str, anchor: int, user: int, net: int) -> list[list[str]]:
+def _commands(
+    tool: str, program: str, anchor: int, user: int, net: int, subnet: IPv4Network
+) -> list[list[str]]:
     """Return the command lines to try, in order. `user` and `net` are namespace descriptors."""
     if tool == "pasta":
         # Forward no ports, and do not map the gateway address to the machine's loopback.
         no_forwarding_flags = [arg for flag in ("-t", "-u", "-T", "-U") for arg in (flag, "none")]
         # By default pasta assigns the machine's address, which would make the machine unreachable.
-        address_flags = [
-            "--address",
-            "198.18.255.254",
-            "--netmask",
-            "30",
-            "--gateway",
-            "198.18.255.253",
-        ]
+        address_flags = [f"--address={subnet[2]}", "--netmask=30", f"--gateway={subnet[1]}"]
         argv = [
             program,
             "--config-net",
@@ -69,7 +68,7 @@ def _commands(tool: str, program: str, anchor: int, user: int, net: int) -> list
         return [[*argv, "--runas=0", "--ns-ifname=tap0", "--netns-only", netns]]
     # A large MTU raises throughput (slirp4netns(1)). Without the last flag, containers could reach
     # the machine's loopback services at the gateway address.
-    flags = ["--configure", "--mtu=65520", "--disable-host-loopback"]
+    flags = ["--configure", f"--cidr={subnet}", "--mtu=65520", "--disable-host-loopback"]
     return [[program, *flags, str(anchor), "tap0"]]
 
 
@@ -81,13 +80,18 @@ def _has_route(anchor: int) -> bool:
     return any(line.split()[1:2] == [_DEFAULT_ROUTE] for line in lines)
 
 
-def start_outbound(paths: LabPaths, node: str, anchor: int) -> Finding:
+def start_outbound(
+    paths: LabPaths, node: str, anchor: int, routes: Sequence[IPv4Network] = ()
+) -> Finding:
     """Start outbound networking for a lab host that has no default route, and return the outcome.
 
     Call this as the ordinary user, before entering the lab's user namespace. It never raises,
-    because the lab is usable without external network access.
+    because the lab is usable without external network access. The link's addresses avoid `routes`.
     """
     name = "outbound network"
+    record = read_process_record(_record_path(paths, node))
+    if record is not None and "format" not in record:
+        stop_outbound(paths, node)
     if _has_route(anchor):
         return Finding(name, True, "already configured")
     meaning = "containers can reach the lab but not external networks"
@@ -106,7 +110,7 @@ def start_outbound(paths: LabPaths, node: str, anchor: int) -> Finding:
             if program is None:
                 continue
             error_message = ""
-            for argv in _commands(tool, program, anchor, user, net):
+            for argv in _commands(tool, program, anchor, user, net, userspace_subnet(routes)):
                 error_message = _start_tool(argv, paths, node, anchor, (user, net))
                 if not error_message:
                     return Finding(name, True, f"through {tool}")
@@ -139,7 +143,9 @@ def _start_tool(
     else:
         with contextlib.suppress(OSError):
             tool = Path(argv[0]).name
-            write_process_record(_record_path(paths, node), process.pid, tool=tool, anchor=anchor)
+            write_process_record(
+                _record_path(paths, node), process.pid, tool=tool, anchor=anchor, format=_FORMAT
+            )
         # The process outlives this one; any wait for children may reap it.
         process.returncode = 0
         return ""
@@ -154,7 +160,9 @@ def _start_tool(
 def running_outbound(paths: LabPaths, node: str, anchor: int) -> str:
     """Return the name of the tool that provides the lab host's outbound network, or ""."""
     record = read_process_record(_record_path(paths, node))
-    return str(record.get("tool", "")) if record is not None and _has_route(anchor) else ""
+    if record is None or "format" not in record or not _has_route(anchor):
+        return ""
+    return str(record.get("tool", ""))
 
 
 def stop_outbound(paths: LabPaths, node: str) -> None:

@@ -9,10 +9,11 @@ reused.
 from __future__ import annotations
 
 import ipaddress
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from labkit.base.address_ranges import BRIDGE_POOLS, least_routed
 from labkit.base.errors import Forbidden, InvalidParameter, SystemFailure
 from labkit.host.network.netlink.sockets import Address
 
@@ -29,11 +30,7 @@ __all__ = [
 
 Subnet = ipaddress.IPv4Network | ipaddress.IPv6Network
 
-DEFAULT_POOLS: tuple[ipaddress.IPv4Network, ...] = (
-    *(ipaddress.IPv4Network(f"172.{second}.0.0/16") for second in range(17, 32)),
-    *ipaddress.IPv4Network("192.168.0.0/16").subnets(new_prefix=20),
-)
-"""Docker's predefined pools, in the order in which they are tried."""
+DEFAULT_POOLS = BRIDGE_POOLS
 
 
 @dataclass(slots=True)
@@ -138,12 +135,16 @@ def choose_subnet(
     used: Iterable[Subnet],
     avoid: Iterable[Subnet] = (),
     pools: Iterable[ipaddress.IPv4Network] = DEFAULT_POOLS,
+    routes: Sequence[ipaddress.IPv4Network] = (),
 ) -> ipaddress.IPv4Network:
-    """Return the first free subnet in `pools`. Raises SystemFailure if all are in use."""
+    """Return the first free subnet in `pools`, apart from `routes` if that is possible.
+
+    Raises SystemFailure if all are in use.
+    """
     taken = [*used, *avoid]
-    for pool in pools:
-        if _overlaps(pool, taken) is None:
-            return pool
+    subnet = least_routed((pool for pool in pools if _overlaps(pool, taken) is None), routes)
+    if subnet is not None:
+        return subnet
     raise SystemFailure(
         "all predefined address pools have been fully subnetted",
         hint="remove unused networks with `docker network prune`, or specify a --subnet",

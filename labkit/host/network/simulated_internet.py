@@ -16,6 +16,7 @@ from collections.abc import Sequence
 from email.utils import formatdate
 from functools import partial
 
+from labkit.base.address_ranges import SIMULATED_INTERNET
 from labkit.base.package_index import ADDRESS, PUBLIC_SERVERS
 from labkit.host.network.bridge_driver import BridgeDriver
 from labkit.host.network.dns import wire
@@ -38,7 +39,7 @@ NAMES: dict[str, str] = {
 """The simulated host names, with addresses that they once really had."""
 
 _RESOLVERS = ("8.8.8.8", "8.8.4.4", "1.1.1.1", "1.0.0.1")
-_HOST_ADDRESS, _GATEWAY = "198.19.255.2/30", "198.19.255.1"
+_HOST_ADDRESS, _GATEWAY = f"{SIMULATED_INTERNET[2]}/30", str(SIMULATED_INTERNET[1])
 _PAGE = """<!doctype html><title>{name} (simulated)</title>
 <h1>{name}</h1><p>This is not the real {name}: labkit simulates an outside here, because this lab
 has no network (or was started with --offline).</p>

@@ -1,7 +1,7 @@
 """The uplink of a lab host: a veth pair to the machine, and one masquerade rule there.
 
-The pair connects the lab host's `eth0` to `lk-INSTANCE` on the machine, using a /30 from the range
-reserved for benchmarks (RFC 2544). Outbound traffic is masqueraded by a per-lab nftables table on
+The pair connects the lab host's `eth0` to `lk-INSTANCE` on the machine, using a /30 from
+`address_ranges.MACHINE_LINKS`. Outbound traffic is masqueraded by a per-lab nftables table on
 the machine, which matches only these two addresses and is removed with the lab. Nothing else on the
 machine is changed, except for the routes of `route_into_lab`, which go with the pair.
 
@@ -20,11 +20,13 @@ import struct
 from dataclasses import dataclass
 from functools import partial
 
+from labkit.base.address_ranges import machine_link
 from labkit.base.errors import LabkitError
 from labkit.host.network.bridge_driver import BridgeDriver
 from labkit.host.network.firewall import nft
 from labkit.host.network.firewall.nft import expr
 from labkit.host.network.firewall.nft_text import read_rules
+from labkit.host.network.machine_routes import machine_routes
 from labkit.host.network.netlink import rtnetlink
 from labkit.host.network.netlink.sockets import (
     Message,
@@ -151,8 +153,8 @@ def _final_refusal(family: str, table: str, chain: str) -> str:
     return "drop" if actions == {"immediate"} and rules[-1].text.endswith("drop") else ""
 
 
-def _machine_routes() -> list[tuple[str, ipaddress.IPv4Network]]:
-    """Return the interface and destination of the machine's routes, except for default routes."""
+def _main_routes() -> list[tuple[str, ipaddress.IPv4Network]]:
+    """Return the interface and destination of the main table's routes, except default routes."""
     routes = []
     with contextlib.suppress(OSError), open("/proc/net/route", encoding="ascii") as file:
         for line in file.readlines()[1:]:
@@ -181,17 +183,10 @@ class Uplink:
         """The reason why outbound traffic is blocked despite a default route, or ""."""
 
     def _subnet(self) -> ipaddress.IPv4Network:
-        """Return a /30 of 198.18.0.0/15 to which the machine has no route yet."""
-        used = [subnet for _, subnet in _machine_routes()]
-        # A /15 holds 2**15 such subnets. Starting at a hash gives a lab the same one each time.
+        """Return a /30 to which the machine has no route yet."""
+        # Starting at a hash gives a lab the same one each time.
         start = int(hashlib.sha256(self.instance.encode()).hexdigest()[:8], 16)
-        for offset in range(1 << 15):
-            number = (start + offset) % (1 << 15)
-            subnet = ipaddress.IPv4Network((int(ipaddress.IPv4Address("198.18.0.0")) + number * 4,
-                                            30))  # fmt: skip
-            if not any(subnet.overlaps(other) for other in used):
-                return subnet
-        return ipaddress.IPv4Network("198.18.0.0/30")
+        return machine_link(machine_routes(), start)
 
     async def check_forwarding(self) -> str:
         """Return why the machine would block the lab's traffic, or "", and store it in
@@ -267,7 +262,7 @@ class Uplink:
         index = rtnetlink.index_of(self.interface)
         if self.machine_address is None or not index:
             return "the lab has no link to this machine"
-        for interface, subnet in _machine_routes():
+        for interface, subnet in _main_routes():
             if address in subnet and interface != self.interface:
                 if interface.startswith(_INTERFACE_PREFIX):
                     return "it leads to a node of another lab on this machine"

@@ -9,6 +9,7 @@ import ipaddress
 from collections.abc import Iterable, Mapping
 from typing import ClassVar
 
+from labkit.base.address_ranges import LOAD_BALANCERS
 from labkit.base.types import Json
 from labkit.cluster.control import Object, Outcome, Update, View, Write
 from labkit.cluster.control.controller import Event
@@ -27,7 +28,7 @@ __all__ = [
 ]
 
 
-LOAD_BALANCER_POOL = ipaddress.IPv4Network("192.168.111.0/24")
+LOAD_BALANCER_POOL = LOAD_BALANCERS
 """The last part of the node network, which no node uses (see the underlay network)."""
 
 

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import Any, ClassVar
 
+from labkit.base.address_ranges import HOLLOW_PODS
 from labkit.base.types import Json
 from labkit.cluster.control import Object, Outcome, Update, View, Write
 from labkit.cluster.control.view import IndexOf
@@ -36,7 +37,6 @@ _UNCACHEABLE_FIELDS = ("initContainers", "ephemeralContainers", "readinessGates"
 _STATUS_CACHE_MAX = 64
 WORK_S = 1.0
 """The time after which a pod with restartPolicy Never or OnFailure completes."""
-_RANGE = ipaddress.ip_network("10.128.0.0/12")
 
 
 def on_node(pod: Json) -> Iterable[str]:
@@ -48,7 +48,7 @@ def on_node(pod: Json) -> Iterable[str]:
 def hollow_node(name: str, number: int, now: str, version: str) -> dict[str, Any]:
     """Build a hollow Node object that is Ready from the start."""
     amounts = {"cpu": "32", "memory": "256Gi", "ephemeral-storage": "1Ti", "pods": "110"}
-    first = int(_RANGE.network_address) + (number << 8)
+    first = int(HOLLOW_PODS.network_address) + (number << 8)
     times = {"lastHeartbeatTime": now, "lastTransitionTime": now}
     labels = {
         "kubernetes.io/arch": "amd64",

@@ -17,7 +17,6 @@ Reports go through the registry directly: a pod needs several writes before it r
 from __future__ import annotations
 
 import asyncio
-import ipaddress
 import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial
@@ -26,6 +25,7 @@ from typing import Any
 import orjson
 from aiohttp import web
 
+from labkit.base.address_ranges import PODS
 from labkit.base.errors import Forbidden, NotFound
 from labkit.base.types import Json
 from labkit.cluster.control import Update, Write
@@ -57,7 +57,7 @@ from labkit.kubeapi.timestamps import micro_stamp
 __all__ = ["CLUSTER_CIDR", "KUBELET_STATUS_FIELDS", "KubeletEndpoints", "json_handler"]
 
 
-CLUSTER_CIDR = ipaddress.IPv4Network("10.244.0.0/16")
+CLUSTER_CIDR = PODS
 _LEASES = "leases.coordination.k8s.io/kube-node-lease"
 # The kubelet's default nodeLeaseDurationSeconds.
 _LEASE_S = 40

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from labkit.base.address_ranges import SERVICES
 from labkit.base.types import JsonDict
 from labkit.cluster.kube.controllers.node_lifecycle import GRACE_S
 from labkit.daemon.kube.kubelet.container_config import PAUSE
@@ -186,7 +187,7 @@ def _api_server_flags(address: str) -> dict[str, str]:
         "service-account-issuer": "https://kubernetes.default.svc.cluster.local",
         "service-account-key-file": f"{_PKI}/sa.pub",
         "service-account-signing-key-file": f"{_PKI}/sa.key",
-        "service-cluster-ip-range": "10.96.0.0/12",
+        "service-cluster-ip-range": str(SERVICES),
     }
 
 

@@ -21,6 +21,7 @@ from labkit.daemon.swarm.api.lookup import filter_objects, find, name_of
 from labkit.daemon.swarm.api.manager import Manager
 from labkit.host.engine.model.filters import matches_pattern, matches_prune_filters
 from labkit.host.engine.model.timestamps import format_time
+from labkit.host.network.machine_routes import machine_routes
 
 __all__ = ["ROUTES"]
 
@@ -103,7 +104,9 @@ async def create(call: Call[Manager]) -> web.Response:
     now = manager.swarm.now()
     identifier = object_id("network", body.get("Name"), now)
     await run_shielded(
-        manager.change(lambda: create_network(manager.view, identifier, body, now, secret))
+        manager.change(
+            lambda: create_network(manager.view, identifier, body, now, secret, machine_routes())
+        )
     )
     return json_response({"Id": identifier, "Warning": ""}, status=201)
 

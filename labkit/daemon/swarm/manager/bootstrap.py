@@ -5,18 +5,19 @@ from __future__ import annotations
 import ipaddress
 from typing import Any
 
+from labkit.base.address_ranges import OVERLAY_POOL
 from labkit.base.errors import InvalidParameter
 from labkit.base.types import Json
 from labkit.cluster.control import View, Write
 from labkit.cluster.control.controller import NEW
 from labkit.cluster.swarm.api.clusters import complete_swarm_spec
 from labkit.cluster.swarm.objects import EMPTY, Cluster, Node, key_of
-from labkit.cluster.swarm.overlays import create_network
+from labkit.cluster.swarm.overlays import create_network, subnet_from_pools
 from labkit.cluster.swarm.tasks import object_id
+from labkit.host.network.machine_routes import machine_routes
 
 __all__ = ["first_objects", "validate_init_request"]
 
-_POOL = "10.0.0.0/8"
 _SUBNET_SIZE = 24
 _DATA_PORT = 4789
 _AVAILABILITIES = ("active", "pause", "drain")
@@ -28,7 +29,7 @@ def validate_init_request(request: Json) -> dict[str, Any]:
     # Docker's limit: an overlay needs four addresses for itself, which is all of a /30.
     if type(size) is not int or not 1 <= size <= 29:
         raise InvalidParameter("invalid subnet size: it must be less than 29 and greater than 0")
-    pools = request.get("DefaultAddrPool") or [_POOL]
+    pools = request.get("DefaultAddrPool") or [str(OVERLAY_POOL)]
     for pool in pools:
         _check_pool(pool, size)
     port = request.get("DataPathPort") or _DATA_PORT
@@ -95,7 +96,7 @@ def first_objects(options: Json, trust: Json, now: float) -> list[Write]:
         updated_at=now,
     )
     pool = ipaddress.IPv4Network(cluster.address_pool[0])
-    mesh = next(pool.subnets(new_prefix=max(cluster.subnet_size, pool.prefixlen)))
+    mesh = subnet_from_pools([pool], max(cluster.subnet_size, pool.prefixlen), (), machine_routes())
     body = {
         "Name": "ingress",
         "Driver": "overlay",

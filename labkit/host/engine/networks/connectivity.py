@@ -15,9 +15,10 @@ import os
 import socket
 import time
 from collections.abc import Callable
-from ipaddress import ip_address, ip_network
+from ipaddress import ip_address
 from typing import TYPE_CHECKING
 
+from labkit.base.address_ranges import BRIDGE_POOLS, OVERLAY_POOL, RESERVED
 from labkit.base.errors import LabkitError
 from labkit.base.package_index import ADDRESS, PUBLIC_SERVERS, PYPI_SERVERS
 from labkit.base.tasks import supervise
@@ -29,8 +30,8 @@ from labkit.host.engine.networks.dns import (
 from labkit.host.image.registry.availability import offline_mode
 from labkit.host.network.dns import wire
 from labkit.host.network.dns_relay import address_response, start_relay
+from labkit.host.network.machine_routes import machine_routes
 from labkit.host.network.netlink.sockets import NetlinkError
-from labkit.host.network.overlay.underlay import SUBNET
 from labkit.host.network.proxy import MachineListener
 from labkit.host.network.uplink import Uplink, address_of_machine, has_default_route
 
@@ -48,8 +49,10 @@ _LOG = logging.getLogger("labkit.engine")
 _POLL_S = 2.0
 _PROBE_TIMEOUT_S = 2.0
 _PROBE_TTL_S = 15.0
-_LAB_RANGES = (ip_network("172.16.0.0/12"), SUBNET)
-"""The ranges of the lab's bridges, which hide the same addresses on the machine's network."""
+_FIRST_BRIDGES = BRIDGE_POOLS[0].supernet(new_prefix=12)
+_FIRST_OVERLAYS = next(OVERLAY_POOL.subnets(new_prefix=16))
+_LAB_RANGES = (_FIRST_BRIDGES, _FIRST_OVERLAYS, *RESERVED)
+"""The ranges in which a network of the lab may come to hide a server of the machine's network."""
 
 
 def _is_hidden(resolver: str) -> bool:
@@ -208,7 +211,7 @@ class ExternalConnectivity:
             lab_and_node = self._paths.lab, self._paths.node
             await asyncio.to_thread(stop_outbound, *lab_and_node)
             self.outbound = await asyncio.to_thread(
-                start_outbound, *lab_and_node, self._host.anchor_pid
+                start_outbound, *lab_and_node, self._host.anchor_pid, machine_routes()
             )
         await self._connect(offline=False)
 
@@ -307,7 +310,7 @@ class ExternalConnectivity:
         reason = uplink.problem
         await uplink.remove()
         outcome = await asyncio.to_thread(
-            start_outbound, self._paths.lab, self._paths.node, host.anchor_pid
+            start_outbound, self._paths.lab, self._paths.node, host.anchor_pid, machine_routes()
         )
         if outcome.ok:
             await uplink.open(is_way_out=False)

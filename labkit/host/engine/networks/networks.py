@@ -15,7 +15,8 @@ from collections.abc import Iterable, Mapping
 from shlex import quote
 from typing import TYPE_CHECKING, Any
 
-from labkit.base.errors import Conflict, Forbidden, SystemFailure
+from labkit.base.address_ranges import NODES, RESERVED
+from labkit.base.errors import Conflict, Forbidden, InvalidParameter, SystemFailure
 from labkit.base.ids import new_id, short_id
 from labkit.base.types import JsonDict
 from labkit.host.engine.core.events import EventLog
@@ -40,6 +41,7 @@ from labkit.host.network.ipam import (
     is_size_only,
     mac_for,
 )
+from labkit.host.network.machine_routes import machine_routes
 
 if TYPE_CHECKING:
     from labkit.host.engine.core.container_table import ContainerTable
@@ -83,10 +85,6 @@ def _is_without_address(network: Network, version: int) -> bool:
 
 
 _PRUNE_FILTERS = frozenset({"until", "label", "label!"})
-_RESERVED_SUBNETS: list[Subnet] = [ipaddress.IPv4Network("192.168.96.0/20")]
-"""Subnets that no default pool may overlap: simulated nodes use them, and the lab host may have a
-route to them.
-"""
 _DEFAULT_BRIDGE_OPTIONS = {
     "com.docker.network.bridge.default_bridge": "true",
     "com.docker.network.bridge.enable_icc": "true",
@@ -148,6 +146,26 @@ class Networks:
         """Return the address pools of daemon.json, or Docker's defaults."""
         return self._settings.subnets() or DEFAULT_POOLS
 
+    def _routes(self) -> list[ipaddress.IPv4Network]:
+        """Return the ranges that a new bridge should not hide from containers."""
+        return [*RESERVED, *machine_routes()] if self._plumbing is not None else []
+
+    def _free_subnet(self) -> ipaddress.IPv4Network:
+        return choose_subnet(
+            self._networks.subnets(), [NODES], self._default_pools(), self._routes()
+        )
+
+    def _free_subnet_like(self, requested: Subnet, network: Network) -> Subnet:
+        """Return a subnet for a request that gives only a size. Raises InvalidParameter."""
+        pools: list[Subnet] = list(self._default_pools())
+        if requested.version == 6:
+            pools = [choose_subnet_v6((), self._seed).supernet(new_prefix=48)]
+        taken = [*self._networks.subnets(), NODES, *(pool.subnet for pool in network.pools)]
+        try:
+            return choose_subnet_of_size(requested.prefixlen, [*taken, *self._routes()], pools)
+        except InvalidParameter:  # a VPN may route all pools
+            return choose_subnet_of_size(requested.prefixlen, taken, pools)
+
     async def _create_built_in(self) -> None:
         rows = []
         for name, driver in zip(BUILT_IN, ("bridge", "host", "null"), strict=True):
@@ -156,9 +174,7 @@ class Networks:
             network = Network(new_id(), name, driver, time.time_ns())
             if name == "bridge":
                 network.options = dict(_DEFAULT_BRIDGE_OPTIONS)
-                subnet = choose_subnet(
-                    self._networks.subnets(), _RESERVED_SUBNETS, self._default_pools()
-                )
+                subnet = self._free_subnet()
                 network.pools = [Pool(subnet, subnet.network_address + 1)]
             self._networks.add(network)
             rows.append(self._insert_statement(network))
@@ -246,11 +262,7 @@ class Networks:
         used = self._networks.subnets()
         for pool in network.pools:
             if is_size_only(pool.subnet) and not network.config_only:
-                candidates: Iterable[Subnet] = self._default_pools()
-                if pool.subnet.version == 6:
-                    candidates = [choose_subnet_v6((), self._seed).supernet(new_prefix=48)]
-                taken = [*used, *_RESERVED_SUBNETS, *(other.subnet for other in network.pools)]
-                pool.subnet = choose_subnet_of_size(pool.subnet.prefixlen, taken, candidates)
+                pool.subnet = self._free_subnet_like(pool.subnet, network)
             for other in used:
                 if other.version == pool.subnet.version and pool.subnet.overlaps(other):
                     holder = next(
@@ -265,9 +277,7 @@ class Networks:
         if network.config_only:
             return
         if network.enable_ipv4 and network.pool(4) is None:
-            network.pools.insert(
-                0, Pool(choose_subnet(used, _RESERVED_SUBNETS, self._default_pools()), None)
-            )
+            network.pools.insert(0, Pool(self._free_subnet(), None))
         if network.enable_ipv6 and network.pool(6) is None:
             seed = self._seed
             network.pools.append(Pool(choose_subnet_v6(used, seed), None))

@@ -23,6 +23,7 @@ from labkit.host.network.netlink.sockets import (
     NetlinkSocket,
     attribute,
     nested,
+    parse_attributes,
     parse_link,
 )
 
@@ -40,6 +41,7 @@ __all__ = [
     "disable_port",
     "index_of",
     "list_links",
+    "list_routes",
     "mac_bytes",
     "set_link",
 ]
@@ -329,6 +331,18 @@ def list_links(handle: NetlinkSocket) -> list[Link]:
     """Return every interface in the socket's namespace."""
     request = Message(RTM_GETLINK, 0, _link(), "list interfaces")
     return [parse_link(body) for kind, body in handle.dump(request) if kind == RTM_NEWLINK]
+
+
+def list_routes(handle: NetlinkSocket) -> list[ipaddress.IPv4Network]:
+    """Return the destinations of the IPv4 unicast routes in all tables of a socket's namespace."""
+    request = Message(RTM_GETROUTE, 0, _ROUTE.pack(socket.AF_INET, *[0] * 8), "list routes")
+    destinations = []
+    for _, body in handle.dump(request):
+        family, prefix_length, *_, route_type, _ = _ROUTE.unpack_from(body)
+        if family == socket.AF_INET and route_type == 1:  # RTN_UNICAST
+            address = parse_attributes(body, _ROUTE.size).get(1, bytes(4))  # RTA_DST
+            destinations.append(ipaddress.IPv4Network((address, prefix_length)))
+    return destinations
 
 
 def index_of(name: str) -> int:

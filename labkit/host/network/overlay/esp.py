@@ -23,9 +23,10 @@ import socket
 import struct
 import sys
 from collections.abc import Iterable
-from ipaddress import IPv4Address, IPv4Network
+from ipaddress import IPv4Address
 from typing import Any, NamedTuple
 
+from labkit.base.address_ranges import TUNNELS
 from labkit.host.network.firewall import nft
 from labkit.host.network.firewall.nft import expr
 from labkit.host.network.namespaces import enter
@@ -59,7 +60,7 @@ _WINDOW = 1024
 _BURST = 64
 _INBOUND_MAX = 4096
 TABLE = ("inet", "labkit-sealed")
-SEALED = IPv4Network("198.18.0.0/16")
+SEALED = TUNNELS
 _NAME = f"\0labkit-{DEVICE}"
 _HANDOVER_TIMEOUT_S = 10.0
 # linux/if_tun.h

@@ -1,9 +1,12 @@
 """The network between simulated nodes: one bridge on the lab's default host, a veth pair per node.
 
     default host                       node-1                    node-2
-      underlay0 192.168.99.1/20          eth0 192.168.99.101/20    eth0 192.168.99.102/20
+      underlay0 192.168.99.1/24          eth0 192.168.99.101/24    eth0 192.168.99.102/24
         ├── nd1 ───────────────────────────┘                         │
         └── nd2 ─────────────────────────────────────────────────────┘
+
+Only the load balancers' range is routed over it too. The rest of SUBNET is popular with home
+routers and tutorials, and is left to them until the lab has more than 154 nodes.
 
 Traffic between nodes crosses it as real packets. Partitions and loss are rules on the receiving
 node, in table `inet labkit-chaos`, which students can list (`nft list ruleset`). Delays are
@@ -15,9 +18,11 @@ from __future__ import annotations
 import errno
 import ipaddress
 import struct
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
+from functools import partial
 
+from labkit.base.address_ranges import FIRST_NODES, LOAD_BALANCERS, NODES
 from labkit.base.errors import Unsupported
 from labkit.host.network.firewall import nft
 from labkit.host.network.firewall.nft import expr
@@ -38,10 +43,9 @@ from labkit.host.network.netlink.sockets import Message, NetlinkError, NetlinkSo
 
 __all__ = ["BRIDGE", "GATEWAY", "INTERFACE", "SUBNET", "PacketLoss", "Underlay", "address_of"]
 
-SUBNET = ipaddress.IPv4Network("192.168.96.0/20")
-"""A subnet for about 4,000 nodes. docker-machine's hosts also start at 192.168.99.100."""
-GATEWAY = ipaddress.IPv4Address("192.168.99.1")
-_FIRST = ipaddress.IPv4Address("192.168.99.100")
+SUBNET = NODES
+GATEWAY = FIRST_NODES[1]
+_FIRST = FIRST_NODES[100]
 BRIDGE = "underlay0"
 INTERFACE = "eth0"
 _TABLE = ("inet", "labkit-chaos")
@@ -65,12 +69,19 @@ def address_of(number: int) -> ipaddress.IPv4Address:
     return ipaddress.IPv4Address(address)
 
 
-def _ensure_bridge() -> None:
+def _ensure_bridge(routed: ipaddress.IPv4Network) -> None:
     with NetlinkSocket() as sock:
         names = {link.name for link in list_links(sock)}
         if BRIDGE not in names:
             sock.send([add_bridge(BRIDGE, mtu=_MTU)])
-        sock.send([add_address(index_of(BRIDGE), f"{GATEWAY}/{SUBNET.prefixlen}")])
+        sock.send([add_address(index_of(BRIDGE), f"{GATEWAY}/{FIRST_NODES.prefixlen}")])
+    _route_over(BRIDGE, routed)
+
+
+def _route_over(interface: str, routed: ipaddress.IPv4Network) -> None:
+    if index := index_of(interface):
+        with NetlinkSocket() as sock:
+            sock.send([add_route(str(routed), index=index)])
 
 
 def _port(number: int) -> str:
@@ -83,6 +94,7 @@ class Underlay:
     def __init__(self, home: int, worker: NamespaceWorker | None = None) -> None:
         self._bridge_namespace = home
         self._worker = worker or NamespaceWorker()
+        self._routed = LOAD_BALANCERS
 
     def close(self) -> None:
         """Stop the worker. The veth pairs and the bridge remain."""
@@ -90,7 +102,16 @@ class Underlay:
 
     async def open(self) -> None:
         """Create the bridge if it is missing. Raises NetlinkError."""
-        await self._worker.run(self._bridge_namespace, _ensure_bridge)
+        await self._worker.run(self._bridge_namespace, partial(_ensure_bridge, self._routed))
+
+    async def make_room(self, highest_number: int, nodes: Iterable[int]) -> None:
+        """Route all of SUBNET if a node's number needs it, also on the connected `nodes`."""
+        if self._routed == SUBNET or _FIRST + highest_number < FIRST_NODES.broadcast_address:
+            return
+        self._routed = SUBNET
+        await self._worker.run(self._bridge_namespace, partial(_route_over, BRIDGE, SUBNET))
+        for node in nodes:
+            await self._worker.run(node, partial(_route_over, INTERFACE, SUBNET))
 
     async def plug(self, number: int, node: int) -> ipaddress.IPv4Address:
         """Connect a node (a descriptor of its namespace) and return its address.
@@ -98,6 +119,7 @@ class Underlay:
         An existing veth pair is kept. Raises NetlinkError, which names the rejected request.
         """
         address = address_of(number)
+        subnet = FIRST_NODES if address in FIRST_NODES else SUBNET
 
         def cable() -> None:
             with NetlinkSocket() as sock:
@@ -124,8 +146,9 @@ class Underlay:
                 sock.send(
                     [
                         set_link(index_of("lo"), up=True),
-                        add_address(index, f"{address}/{SUBNET.prefixlen}"),
+                        add_address(index, f"{address}/{subnet.prefixlen}"),
                         set_link(index, up=True),
+                        add_route(str(self._routed), index=index),
                         add_route("0.0.0.0/0", gateway=GATEWAY, index=index, metric=1000),
                     ]
                 )

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from ipaddress import IPv4Address, IPv4Network
+from ipaddress import IPv4Address
 from typing import Any
 
+from labkit.base.address_ranges import SERVICES
 from labkit.base.types import JsonDict
 from labkit.cluster.kube.apiserver.validation.services import is_externally_accessible
 from labkit.kubeapi.errors import Cause, invalid
@@ -14,7 +15,7 @@ from labkit.world.interfaces import Rng
 __all__ = ["NODE_PORTS", "SERVICE_CIDR", "allocate_service", "drop_stale_node_ports"]
 
 
-SERVICE_CIDR = IPv4Network("10.96.0.0/12")
+SERVICE_CIDR = SERVICES
 NODE_PORTS = range(30000, 32768)
 _RESERVED = 256
 """The number of addresses kept for Services that request a fixed one, such as DNS."""
