@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import socket
 import subprocess
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
@@ -61,7 +62,7 @@ async def lab(lab_paths: LabPaths, network_image_store: Path) -> AsyncIterator[N
         await opened.close()
         stop_anchor(lab_paths)
         opened.close_namespaces()
-    assert f"lk-{lab_paths.instance}" not in os.listdir("/sys/class/net")
+    assert f"lk-{lab_paths.instance}" not in dict(socket.if_nameindex()).values()
     after = set(os.listdir("/proc/self/fd"))
     assert len(after) <= len(before) + 1
 

@@ -6,6 +6,7 @@ import asyncio
 import ipaddress
 import os
 import shutil
+import socket
 import subprocess
 import threading
 from http.server import BaseHTTPRequestHandler, HTTPServer
@@ -70,7 +71,7 @@ async def test_the_uplink_reaches_the_machine_and_is_removed_cleanly(lab: Networ
     uplink = Uplink(lab.engine.plumbing, lab.paths.instance)
     await uplink.open()
     try:
-        assert uplink.interface in os.listdir("/sys/class/net")
+        assert uplink.interface in dict(socket.if_nameindex()).values()
         await lab.start("web")
         assert await lab.reaches_soon("web", str(uplink.machine_address))
         await uplink.open()  # the next daemon
@@ -81,7 +82,7 @@ async def test_the_uplink_reaches_the_machine_and_is_removed_cleanly(lab: Networ
     finally:
         await uplink.remove()
         await uplink.remove()
-    assert uplink.interface not in os.listdir("/sys/class/net")
+    assert uplink.interface not in dict(socket.if_nameindex()).values()
 
 
 @pytest.mark.parametrize("policy", ["drop", "accept"])
