@@ -134,14 +134,14 @@ def run_real_kubectl(program: str, argv: Sequence[str]) -> int:
     import subprocess
 
     from labkit.commands.advice.typed_line import read_line
-    from labkit.commands.kubectl.commands import GLOBAL, command_tree
+    from labkit.commands.kubectl.commands import GLOBAL, command_tree, normalize_args
     from labkit.commands.kubectl.suggestions import hint_for_error
 
     try:
         resume_lesson()
     except LabkitError as error:
         return print_error(error, "labkit")
-    line = read_line(command_tree(), "", argv, GLOBAL)
+    line = read_line(command_tree(), "", normalize_args(argv), GLOBAL)
     is_session = any(map(line.flags.get, ("stdin", "follow", "watch", "watch-only")))
     if is_session or not line.flags.values or line.verb in ("edit", "port-forward", "proxy"):
         signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # Python ignores it, and exec keeps that

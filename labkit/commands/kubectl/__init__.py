@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import importlib
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from itertools import pairwise
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -16,7 +17,7 @@ from labkit.base.errors import CommandError, LabkitError
 from labkit.base.sanitize import for_terminal
 from labkit.commands.grammar.flags import FlagError, FlagHelp, Flags, parse_flags
 from labkit.commands.grammar.tree import Command, help_text
-from labkit.commands.kubectl.commands import GLOBAL, command_tree, find_command
+from labkit.commands.kubectl.commands import GLOBAL, command_tree, find_command, normalize_args
 from labkit.commands.kubectl.real_client import hint_for_flag
 
 if TYPE_CHECKING:
@@ -24,15 +25,6 @@ if TYPE_CHECKING:
     from labkit.commands.surface import Surface
 
 __all__ = ["command_tree", "main", "needs_terminal"]
-
-# Flags whose value may be omitted, with the value that the bare flag stands for.
-_BARE = {
-    "--cascade": "background",
-    "--dry-run": "client",
-    "--validate": "strict",
-}
-
-_WITH_SUBCOMMANDS = frozenset({"apply", "auth", "config", "create", "rollout", "set", "top"})
 
 
 def main(
@@ -83,10 +75,9 @@ _INTERACTIVE_COMMANDS = frozenset({"attach", "debug", "exec", "run"})
 
 def needs_terminal(words: Sequence[str]) -> bool:
     """Return whether a command line is interactive, such as `exec -it` or `run -it`."""
-    rest = list(words)
+    rest = normalize_args(words)
     rest = rest[: rest.index("--")] if "--" in rest else rest
     try:
-        _, rest = parse_flags(GLOBAL, _with_command_first(rest), interspersed=False)
         path, command, operands = find_command(rest)
         if not isinstance(command, Command) or path not in _INTERACTIVE_COMMANDS:
             return False
@@ -108,42 +99,10 @@ def _merge_template_into_output(flags: Flags) -> None:
         flags.values["output"] = f"{flags['output'] or 'go-template'}={flags['template']}"
 
 
-def _with_command_first(tokens: list[str]) -> list[str]:
-    """Move the flags before a command, as in `-f x.yaml apply`, behind it.
-
-    As in kubectl, every flag there has a value unless it is a global switch.
-    """
-    switches = {"-h", "--help", *(f"--{flag.long}" for flag in GLOBAL if flag.is_switch)}
-    index = 0
-    while index < len(tokens) and tokens[index].startswith("-"):
-        flag = tokens[index]
-        is_complete = flag in switches or "=" in flag or (len(flag) > 2 and flag[1] != "-")
-        index += 1 if is_complete else 2
-    if not index:
-        return tokens
-    path, command, operands = find_command(_with_subcommand_first(tokens[index:]))
-    if not isinstance(command, Command):
-        return tokens
-    return [*path.split(), *tokens[:index], *operands]
-
-
 def _flag_error(path: str, error: FlagError) -> CommandError:
     command = f"kubectl {path}".strip()
     message = f"error: {error}\nSee '{command} --help' for usage."
     return CommandError(message, hint=hint_for_flag(path, str(error)))
-
-
-def _with_subcommand_first(tokens: list[str]) -> list[str]:
-    """Move a flag that splits a command's path, as in `create -n shop secret`, to the end."""
-    for index, token in enumerate(tokens[1:3], 1):
-        if tokens[0] not in _WITH_SUBCOMMANDS:
-            break
-        spelling = token.partition("=")[0] if token.startswith("--") else token[:2]
-        for flag in (flag for flag in GLOBAL if spelling in (f"--{flag.long}", f"-{flag.short}")):
-            end = index + (2 if token == spelling and not flag.is_switch else 1)
-            if end < len(tokens) and not tokens[end].startswith("-"):
-                return [*tokens[:index], *tokens[end:], *tokens[index:end]]
-    return tokens
 
 
 def _without_token(argv: Sequence[str]) -> Iterator[str]:
@@ -162,14 +121,13 @@ def _main(
     from labkit.commands.kubectl.dry_run import DryRun, parse_dry_run
 
     columns = surface.help_columns
-    tokens = list(argv)
+    tokens = normalize_args(argv)
     after: list[str] | None = None
     if "--" in tokens:
         separator = tokens.index("--")
         tokens, after = tokens[:separator], tokens[separator + 1 :]
-    tokens = [f"{word}={_BARE[word]}" if word in _BARE else word for word in tokens]
     try:
-        _, rest = parse_flags(GLOBAL, _with_command_first(tokens), interspersed=False)
+        _, rest = parse_flags(GLOBAL, tokens, interspersed=False)
     except FlagHelp:
         surface.out(help_text(command_tree(), "", None, columns))
         return 0
@@ -179,7 +137,7 @@ def _main(
         path, topic, _ = find_command(rest[1:])
         surface.out(help_text(command_tree(), path, topic, columns))
         return 0
-    path, command, operands = find_command(_with_subcommand_first(rest))
+    path, command, operands = find_command(rest)
     if command is None:
         from labkit.commands.kubectl.plugins import find_plugin, run_plugin
 
@@ -187,6 +145,8 @@ def _main(
             return run_plugin(plugin_argv, surface, paths)
         raise CommandError(f'error: unknown command "{rest[0]}" for "kubectl"')
     if not isinstance(command, Command):
+        with suppress(FlagError, FlagHelp):
+            _, operands = parse_flags(GLOBAL, operands, interspersed=False)
         if operands and {"-h", "--help"}.isdisjoint(operands):
             names = ", ".join(name for name, _ in command_tree().children(path))
             raise CommandError(

@@ -13,9 +13,12 @@ from labkit.commands.grammar.flags import read_table
 from labkit.commands.grammar.tree import Command, Group, Tree
 from labkit.commands.kubectl.options import OPTIONS
 
-__all__ = ["GLOBAL", "command_tree", "find_command"]
+__all__ = ["GLOBAL", "command_first", "command_tree", "find_command", "normalize_args"]
 
 GLOBAL = read_table(OPTIONS)
+
+_BARE = {"--cascade": "background", "--dry-run": "client", "--validate": "strict"}
+"""Flags whose value may be omitted, with the value that the bare flag stands for."""
 
 _NAMED_AFTER_COMMAND = (
     "annotate", "api-resources", "apply", "attach", "auth", "autoscale", "certificate",
@@ -104,3 +107,53 @@ def find_command(args: Sequence[str]) -> tuple[str, Command | Group | None, list
             if spelling in (command.path, *command.spellings):
                 return command.path, command, list(args[size:])
     return command_tree().find(args)
+
+
+def command_first(args: Sequence[str]) -> list[str]:
+    """Move a command's words before the flags that precede or split them."""
+    path: list[str] = []
+    rest = list(args)
+    while (index := _first_operand(path, rest)) is not None:
+        if not _is_command([*path, rest[index]]):
+            break
+        path.append(rest.pop(index))
+    return [*path, *rest]
+
+
+def normalize_args(args: Sequence[str]) -> list[str]:
+    """Return a command line with the command first, and with a value for each bare flag."""
+    end = args.index("--") if "--" in args else len(args)
+    own = [f"{arg}={_BARE[arg]}" if arg in _BARE else arg for arg in args[:end]]
+    return [*command_first(own), *args[end:]]
+
+
+def _is_command(path: Sequence[str]) -> bool:
+    if len(path) == 1:  # looking up a group would import every command
+        return path[0] in _MODULES
+    _, _, rest = find_command(path)
+    return not rest
+
+
+def _first_operand(path: Sequence[str], args: Sequence[str]) -> int | None:
+    """Return the index of the first argument that is neither a flag nor a flag's value.
+
+    As in kubectl, a flag has a value unless the command so far, `path`, knows it as a switch.
+    """
+    index = 0
+    while index < len(args) and args[index] != "--":
+        arg = args[index]
+        if not arg.startswith("-"):
+            return index
+        is_name_only = "=" not in arg and (arg.startswith("--") or len(arg) == 2)
+        index += 2 if is_name_only and not _is_switch(path, arg) else 1
+    return None
+
+
+def _is_switch(path: Sequence[str], arg: str) -> bool:
+    flags = list(GLOBAL)
+    for command in _declared_in(_MODULES[path[0]]) if path else ():
+        if command.path == " ".join(path):
+            flags += command.table
+    if arg in ("-h", "--help"):
+        return True
+    return any(flag.is_switch and arg in (f"--{flag.long}", f"-{flag.short}") for flag in flags)

@@ -10,8 +10,9 @@ from labkit.base.errors import LabkitError
 from labkit.client.kube import KubeClient
 from labkit.client.kubeconfig import read_context
 from labkit.commands.grammar.completion import Completion
+from labkit.commands.grammar.flags import Flag, FlagError, FlagHelp, parse_flags
 from labkit.commands.grammar.tree import Command
-from labkit.commands.kubectl.commands import GLOBAL, command_tree
+from labkit.commands.kubectl.commands import GLOBAL, command_first, command_tree
 from labkit.commands.kubectl.discovery import Kind, RestMapper
 
 if TYPE_CHECKING:
@@ -60,9 +61,9 @@ def _has_prefix(candidate: Completion, current: str) -> bool:
 def _candidates(
     args: Sequence[str], current: str, paths: LabPaths, clients: dict[Any, Any] | None
 ) -> Iterator[Completion]:
-    command, rest = _command(args)
+    command, rest = _command(command_first(args))
     if command is None:
-        prefix = " ".join(args)
+        prefix = " ".join(_operands(GLOBAL, args))
         if not prefix or prefix in command_tree().group_index:
             yield from (
                 Completion(*child[:1], "command", child[1])
@@ -91,9 +92,17 @@ def _candidates(
     if pending_flag == "namespace":
         yield from cluster.names(cluster.kinds.find("namespaces"))
     elif pending_flag == "container":
-        yield from cluster.containers(next((arg for arg in rest if arg[:1] != "-"), ""))
+        yield from cluster.containers(next(iter(_operands(table, rest[:-1])), ""))
     elif not pending_flag:
-        yield from cluster.operands(command.path, [arg for arg in rest if arg[:1] != "-"], current)
+        yield from cluster.operands(command.path, _operands(table, rest), current)
+
+
+def _operands(table: Sequence[Flag], args: Sequence[str]) -> list[str]:
+    """Return the arguments that are no flags, and if the flags are valid, not their values."""
+    try:
+        return parse_flags(table, args)[1]
+    except (FlagError, FlagHelp):
+        return [arg for arg in args if not arg.startswith("-")]
 
 
 def _children(path: str) -> Iterator[Completion]:

@@ -13,7 +13,7 @@ from labkit.commands.advice.manifests import explain_manifest, explain_unknown_f
 from labkit.commands.advice.pod_endings import explain_millibytes
 from labkit.commands.advice.typed_line import read_line
 from labkit.commands.kubectl.call import Call
-from labkit.commands.kubectl.commands import GLOBAL, command_tree
+from labkit.commands.kubectl.commands import GLOBAL, command_tree, normalize_args
 from labkit.commands.kubectl.openapi import fields_at
 
 __all__ = ["advise_on_kubectl", "hint_for_error", "hint_for_warnings", "report_error"]
@@ -57,7 +57,7 @@ def advise_on_kubectl(
     if is_advice_paused():
         return None
     explain = explain_error if has_failed else explain_output
-    return explain(read_line(command_tree(), text, argv, GLOBAL), error, kubectl)
+    return explain(read_line(command_tree(), text, normalize_args(argv), GLOBAL), error, kubectl)
 
 
 def report_error(call: Call, error: CommandError) -> None:

@@ -79,7 +79,7 @@ def show_remark(
 
 def _session_keys(words: Sequence[str], client: Client) -> bytes | None:
     """Return the detach keys if the command opens a terminal."""
-    if {"run", "exec", "attach", "start"}.isdisjoint(words[:4]):  # cheaper than parsing
+    if {"run", "exec", "attach", "start"}.isdisjoint(words):  # cheaper than parsing
         return None
     from labkit.commands.docker.interactive import detach_keys
 

@@ -161,8 +161,9 @@ def _waits_for_input(program: str, line: str) -> bool:
         return False
     if program == "kubectl":
         from labkit.commands.kubectl import needs_terminal
+        from labkit.commands.kubectl.commands import command_first
 
-        return needs_terminal(parsed.words) or parsed.words[:1] == ("edit",)
+        return needs_terminal(parsed.words) or command_first(parsed.words)[:1] == ["edit"]
     from labkit.commands.advice.typed_line import read_line
     from labkit.commands.docker import COMMANDS
 
