@@ -15,6 +15,7 @@ qdiscs on the sending node (netem.py); without kernel support they raise Unsuppo
 
 from __future__ import annotations
 
+import contextlib
 import errno
 import ipaddress
 import struct
@@ -23,7 +24,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from labkit.base.address_ranges import FIRST_NODES, LOAD_BALANCERS, NODES
-from labkit.base.errors import Unsupported
+from labkit.base.errors import LabkitError, Unsupported
 from labkit.host.network.firewall import nft
 from labkit.host.network.firewall.nft import expr
 from labkit.host.network.ipam import mac_for
@@ -49,6 +50,7 @@ _FIRST = FIRST_NODES[100]
 BRIDGE = "underlay0"
 INTERFACE = "eth0"
 _TABLE = ("inet", "labkit-chaos")
+_NAT_TABLE = ("ip", "labkit-nodes")
 _MTU = 1500
 
 
@@ -74,8 +76,30 @@ def _ensure_bridge(routed: ipaddress.IPv4Network) -> None:
         names = {link.name for link in list_links(sock)}
         if BRIDGE not in names:
             sock.send([add_bridge(BRIDGE, mtu=_MTU)])
+            _masquerade_nodes()
         sock.send([add_address(index_of(BRIDGE), f"{GATEWAY}/{FIRST_NODES.prefixlen}")])
     _route_over(BRIDGE, routed)
+
+
+def _masquerade_nodes() -> None:
+    """Give the nodes' outbound packets the lab host's address; nothing outside routes to theirs."""
+    dnat_status = struct.pack("=I", 1 << 5)  # IPS_DST_NAT: it goes to a published port instead
+    rule = [
+        expr.meta("iifname"), expr.cmp(nft.key(BRIDGE)),
+        expr.meta("oifname"), expr.cmp(nft.key(BRIDGE), differs=True),
+        expr.ct("status"), expr.bits(dnat_status), expr.cmp(bytes(4)),
+        expr.masquerade(),
+    ]  # fmt: skip
+    messages = [
+        nft.add_table(*_NAT_TABLE),
+        nft.delete_table(*_NAT_TABLE),
+        nft.add_table(*_NAT_TABLE),
+        nft.add_chain(*_NAT_TABLE, "postrouting", kind="nat", hook="postrouting", priority=100),
+        nft.add_rule(*_NAT_TABLE, "postrouting", rule),
+    ]
+    # Nodes reach each other without nftables, whose absence `labkit status` reports.
+    with contextlib.suppress(LabkitError, OSError), nft.open_socket() as sock:
+        nft.commit(sock, messages)
 
 
 def _route_over(interface: str, routed: ipaddress.IPv4Network) -> None:
