@@ -25,6 +25,7 @@ _DETAILS = "`%lab doctor` shows the details.\n"
 def machine_notice(status: Mapping[str, Any], findings: Sequence[Mapping[str, Any]]) -> str:
     """Return Markdown on what is missing, from /v1/status and /v1/doctor; "" if nothing is."""
     failed = [finding for finding in findings if not finding["ok"]]
+    failed = [finding for finding in failed if finding["name"] != "addresses"]  # stops no cell
     if status["mode"] == "hollow":
         title = "The lab cannot run containers here"
         causes = failed[:1] + [f for f in failed[1:] if f["name"] == "kernel of its own"]

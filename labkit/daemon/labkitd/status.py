@@ -195,6 +195,7 @@ async def doctor(
 
         findings = await asyncio.to_thread(examine, paths, machine.probe)
     if engine is not None and engine.plumbing is not None:
+        from labkit.daemon.labkitd.address_overlaps import examine_addresses
         from labkit.daemon.labkitd.connection_test import examine_connection
 
         connection = await examine_connection(engine)
@@ -203,7 +204,7 @@ async def doctor(
             findings = [outbound if old.name == outbound.name else old for old in findings]
         firewall = await asyncio.to_thread(_examine_firewall, engine.plumbing.rules_error)
         findings = [old for old in findings if old.name != firewall.name]
-        findings += [firewall, connection]
+        findings += [firewall, connection, *examine_addresses(engine)]
     lines = [_finding_json(finding) for finding in (*report.findings(), *findings)]
     lines += [_finding_json(finding) for finding in report.offer(machine.mode)]
     if machine.mode != "hollow":
