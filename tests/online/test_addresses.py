@@ -1,15 +1,21 @@
 """A lab on a machine whose own networks lie where the lab's would."""
 
 import json
+import os
 import re
+import select
 import shutil
+import signal
 import socket
 import subprocess
 
 import pytest
 
+from labkit.base.paths import LabPaths
+from labkit.base.syscalls import pidfd_open
 from labkit.host.isolation.outbound import TOOLS
 from tests.online.internet import GATEWAY, mock_internet
+from tests.rootless.as_user import link_programs
 
 pytestmark = [pytest.mark.root, pytest.mark.mounted_root, pytest.mark.busybox]
 
@@ -34,11 +40,29 @@ def assert_reaches(net, addresses, *command):
     net.labkit("docker", *command, "--rm", "busybox", "sh", "-exc", script)
 
 
-@pytest.mark.parametrize("forwards", [0, pytest.param(1, marks=pytest.mark.slow)])
-def test_the_lab_hides_no_network_of_the_machine(net, forwards):
-    if not forwards and not any(map(shutil.which, TOOLS)):
-        pytest.skip("neither pasta nor slirp4netns is installed")
-    net.run("sh", "-c", f"echo {forwards} > /proc/sys/net/ipv4/ip_forward")
+def replace_daemon(net):
+    pid = int(LabPaths(net.directory / "home", net.directory / "run").pid_file.read_text())
+    with open(pidfd_open(pid), "rb") as process:
+        os.kill(pid, signal.SIGKILL)
+        select.select([process], [], [])
+    net.labkit("up")
+
+
+def use_uplink(net, tool):
+    """Leave the lab no way out but this program."""
+    if not shutil.which(tool):
+        pytest.skip(f"{tool} is not installed")
+    net.env["PATH"] = str(link_programs(net.directory / "bin", without=set(TOOLS) - {tool}))
+    net.run("sh", "-c", "echo 0 > /proc/sys/net/ipv4/ip_forward")
+
+
+@pytest.mark.parametrize(
+    "uplink",
+    ["slirp4netns", *(pytest.param(name, marks=pytest.mark.slow) for name in ("pasta", "veth"))],
+)
+def test_the_lab_hides_no_network_of_the_machine(net, uplink):
+    if uplink in TOOLS:
+        use_uplink(net, uplink)
     for route in ("172.17.0.0/16", "10.0.0.0/24", "198.18.0.0/15 table 52"):
         net.run("ip", "route", "add", *route.split(), "via", GATEWAY)
     script = "".join(f"address add {address}/32 dev lo\n" for address in SERVERS).encode()
@@ -68,6 +92,20 @@ def test_stored_networks_keep_their_addresses_and_the_doctor_names_overlaps(net)
         "172.18.0.0/16 of network shop overlaps this machine's route to 172.18.0.0/15",
         "192.168.99.0/25 of network mine overlaps 192.168.99.0/24, which is for nodes",
     ]
+
+
+@pytest.mark.slow
+def test_a_new_daemon_replaces_only_the_uplink_of_an_earlier_release(net):
+    use_uplink(net, "slirp4netns")
+    net.labkit("up")
+    [path] = net.directory.glob("home/hosts/*/outbound.json")
+    record = json.loads(path.read_text())
+    replace_daemon(net)
+    assert json.loads(path.read_text()) == record
+    del record["format"]
+    path.write_text(json.dumps(record))
+    replace_daemon(net)
+    assert json.loads(path.read_text())["pid"] != record["pid"]
 
 
 @pytest.mark.slow

@@ -17,7 +17,7 @@ def test_a_kernel_that_is_denied_ptrace_reports_its_error(monkeypatch, tmp_path)
     monkeypatch.setenv("TMPDIR", str(tmp_path))
     monkeypatch.setattr("platform.machine", lambda: "x86_64")
     monkeypatch.setattr(kernel, "make_disk", lambda path: path.touch())
-    monkeypatch.setattr(slirp, "start", lambda door: False)
+    monkeypatch.setattr(slirp, "start", lambda *_: False)
     paths = LabPaths(tmp_path / "home", tmp_path / "run")
     for folder in (paths.home, paths.run):
         folder.mkdir()
