@@ -41,7 +41,8 @@ def assert_reaches(net, addresses, *command):
 
 
 def replace_daemon(net):
-    pid = int(LabPaths(net.directory / "home", net.directory / "run").pid_file.read_text())
+    pid_file = LabPaths(net.directory / "home", net.directory / "run").pid_file
+    pid = json.loads(pid_file.read_text())["pid"]
     with open(pidfd_open(pid), "rb") as process:
         os.kill(pid, signal.SIGKILL)
         select.select([process], [], [])
