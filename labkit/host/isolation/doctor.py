@@ -21,7 +21,7 @@ from labkit.host.isolation.capabilities import ALL_CAPABILITIES, names_from_mask
 from labkit.host.isolation.cgroups.delegation import delegated_service, delegation_fix
 from labkit.host.isolation.cgroups.layout import find_layout
 from labkit.host.isolation.findings import SETUP_FIX
-from labkit.host.isolation.idmap import has_subordinate_ids, subordinate_ranges
+from labkit.host.isolation.idmap import mapping_problem, root_mapping, subordinate_ranges
 from labkit.host.isolation.probe import Finding, Probe, effective_capabilities
 from labkit.host.isolation.probe import probe as run_probe
 
@@ -202,18 +202,20 @@ def _check_subordinate_ids(probe: Probe, paths: LabPaths) -> Iterable[Finding]:
     del paths
     if probe.mode != "rootless":
         return
-    helpers = all(shutil.which(f"new{kind}map") for kind in ("uid", "gid"))
-    ranges = subordinate_ranges("uid")
-    if has_subordinate_ids():
-        yield Finding("sub-ids", True, f"{sum(count for _, count in ranges)} ids")
+    cause = mapping_problem("uid") or mapping_problem("gid")
+    if not cause:
+        yield Finding("sub-ids", True, f"{sum(m.count for m in root_mapping('uid')[1:])} ids")
         return
-    cause = "no range in /etc/subuid and /etc/subgid" if helpers else "newuidmap is missing"
     fix = SETUP_FIX
     if not can_set_ids():
-        cause = "NoNewPrivileges is set, so newuidmap cannot work"
         fix = (
             "ask an administrator to turn off NoNewPrivileges for the service or container that "
             "runs the lab: docs/jupyterhub.md has a hub's settings"
+        )
+    elif shutil.which("newuidmap") and subordinate_ranges("uid") and subordinate_ranges("gid"):
+        fix = (
+            f"show that error to an administrator: {shutil.which('newuidmap')} and newgidmap must "
+            "be able to map your ranges in /etc/subuid and /etc/subgid"
         )
     yield Finding(
         "sub-ids",

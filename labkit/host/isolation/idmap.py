@@ -16,7 +16,6 @@ from pathlib import Path
 from typing import Literal
 
 from labkit.base.errors import SystemFailure
-from labkit.base.privileges import can_set_ids
 from labkit.host.isolation.shim_file import userns_path
 from labkit.host.isolation.spec import IdMapping
 
@@ -26,6 +25,7 @@ __all__ = [
     "granted_ranges",
     "has_subordinate_ids",
     "map_lines",
+    "mapping_problem",
     "root_mapping",
     "subordinate_ranges",
     "unmapped_user_namespace",
@@ -82,20 +82,39 @@ def root_mapping(kind: Kind) -> tuple[IdMapping, ...]:
 
     Subordinate IDs follow from 1 if they are granted and newuidmap or newgidmap can map them.
     """
-    own_id = os.getuid() if kind == "uid" else os.getgid()
-    maps = [IdMapping(0, own_id, 1)]
-    if shutil.which(f"new{kind}map") is None or not can_set_ids():
-        return tuple(maps)
-    inside = 1
+    maps = _granted_mapping(kind)
+    return maps[:1] if mapping_problem(kind) else maps
+
+
+def _granted_mapping(kind: Kind) -> tuple[IdMapping, ...]:
+    maps = [IdMapping(0, os.getuid() if kind == "uid" else os.getgid(), 1)]
     for first, count in subordinate_ranges(kind):
-        maps.append(IdMapping(inside, first, count))
-        inside += count
+        # The kernel refuses overlaps, which setting up both Podman and rootless Docker can leave.
+        if all(first + count <= m.outside or m.outside + m.count <= first for m in maps):
+            maps.append(IdMapping(maps[-1].inside + maps[-1].count, first, count))
     return tuple(maps)
+
+
+def mapping_problem(kind: Kind) -> str:
+    """Map this user's ranges in a temporary namespace, and return why that fails, or ""."""
+    if shutil.which(f"new{kind}map") is None:
+        return f"new{kind}map is missing"
+    maps = _granted_mapping(kind)
+    if len(maps) == 1:
+        return f"no range in /etc/sub{kind}"
+    try:
+        with _new_namespace(f"to try new{kind}map") as pid:
+            _write_map(pid, kind, maps)
+    except SystemFailure as error:
+        return error.message
+    except (OSError, subprocess.TimeoutExpired) as error:
+        return f"new{kind}map failed: {error}"
+    return ""
 
 
 def has_subordinate_ids() -> bool:
     """Return whether this user can map a range of user IDs and a range of group IDs."""
-    return len(root_mapping("uid")) > 1 and len(root_mapping("gid")) > 1
+    return not (mapping_problem("uid") or mapping_problem("gid"))
 
 
 def map_lines(maps: Sequence[IdMapping]) -> str:
