@@ -76,7 +76,7 @@ class _Loaded:
         """Fetch the images of a part at their locked versions."""
         from labkit.notebook.magics.course_images import fetch_images
 
-        fetch_images(names)
+        self.session.missing_images = fetch_images(names)
 
     def require_names(self, number: str, names: Mapping[str, Any]) -> None:
         """Free the names that a chapter needs. Raises Conflict if the learner uses one."""

@@ -52,10 +52,16 @@ def enter(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int
             surface.err(f"chapter {number}: the lab does not answer: {error.message}\n")
             surface.hint(error.hint or "%lab doctor")
             return 1
-        lines = [status.get("obstacle") or f"The lab is ready for chapter {number}."]
+        obstacle = status.get("obstacle")
+        if not obstacle and (missing := ", ".join(notebook.session.missing_images)):
+            obstacle = (
+                f"Chapter {number} starts without {missing}, so some of its cells will fail. "
+                "Run this cell again to retry."
+            )
+        lines = [obstacle or f"The lab is ready for chapter {number}."]
         is_offline = (status.get("images") or {}).get("source") == "stand-in"
         if is_offline and status["mode"] != "hollow":
-            subject = "The lab" if status.get("obstacle") else "It"
+            subject = "The lab" if obstacle else "It"
             lines[0] += (
                 f" {subject} is offline, so it builds substitutes (stand-ins) for the images."
             )

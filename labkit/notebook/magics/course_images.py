@@ -18,12 +18,13 @@ from labkit.notebook.magics.surface import NotebookSurface
 __all__ = ["fetch_images"]
 
 
-def fetch_images(names: Iterable[str]) -> None:
-    """Fetch the images that the selected engine lacks, and show the progress.
+def fetch_images(names: Iterable[str]) -> list[str]:
+    """Fetch the images that the selected engine lacks, and return those that failed.
 
     Raises LabkitError if the lab's download fails, because the next cell would get a stand-in.
     Other failures are only shown: most cells may not need that image, or any engine.
     """
+    failed = []
     # No chapter owns them, so that no cleanup makes the next chapter download them again.
     with ownership.acting_for(None), closing(Client.from_environment()) as engine:
         for name in names:
@@ -37,6 +38,10 @@ def fetch_images(names: Iterable[str]) -> None:
                     if engine.lab_node and not _is_offline(ensure_daemon()):
                         raise
                     surface.err(f"The image {name} was not fetched: {error.message}\n")
+                    if error.hint:
+                        surface.hint(error.hint)
+                    failed.append(name)
+    return failed
 
 
 def _fetch_into_lab(paths: LabPaths, name: str, surface: Surface) -> None:

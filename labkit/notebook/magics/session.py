@@ -34,6 +34,8 @@ class Session:
         """Connections to Kubernetes' API, kept from one `%kubectl` to the next."""
         self.controller: Running | None = None
         """The learner's controller, if one is running on the cluster."""
+        self.missing_images: list[str] = []
+        """The images that the latest start of a part could not fetch."""
 
     def ensure(self) -> LabPaths:
         """Start the daemon if necessary and return the lab's paths. Raises Unavailable."""

@@ -69,6 +69,8 @@ def _inherit(own: Path, directory: Path) -> None:
     if not (directory / "config.json").exists():  # later, it may hold the user's changes
         omitted = (*_MAY_HOLD_SECRETS, "currentContext")
         settings = {key: value for key, value in load_config().items() if key not in omitted}
+        if not shutil.which(f"docker-credential-{settings.get('credsStore')}"):
+            settings.pop("credsStore", None)  # Compose would refuse every pull
         replace_file(directory / "config.json", json.dumps(settings))
     for pattern in _LINKED:
         for target in own.glob(pattern):

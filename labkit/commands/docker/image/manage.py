@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -11,7 +10,7 @@ from labkit.base.ids import short_id
 from labkit.base.quantities import format_size
 from labkit.commands.docker.formatter.rows import ago
 from labkit.commands.docker.options.reference import parse_image_name, platform_query
-from labkit.commands.docker.registry.credentials import auth_header
+from labkit.commands.docker.registry.credentials import registry_login
 from labkit.commands.grammar.formatting import ListingFormat, ellipsis, filters_of, show
 from labkit.commands.progress import show_progress
 
@@ -65,10 +64,9 @@ def pull_image(
         "tag": tag or None,
         "platform": platform or None,
     }
-    messages: Iterable[Mapping[str, Any]] = client.stream(
-        "POST", "/images/create", query=query, headers=auth_header(name.domain)
-    )
-    show_progress(messages, surface, to_stderr=to_stderr, quiet=quiet)
+    with registry_login(name.domain) as headers:
+        messages = client.stream("POST", "/images/create", query=query, headers=headers)
+        show_progress(messages, surface, to_stderr=to_stderr, quiet=quiet)
 
 
 def pull(call: Call) -> None:
@@ -103,13 +101,11 @@ def push(call: Call) -> None:
     tag_name = None if call.flags["all-tags"] else name.tag or "latest"
     if tag_name and not name.tag and not call.flags["quiet"]:
         call.surface.out("Using default tag: latest\n")
-    messages = call.client.stream(
-        "POST",
-        f"/images/{name.name}/push",
-        query={"tag": tag_name, **platform_query(call.flags["platform"])},
-        headers=auth_header(name.domain),
-    )
-    show_progress(messages, call.surface, quiet=call.flags["quiet"])
+    path = f"/images/{name.name}/push"
+    query = {"tag": tag_name, **platform_query(call.flags["platform"])}
+    with registry_login(name.domain) as headers:
+        messages = call.client.stream("POST", path, query=query, headers=headers)
+        show_progress(messages, call.surface, quiet=call.flags["quiet"])
     if call.flags["quiet"]:
         call.surface.out(f"{name.name}:{tag_name}\n" if tag_name else f"{name.name}\n")
 

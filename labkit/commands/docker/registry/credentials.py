@@ -10,6 +10,7 @@ from __future__ import annotations
 import base64
 import binascii
 import json
+import re
 import subprocess
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
@@ -17,7 +18,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from labkit.base.errors import CommandError
+from labkit.base.errors import CommandError, LabkitError
 from labkit.base.stored_file import locked, replace_file
 from labkit.client.endpoint import docker_config_dir, load_config, read_config
 
@@ -36,6 +37,7 @@ __all__ = [
     "plaintext_store_path",
     "proxy_arguments",
     "registry_key",
+    "registry_login",
     "store",
     "write_config",
 ]
@@ -45,6 +47,7 @@ _TOKEN_USER = "<token>"  # noqa: S105 - the name under which helpers keep identi
 _MISSING = "credentials not found in native keychain"
 _PROXIES = ("httpProxy", "httpsProxy", "ftpProxy", "noProxy", "allProxy")
 _HELPER_S = 60.0
+_NEEDS_LOGIN = re.compile("denied|unauthorized|no basic auth|toomanyrequests")
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,6 +84,13 @@ def _helper(config: Mapping[str, Any], server: str) -> str:
     if isinstance(helpers, dict) and helpers.get(server):
         return str(helpers[server])
     return str(config.get("credsStore") or "")
+
+
+def _helper_hint(name: str) -> str:
+    return (
+        f'start the program behind docker-credential-{name}, or remove "{name}" from credsStore '
+        f"or credHelpers in {docker_config_dir() / 'config.json'} and run docker login"
+    )
 
 
 def _run_helper(name: str, action: str, stdin: str) -> str:
@@ -141,10 +151,13 @@ def _from_helper(helper: str, server: str) -> Credentials | None:
     except CommandError as error:
         if _MISSING in error.message:
             return None
-        raise CommandError(f"error getting credentials - err: {error.message}") from None
+        raise CommandError(
+            f"error getting credentials - err: {error.message}", hint=_helper_hint(helper)
+        ) from None
     except (ValueError, KeyError, TypeError):
         raise CommandError(
-            f"error getting credentials: docker-credential-{helper} returned invalid JSON"
+            f"error getting credentials: docker-credential-{helper} returned invalid JSON",
+            hint=_helper_hint(helper),
         ) from None
     if user == _TOKEN_USER:
         return Credentials(server, token=secret)
@@ -178,11 +191,30 @@ def encode_header(value: Any) -> str:
     return base64.urlsafe_b64encode(json.dumps(value, separators=(",", ":")).encode()).decode()
 
 
+@contextmanager
+def registry_login(domain: str) -> Iterator[dict[str, str]]:
+    """Yield the X-Registry-Auth header for a request about an image in `domain`.
+
+    A removed Docker Desktop leaves the name of its helper, and most images need no login. So a
+    helper's failure makes the request anonymous, and is reported only if the registry refuses that.
+    """
+    credentials, failure = None, ""
+    try:
+        credentials = credentials_for(INDEX_SERVER if domain == "docker.io" else domain)
+    except CommandError as error:
+        failure = f"{error.hint}. No login was sent: {error.message}"
+    try:
+        yield {"X-Registry-Auth": encode_header(credentials.fields() if credentials else {})}
+    except LabkitError as error:
+        if failure and _NEEDS_LOGIN.search(error.message):
+            error.hint = failure
+        raise
+
+
 def auth_header(domain: str) -> dict[str, str]:
-    """Return the X-Registry-Auth header for a request about an image in `domain`."""
-    key = INDEX_SERVER if domain == "docker.io" else domain
-    credentials = credentials_for(key)
-    return {"X-Registry-Auth": encode_header(credentials.fields() if credentials else {})}
+    """Return the header of `registry_login`."""
+    with registry_login(domain) as header:
+        return header
 
 
 def auth_headers() -> dict[str, str]:
@@ -247,7 +279,9 @@ def store(found: Credentials) -> None:
         try:
             _run_helper(helper, "store", json.dumps(secret, separators=(",", ":")) + "\n")
         except CommandError as error:
-            raise CommandError(f"error storing credentials - err: {error.message}") from None
+            raise CommandError(
+                f"error storing credentials - err: {error.message}", hint=_helper_hint(helper)
+            ) from None
         entry: dict[str, str] = {}
     else:
         # A token replaces the password; only the user name is stored with it.

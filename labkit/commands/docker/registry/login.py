@@ -46,7 +46,7 @@ def login(call: Call) -> None:
     try:
         credentials.store(Credentials(server, user, password, token))
     except CommandError as error:
-        raise CommandError(f"Error saving credentials: {error.message}") from None
+        raise CommandError(f"Error saving credentials: {error.message}", hint=error.hint) from None
     _print_status(call, response)
 
 

@@ -34,7 +34,8 @@ def context_for(
     """
     paths: list[Path] = []
     for host in filter(None, dict.fromkeys((domain, token_server))):
-        host_dir = next((path for base in folders if (path := base / host).is_dir()), None)
+        # Path.is_dir raises if a Docker installation has left /etc/docker closed to users.
+        host_dir = next(filter(os.path.isdir, (base / host for base in folders)), None)
         paths += sorted(host_dir.iterdir()) if host_dir else ()
     if not paths:
         return _system_context() if verify else False

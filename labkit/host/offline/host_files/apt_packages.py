@@ -94,7 +94,9 @@ class DebianPackage:
                     )
                     if line in _MERGED:
                         continue  # a directory in the package, but a symlink on the host
-                    if host_path.is_symlink() or host_path.is_file():
+                    # A server's settings, such as /etc/redis, may be closed to this user.
+                    is_readable = os.path.isfile(host_path) and os.access(host_path, os.R_OK)
+                    if is_readable or os.path.islink(host_path):
                         yield line, host_path
                 return
 

@@ -5,14 +5,16 @@ from __future__ import annotations
 import os
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from IPython.utils.capture import capture_output
 
 from labkit._compat.notebook_names import LabelledClient, chapter_labels
 from labkit.base.errors import Unavailable
-from labkit.notebook.magics import chapter
+from labkit.notebook.magics import chapter, course_images
 from labkit.notebook.magics.session import Session
+from labkit.tutor.execution import extension_of
 from tests.unit.notebook.magics.magic_fakes import FakeClient
 
 STATUS = {
@@ -151,3 +153,13 @@ def test_a_lab_with_an_obstacle_is_not_called_ready(
     text = run(shell, "%lab chapter 1").outputs[0].data["text/plain"]
     assert text.startswith("The lab cannot run containers here.")
     assert "is ready" not in text
+
+
+def test_the_lab_is_not_called_ready_after_an_image_has_failed(shell, lab, monkeypatch):
+    fetch = Mock(side_effect=[None, Unavailable("no stand-in"), None, None])
+    monkeypatch.setattr(course_images, "_fetch_into_lab", fetch)
+    monkeypatch.setattr(course_images, "ensure_daemon", Mock())
+    monkeypatch.setattr(course_images, "_is_offline", lambda _: True)
+    for expected in ("Chapter 01 starts without redis,", "The lab is ready"):
+        extension_of(shell).fetch_images(["busybox", "redis"])
+        assert run(shell, "%lab chapter 1").outputs[0].data["text/plain"].startswith(expected)
