@@ -9,7 +9,15 @@ from pathlib import Path
 from labkit.base.course_copy import MARK
 from labkit.base.errors import CommandError
 
-__all__ = ["COURSE_FILE", "SOURCE", "builtin_course", "course_files", "course_of", "is_course"]
+__all__ = [
+    "COURSE_FILE",
+    "SOURCE",
+    "builtin_course",
+    "course_files",
+    "course_of",
+    "course_settings",
+    "is_course",
+]
 
 COURSE_FILE = "course.toml"
 SOURCE = ".course"
@@ -29,6 +37,19 @@ def course_files() -> Path:
         if os.path.isfile(directory / MARK) and not _is_shared(directory):
             return course_of(directory)
     return builtin_course()
+
+
+def course_settings() -> tuple[Path, dict[str, object]]:
+    """Return the current course's course.toml and its unchecked values. Raises CommandError."""
+    import tomllib
+
+    from labkit.base.text_files import read_text
+
+    file = course_files() / COURSE_FILE
+    try:
+        return file, tomllib.loads(read_text(file))
+    except (OSError, ValueError) as error:
+        raise CommandError(f"cannot read {file}: {error}", hint="labkit course check") from error
 
 
 def is_course(directory: Path) -> bool:

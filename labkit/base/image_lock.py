@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from labkit.base.course_directory import COURSE_FILE, builtin_course, course_files
+from labkit.base.course_directory import builtin_course, course_settings
 from labkit.base.errors import CommandError, InvalidParameter
 from labkit.base.image_reference import Reference, parse
 from labkit.base.text_files import read_text
@@ -63,11 +63,8 @@ class LockedImage:
 
 def course_lock() -> Path:
     """Return the lock that the course names, or else labkit's. Raises CommandError."""
-    file = course_files() / COURSE_FILE
-    try:
-        name = tomllib.loads(read_text(file)).get("image_lock")
-    except (OSError, ValueError) as error:
-        raise CommandError(f"cannot read {file}: {error}", hint="labkit course check") from error
+    file, settings = course_settings()
+    name = settings.get("image_lock")
     return file.parent / str(name) if name else builtin_course() / "notebooks" / LOCK_NAME
 
 

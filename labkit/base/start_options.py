@@ -40,6 +40,11 @@ def inherit_start_options(paths: LabPaths, mode: str) -> str:
     return options.get("mode", mode) if mode == "auto" else mode
 
 
+def start_option(paths: LabPaths, variable: str) -> str:
+    """Return a variable of this process, or else as `labkit up` has recorded it, or ""."""
+    return os.environ.get(variable) or _read(paths).get(variable, "")
+
+
 def _read(paths: LabPaths) -> dict[str, str]:
     try:
         options = json.loads((paths.own.run / START_OPTIONS).read_bytes())

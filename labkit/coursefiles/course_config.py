@@ -14,6 +14,7 @@ from zoneinfo import ZoneInfo, available_timezones
 
 from labkit.base.course_directory import COURSE_FILE, SOURCE, builtin_course
 from labkit.base.errors import InvalidParameter
+from labkit.base.image_sources import ImageSources, parse_sources
 from labkit.base.text_files import describe_unusual_whitespace, read_settings, read_text
 
 __all__ = [
@@ -41,8 +42,8 @@ UPGRADE_NOTICE = "this course needs a newer labkit than 0.4.0; upgrade labkit"
 """A key of a published course.toml. 0.4.0 compares no versions, and would replace a student's
 course with one that it cannot read. An unknown key stops it before that, and is printed."""
 _KEYS = (
-    "id title page image_lock share_progress timezone files weeks sections routes prerequisites "
-    "topics"
+    "id title page image_lock image_mirror image_bundle share_progress timezone files weeks "
+    "sections routes prerequisites topics"
 )
 _SECTION_KEYS = "title about date due draft chapters exercises files"
 _MISPLACED = "move it above the first line that begins with ["
@@ -102,6 +103,7 @@ class Course:
     timezone: str = ""
     withheld: frozenset[Path] = frozenset()
     """The resolved paths of the files of weeks that are not released."""
+    image_sources: ImageSources = field(default_factory=ImageSources)
 
     @property
     def chapters(self) -> dict[str, Path]:
@@ -231,6 +233,7 @@ def load_course(root: Path) -> Course:
         tuple(top.path("files", name) for name in top.strings("files")),
         bool(top.get("share_progress", bool)),
         _read_timezone(top),
+        image_sources=parse_sources(settings, file),
     )
 
 

@@ -13,7 +13,12 @@ import json
 from collections.abc import Sequence
 from typing import Any
 
-__all__ = ["canonical_json", "chain_ids", "digest_of", "hex_of"]
+__all__ = ["REPO_DIGEST_ANNOTATION", "canonical_json", "chain_ids", "digest_of", "hex_of"]
+
+REPO_DIGEST_ANNOTATION = "org.labkit.repo-digest"
+"""The annotation with the NAME@DIGEST that a registry reported. An archive cannot list that index
+itself, because it lacks the other platforms.
+"""
 
 
 def digest_of(data: bytes, like: str = "sha256:") -> str:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import os
+import re
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
@@ -19,6 +20,8 @@ from labkit.commands.surface import BufferSurface
 from labkit.sandbox.lab import Lab
 
 __all__ = ["download_images", "download_packages", "has_registry"]
+
+_USES_LISTS = re.compile(r"\b(apt|apk)\b")
 
 
 def has_registry() -> bool:
@@ -56,7 +59,8 @@ def download_packages(
 ) -> None:
     """Run each image's install command, and keep its downloads in the store. Raises LabkitError.
 
-    A command runs once for each image, so that a regrade sees the same versions.
+    A command runs once for each image, so that a regrade sees the same versions. The exception is
+    apt and apk, whose lists all exercises share.
     """
     catalog = LabPaths.from_environment().own.home / "catalog"
     for image, command in commands.items():
@@ -69,6 +73,8 @@ def download_packages(
         try:
             pending.write_text(key, encoding="utf-8")
             lab.install(image, command)
+            if _USES_LISTS.search(command):
+                _follow_new_lists(lab, store, say)
             # Not the whole cache, which may hold the instructor's private packages.
             share_packages(catalog, store, served_since_ns=pending.stat().st_mtime_ns)
             pending.rename(receipt)
@@ -76,3 +82,15 @@ def download_packages(
             raise SystemFailure(
                 f"cannot store the packages for {image}: {error.strerror}"
             ) from error
+
+
+def _follow_new_lists(lab: Lab, store: Path, say: Callable[[str], None]) -> None:
+    """Repeat earlier exercises' commands: new lists may name versions that the store lacks."""
+    for receipt in sorted(store.glob("packages-" + "?" * 16)):
+        image_id, _, command = receipt.read_text(encoding="utf-8").partition(" ")
+        if _USES_LISTS.search(command):
+            try:
+                lab.install(image_id, command)
+            except LabkitError as error:
+                say(f"an earlier exercise must fetch its packages again: {error.message}")
+                receipt.unlink()

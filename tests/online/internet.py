@@ -28,7 +28,7 @@ from labkit.daemon.http.tls import tls_context
 from tests.online.cache import Cache
 from tests.online.control import SOCKET_VARIABLE
 from tests.online.images import PUBLISHED, build_image
-from tests.online.packages import build_packages
+from tests.online.packages import DEBIAN, build_packages, debian_archive
 from tests.online.servers import HOSTS, SERVER_ADDRESS, DNSHandler, Hub, WebServer
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -69,7 +69,8 @@ fi
 class MockInternet:
     """A running mock. `hub` has its settings and counters, and `env` the commands' environment."""
 
-    def __init__(self, directory, machine_pid, internet_pid, resolver):
+    def __init__(self, directory, machine_pid, internet_pid, resolver, cache):
+        self._cache = cache
         self.directory, self.resolver, self.hub = directory, resolver, Hub()
         self._machine_pid, self._internet_pid = machine_pid, internet_pid
         self.env = {
@@ -120,6 +121,20 @@ class MockInternet:
         (self.directory / "resolv.conf").write_text(f"nameserver {self.resolver}\n")
         self.run("sh", "-ec", f"ip link set wifi up; ip route replace default via {GATEWAY}")
 
+    def publish_debian(self, age_days=0, version=1):
+        """Replace Debian's archive with one of that age, which has this version of hello-mock."""
+        files = {url: key for url, key in self.hub.files.items() if not url.startswith(DEBIAN)}
+        for url, data in debian_archive(age_days, version).items():
+            files[url] = self._cache.put(data)["digest"]
+        self.hub.files = files
+
+    def move_tags(self):
+        """Give every tag a new digest, as a rebuild does. The earlier digests stay available."""
+        for name, digest in self.hub.tags.items():
+            index = json.loads(self._cache.path(digest).read_bytes())
+            index["annotations"] = {"replaces": digest}
+            self.hub.tags[name] = self._cache.put(index)["digest"]
+
     def cut(self):
         """Take the link down, and with it the route and the resolver."""
         self.run("ip", "link", "set", "wifi", "down")
@@ -130,8 +145,10 @@ class _ControlHandler(socketserver.StreamRequestHandler):
     def handle(self):
         internet = self.server.internet
         name, _, value = self.rfile.readline().decode().strip().partition("=")
-        if name in ("cut", "connect"):
+        if name in ("cut", "connect", "move_tags"):
             getattr(internet, name)()
+        elif name == "list_age_days":
+            internet.publish_debian(int(value))
         elif name in ("pull_limit", "bytes_per_s"):
             setattr(internet.hub, name, int(value))
         elif name == "blocked_host":
@@ -161,6 +178,7 @@ def _publish(internet, cache, images):
         for tag in lock[name].version_tags:
             internet.hub.tags[lock[name].by_version.with_tag(tag).familiar] = digest
     internet.hub.files = build_packages(cache, images)
+    internet.publish_debian()
     files = {
         LOCK_NAME: format_lock(lock.values()),
         "ca.crt": cache.authority.certificate.decode(),
@@ -196,7 +214,7 @@ def mock_internet(images=tuple(PUBLISHED), *, resolver=GATEWAY):
         directory.chmod(0o755)
         machine_pid = stack.enter_context(_namespaces("--net", "--mount"))
         internet_pid = stack.enter_context(_namespaces("--net"))
-        internet = MockInternet(directory, machine_pid, internet_pid, resolver)
+        internet = MockInternet(directory, machine_pid, internet_pid, resolver, cache)
         _publish(internet, cache, images)
         setup = ["sh", "-ec", INTERNET_SETUP, "sh", str(machine_pid), resolver]
         internet.on_internet(lambda: subprocess.run(setup, check=True))

@@ -15,6 +15,8 @@ import subprocess
 import sys
 import tarfile
 import tempfile
+from datetime import UTC, datetime, timedelta
+from email.utils import format_datetime
 from functools import partial
 from pathlib import Path
 
@@ -91,9 +93,10 @@ def _alpine(cache):
     return files
 
 
-def _deb(program, content):
+def _deb(program, content, version=1):
     """Return the path, the file and the index entry of a package with one program."""
-    control = f"Package: {program}\nVersion: 1\nArchitecture: all\nMaintainer: -\nDescription: -\n"
+    control = f"Package: {program}\nVersion: {version}\n"
+    control += "Architecture: all\nMaintainer: -\nDescription: -\n"
     members = {
         "debian-binary": b"2.0\n",
         "control.tar": tar_of({"./control": control.encode()}),
@@ -102,20 +105,23 @@ def _deb(program, content):
     package = b"!<arch>\n"
     for name, data in members.items():
         package += f"{name:<16}{0:<12}{0:<6}{0:<6}{644:<8}{len(data):<10}`\n".encode() + data
-    pool_path = f"pool/main/{program[0]}/{program}/{program}_1_all.deb"
+    pool_path = f"pool/main/{program[0]}/{program}/{program}_{version}_all.deb"
     listing = f"{control}Filename: {pool_path}\nSize: {len(package)}\n"
     listing += f"SHA256: {hashlib.sha256(package).hexdigest()}\n"
     return pool_path, package, listing
 
 
-def _debian(_cache):
+def debian_archive(age_days=0, version=1):
+    """Return an archive whose lists expire after seven days, as those of Debian's security do."""
+    date = datetime.now(UTC) - timedelta(days=age_days)
     packages = [
-        _deb("hello-mock", b"#!/bin/sh\necho hello\n"),
+        _deb("hello-mock", b"#!/bin/sh\necho hello\n", version),
         _deb("make", Path(shutil.which("make")).read_bytes()),
     ]
     listing = "\n".join(entry for _, _, entry in packages)
     listing_path = f"main/binary-{architecture()}/Packages"
-    release = "Codename: trixie\nDate: Wed, 01 Jan 2025 00:00:00 UTC\nComponents: main\nSHA256:\n"
+    release = f"Codename: trixie\nDate: {format_datetime(date)}\nComponents: main\n"
+    release += f"Valid-Until: {format_datetime(date + timedelta(days=7))}\nSHA256:\n"
     release += f" {hashlib.sha256(listing.encode()).hexdigest()} {len(listing)} {listing_path}\n"
     return {
         **{f"{DEBIAN}/debian/{path}": package for path, package, _ in packages},
@@ -155,7 +161,7 @@ def _store(cache, build):
 
 def build_packages(cache, images):
     """Store the packages that `images` can install, and return each file's digest by URL."""
-    builders = [_debian, _npm]
+    builders = [_npm]
     if "python:slim" in images:
         builders.append(_pypi)
     if "node:slim" in images:

@@ -37,6 +37,7 @@ class Hub:
     """The speed of each download; 0 is unlimited."""
     blocked_host: str = ""
     """A host for which a web filter answers 403."""
+    rejects_logins: bool = False
     pulls: list[str] = field(default_factory=list)
     """The repository of each counted pull."""
     image_bytes: int = 0
@@ -53,6 +54,8 @@ class WebHandler(http.server.BaseHTTPRequestHandler):
         self.host, url = self.headers.get("Host", "").partition(":")[0], urlsplit(self.path)
         if self.host == self.hub.blocked_host:
             self.reply(403, b"<h1>Blocked by the web filter</h1>", {"Content-Type": "text/html"})
+        elif self.host == AUTH and self.hub.rejects_logins and "Authorization" in self.headers:
+            self.reply(401, {"details": "incorrect username or password"})
         elif self.host == AUTH:
             scopes = parse_qs(url.query).get("scope", [])
             self.reply(200, {"token": "+".join(["token", *scopes]), "expires_in": 300})

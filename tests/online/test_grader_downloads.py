@@ -22,9 +22,9 @@ def installed(world):
 JOB = f"apk add bash && ! nc -w 1 {SERVER_ADDRESS} 80"
 
 
-def score(net, directory, settings, image="alpine"):
-    directory.mkdir()
-    code = f"%load_ext labkit\n%docker run --name job {image} sh -c '{JOB}'"
+def score(net, directory, settings, image="alpine", job=JOB):
+    directory.mkdir(exist_ok=True)
+    code = f"%load_ext labkit\n%docker run --name job {image} sh -c '{job}'"
     for name, source in (
         (directory.name, "# YOUR CODE HERE"),
         ("solution", code),
@@ -64,3 +64,17 @@ def test_an_image_may_be_declared_by_digest(tmp_path):
             score(net, tmp_path / "pinned", f'packages = {{ "{image}" = "apk add bash" }}', image)
             == 1
         )
+
+
+def test_a_regrade_without_a_network_survives_expired_and_replaced_lists(tmp_path):
+    def grade(package):
+        job = f"apt-get update && apt-get install -y {package}"
+        return score(net, tmp_path / package, f'packages = {{ debian = "{job}" }}', "debian", job)
+
+    with mock_internet(["debian:latest"]) as net:
+        net.publish_debian(age_days=77)
+        assert grade("hello-mock") == 1
+        net.publish_debian(age_days=40, version=2)
+        assert grade("make") == 1
+        net.cut()
+        assert grade("hello-mock") == 1

@@ -309,6 +309,8 @@ def _course_file(course: Course, files: list[str]) -> str:
         page=_PAGE if course.page else "",
         files=files,
         image_lock=LOCK_NAME,
+        image_mirror=course.image_sources.mirror or None,
+        image_bundle=course.image_sources.bundle or None,
         share_progress=course.share_progress,
         timezone=course.timezone or None,
         weeks=None if course.sections else [],

@@ -21,9 +21,10 @@ from labkit.base.types import JsonDict
 if TYPE_CHECKING:
     from labkit.client import Client
 
-__all__ = ["NAME", "manifests", "start"]
+__all__ = ["IMAGE", "NAME", "manifests", "start"]
 
 
+IMAGE = "nginx"
 NAME = "kubernetes-dashboard"
 _PAGES = Path(__file__).with_name("pages")
 _READY_S = 120.0
@@ -65,7 +66,7 @@ def manifests() -> list[JsonDict]:
     certificate, key = (base64.b64encode(pem).decode() for pem in _certificate())
     container = {
         "name": NAME,
-        "image": "nginx",
+        "image": IMAGE,
         "imagePullPolicy": "IfNotPresent",
         "command": ["nginx", "-c", "/page/nginx.conf", "-g", "daemon off;"],
         "ports": [

@@ -57,7 +57,7 @@ packages. The pull, `docker history` and the label `org.labkit.stand-in` all ide
 `notebooks/images.lock` gives each image name that the course uses an exact version and a digest.
 The first cell of a part or an exercise fetches the images that it needs at those digests, and tags
 them with the names in the cells. A shorter form of a locked version, such as `redis:8`, uses that
-entry too.
+entry too. Drills, milestones, the Ingress controller and the dashboard follow the lock as well.
 
 | if | the course |
 |---|---|
@@ -98,17 +98,31 @@ lab's first pull takes the cached image, and a second one rebuilds a stand-in.
 
 ## Real images in a classroom without internet
 
-**A bundle.** `labkit images fetch -o FILE` writes the course's images and packages to one file, and
-`labkit images bundle IMAGE…` writes other images with the packages cached so far.
-`labkit images load-bundle FILE` loads either on a machine of the same architecture. Bundled images
-take precedence over stand-ins.
+Name a mirror, a bundle or both in [course.toml](courses.md#coursetoml). Students set nothing.
+
+```toml
+image_mirror = "http://images.example.edu:5000"
+image_bundle = "https://example.edu/cs340/images-{arch}.tar"    # or an absolute path
+```
+
+Lessons and `labkit images fetch` then try the mirror, the bundle and Docker Hub, in that order, and
+say why a source failed. Only what matches the lock's digests is taken, and neither source receives
+a student's credentials. A typed `docker pull` and [other engines](other-engines.md) use neither.
 
 **A mirror.** `labkit images serve --mirror --listen :5000` copies the locked images from Docker Hub
-and serves them to the room. Put `{"registry-mirrors": ["http://THAT-MACHINE:5000"]}` in each lab's
-`LABKIT_HOME/etc/daemon.json`. The first start costs two counted pulls per image, for amd64 and
-arm64, and uses your `docker login`; later starts need no network. On the mirror, a name such as
-`redis` points to the locked version. To add an image, push it on that machine:
-`docker push 127.0.0.1:5000/library/httpd`.
+and serves them to the room. The first start costs two counted pulls per image, for amd64 and arm64,
+and uses your `docker login`; later starts need no network. To send typed pulls there too, put
+`{"registry-mirrors": ["http://THAT-MACHINE:5000"]}` in a lab's `LABKIT_HOME/etc/daemon.json`. On
+the mirror, a name such as `redis` points to the locked version. To add an image, push it on that
+machine: `docker push 127.0.0.1:5000/library/httpd`.
+
+**A bundle.** `labkit images fetch -o FILE` writes the course's images and packages to one file, and
+`labkit images bundle IMAGE…` writes other images with the packages cached so far. A bundle serves
+one architecture; `{arch}` in `image_bundle` stands for `amd64` or `arm64`. A URL is downloaded
+once, and again after the lock changes or `labkit images prune` has deleted the copy.
+
+The lock cannot verify packages, so `image_bundle` provides none. `labkit images load-bundle FILE`
+trusts a bundle and loads all of it. Its images take precedence over stand-ins.
 
 ## Installing packages
 
@@ -294,7 +308,11 @@ def _fill_mirror(root: str, lock_path: Path) -> int:
     from labkit.commands.docker.registry.credentials import INDEX_SERVER, credentials_for
 
     read_lock(lock_path)  # reports a broken lock with its hint
-    credentials = credentials_for(INDEX_SERVER)
+    credentials = None
+    try:
+        credentials = credentials_for(INDEX_SERVER)
+    except CommandError as error:
+        print(f"Copying without a login: {error.message}", file=sys.stderr)
     login = json.dumps(credentials.fields() if credentials else {})
     argv = [sys.executable, "-P", "-m", "labkit.daemon.api.registry.mirror", root, str(lock_path)]
     return subprocess.run(argv, input=login, text=True, check=False).returncode
@@ -346,7 +364,10 @@ def catalog(call: Call) -> None:
 
 def prune(call: Call) -> None:
     """Run `images prune`: remove the cached images that no lab has."""
+    from labkit.commands.lab.course_sources import remove_downloaded_bundles
+
     freed_bytes = call.client.json("POST", "/v1/images/cache/prune")["freed_bytes"]
+    freed_bytes += remove_downloaded_bundles()
     call.surface.out(
         f"Total reclaimed space: {format_size(freed_bytes)}\n"
         "Images stay while a lab has them, also one in the trash.\n"

@@ -209,8 +209,11 @@ def load(call: Call) -> None:
 
 def dashboard(call: Call) -> None:
     """Run `kube dashboard`: deploy the dashboard and print its URL."""
-    from labkit.commands.lab.dashboard import NAME, start
+    from labkit.commands.lab.dashboard import IMAGE, NAME, start
+    from labkit.commands.lab.locked_images import prefer_locked
 
+    _running(call.client)
+    prefer_locked(IMAGE)
     url = start(call.client)
     call.surface.out(f"{url}\n")
     link_urls(call.surface, [url])

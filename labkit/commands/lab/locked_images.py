@@ -19,16 +19,18 @@ from labkit.base.image_lock import (
 )
 from labkit.base.image_reference import Reference, parse
 from labkit.base.lesson_labs import current_lab
+from labkit.base.paths import LabPaths
 from labkit.base.quantities import format_size
 from labkit.base.stored_file import replace_file
 from labkit.base.types import JsonDict
-from labkit.client import Client, LabClient
+from labkit.client import Client, LabClient, ensure_daemon, ownership
 from labkit.client.packages import cache_packages
 from labkit.commands.docker.image.manage import pull_image
 from labkit.commands.docker.registry.credentials import auth_header
-from labkit.commands.surface import Surface
+from labkit.commands.lab.course_sources import fetch_from_course
+from labkit.commands.surface import BufferSurface, Surface
 
-__all__ = ["fetch_course", "fetch_image", "fetch_packages", "renew_lock"]
+__all__ = ["fetch_course", "fetch_image", "fetch_packages", "prefer_locked", "renew_lock"]
 
 _STAND_IN_LABEL = "org.labkit.stand-in"
 
@@ -52,6 +54,17 @@ def fetch_image(
         _download(client, name, image, surface)
         _ask_cache(client, "add", name)
     return True
+
+
+def prefer_locked(name: str) -> None:
+    """Fetch an image that labkit is about to run into the lab, without output.
+
+    After a failure, whatever runs the image pulls it by its name and reports the reason.
+    """
+    address = f"unix://{LabPaths.from_environment().docker_socket}"
+    with ownership.acting_for(None), closing(Client(address)) as client, suppress(LabkitError):
+        client.wake = ensure_daemon
+        fetch_image(client, name, BufferSurface())
 
 
 def _restore(client: Client, name: str, image: LockedImage | None) -> bool:
@@ -117,9 +130,10 @@ def _has_image(client: Client, name: str) -> bool:
 
 def _pull_locked(client: Client, image: LockedImage, surface: Surface) -> Reference:
     """Pull an image by its digest, or else by its version, and return the reference used."""
+    if _has_image(client, image.by_digest.familiar) or fetch_from_course(client, image, surface):
+        return image.by_digest
     try:
-        if not _has_image(client, image.by_digest.familiar):
-            pull_image(client, surface, image.by_digest)
+        pull_image(client, surface, image.by_digest)
     except NotFound:
         surface.out(
             f"The registry lacks the locked digest {image.digest[:19]}; "

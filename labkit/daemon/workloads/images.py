@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Protocol
 
 from labkit.base.errors import InvalidParameter, LabkitError, NotFound
@@ -84,6 +85,25 @@ class Images:
         if afresh or not await self.find(reference):
             await self._shelf.pull(reference, auth)
             await self.find(reference)
+
+    async def prefer_locked(self, name: str) -> None:
+        """Give a free name to the course's locked image, if the lab has it or can pull it."""
+        from labkit.base.image_lock import course_lock, find_locked, read_lock
+        from labkit.base.image_reference import parse
+
+        store, reference = self._shelf.store, parse(name).with_default_tag()
+        with suppress(LabkitError):  # a pull of the name then builds a stand-in, or gives a reason
+            image = find_locked(await asyncio.to_thread(lambda: read_lock(course_lock())), name)
+            if image is None or await self.find(name):
+                return
+            # A chapter fetches it under a name such as nginx:1.31.
+            names = [image.by_digest, *map(reference.with_tag, reversed(image.version_tags))]
+            source = next((str(other) for other in names if store.find_id(str(other))), None)
+            if source is None:
+                source = str(image.by_digest)
+                await self._shelf.pull(source, None)
+            if store.find_id(name) is None:
+                await asyncio.to_thread(store.tag_pulled, reference, store.get(source).id)
 
     async def find(self, reference: str) -> bool:
         """Copy an image here from any lab host; return False if none has it.

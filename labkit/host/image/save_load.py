@@ -19,7 +19,7 @@ from typing import Any, Protocol
 from labkit.base.errors import InvalidParameter, LabkitError, NotFound
 from labkit.base.ids import new_id
 from labkit.base.image_reference import Reference, parse
-from labkit.dockerapi.digests import canonical_json, digest_of
+from labkit.dockerapi.digests import REPO_DIGEST_ANNOTATION, canonical_json, digest_of
 from labkit.host.image.confined_fs import open_directory, remove_tree
 from labkit.host.image.model import Image, check_config
 from labkit.host.image.registry.client import INDEX_TYPES
@@ -37,10 +37,6 @@ __all__ = ["load", "save"]
 
 _INDEX_TYPE = "application/vnd.oci.image.index.v1+json"
 _MANIFEST_TYPE = "application/vnd.oci.image.manifest.v1+json"
-_REPO_DIGEST = "org.labkit.repo-digest"
-"""The annotation with the NAME@DIGEST that a registry reported. An archive cannot list that index
-itself, because it lacks the other platforms.
-"""
 _MAX_JSON = 8 << 20
 _MAX_MEMBERS = 100_000
 _PROGRESS_INTERVAL_S = 0.1
@@ -119,13 +115,15 @@ def _plan(
             }
             for digest, role, _ in store.index.image_blobs(image.id):
                 if role == "index" and store.index.digest(parse(tag).name, digest) == image.id:
-                    annotations[_REPO_DIGEST] = f"{parse(tag).name}@{digest}"
+                    annotations[REPO_DIGEST_ANNOTATION] = f"{parse(tag).name}@{digest}"
                     blobs[digest] = b""
             manifests.append({**descriptor, "annotations": annotations})
         for reference in pinned.get(image.id, ()):
             if store.blobs.find(reference.digest) is not None:
                 blobs.setdefault(reference.digest, b"")
-            manifests.append({**descriptor, "annotations": {_REPO_DIGEST: str(reference)}})
+            manifests.append(
+                {**descriptor, "annotations": {REPO_DIGEST_ANNOTATION: str(reference)}}
+            )
         if not tags and image.id not in pinned:
             manifests.append(descriptor)
     index = {"schemaVersion": 2, "mediaType": _INDEX_TYPE, "manifests": manifests}
@@ -250,9 +248,9 @@ class _Archive:
     def _restore_repo_digest(self, descriptor: Mapping[str, Any]) -> None:
         """Give a loaded image the digest that its registry reported, by which it may be pinned."""
         annotations = descriptor.get("annotations")
-        if not isinstance(annotations, dict) or _REPO_DIGEST not in annotations:
+        if not isinstance(annotations, dict) or REPO_DIGEST_ANNOTATION not in annotations:
             return
-        reference = parse(str(annotations[_REPO_DIGEST]))
+        reference = parse(str(annotations[REPO_DIGEST_ANNOTATION]))
         if _blob_name(reference.digest) not in self._files:
             return
         data = self._bytes(_blob_name(reference.digest))
@@ -394,9 +392,10 @@ class _Archive:
                 raise InvalidParameter("invalid archive: a manifest lacks its config or layers")
             names = [_digest_name(layer) for layer in layers]
             kind = str(descriptor.get("mediaType") or _MANIFEST_TYPE)
-            image_id = yield from self._load_image(
-                self._bytes(_digest_name(config)), names, (kind, data)
-            )
+            config_data = self._bytes(_digest_name(config))
+            if digest_of(config_data) != config["digest"]:
+                raise InvalidParameter(f"invalid archive: {config['digest']} is damaged")
+            image_id = yield from self._load_image(config_data, names, (kind, data))
             annotations = descriptor.get("annotations") or {}
             name = annotations.get("io.containerd.image.name") or annotations.get(
                 "org.opencontainers.image.ref.name"

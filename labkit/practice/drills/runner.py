@@ -27,6 +27,7 @@ from labkit.client.ownership import record
 from labkit.client.ownership.actor import OWNER_VARIABLE, acting_for
 from labkit.commands import docker_cli, kubectl
 from labkit.commands.lab import gateway
+from labkit.commands.lab.locked_images import prefer_locked
 from labkit.commands.surface import BufferSurface
 from labkit.grading.instant import local_world
 from labkit.judging.checklist import Checklist
@@ -234,6 +235,7 @@ class Runner:
     def build(self, *, broken: bool = True) -> None:
         """Deploy the application, and wait until a fault shows and the rest of it runs."""
         drill = self.drill
+        prefer_locked("busybox")
         self.write(drill.given_files(broken=broken))
         if any(GATEWAY_GROUP in fault.extra + drill.prepare for fault in drill.faults):
             gateway.enable(str(self._paths.kubeconfig))

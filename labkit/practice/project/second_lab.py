@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from labkit.base.paths import LabPaths
+from labkit.commands.lab.locked_images import prefer_locked
 from labkit.judging.checks import CannotJudge
 from labkit.sandbox.temporary_lab import TemporaryLab, run_labkit
 
@@ -19,6 +20,7 @@ class SecondLab(TemporaryLab):
 
     def fetch(self, image: str) -> None:
         """Copy an image from the user's lab, or else pull it. Raises CannotJudge."""
+        prefer_locked(image)
         archive = str(self.directory / "image.tar")
         error = run_labkit(LabPaths.from_environment(), "docker", "save", "-o", archive, image)
         command = ["pull", image] if error else ["load", "-i", archive]

@@ -12,6 +12,7 @@ from labkit.cluster.kube.ingress.nginx import CONFIG_DIR, STATUS_PORT
 __all__ = [
     "ADDON",
     "DEPLOYMENT",
+    "IMAGE",
     "NAMESPACE",
     "SECRET",
     "SERVICE",
@@ -20,6 +21,8 @@ __all__ = [
     "template_of",
 ]
 
+IMAGE = "nginx"
+"""The kubelet provides it at the version of the image lock."""
 NAMESPACE = "ingress-nginx"
 _NAME = "ingress-nginx-controller"
 DEPLOYMENT = f"deployments.apps/{NAMESPACE}/{_NAME}"
@@ -67,7 +70,7 @@ def nginx_objects() -> dict[str, dict[str, Any]]:
     ports = (("http", 80), ("https", 443))
     container = {
         "name": "controller",
-        "image": "nginx",
+        "image": IMAGE,
         "imagePullPolicy": "IfNotPresent",
         "command": ["/bin/sh", "-c", _SCRIPT],
         "ports": [

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from labkit.base.errors import LabkitError, NotFound
 from labkit.base.image_reference import DEFAULT_DOMAIN, parse
 from labkit.base.types import Json
+from labkit.cluster.kube.ingress import manifests as ingress
 from labkit.cluster.kube.kubelet.actions import ActionFailure, PulledImage
 from labkit.daemon.kube.kubelet.container_config import RunAs
 from labkit.daemon.kube.kubelet.node_context import NodeContext
@@ -57,6 +58,8 @@ class PodImages:
         since = time.monotonic()
         try:
             auth = self._node.credentials(pod, image)
+            if (pod["metadata"].get("namespace"), image) == (ingress.NAMESPACE, ingress.IMAGE):
+                await self._images.prefer_locked(image)
             await self._images.provide(image, auth, afresh=_needs_registry(image))
             return await self.describe(image, since)
         except LabkitError as error:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 from aiohttp import web
 
 from labkit.base.errors import InvalidParameter, Unavailable
-from labkit.base.image_reference import parse
+from labkit.base.image_reference import DEFAULT_DOMAIN, parse
 from labkit.daemon.api.docker.pipes import RequestBody, prefetch_first_chunk, stream_from_thread
 from labkit.daemon.api.docker.streams import send_bytes, send_json_lines
 from labkit.daemon.docker_host.image_cache import open_cache
@@ -123,6 +123,28 @@ async def load_bundle(call: Call[Lab]) -> web.StreamResponse:
     return await send_json_lines(call.request, results(), in_band_errors=True)
 
 
+async def pull_mirrored(call: Call[Lab]) -> web.StreamResponse:
+    """POST /v1/images/pull-mirrored?name=X@DIGEST&mirror=URL: pull from there, without a login."""
+    from labkit.base.image_sources import url_problem
+    from labkit.host.engine.images.images import disk_errors
+    from labkit.host.image.registry.options import RegistryOptions
+    from labkit.host.image.registry.pull import download
+
+    name, mirror = parse(call.text("name") or ""), call.text("mirror") or ""
+    if not name.digest or name.domain != DEFAULT_DOMAIN:
+        raise InvalidParameter(f"cannot pull {name.familiar}: it needs a digest of docker.io")
+    if problem := url_problem(mirror):
+        raise InvalidParameter(f"cannot pull {name.familiar}: the mirror {problem}")
+    options = RegistryOptions(course_mirror=mirror)
+
+    async def lines() -> AsyncIterator[dict[str, Any]]:
+        with disk_errors(f"pull {name.familiar}"):
+            async for line in download(call.state.images, name, options):
+                yield line
+
+    return await send_json_lines(call.request, lines(), in_band_errors=True)
+
+
 async def add_to_cache(call: Call[Lab]) -> web.Response:
     """POST /v1/images/cache/add?name=X: keep a pulled image for the learner's other labs."""
     name = parse(call.text("name") or "")
@@ -188,6 +210,7 @@ ROUTES: tuple[Route, ...] = (
     post("/v1/images/cache/add", add_to_cache),
     post("/v1/images/cache/prune", prune_cache),
     post("/v1/images/cache/restore", restore_from_cache),
+    post("/v1/images/pull-mirrored", pull_mirrored),
     post("/v1/images/verify", verify),
     post("/v1/images/load-bundle", load_bundle),
 )

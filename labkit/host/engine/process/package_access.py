@@ -30,6 +30,10 @@ __all__ = ["PackageAccess", "machine_certificates"]
 
 _MOUNT_POINT = "/dev/labkit"
 _BUNDLE = "ca-certificates.crt"
+_APT_CONFIG = "apt.conf"
+# Debian's security lists expire after seven days, and the index may have no newer ones. apt still
+# verifies their signatures.
+_APT_SETTINGS = 'Acquire::Check-Valid-Until "false";\n'
 # For apk, uv and OpenSSL; for pip and poetry; for npm and yarn.
 _VARIABLES = ("SSL_CERT_FILE", "REQUESTS_CA_BUNDLE", "NODE_EXTRA_CA_CERTS")
 _PACKAGE_MANAGERS = (
@@ -117,10 +121,12 @@ class PackageAccess:
         elif await self._needs_bundle(definition, files):
             uses_index = self._way_out.obstacle or CACHE_PACKAGES_LABEL in labels
             if uses_index or _has_added_ca():
-                await asyncio.to_thread(self._write_bundle)
+                await asyncio.to_thread(self._write_files)
                 for name in _VARIABLES:
                     variables.setdefault(name, f"{_MOUNT_POINT}/{_BUNDLE}")
-            if uses_index:  # with a `cafile` in an .npmrc, npm ignores NODE_EXTRA_CA_CERTS
+            if uses_index:
+                variables.setdefault("APT_CONFIG", f"{_MOUNT_POINT}/{_APT_CONFIG}")
+                # With a `cafile` in an .npmrc, npm ignores NODE_EXTRA_CA_CERTS.
                 variables.setdefault("NPM_CONFIG_CAFILE", f"{_MOUNT_POINT}/{_BUNDLE}")
             if not self._way_out.can_redirect:
                 variables.setdefault("PIP_INDEX_URL", f"http://{INDEX}/pypi/simple/")
@@ -150,9 +156,10 @@ class PackageAccess:
         self._directory.mkdir(exist_ok=True)
         self._directory.chmod(0o755)  # regardless of the daemon's umask
 
-    def _write_bundle(self) -> None:
+    def _write_files(self) -> None:
         bundle = machine_certificates() + self._index_certificate()
         if bundle != self._bundle:
             self._make_directory()
             replace_file(self._directory / _BUNDLE, bundle, mode=0o644)
+            replace_file(self._directory / _APT_CONFIG, _APT_SETTINGS, mode=0o644)
             self._bundle = bundle

@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from types import TracebackType
 from typing import Any, Self
 from urllib.parse import urljoin
+from urllib.request import getproxies, proxy_bypass
 
 import aiohttp
 from yarl import URL
@@ -125,7 +126,9 @@ class RegistryClient:
         session = await stack.enter_async_context(
             aiohttp.ClientSession(
                 timeout=aiohttp.ClientTimeout(total=None, sock_connect=timeout_s, sock_read=60),
-                trust_env=not endpoint.is_local,
+                # With the proxies, aiohttp would also take a `default` login from ~/.netrc.
+                trust_env=not (endpoint.is_local or self._options.course_mirror),
+                proxy=_proxy_for(endpoint) if self._options.course_mirror else None,
                 # A digest covers the bytes as they are stored, whatever Content-Encoding says.
                 auto_decompress=False,
                 # A storage service's signature covers the URL exactly as the registry wrote it.
@@ -158,11 +161,13 @@ class RegistryClient:
         self._stack = stack
         self._session, self._base, self._ssl = session, endpoint.url, ssl_context
         self.is_mirror = endpoint.is_mirror
+        self._authorizer = Authorizer(self._options, endpoint)
         if endpoint.is_mirror:
             # The credentials are for the official registry; never send them to a mirror.
-            self._options = replace(
-                self._options, username="", identity_token="", registry_token=""
-            )
+            self._drop_credentials(endpoint)
+
+    def _drop_credentials(self, endpoint: Endpoint) -> None:
+        self._options = replace(self._options, username="", identity_token="", registry_token="")
         self._authorizer = Authorizer(self._options, endpoint)
 
     # -- requests --------------------------------------------------------------------------
@@ -232,6 +237,11 @@ class RegistryClient:
                     # ghcr.io refuses an anonymous token for a repository that does not exist.
                     if actions == "pull" and self._options.is_anonymous:
                         raise self._pull_denied() from error
+                    if actions == "pull" and self.reference.is_official:
+                        # An official image is public, so an expired login is no obstacle.
+                        self._drop_credentials(self._candidates[self.position])
+                        has_authenticated = False
+                        continue
                     raise
                 if self._options.username:
                     raise Unauthorized(
@@ -374,6 +384,13 @@ class RegistryClient:
             if response.status not in (200, 206, 416):
                 raise await self.failure(response, f"blob {digest}")
             yield response
+
+
+def _proxy_for(endpoint: Endpoint) -> str | None:
+    url = URL(endpoint.url)
+    if endpoint.is_local or proxy_bypass(url.raw_authority):
+        return None
+    return getproxies().get(url.scheme)
 
 
 def _local_url(url: URL, headers: dict[str, str]) -> URL:

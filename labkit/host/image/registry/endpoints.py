@@ -58,19 +58,19 @@ def is_insecure(domain: str, listed: Sequence[str]) -> bool:
     return False
 
 
+def _mirror(url: str, options: RegistryOptions) -> Endpoint:
+    domain = url.partition("://")[2].split("/")[0]
+    verify = not is_insecure(domain, options.insecure)
+    return Endpoint(url.rstrip("/"), verify, is_mirror=True, is_local=is_loopback(domain))
+
+
 def endpoints(domain: str, options: RegistryOptions, *, is_push: bool = False) -> list[Endpoint]:
     """Return the endpoints to try for a registry, in order. Mirrors are used only for pulls."""
     if domain == DEFAULT_DOMAIN:
-        mirrors = [
-            Endpoint(
-                url.rstrip("/"),
-                verify=not is_insecure(url.partition("://")[2].split("/")[0], options.insecure),
-                is_mirror=True,
-                is_local=is_loopback(url.partition("://")[2].split("/")[0]),
-            )
-            for url in (() if is_push else options.mirrors)
-        ]
-        return [*mirrors, Endpoint(_HUB)]
+        if options.course_mirror:
+            return [_mirror(options.course_mirror, options)]
+        mirrors = () if is_push else options.mirrors
+        return [*(_mirror(url, options) for url in mirrors), Endpoint(_HUB)]
     local = is_loopback(domain)
     if is_insecure(domain, options.insecure):
         return [

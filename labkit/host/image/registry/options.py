@@ -34,6 +34,8 @@ class RegistryOptions:
     attempts: int = field(default_factory=lambda: read_settings().attempts)
     """The number of attempts for each blob; the delay doubles from `pause_seconds`."""
     pause_seconds: float = 0.5
+    course_mirror: str = ""
+    """A base URL that replaces docker.io and its mirrors. A course has chosen it, not the user."""
 
     @property
     def is_anonymous(self) -> bool:

@@ -88,7 +88,7 @@ async def _download_one(
                 top = await _resolve_manifest(client, reference)
             except LabkitError:
                 # Skip a mirror that lacks the image or fails.
-                if not client.is_mirror:
+                if not client.is_mirror or options.course_mirror:
                     raise
                 skip = client.position + 1
                 continue
@@ -97,7 +97,7 @@ async def _download_one(
                     yield line
             except NotFound:
                 # A mirror may hold only some platforms of an index.
-                if not client.is_mirror:
+                if not client.is_mirror or options.course_mirror:
                     raise
                 skip = client.position + 1
                 continue
