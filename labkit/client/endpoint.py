@@ -134,7 +134,10 @@ def read_config() -> dict[str, Any]:
 def read_contexts() -> dict[str, dict[str, Any]]:
     """Return the metadata of all stored Docker contexts, by name."""
     contexts: dict[str, dict[str, Any]] = {}
-    for file in sorted((docker_config_dir() / "contexts" / "meta").glob("*/meta.json")):
+    directory = docker_config_dir() / "contexts" / "meta"
+    if not os.path.isdir(directory):  # or closed: `sudo docker` can leave a ~/.docker of root's
+        return contexts
+    for file in sorted(directory.glob("*/meta.json")):
         if file.with_name(NODE_MARK).exists():
             continue  # its node may be gone
         try:

@@ -10,6 +10,7 @@ import pytest
 
 from labkit.base.errors import Forbidden
 from labkit.base.image_reference import parse
+from labkit.client.endpoint import read_contexts
 from labkit.commands.docker.context.real_client import write_lab_config
 from labkit.commands.docker.image.manage import pull_image
 from labkit.commands.surface import BufferSurface
@@ -68,6 +69,7 @@ def without_root():
 
 def test_settings_that_only_root_can_read_are_passed_over(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("DOCKER_CONFIG", "closed")
     monkeypatch.setattr(apt_packages, "_INFO", Path())
     Path("server.list").write_text("closed/redis.conf\nsecret.conf\nserver.list\n")
     Path("secret.conf").touch(mode=0)
@@ -77,6 +79,7 @@ def test_settings_that_only_root_can_read_are_passed_over(tmp_path, monkeypatch)
     with without_root():
         files = dict(apt_packages.DebianPackage("server", "1", Path("/")).files())
         context = context_for("room.test", [Path("closed/certs.d")], verify=False)
+        assert read_contexts() == {}
     Path("closed").rmdir()
     assert list(files) == ["server.list"]
     assert context is False
