@@ -30,6 +30,8 @@ ALLOWED = {
         scaffold.repeat_course seeds.write_deliveries template.create_exercise
     """,
     "the path is the lab's (base/lab_files.py), or in another directory of labkit's own": """
+        course_sources._download_once course_sources._load course_sources.remove_downloaded_bundles
+        downloads._follow_new_lists
         downloads.download_packages exam_mode.pause_advice exam_mode.resume_advice
         history.open_exercise loads.stop node_contexts.select_node record.forget reset.reset_labs
         self_check._fill_store shell.wrappers_without shutdown._chmod_and_retry
