@@ -29,8 +29,12 @@ def _load_jupyter_server_extension(serverapp: Any) -> None:
     from labkit.notebook.jupyter.editing_handlers import add_editing_handlers
     from labkit.notebook.jupyter.handlers import add_handlers
     from labkit.notebook.jupyter.hub import prepare_hub_user
+    from labkit.notebook.jupyter.redirect_file import move_redirect_file
+    from labkit.notebook.jupyter.terminal_clients import serves_course
 
     os.environ[SERVER_VARIABLE] = "1"
     add_handlers(serverapp)
     add_editing_handlers(serverapp)
+    if serves_course(serverapp):
+        move_redirect_file(serverapp)
     prepare_hub_user(Path(serverapp.root_dir), serverapp.log)

@@ -17,14 +17,19 @@ from labkit.notebook.jupyter.lesson_terminals import start_in_lessons
 __all__ = ["add_clients", "write_scripts"]
 
 
+def serves_course(serverapp: Any) -> bool:
+    """Return False for a Jupyter for other work, in which this extension loads too."""
+    root = Path(serverapp.root_dir).resolve()
+    return bool(copy_around(root) or is_course(root) or os.environ.get("LABKIT_COURSE"))
+
+
 def add_clients(serverapp: Any) -> None:
     """Put the scripts on the PATH of new terminals. An error is logged."""
     manager = serverapp.web_app.settings.get("terminal_manager")
     if manager is None:
         return
-    # This extension also loads in a Jupyter for other work, where installed clients must stay.
     root = Path(serverapp.root_dir).resolve()
-    has_course = bool(copy_around(root) or is_course(root) or os.environ.get("LABKIT_COURSE"))
+    has_course = serves_course(serverapp)
     try:
         directory = write_scripts(Path(serverapp.runtime_dir), hides_installed=has_course)
         if has_course or is_course_hub():
