@@ -132,7 +132,7 @@ HOME = Layout(
         load-results.json
         kernel-names.json open-exercise lesson-scratch/ last-cell.json labkit-clients-{_HEX * 8}/
         advice-paused-until client-errors.log commands*:command.lock drills.lock
-        unsolved-drill supervised-exam
+        unsolved-drill supervised-exam set-aside-notice
         docker-config:contexts/meta/*/lab-node grading/images:blobs/sha256 owners/lock
         loads-{_HEX * 16}.json registry/docker/registry/v2/ .writing-{_HEX * 12}
         owners/*.journal fetched-packages/{_HEX * 64} trusted-courses/{_HEX * 64}
@@ -151,5 +151,5 @@ RUN = Layout(
         .lesson-{_HEX * 8}.flock
         records.key labkit.sock .labkitd.pid.new labkitd.pid starting.lock
     """,
-    unmistakable=f"bin/{_HEX * 8}/ compose/{_HEX * 16} open-exercise",
+    unmistakable=f"bin/{_HEX * 8}/ compose/{_HEX * 16} open-exercise current-context",
 )

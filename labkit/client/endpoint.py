@@ -16,7 +16,13 @@ from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import CommandError, InvalidParameter
 from labkit.base.text_files import read_settings
-from labkit.client.node_contexts import NODE_MARK, node_address, node_contexts, selected_node
+from labkit.client.node_contexts import (
+    NODE_MARK,
+    lesson_context,
+    node_address,
+    node_contexts,
+    selected_node,
+)
 
 if TYPE_CHECKING:
     import ssl
@@ -36,6 +42,8 @@ __all__ = [
 
 IMPLICIT_HOST_VARIABLE = "LABKIT_IMPLICIT_HOST"
 """Repeats a DOCKER_HOST that a notebook set for other programs: the user did not choose it."""
+LAB_ENGINE_VARIABLE = "LABKIT_DEFAULTS_TO_LAB"
+"""Set in a lesson, whose current context is kept in its lab instead of Docker's configuration."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -154,11 +162,18 @@ def chosen_host() -> str:
     return "" if host == os.environ.get(IMPLICIT_HOST_VARIABLE) else host
 
 
+def defaults_to_lab() -> bool:
+    """Return whether a lesson has set aside the engine of the shell and the home."""
+    return bool(os.environ.get(LAB_ENGINE_VARIABLE))
+
+
 def current_context() -> str:
     """Return the name of the context that the environment or `docker context use` selects."""
     if chosen_host():
         return "default"
     name = os.environ.get("DOCKER_CONTEXT") or selected_node()
+    if defaults_to_lab():
+        return name or lesson_context() or "default"
     return str(name or load_config().get("currentContext") or "default")
 
 
@@ -175,7 +190,7 @@ def resolve(*, host: str | None = None, context: str | None = None) -> Endpoint 
     name = context or current_context()
     if name == "default":
         return _from_host(environment_host) if environment_host and context else _default_engine()
-    if name in node_contexts() and name not in read_contexts():
+    if name in node_contexts() and (defaults_to_lab() or name not in read_contexts()):
         return Endpoint(node_address(name), name)
     return _from_context(name)
 

@@ -33,6 +33,8 @@ __all__ = [
     "read_context",
 ]
 
+IMPLICIT_KUBECONFIG_VARIABLE = "LABKIT_IMPLICIT_KUBECONFIG"
+"""Repeats a KUBECONFIG that a lesson set for other programs: the user did not choose it."""
 SECTIONS = ("clusters", "contexts", "users")
 _FILE_NAME_MAX = 64
 _CLUSTER_SHAPE = {
@@ -192,6 +194,12 @@ def _pipe_path(content: bytes) -> Iterator[str]:
         yield f"/dev/fd/{reader}"
 
 
+def chosen_kubeconfig() -> str:
+    """Return the KUBECONFIG that the user has set, or ""."""
+    files = os.environ.get("KUBECONFIG", "")
+    return "" if files == os.environ.get(IMPLICIT_KUBECONFIG_VARIABLE) else files
+
+
 def config_files(paths: LabPaths, explicit: str = "", context: str = "") -> list[Path]:
     """Return the kubeconfig files to read: `explicit`, KUBECONFIG, or the lab's own.
 
@@ -199,9 +207,7 @@ def config_files(paths: LabPaths, explicit: str = "", context: str = "") -> list
     """
     if explicit:
         return [Path(explicit)]
-    from_environment = [
-        Path(entry) for entry in os.environ.get("KUBECONFIG", "").split(":") if entry
-    ]
+    from_environment = [Path(entry) for entry in chosen_kubeconfig().split(":") if entry]
     if from_environment:
         return from_environment
     return [paths.kubeconfig] + ([Path("~/.kube/config").expanduser()] if context else [])
@@ -265,7 +271,7 @@ def read_context(
     settings of the context, cluster and user that replace the kubeconfig's, like kubectl's flags.
     """
     files = config_files(paths, config, context)
-    is_named = config or os.environ.get("KUBECONFIG", "").strip(":")
+    is_named = config or chosen_kubeconfig().strip(":")
     merged = merge_configs(files if is_named else files[:1])
     if context and not is_named and ("contexts", context) not in merged.origins:
         # The default files are alternatives: a cluster in one must not replace its namesake.

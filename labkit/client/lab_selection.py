@@ -12,11 +12,12 @@ from labkit.base.errors import NotFound
 from labkit.base.lesson_labs import PRACTICE, LessonLab, all_labs, current_lab, is_enabled, lab_of
 from labkit.base.paths import LabPaths
 from labkit.base.stored_file import replace_file
+from labkit.client import inherited
 from labkit.client.lesson_labs import select
 
 OWN = "own"
 """The name of the learner's lab."""
-_VARIABLES = ("LABKIT_HOME", "LABKIT_RUN", "DOCKER_HOST", "DOCKER_CONTEXT", "KUBECONFIG")
+_VARIABLES = ("LABKIT_HOME", "LABKIT_RUN", *inherited.VARIABLES)
 
 
 def current_name() -> str:
@@ -53,6 +54,12 @@ def find_lab(name: str) -> LessonLab | None:
 def selection() -> dict[str, str]:
     """Return the variables that select this process's lab, engine and cluster."""
     return {name: os.environ[name] for name in _VARIABLES if name in os.environ}
+
+
+def changes_since(previous: Mapping[str, str]) -> dict[str, str | None]:
+    """Return the variables that differ from an earlier `selection`, with None for unset ones."""
+    values = {name: os.environ.get(name) for name in _VARIABLES}
+    return {name: value for name, value in values.items() if value != previous.get(name)}
 
 
 def restore(variables: Mapping[str, str]) -> None:

@@ -13,6 +13,7 @@ from labkit.base.errors import LabkitError, Unavailable
 from labkit.base.lesson_labs import LessonLab, all_labs, current_lab, exclusive, lab_name
 from labkit.base.paths import LabPaths
 from labkit.client.engine_api import LabApi
+from labkit.client.inherited import update_implicit_values
 from labkit.client.spawn import daemon_environment, ensure_daemon
 
 _RESUME_TIMEOUT_S = 120.0
@@ -36,6 +37,7 @@ def select(lab: LessonLab | None) -> None:
     if context and os.path.isdir(previous.run / "nodes" / context):
         del os.environ["DOCKER_CONTEXT"]
     os.environ.update(LABKIT_HOME=str(paths.home), LABKIT_RUN=str(paths.run))
+    update_implicit_values()
 
 
 def use(lab: LessonLab) -> None:

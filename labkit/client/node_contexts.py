@@ -67,3 +67,21 @@ def select_node(name: str) -> None:
             (_nodes_dir() / name / _MARK).touch()
     except OSError as error:
         raise CommandError(f"cannot write {error.filename}: {error.strerror}") from None
+
+
+def lesson_context() -> str:
+    """Return the stored context that `docker context use` selected in a lesson, or ""."""
+    try:
+        return (LabPaths.from_environment().run / _MARK).read_text(errors="replace")
+    except OSError:
+        return ""
+
+
+def select_lesson_context(name: str) -> None:
+    """Make a stored context the current one for this lab's lesson only. Raises CommandError."""
+    paths = LabPaths.from_environment()
+    try:
+        paths.prepare()
+        (paths.run / _MARK).write_text(name)
+    except OSError as error:
+        raise CommandError(f"cannot write {error.filename}: {error.strerror}") from None

@@ -17,6 +17,7 @@ from pathlib import Path
 
 from labkit.base.paths import LabPaths
 from labkit.base.polling import wait_until
+from labkit.client import inherited
 
 __all__ = [
     "TemporaryLab",
@@ -79,6 +80,8 @@ def wait_for_abandoned_labs() -> None:
 def lab_environment(paths: LabPaths) -> dict[str, str]:
     """Return an environment for this lab, whatever engine or cluster the user has selected."""
     env = {k: v for k, v in os.environ.items() if not k.startswith(("DOCKER_", "COMPOSE_"))}
+    for name in inherited.VARIABLES:
+        env.pop(name, None)
     env["LABKIT_HOME"] = str(paths.home)
     env["LABKIT_RUN"] = str(paths.run)
     env["DOCKER_HOST"] = f"unix://{paths.docker_socket}"

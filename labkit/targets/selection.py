@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -10,6 +9,7 @@ from labkit.base.errors import CommandError, Unsupported
 from labkit.base.paths import LabPaths
 from labkit.base.sanitize import for_terminal
 from labkit.client import Client
+from labkit.client.endpoint import chosen_host
 
 if TYPE_CHECKING:
     from labkit.client.kube import KubeClient
@@ -44,7 +44,7 @@ class EngineTarget:
     def description(self) -> str:
         """A noun phrase that names the engine and the setting that selected it."""
         context = self.client.context_name
-        setting = "DOCKER_HOST" if os.environ.get("DOCKER_HOST") else "the default"
+        setting = "DOCKER_HOST" if chosen_host() else "the default"
         setting = f"context {context}" if context else setting
         name = f"node {self.node}" if self.node else f"the engine at {self.client.address}"
         return for_terminal(f"{name} ({setting})")

@@ -13,6 +13,7 @@ from labkit.base.paths import LabPaths
 from labkit.base.sanitize import for_terminal
 from labkit.client import is_daemon_running, ownership
 from labkit.client.endpoint import resolve
+from labkit.client.inherited import chosen_environment
 from labkit.client.ownership.actor import CHAPTER_VARIABLE
 from labkit.client.ownership.removal import describe
 from labkit.targets.selection import selected_engine
@@ -296,4 +297,5 @@ class ChapterState:
 
 
 def _client_variables() -> dict[str, str]:
-    return {name: value for name, value in os.environ.items() if name.startswith(_CLIENT_PREFIXES)}
+    variables = chosen_environment()
+    return {name: value for name, value in variables.items() if name.startswith(_CLIENT_PREFIXES)}

@@ -12,6 +12,7 @@ from __future__ import annotations
 import ast
 import contextlib
 import io
+import os
 import re
 from collections import deque
 from collections.abc import Callable
@@ -21,6 +22,7 @@ from typing import Any
 from labkit.base.course_panel import PANEL_CELL
 from labkit.base.errors import CommandError, InvalidParameter, LabkitError
 from labkit.client import ownership
+from labkit.coursefiles.files import chapter_document
 from labkit.coursefiles.markup import without_marks
 from labkit.judging.card import Card, Remark
 from labkit.judging.checklist import Checklist
@@ -42,7 +44,7 @@ from labkit.tutor.execution import (
 from labkit.tutor.feedback import broken_step_card, not_judged_card, wrong_answer_card
 from labkit.tutor.gaps import judge_gap
 from labkit.tutor.learner_copy import refresh_start_page
-from labkit.tutor.lesson import BLANK, Gap, Lesson, Step, without_task_label
+from labkit.tutor.lesson import BLANK, Gap, Lesson, Step, own_lab_chapter, without_task_label
 from labkit.tutor.lesson_entry import entry_of
 from labkit.tutor.needs import missing_need, single_id_warning
 from labkit.tutor.persistent_state import PersistentState
@@ -700,6 +702,13 @@ def enter_chapter(place: str, *, earlier: bool = False) -> None:
         raise
 
 
+def _clear_kubeconfig(lesson: Lesson) -> None:
+    """Do what a copy of an earlier release expects of a Kubernetes chapter's hidden first lines."""
+    uses_cluster = any("%kubectl" in step.source for step in lesson.steps)
+    if uses_cluster and own_lab_chapter(chapter_document(lesson.number)):
+        os.environ.pop("KUBECONFIG", None)
+
+
 def start_part(place: str, *, tells: bool) -> None:
     """Start the part `place`, such as "01.2", in this kernel."""
     from IPython import get_ipython
@@ -717,6 +726,8 @@ def start_part(place: str, *, tells: bool) -> None:
         raise InvalidParameter("a part begins in a notebook", hint="labkit lab opens the course")
     try:
         guide = load_guide(shell, lesson, tells=tells, is_persistent=has_own_lab(shell, number))
+        if not guide.is_persistent:
+            _clear_kubeconfig(lesson)
         guide.state.load()
         is_begun = guide.state.is_begun(part.number)
         restored = guide.restore(part.number)

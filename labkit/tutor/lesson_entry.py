@@ -20,6 +20,7 @@ from labkit.client import lesson_labs, ownership
 from labkit.client.ownership import files, record
 from labkit.client.trash import notice
 from labkit.tutor import unattended
+from labkit.tutor.lesson_targets import begin_lesson
 
 __all__ = ["LessonEntry", "current_directory", "entry_of", "is_unfinished_in_shared_lab"]
 
@@ -74,10 +75,14 @@ class LessonEntry:
 
         After one call with `own_lab`, all of the kernel's cells use the lesson's own lab.
         """
+        from IPython import get_ipython
+
         previous, start = current_directory(), self._path
         try:
             if own_lab or owner == self._owner:
                 self._select_lab(owner)
+                if (shell := get_ipython()) is not None:
+                    begin_lesson(shell)
             directory = self._directory_for(owner, needs_workdir)
             os.chdir(directory)
         except OSError as error:

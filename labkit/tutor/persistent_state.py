@@ -11,6 +11,7 @@ from labkit.base.errors import CommandError, LabkitError
 from labkit.base.lesson_labs import current_lab
 from labkit.base.paths import LabPaths
 from labkit.client import ownership
+from labkit.client.inherited import chosen_environment
 from labkit.client.ownership import files, removal
 from labkit.client.ownership.actor import CHAPTER_VARIABLE
 from labkit.tutor.chapter_state import ChapterState
@@ -46,7 +47,7 @@ class PersistentState(ChapterState):
         self._daemon_stamp = ""
         self._in_kernel: set[str] = set()
         """The steps that this kernel has run since the lab started."""
-        self._inherited = dict(os.environ)
+        self._inherited = chosen_environment()
 
     @property
     def has_started(self) -> bool:
@@ -125,9 +126,10 @@ class PersistentState(ChapterState):
                 journal.outputs[name] = value.text
             elif _is_plain(value):
                 journal.variables[name] = value
+        environment = chosen_environment()
         for name in re.findall(r"\w+", " ".join(_SETS_ENVIRONMENT.findall(code))):
-            if name in os.environ and os.environ[name] != self._inherited.get(name):
-                journal.environment[name] = os.environ[name]
+            if name in environment and environment[name] != self._inherited.get(name):
+                journal.environment[name] = environment[name]
 
     def resume(self, step: Step | None = None) -> None:
         if not self._is_selected:

@@ -119,6 +119,7 @@ def main():
         environment.pop("DOCKER_CONTEXT", None)
         if args.target == DOCKER:
             environment |= stack.enter_context(real_engine(directory))
+            environment["LABKIT_LESSON_ENGINE"] = "inherit"
         kernel = stack.enter_context(closing(Kernel(folder, environment)))
         walk = RealWalk(args.chapter, args.target, folder, kernel, verbose=args.verbose)
         stack.callback(lambda: print(*walk.problems, sep="\n\n"))

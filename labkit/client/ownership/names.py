@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import shlex
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import closing
@@ -13,6 +12,7 @@ from typing import Any
 from labkit.base.errors import InvalidParameter
 from labkit.base.paths import LabPaths
 from labkit.client.engine_api import EngineApi
+from labkit.client.kubeconfig import chosen_kubeconfig
 from labkit.client.ownership import record
 from labkit.client.ownership.engine_guard import full_tag
 from labkit.client.ownership.engine_objects import Engine, labels_of
@@ -86,7 +86,7 @@ def removal_commands(subjects: Collection[str]) -> list[str]:
             operands.setdefault(kind, []).append(name)
         else:  # a Kubernetes object, as KIND/NAME
             operands.setdefault("object", []).append(subject)
-    if "object" in operands and os.environ.get("KUBECONFIG"):
+    if "object" in operands and chosen_kubeconfig():
         # The objects are in the lab's cluster. Their namesakes in the selected one must stay.
         kubeconfig = LabPaths.from_environment().kubeconfig
         operands["object"].append(f"--kubeconfig={shlex.quote(str(kubeconfig))}")

@@ -15,6 +15,7 @@ from shlex import quote
 
 from labkit.base.paths import LESSON_RECORD, LabPaths
 from labkit.base.stored_file import replace_file
+from labkit.client.endpoint import IMPLICIT_HOST_VARIABLE
 from labkit.commands.lab.shell import exec_line, exec_python
 from labkit.kubeapi.programs import TERMINAL_SCRIPTS, program_search_path, tools_directory
 
@@ -39,9 +40,10 @@ def write_scripts(parent: Path, *, hides_installed: bool) -> Path:
         f'[ -t 1 ] && [ -t 2 ] && [ "$KUBECONFIG" = "$config" ] && {_find_real("kubectl")} && '
         f'set -- "$real" "$@" && {exec_python(_ADVISED_KUBECTL)}'
     )
+    chosen_host = f'chosen=$DOCKER_HOST; [ "$chosen" = "${IMPLICIT_HOST_VARIABLE}" ] && chosen=\n'
     scripts = {
         "labkit": "",
-        "docker": _real_client_if_set("docker", "DOCKER_HOST"),
+        "docker": chosen_host + _real_client_if_set("docker", "chosen"),
         "kubectl": use_lab + advised + _real_client_if_set("kubectl", "KUBECONFIG"),
     }
     texts = {}

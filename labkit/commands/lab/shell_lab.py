@@ -7,7 +7,7 @@ from shlex import quote
 
 from labkit.base.errors import SystemFailure
 from labkit.base.paths import LabPaths
-from labkit.client.lab_selection import current_name
+from labkit.client.lab_selection import changes_since, current_name
 from labkit.commands.lab.client_scripts import write_scripts
 from labkit.kubeapi.programs import TERMINAL_SCRIPTS
 
@@ -61,7 +61,7 @@ def assignments(values: dict[str, str | None], *, is_fish: bool) -> list[str]:
 def entering_lines(previous: dict[str, str], *, is_fish: bool) -> list[str]:
     """Return the lines that take a shell from its `previous` selection to this process's lab."""
     paths = LabPaths.from_environment()
-    values: dict[str, str | None] = {name: None for name in previous if name not in os.environ}
+    values = changes_since(previous)
     values |= {"LABKIT_HOME": str(paths.home), "LABKIT_RUN": str(paths.run)}
     values[LAB_VARIABLE] = current_name()
     if TERMINAL_SCRIPTS not in os.get_exec_path()[0]:

@@ -3,18 +3,21 @@
 from __future__ import annotations
 
 import os
-from contextlib import closing
+from contextlib import closing, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import CommandError
+from labkit.base.lesson_labs import current_lab
 from labkit.base.paths import LabPaths
-from labkit.client import LabClient, ensure_daemon
-from labkit.client.lab_selection import find_lab, selected, selection
+from labkit.client import LabClient, ensure_daemon, inherited
+from labkit.client.endpoint import IMPLICIT_HOST_VARIABLE, chosen_host, defaults_to_lab
+from labkit.client.lab_selection import OWN, changes_since, find_lab, selected, selection
 from labkit.client.node_contexts import node_contexts
 from labkit.commands.docker.context.real_client import hides_own_config, write_lab_config
 from labkit.commands.lab.shell_lab import assignments, entering_lines, leaving_lines
 from labkit.commands.terminal import resume_lesson
+from labkit.targets.selection import selected_engine
 
 if TYPE_CHECKING:
     from labkit.commands.grammar.tree import Call
@@ -36,13 +39,20 @@ def print_variables(call: Call) -> None:
     is_fish = call.flags["shell"] == "fish"
     if call.flags["unset"]:
         verb = "set -e" if is_fish else "unset"
-        names = " ".join(_names_to_unset(LabPaths.from_environment()))
-        lines = [*leaving_lines(is_fish=is_fish), f"{verb} {names}"]
+        names = _names_to_unset(LabPaths.from_environment())
+        lines = [*leaving_lines(is_fish=is_fish), f"{verb} {' '.join(names)}"]
+        if restored := _restored_variables(names):
+            lines += assignments(restored, is_fish=is_fish)
+            lines = [f"{line.removesuffix(';')};" for line in lines]
     elif call.args:
-        previous = selection()
+        previous, had_host = selection(), bool(chosen_host())
         with selected(find_lab(call.args[0])):
+            has_lost_engine = had_host and not chosen_host()
+            if call.args[0] == OWN:
+                inherited.put_back()
+            else:
+                _enter_lesson(call)
             lines = entering_lines(previous, is_fish=is_fish)
-            has_lost_engine = "DOCKER_HOST" in previous.keys() - os.environ.keys()
             if has_lost_engine or not call.flags["builtin"]:
                 lines += _client_lines(call, is_fish=is_fish)
     elif call.flags["builtin"]:
@@ -50,6 +60,24 @@ def print_variables(call: Call) -> None:
     else:
         lines = _client_lines(call, is_fish=is_fish)
     call.surface.out("\n".join(lines) + "\n")
+
+
+def _enter_lesson(call: Call) -> None:
+    if settings := inherited.set_aside():
+        call.surface.err(f"{inherited.notice(settings)}\n")
+    with suppress(CommandError):  # the first command explains a missing context
+        if call.flags["builtin"] and not (engine := selected_engine()).node:
+            call.surface.err(f"This lesson uses {engine.description}, outside its lab.\n")
+
+
+def _restored_variables(unset: list[str]) -> dict[str, str | None]:
+    """Return what a shell that leaves a lesson gets back, once it has `unset` these variables."""
+    with selected(current_lab()):
+        for name in selection().keys() & unset:
+            del os.environ[name]
+        previous = selection()
+        inherited.put_back()
+        return changes_since(previous)
 
 
 def _client_lines(call: Call, *, is_fish: bool) -> list[str]:
@@ -61,6 +89,8 @@ def _client_lines(call: Call, *, is_fish: bool) -> list[str]:
         "DOCKER_HOST": f"unix://{docker_socket}",
         "DOCKER_BUILDKIT": "0",
     }
+    if defaults_to_lab():  # from now on, DOCKER_HOST is the user's choice
+        values[IMPLICIT_HOST_VARIABLE] = ""
     comments = [_DEPRECATION]
     # Outside a lesson only while a cluster runs, or kubectl would miss the user's own.
     if paths.kubeconfig.exists() or paths != paths.own:

@@ -22,6 +22,7 @@ from labkit.base import exam_journal
 from labkit.base.errors import Conflict, InvalidParameter
 from labkit.base.exam_journal import STEP_VARIABLE
 from labkit.base.lesson_labs import LessonLab, lab_of
+from labkit.client import inherited
 from labkit.client.lab_selection import selected
 from labkit.client.lesson_labs import hold, release
 from labkit.coursefiles.given_files import is_leftover
@@ -44,9 +45,7 @@ _SELECTORS = ("DOCKER_HOST", "DOCKER_CONTEXT", "KUBECONFIG", "COMPOSE_FILE", "CO
 def task_lab(lab: LessonLab) -> Iterator[None]:
     """Select a task's lab, also over an engine or a cluster that the student normally uses."""
     with selected(lab):
-        for name in ("DOCKER_HOST", "KUBECONFIG"):
-            if str(lab.paths.run) not in os.environ.get(name, ""):
-                os.environ.pop(name, None)
+        inherited.set_aside(needs_lab=True)
         yield
 
 
@@ -275,4 +274,4 @@ def _used_variables(recorder: Recorder, task: str, argv: Sequence[str]) -> dict[
                 text = (recorder.directory / path).read_text("utf-8", "replace")
                 names.update(re.findall(r"\$\{?(\w+)", text))
     names -= {"PATH", "HOME"}
-    return {name: value for name, value in os.environ.items() if name in names}
+    return {name: value for name, value in inherited.chosen_environment().items() if name in names}

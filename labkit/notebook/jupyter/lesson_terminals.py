@@ -20,12 +20,17 @@ from labkit.client.lab_selection import OWN, existing_labs, find_lab, last_cell
 from labkit.client.ownership.files import workdir_name
 from labkit.commands.lab.shell_lab import LAB_VARIABLE
 
-# The lab is selected after the user's own files, which may set the prompt, PATH or LABKIT_HOME.
+# The lab is selected after the user's own files, which may set the prompt, PATH or KUBECONFIG.
+# The guides of minikube, MicroK8s and Podman recommend aliases that lead to those programs.
 _ENTER = """\
 PATH={scripts}:$PATH
 eval "$(command labkit env --builtin "$LABKIT_LAB")"
+[ -z "${LABKIT_DEFAULTS_TO_LAB-}" ] || for _labkit_name in docker kubectl helm; do
+    unalias $_labkit_name 2>/dev/null && echo "Set aside for this lesson: the alias $_labkit_name."
+done
 """
 _STARTUP_FILES = {
+    "other": f'{_ENTER}exec "$@"\n',
     "bashrc": f"""\
 [ -r ~/.bashrc ] && . ~/.bashrc
 {_ENTER}eval "$(command labkit completion bash)"
@@ -49,6 +54,12 @@ precmd_functions+=(_labkit_start)
     "config.fish": """\
 set -gx PATH {scripts} $PATH
 command labkit env --shell fish --builtin $LABKIT_LAB | source
+for _labkit_name in docker kubectl helm
+    if set -q LABKIT_DEFAULTS_TO_LAB; and functions -q $_labkit_name
+        functions -e $_labkit_name
+        echo "Set aside for this lesson: the alias $_labkit_name."
+    end
+end
 command labkit completion fish | source
 complete -c docker -c kubectl -f -a '(__labkit_next)'
 """,
@@ -96,7 +107,7 @@ def _with_startup_file(command: list[str], startup: Path) -> tuple[list[str], di
         case "sh" | "dash" | "ash":
             user_file = os.environ.get("ENV", "")
             return command, {"ENV": str(startup / "shrc"), "LABKIT_USER_RC": user_file}
-    return command, {}
+    return ["/bin/sh", str(startup / "other"), *command], {}
 
 
 def _location(root: Path, name: object, cwd: str | None) -> tuple[str, Path]:

@@ -14,6 +14,7 @@ from labkit.base.lesson_labs import current_lab
 from labkit.base.paths import LabPaths
 from labkit.base.sanitize import for_terminal
 from labkit.client import ownership
+from labkit.client.inherited import chosen_environment
 from labkit.client.ownership.actor import CHAPTER_VARIABLE, OWNER_VARIABLE
 from labkit.notebook.magics.line import Notebook
 from labkit.notebook.magics.session import CHAPTER_LABEL
@@ -240,7 +241,10 @@ def separate(notebook: Notebook, words: list[str], surface: NotebookSurface) -> 
         (paths.home / "answers").mkdir(parents=True, exist_ok=True)
         with contextlib.suppress(FileExistsError):  # progress belongs to the learner, not a lab
             (second.home / "answers").symlink_to(paths.home / "answers")
-        _before_separation.update({name: os.environ.pop(name, None) for name in _TARGET_VARIABLES})
+        chosen = chosen_environment()
+        for name in _TARGET_VARIABLES:
+            _before_separation[name] = chosen.get(name)
+            os.environ.pop(name, None)
         os.environ.update(
             LABKIT_HOME=str(second.home), LABKIT_RUN=str(second.run), DOCKER_CONTEXT="default"
         )

@@ -8,6 +8,8 @@ import shlex
 import subprocess
 import sys
 
+from labkit.client.endpoint import chosen_host
+
 __all__ = ["env_command", "switch_engine"]
 
 _EVAL = re.compile(r"""\s*eval\s+"?(?:\$\(|`)\s*([^()`;|&]+)[)`]"?\s*(?:#.*)?""")
@@ -46,7 +48,7 @@ def switch_engine(command: str) -> int:
                 os.environ[name] = value
             elif name in _ENGINE_VARIABLES:
                 os.environ.pop(name, None)
-    if host := os.environ.get("DOCKER_HOST"):
+    if host := chosen_host():
         print(f"This notebook now uses the engine at {host}. To return: %env DOCKER_HOST=")
     else:
         print("This notebook uses its default engine again.")

@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.stored_file import replace_file
+from labkit.client.inherited import chosen_environment
 
 _SECTIONS = ("definitions", "variables", "environment")
 _MAX_VALUE_CHARACTERS = 200_000
@@ -52,8 +53,8 @@ class SavedNames:
                 names["definitions"][key] = code
         if is_given:
             names["variables"] |= self._plain_variables(tree)
-            for name, value in os.environ.items() - environment_before.items():
-                if not name.startswith("LABKIT_") and name not in ("PATH", "PWD"):
+            for name, value in chosen_environment().items() - environment_before.items():
+                if not name.startswith(("LABKIT_", "SET_ASIDE_")) and name not in ("PATH", "PWD"):
                     names["environment"][name] = value
         if names != self._read():
             with suppress(OSError):  # a full disk must not fail the learner's cell

@@ -20,6 +20,7 @@ from labkit.client.lesson_labs import select
 from labkit.coursefiles.course_location import exercise_files
 from labkit.coursefiles.exercise_mark import BEGIN_LINE, has_begin_line
 from labkit.notebook.magics.exercise_names import SavedNames
+from labkit.tutor.lesson_targets import begin_lesson
 from labkit.tutor.rejection import CellRejectedError
 from labkit.tutor.unattended import is_attended, is_unattended
 
@@ -29,6 +30,9 @@ if TYPE_CHECKING:
 __all__ = ["ExerciseSetup"]
 
 _JUDGING = ("%check", "%handin", "%rehearse")
+# Outside its directory, only the first cell tells an exercise of 0.4.0 from a plain notebook.
+_RELEASED_SEED = "# Change this only if your instructor asks you to, and before you start."
+_FIRST_RELEASED_SEED = "# a number for those who grade or test this notebook"
 
 
 def _exercise_here() -> Path | None:
@@ -106,6 +110,7 @@ class ExerciseSetup:
         from labkit.grading.instant import find_exercise
 
         if not is_enabled() or self._has_begun:
+            begin_lesson(self._shell)
             return
         if self.history:
             self._enter_own_lab(self.history)
@@ -148,6 +153,10 @@ class ExerciseSetup:
                 with suppress(LabkitError):  # the cell tries again, and reports it
                     self.begin(self.history.exercise)
             self.history.install()
+        if not self._wants_lab and self._is_exercise_notebook():
+            begin_lesson(self._shell)
+        elif self._has_run(_FIRST_RELEASED_SEED):  # chapters had it too, and keep their engine
+            os.environ.pop("KUBECONFIG", None)
         if self._steps:
             self._shell.events.register("pre_run_cell", self._before_cell)
             self._shell.events.register("post_run_cell", self._after_cell)
@@ -155,6 +164,18 @@ class ExerciseSetup:
             source = self._request("content").get("code", "")
             self._prepare_cell(source, self._request("metadata").get("cellId"))
             self._raise_refusal()
+
+    def _is_exercise_notebook(self) -> bool:
+        """Return whether a notebook without `%lab begin` may be an exercise's earlier edition."""
+        if os.environ.get("LABKIT_GRADING") or os.environ.get("NBGRADER_EXECUTION"):
+            return True
+        name = Path(os.environ.get("JPY_SESSION_NAME", "")).name
+        if self.history and (not name or self.history.exercise in name):
+            return True
+        return self._has_run(_RELEASED_SEED)
+
+    def _has_run(self, text: str) -> bool:
+        return any(text in source for source in self._shell.user_ns.get("_ih", ()))
 
     def uninstall(self) -> None:
         """Unregister the hooks."""
@@ -208,6 +229,7 @@ class ExerciseSetup:
             self._note_subdirectory()
         if is_given or is_answer:
             self._entry.enter(f"exercise:{self._number}")
+            begin_lesson(self._shell)
         if is_given:
             self._acting.callback(self._entry.note_directory)
         elif is_answer or not cell_id:

@@ -16,6 +16,7 @@ from labkit.client.lab_selection import current_name, find_lab, title_of
 from labkit.client.lesson_labs import hold, release, select, use
 from labkit.commands.subcommands import load_handler
 from labkit.tutor.lesson_entry import current_directory
+from labkit.tutor.lesson_targets import begin_lesson
 from labkit.tutor.unattended import is_attended
 
 if TYPE_CHECKING:
@@ -66,6 +67,8 @@ class KernelLab:
         self._visited = current_name()
         if self._visited == self._origin:
             self.end_visit()
+        elif lab:
+            begin_lesson(self._shell)
 
     def end_visit(self) -> None:
         """Return to the notebook's lab."""
@@ -133,11 +136,14 @@ def run_practice(notebook: Notebook, words: list[str], surface: NotebookSurface)
     if is_supervised or first in ("list", "assign") or {"-h", "--help"} & {first, *args}:
         return run(args, LabClient(), surface, prog="%lab")
     hooks, lab = kernel_lab_of(notebook), current_lab()
-    if first not in ("start", *TOPICS) and not first.startswith("-"):
+    is_starting = first in ("start", *TOPICS) or first.startswith("-")
+    if not is_starting:
         hooks.visit(stored_lab(command) or current_name())
     elif is_enabled() and "--assigned" not in args and not (lab and lab.is_temporary):
         hooks.visit(PRACTICE)  # an assigned drill belongs to its exercise
     try:
+        if is_starting or stored_lab(command):
+            begin_lesson(notebook.shell)
         return run(args, notebook.session.lab(), surface, prog="%lab")
     finally:
         remaining = [

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
+from labkit.client.kubeconfig import chosen_kubeconfig
 from labkit.commands.lab.shell import run_shell
 from labkit.commands.surface import BufferSurface, Surface
 from labkit.notebook.magics.docker import start_job
@@ -78,7 +78,7 @@ def ensure_cluster(notebook: Notebook, words: tuple[str, ...] = ("get",)) -> Non
     from labkit.base.paths import LabPaths
 
     named = any(word.startswith(("--kubeconfig", "--context")) for word in words)
-    if os.environ.get("KUBECONFIG") or named or not words or "--help" in words:
+    if chosen_kubeconfig() or named or not words or "--help" in words:
         return
     if not LabPaths.from_environment().kubeconfig.exists():
         notebook.session.lab().json("POST", "/v1/kube", {"nodes": 0, "hollow": 0})

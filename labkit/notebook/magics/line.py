@@ -26,6 +26,7 @@ from labkit.notebook.magics.outdated_kernel import RESTART_ADVICE, is_outdated
 from labkit.notebook.magics.results import Lines, Rows
 from labkit.notebook.magics.session import Session
 from labkit.notebook.magics.surface import NotebookSurface, show
+from labkit.tutor.lesson_targets import follow_choice
 from labkit.tutor.statuses import report_status, running_magic
 from labkit.views.common.style import note_html
 
@@ -122,6 +123,7 @@ class Notebook:
         """
         from io import BytesIO
 
+        follow_choice(self.shell)
         surface = NotebookSurface(
             stdin=None if stdin is None else BytesIO(stdin), keep=keep, can_ask=self.can_ask
         )

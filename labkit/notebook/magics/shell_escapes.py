@@ -2,6 +2,7 @@
 
 The environment changes only while such a cell runs. A program that already reaches an engine or a
 cluster of the user's own keeps doing so, and the first cell that names it says which is which.
+In a lesson it does not: see `client/inherited.py`.
 """
 
 from __future__ import annotations
@@ -12,12 +13,14 @@ import re
 import shlex
 import shutil
 import sys
-from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import LabkitError
 from labkit.base.paths import LabPaths
+from labkit.client import inherited
+from labkit.client.kubeconfig import chosen_kubeconfig
 from labkit.notebook.magics.engine_switch import env_command, switch_engine
+from labkit.tutor.lesson_targets import follow_choice
 
 __all__ = ["ShellEscapes"]
 
@@ -32,13 +35,13 @@ _ACTION = re.compile(r"(?<!\{)\{\{(?!\{)[^{}]*\}\}")
 _MASK = str.maketrans("{}$", "\ue000\ue001\ue002")  # private use characters
 _UNMASK = str.maketrans("\ue000\ue001\ue002", "{}$")
 _SCRIPT = re.compile(r"\s*(sh|bash|\S+\.sh)(\s|$)")
-_DEFAULT_SOCKET = Path("/var/run/docker.sock")
 
 
 class ShellEscapes:
     """The hooks that run before and after each cell of one IPython shell."""
 
     def __init__(self) -> None:
+        self._shell: Any = None
         self._path_prefix = ""
         self._added: dict[str, str] = {}
         self._explained: set[str] = set()
@@ -49,9 +52,11 @@ class ShellEscapes:
         IPython reads `{{` as an escaped `{`; a template whose braces were doubled for that reason
         still expands as before. A `!` line gets no keystrokes, so the magic runs those that wait.
         """
+        self._shell = shell
         expand, run = self._replaced = shell.var_expand, shell.system
 
         def system(cmd: str) -> Any:
+            follow_choice(shell)
             program, _, line = cmd.strip().partition(" ")
             if program in ("docker", "kubectl") and _waits_for_input(program, line):
                 if not _own_programs(LabPaths.from_environment()).get(program):
@@ -95,6 +100,7 @@ class ShellEscapes:
 
     def before_cell(self, info: Any) -> None:
         """Put the lab's clients on PATH if the cell runs shell commands."""
+        follow_choice(self._shell)
         source = info.raw_cell or ""
         if self._path_prefix or not _ESCAPE.search(source):
             return
@@ -178,25 +184,30 @@ def _waits_for_input(program: str, line: str) -> bool:
 
 def _own_programs(paths: LabPaths) -> dict[str, str]:
     """Return the installed programs that the lab must not hide, each with a notice or ""."""
-    from labkit.client.endpoint import resolve
+    from labkit.client.endpoint import chosen_host, defaults_to_lab, resolve
 
     endpoint = resolve()
     own = {
         "docker-machine": "",
         "minikube": "!minikube is your own; %minikube is the lab's cluster.",
     }
-    if endpoint and endpoint.address.startswith(f"unix://{paths.run}/nodes/"):
+    if defaults_to_lab():
+        own = {}
+    if defaults_to_lab() and not chosen_host():
+        pass  # an installed client does not know the lesson's current context
+    elif endpoint and endpoint.address.startswith(f"unix://{paths.run}/nodes/"):
         pass  # an installed client knows neither the lab's contexts nor its builder
     elif endpoint:  # the magics reach the same engine
         own |= {"docker": "", "docker-compose": ""}
-    elif os.path.exists(_DEFAULT_SOCKET) and (
-        os.path.realpath(_DEFAULT_SOCKET) != os.path.realpath(paths.docker_socket)
+    elif os.path.exists(inherited.DEFAULT_SOCKET) and (
+        os.path.realpath(inherited.DEFAULT_SOCKET) != os.path.realpath(paths.docker_socket)
     ):
-        notice = f"!docker reaches your own engine at {_DEFAULT_SOCKET}; %docker reaches the lab."
+        socket = inherited.DEFAULT_SOCKET
+        notice = f"!docker reaches your own engine at {socket}; %docker reaches the lab."
         own |= {"docker": notice, "docker-compose": notice}
-    if os.environ.get("KUBECONFIG"):
+    if chosen_kubeconfig():
         own["kubectl"] = ""
-    elif os.path.exists(os.path.expanduser("~/.kube/config")):
+    elif not inherited.is_in_lesson() and os.path.exists(os.path.expanduser("~/.kube/config")):
         own["kubectl"] = (
             "!kubectl reaches the cluster of ~/.kube/config; %kubectl reaches the lab's."
         )

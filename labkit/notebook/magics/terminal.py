@@ -23,6 +23,7 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import CommandError, Unavailable
+from labkit.client.inherited import TARGET_VARIABLES
 from labkit.commands.surface import Surface
 from labkit.notebook.jupyter.request import ENVIRONMENT, ROUTE
 from labkit.notebook.magics.one_shot import without_tty
@@ -218,7 +219,12 @@ def _create_session(
         "program": program,
         "words": list(words),
         "cwd": os.getcwd(),
-        "environment": {name: os.environ[name] for name in ENVIRONMENT if name in os.environ},
+        # An empty value hides the server's, which this kernel may have set aside.
+        "environment": {
+            name: os.environ.get(name, "")
+            for name in ENVIRONMENT
+            if name in os.environ or name in TARGET_VARIABLES
+        },
         "detach_keys": keys.decode("latin-1"),
     }
     try:

@@ -12,8 +12,8 @@ from dataclasses import replace
 from functools import wraps
 from typing import TypeVar
 
-from labkit.base.lesson_labs import PRACTICE, is_enabled
-from labkit.client import LabClient, ensure_daemon
+from labkit.base.lesson_labs import PRACTICE, current_lab, is_enabled
+from labkit.client import LabClient, ensure_daemon, inherited
 from labkit.client.lab_selection import (
     OWN,
     current_name,
@@ -75,8 +75,23 @@ def in_lab_of(command: str) -> Callable[[Callable[[Call], _T]], Callable[[Call],
 
 def announce(call: Call, command: str) -> None:
     """Tell a shell outside `practice` where its new drill or exam is."""
+    if program(call) == "labkit":
+        name_ignored_settings(call, command)
     if program(call) == "labkit" and is_enabled() and current_name() != PRACTICE:
         call.surface.hint(
             f"This {command} is in {title_of(current_name())}, which this shell uses. To keep the "
             f'next one apart, first run: eval "$(labkit env {PRACTICE})"'
         )
+
+
+def name_ignored_settings(call: Call, command: str, env: str = "labkit env") -> None:
+    """Name the settings that a drill or an exam sets aside. It cannot change its shell's."""
+    with selected(current_lab()):
+        settings = inherited.set_aside(needs_lab=True)
+    if settings and program(call) == "labkit":
+        call.surface.err(
+            f"This {command} ignores {settings}, but your own commands in this shell do not. "
+            f'Before you type any, run: eval "$({env})"\n'
+        )
+    elif settings:
+        say(call, inherited.notice(settings))

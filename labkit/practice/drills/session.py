@@ -14,10 +14,12 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import Conflict, LabkitError
+from labkit.base.lesson_labs import current_lab
 from labkit.base.paths import LabPaths
 from labkit.base.polling import wait_until
 from labkit.base.sanitize import for_terminal
-from labkit.client import Client
+from labkit.client import Client, inherited
+from labkit.client.lab_selection import selected
 from labkit.commands.grammar.tree import Call
 from labkit.commands.surface import Table
 from labkit.coursefiles.answers import answers_file, read_answers, record, update
@@ -145,14 +147,17 @@ def open_runner(call: Call, drill: Drill, parent: str) -> Iterator[Runner]:
     """Start the lab if necessary, and yield a runner. Raises Conflict for another engine."""
     if working_directory() is None:
         raise Conflict("the working directory no longer exists", hint="cd ..")
-    if not Client.from_environment().is_local_lab:
-        raise Conflict(
-            "drills run on the lab host, but docker points at another engine",
-            hint="unset DOCKER_HOST, or: %docker context use default",
-        )
-    call.client.json("GET", "/v1/status")
-    with closing(Runner(drill, Path(parent))) as runner:
-        yield runner
+    with selected(current_lab()):
+        if not inherited.is_in_lesson():
+            inherited.set_aside()
+        if not Client.from_environment().is_local_lab:
+            raise Conflict(
+                "drills run on the lab host, but docker points at another engine",
+                hint="unset DOCKER_HOST, or: %docker context use default",
+            )
+        call.client.json("GET", "/v1/status")
+        with closing(Runner(drill, Path(parent))) as runner:
+            yield runner
 
 
 @contextmanager

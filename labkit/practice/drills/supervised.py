@@ -30,6 +30,7 @@ from labkit.grading.submissions.given_cells import with_seed
 from labkit.grading.submissions.packing import Work
 from labkit.practice.drills import session
 from labkit.practice.drills.drill import Drill
+from labkit.practice.drills.location import name_ignored_settings
 from labkit.practice.drills.runner import Runner
 from labkit.practice.drills.session import program, say
 
@@ -108,6 +109,7 @@ def start(call: Call) -> None:
         "commands, cells and files are recorded and handed in, so use no real password. At the "
         f"end, run `{program(call)} exam finish`.",
     )
+    name_ignored_settings(call, "exam", "labkit env --builtin practice")
 
 
 def _ensure_can_start(call: Call, exam: Exam) -> None:

@@ -13,11 +13,12 @@ from typing import TYPE_CHECKING
 
 from labkit.base.errors import InvalidParameter
 from labkit.base.paths import LabPaths
-from labkit.client import LabClient, ensure_daemon
-from labkit.client.lab_selection import OWN, current_name, selected
+from labkit.client import LabClient, ensure_daemon, inherited
+from labkit.client.lab_selection import OWN, changes_since, current_name, selected, selection
 from labkit.commands.grammar.dispatch import dispatch
 from labkit.commands.grammar.tree import Call, Command, Tree
 from labkit.commands.lab.shell import wrappers_without
+from labkit.commands.lab.shell_lab import assignments
 from labkit.commands.terminal import run_for_lab
 from labkit.judging.card import EVIDENCE_INDENT, Card, Remark, Row
 from labkit.kubeapi.programs import tools_directory
@@ -153,8 +154,15 @@ def shell(call: Call) -> None:
     directory, paths = _directory(call), LabPaths.from_environment()
     if not directory.exists():
         files.catch_up(directory, 0)
-    variables = {"DOCKER_HOST": f"unix://{paths.docker_socket}", "KUBECONFIG": paths.kubeconfig}
-    lines = [f"export {name}={quote(str(value))}" for name, value in variables.items()]
+    variables = {
+        "DOCKER_HOST": f"unix://{paths.docker_socket}",
+        "KUBECONFIG": str(paths.kubeconfig),
+    }
+    with selected(None):
+        previous = selection()
+        if settings := inherited.set_aside(needs_lab=True):
+            call.surface.hint(inherited.notice(settings))
+        lines = assignments(changes_since(previous) | variables, is_fish=False)
     lines += [
         f'export PATH={quote(str(wrappers_without(())))}:"$PATH":{quote(str(tools_directory()))}',
         f"cd {quote(str(directory))} && echo {quote(f'Your project is in {directory}')}",

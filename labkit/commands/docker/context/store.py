@@ -21,8 +21,14 @@ from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import CommandError
 from labkit.base.stored_file import locked, replace_file
-from labkit.client.endpoint import current_context, docker_config_dir, read_config, read_contexts
-from labkit.client.node_contexts import NODE_MARK, node_contexts, select_node
+from labkit.client.endpoint import (
+    current_context,
+    defaults_to_lab,
+    docker_config_dir,
+    read_config,
+    read_contexts,
+)
+from labkit.client.node_contexts import NODE_MARK, node_contexts, select_lesson_context, select_node
 from labkit.commands.docker.registry.credentials import config_lock, write_config
 
 if TYPE_CHECKING:
@@ -64,7 +70,7 @@ def all_contexts() -> dict[str, dict[str, Any]]:
 
 def is_node(name: str) -> bool:
     """Return whether a context's name means a node of the lab."""
-    return name in node_contexts() and not _exists(name)
+    return name in node_contexts() and (defaults_to_lab() or not _exists(name))
 
 
 def load_context(name: str) -> dict[str, Any]:
@@ -274,6 +280,9 @@ def set_current(name: str) -> None:
         select_node(name)
         return
     select_node("")
+    if defaults_to_lab():
+        select_lesson_context(name)
+        return
     if name == "default" and not (docker_config_dir() / "config.json").exists():
         return
     with config_lock():

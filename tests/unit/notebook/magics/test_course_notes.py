@@ -7,7 +7,7 @@ import pytest
 
 from labkit.base.errors import CommandError
 from labkit.commands.lab.machine_tools import translate
-from labkit.notebook.magics import other_tools, shell_escapes
+from labkit.notebook.magics import other_tools
 
 REPORT = 'lines = !command -v docker && command -v kubectl; echo "$DOCKER_HOST"'
 
@@ -23,7 +23,7 @@ def installed(tmp_path, monkeypatch):
     monkeypatch.setenv("HOME", str(tmp_path))
     for name in ("DOCKER_HOST", "DOCKER_CONTEXT", "DOCKER_CONFIG", "KUBECONFIG"):
         monkeypatch.delenv(name, raising=False)
-    monkeypatch.setattr(shell_escapes, "_DEFAULT_SOCKET", tmp_path / "docker.sock")
+    monkeypatch.setattr("labkit.client.inherited.DEFAULT_SOCKET", tmp_path / "docker.sock")
     return directory
 
 

@@ -1,0 +1,72 @@
+"""A kernel's part in `client/inherited.py`: what its cells have chosen, and what they are told."""
+
+from __future__ import annotations
+
+import os
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+from labkit.base.errors import LabkitError
+from labkit.base.paths import LabPaths
+from labkit.client import inherited
+from labkit.client.kubeconfig import chosen_kubeconfig
+from labkit.targets.selection import selected_cluster, selected_engine
+
+_ANNOUNCED = "_labkit_announced_targets"
+
+
+def begin_lesson(shell: Any) -> None:
+    """Set aside what a kernel has inherited, unless that is done. Raises LabkitError."""
+    if not (inherited.is_in_lesson() and hasattr(shell, _ANNOUNCED)):
+        if settings := inherited.set_aside(keep=_set_by_cells(shell)):
+            _say_once(inherited.notice(settings))
+        setattr(shell, _ANNOUNCED, [])
+    follow_choice(shell)
+
+
+def follow_choice(shell: Any) -> None:
+    """Before a lesson's cell or command, name a newly chosen engine or cluster outside the lab."""
+    if not inherited.is_in_lesson():
+        return
+    inherited.update_implicit_values()
+    if not hasattr(shell, _ANNOUNCED):
+        return
+    targets = []
+    with suppress(LabkitError):  # the command explains an invalid setting
+        if not (engine := selected_engine()).node:
+            targets.append(engine.description)
+    with suppress(LabkitError):
+        if chosen_kubeconfig() and (cluster := selected_cluster()) and not cluster.is_lab:
+            targets.append(cluster.description)
+    for target in targets:
+        if target not in getattr(shell, _ANNOUNCED):
+            print(f"This lesson now uses {target}, outside its lab.", flush=True)
+    setattr(shell, _ANNOUNCED, targets)
+
+
+def _say_once(notice: str) -> None:
+    """Print a notice, unless an earlier kernel of this lab has."""
+    record = LabPaths.from_environment().home / "set-aside-notice"
+    with suppress(OSError):
+        if record.exists() and record.read_bytes() == notice.encode():
+            return
+        record.write_bytes(notice.encode())
+    print(notice)
+
+
+def _set_by_cells(shell: Any) -> list[str]:
+    """Return the variables that cells have set before the lesson began.
+
+    IPython's startup files can change a variable too, so a cell must also have named it.
+    """
+    try:
+        at_start = os.fsdecode(Path("/proc/self/environ").read_bytes()).split("\0")
+    except OSError:
+        return []
+    cells = "\n".join(shell.user_ns.get("_ih", ()))
+    return [
+        name
+        for name in inherited.TARGET_VARIABLES
+        if name in cells and f"{name}={os.environ.get(name)}" not in at_start
+    ]
