@@ -25,7 +25,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 from labkit.authoring.exercise.release import release_exercise
-from labkit.client.lab_selection import find_lab, last_cell
+from labkit.client.inherited import set_aside
+from labkit.client.lab_selection import find_lab, last_cell, selected
 from labkit.grading.reports.report import MIME_TYPE
 from labkit.grading.runner import open_grader
 from labkit.grading.self_check import prepare_images, unmet_needs
@@ -189,7 +190,9 @@ class Student:
     def terminal(self, cell, answer):
         """Type the first commands in a terminal, for the same node as the notebook's."""
         host = self.value_of("__import__('os').environ.get('DOCKER_HOST', '')")
-        environment = os.environ | find_lab(last_cell()[0]).environment()
+        with selected(find_lab(last_cell()[0])):
+            set_aside()
+            environment = dict(os.environ)
         if host:
             environment["DOCKER_HOST"] = host
         lines = answer.split("\n")

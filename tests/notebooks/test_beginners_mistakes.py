@@ -16,7 +16,7 @@ from tests.wire.conftest import private_lab
 
 from .kernel import Kernel
 
-pytestmark = [pytest.mark.namespaces, pytest.mark.slow]
+pytestmark = [pytest.mark.namespaces, pytest.mark.slow, pytest.mark.clean_home]
 
 
 @pytest.fixture

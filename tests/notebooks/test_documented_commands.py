@@ -13,7 +13,7 @@ from labkit.sandbox.temporary_lab import temporary_lab
 from .conftest import ROOT, remove_everything
 from .kernel import Kernel
 
-pytestmark = pytest.mark.namespaces
+pytestmark = [pytest.mark.namespaces, pytest.mark.clean_home]
 
 
 def code_blocks(page: str, language: str) -> list[str]:

@@ -103,7 +103,7 @@ def test_an_earlier_edition_keeps_the_learners_lab(course):
         kernel.run("%load_ext labkit", "added")
         cells = {cell.metadata.nbgrader.grade_id: cell for cell in nbformat.read(path, 4).cells}
         kernel.run("%docker volume create earlier", cells["accident"].id)
-    assert "earlier" in shell("labkit docker volume ls", course)
+    assert "earlier" in shell("labkit docker --context default volume ls", course)
     assert all_labs() == []
     with closing(open_notebook(new)) as kernel:
         assert kernel.run("%docker volume inspect earlier", "added").text.count("no such volume")

@@ -12,7 +12,7 @@ from tests.wire.conftest import need_docker, private_lab
 
 from .kernel import Kernel
 
-pytestmark = pytest.mark.namespaces
+pytestmark = [pytest.mark.namespaces, pytest.mark.clean_home]
 OWN_CONFIG = '{"psFormat": "{{.Names}}"}'
 NAME = "info -f '{{.Name}}'"
 

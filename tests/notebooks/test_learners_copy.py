@@ -70,6 +70,7 @@ def test_a_part_starts_although_the_chapter_selected_a_node_that_is_gone(kernel,
     assert not shown.errors, shown.text
 
 
+@pytest.mark.clean_home
 def test_the_setup_of_exercise_07_keeps_finished_work(lab, kernel):
     path = course_files() / "exercises/07-volumes/07-volumes.ipynb"
     [setup] = [source for source in cells(path.parent, path.stem) if "exercise=07" in source]
@@ -88,6 +89,7 @@ def test_the_setup_of_exercise_07_keeps_finished_work(lab, kernel):
 
 
 @pytest.mark.usefixtures("lab")
+@pytest.mark.clean_home
 def test_free_port_returns_the_same_port_while_the_lab_publishes_it(kernel):
     kernel.run('%load_ext labkit\nimport labkit\nport = labkit.free_port("shop")')
     kernel.run("%docker run -d --name shop -p {port}:80 busybox sleep 600")
@@ -96,6 +98,7 @@ def test_free_port_returns_the_same_port_while_the_lab_publishes_it(kernel):
 
 
 @pytest.mark.usefixtures("lab")
+@pytest.mark.clean_home
 def test_until_waits_for_output_and_sees_local_variables(kernel):
     kernel.run("%load_ext labkit\nname = 'global'")
     kernel.run("%docker run -d --name late busybox sh -c 'sleep 1; echo ready; sleep 600'")
@@ -111,6 +114,7 @@ def test_until_waits_for_output_and_sees_local_variables(kernel):
 
 
 @pytest.mark.usefixtures("lab")
+@pytest.mark.clean_home
 def test_until_and_open_show_the_log_of_an_exited_container(kernel):
     kernel.run("%load_ext labkit\n%docker run --name gone busybox sh -c 'echo no flask; exit 3'")
     for wait in (

@@ -8,7 +8,7 @@ import pytest
 
 from .kernel import Kernel
 
-pytestmark = pytest.mark.namespaces
+pytestmark = [pytest.mark.namespaces, pytest.mark.clean_home]
 
 WRITE = "%%writefile Dockerfile\nFROM busybox"
 CHAPTER = {

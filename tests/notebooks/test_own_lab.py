@@ -156,6 +156,7 @@ def unused_lab():
         remove_everything(paths)
 
 
+@pytest.mark.clean_home
 def test_an_upgrade_in_mid_chapter_loses_nothing(unused_lab, tmp_path):
     last_cell = run_release("25150eff", HALF_OF_CHAPTER_02, tmp_path, unused_lab.home)
     assert last_cell == "%lab leave 02"
@@ -173,6 +174,7 @@ def test_an_upgrade_in_mid_chapter_loses_nothing(unused_lab, tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.clean_home
 def test_a_chapter_that_gained_a_sample_goes_on_after_an_upgrade(unused_lab, tmp_path):
     run_release("25150eff", PART_2_OF_CHAPTER_07, tmp_path, unused_lab.home)
     [path] = copy_course(tmp_path / "course").folder.glob("notebooks/07-*.ipynb")

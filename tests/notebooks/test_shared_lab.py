@@ -22,7 +22,7 @@ from .conftest import ROOT, need_images, over_unix_sockets, remove_everything
 from .decoys import Decoys, lab_api, names_in
 from .writes import Writes, trash
 
-pytestmark = [pytest.mark.namespaces, pytest.mark.slow]
+pytestmark = [pytest.mark.namespaces, pytest.mark.slow, pytest.mark.clean_home]
 
 PART = re.compile(r"labkit\.part\(")
 

@@ -9,7 +9,7 @@ from tests.wire.conftest import private_lab
 
 from .kernel import Kernel
 
-pytestmark = pytest.mark.namespaces
+pytestmark = [pytest.mark.namespaces, pytest.mark.clean_home]
 
 
 @pytest.fixture(scope="module")

@@ -9,7 +9,7 @@ from labkit.tutor.lesson import BLANK, learners_form, source_of
 from .conftest import clients
 from .kernel import Kernel
 
-pytestmark = pytest.mark.namespaces
+pytestmark = [pytest.mark.namespaces, pytest.mark.clean_home]
 
 
 def code(cell_id, source, *tags, **labkit):

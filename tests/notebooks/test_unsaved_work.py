@@ -13,7 +13,7 @@ from labkit.grading.reports.report import MIME_TYPE
 from .conftest import remove_everything
 from .kernel import Kernel
 
-pytestmark = pytest.mark.namespaces
+pytestmark = [pytest.mark.namespaces, pytest.mark.clean_home]
 
 CHECKS = """
 from labkit.judging.checks import check

@@ -24,6 +24,8 @@ from labkit.tutor.review import cards
 from .conftest import ROOT, clients, over_unix_sockets
 from .writes import restore_all
 
+pytestmark = pytest.mark.clean_home
+
 # It runs on the release's own code, under the names that all releases have.
 FINISH_COURSE = """
 import json, pathlib, sys

@@ -12,6 +12,7 @@ from tornado.web import HTTPError
 
 from labkit.base.lesson_labs import lab_of
 from labkit.client.lab_selection import record_last_cell, selected
+from labkit.client.shutdown import take_down
 from labkit.commands.lab.client_scripts import write_scripts
 from labkit.notebook.jupyter.lesson_terminals import start_in_lessons
 
@@ -62,6 +63,7 @@ def test_an_unknown_lab_gets_no_terminal(root):
 
 
 @pytest.mark.long
+@pytest.mark.clean_home
 @pytest.mark.parametrize("command", ["bash", "bash -l", "zsh", "fish", "dash"])
 def test_the_prompt_names_the_lab_and_tab_completes(root, command, monkeypatch):
     if not shutil.which(command.split()[0]):
@@ -87,3 +89,32 @@ def test_the_prompt_names_the_lab_and_tab_completes(root, command, monkeypatch):
                 terminal.sendcontrol("u")
         terminal.sendline("labkit drill start --help")
         terminal.expect_exact("(practice) mine> ")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("shell", ["bash", "zsh", "fish"])
+def test_a_lesson_sets_aside_what_startup_files_select(root, shell, used_home):
+    if not shutil.which(shell):
+        pytest.skip(f"needs {shell}")
+    host = f"tcp://{used_home.address}"
+    for parent in (".cache", ".local/share", ".config"):
+        (root.parent / parent / "fish/generated_completions").mkdir(parents=True)
+    for name in (".bashrc", ".zshrc", ".config/fish/config.fish"):
+        (root.parent / name).write_text(f"export DOCKER_HOST={host}\nalias docker=false\n")
+    options = new_terminal(root, [shell])
+    program, *args = options["shell_command"]
+    environment = os.environ | options["extra_env"] | {"TERM": "dumb"}
+    paths = lab_of("chapter:05", root / "notebooks").paths
+    env = "labkit env --shell fish {} | source" if shell == "fish" else 'eval "$(labkit env {})"'
+    show = 'echo "<$DOCKER_HOST $KUBECONFIG>"'
+    try:
+        with closing(pexpect.spawn(program, args, env=environment)) as terminal:
+            terminal.expect_exact("DOCKER_HOST, KUBECONFIG, HELM_KUBEAPISERVER, the Docker context")
+            for leave in ("--builtin own", "--unset"):
+                terminal.sendline(f"{env.format('--builtin chapter-05')}; docker ps; {show}")
+                terminal.expect_exact("CONTAINER ID")
+                terminal.expect_exact(f"<unix://{paths.docker_socket} {paths.kubeconfig}>")
+                terminal.sendline(f"{env.format(leave)}; {show}")
+                terminal.expect_exact(f"<{host} {used_home.variables['KUBECONFIG']}>")
+    finally:
+        take_down(paths)
