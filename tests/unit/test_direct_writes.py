@@ -38,6 +38,7 @@ ALLOWED = {
         shutdown._remove_directory shutdown.remove_files shutdown.take_down spawn._spawn
         spawn.ensure_daemon client_scripts.write_scripts tools._extract tools._verify
         exercise_names.record lab_selection.record_last_cell lesson_terminals.start_in_lessons
+        lesson_targets._say_once node_contexts.select_lesson_context
         move._choose_kernel practice.set_unsolved_drill tools.install_package unexpected._append
     """,
     "the file is one of labkit's records": """
@@ -58,7 +59,7 @@ ALLOWED = {
         learner_copy._follow_rename
         result.private_file runner._execute runner.run runner.write scaffold._create
         supervised._build supervised.finish
-        lab_trash._replace
+        lab_trash._replace redirect_file._remove_abandoned redirect_file.move_redirect_file
     """,
     "the user asked for this file": """
         capture._open_output locked_images.renew_lock output_file.output_file
