@@ -1,10 +1,14 @@
 """Lessons ignore the engine and the cluster of the shell and the home, unless they are told to."""
 
 import os
+import subprocess
+import sys
 from contextlib import closing
 
 import pytest
 
+from labkit.client import ensure_daemon
+from labkit.client.shutdown import take_down
 from labkit.coursefiles.editions import read_handouts
 
 from .conftest import ROOT
@@ -90,3 +94,32 @@ def test_a_plain_notebook_follows_the_home_except_during_practice(used_home, tmp
         for command in ("%docker ps", "%kubectl get pods"):
             kernel.run(f"%lab env own\n{command}", "added")
             assert used_home.take_requests()
+
+
+def test_a_machine_without_containers_keeps_its_engine(lab_paths):
+    ensure_daemon(lab_paths, options=["--mode", "hollow"])
+    variables = {"LABKIT_HOME": str(lab_paths.home), "LABKIT_RUN": str(lab_paths.run)}
+    try:
+        command = [sys.executable, "-m", "labkit.cli", "env", "--builtin", "practice"]
+        shown = subprocess.check_output(
+            command, env=os.environ | variables, stderr=subprocess.STDOUT, text=True
+        )
+    finally:
+        take_down(lab_paths)
+    assert "(context office), outside its lab" in shown
+    assert "SET_ASIDE_KUBECONFIG" in shown
+
+
+@pytest.mark.slow
+@pytest.mark.id_range
+def test_a_drill_and_a_milestone_ignore_their_shell(tmp_path):
+    for line, expected in (
+        ("drill kubernetes --seed 1", "This drill ignores KUBECONFIG"),
+        ("drill check", "Not yet"),
+        ("drill stop", "drill"),
+        ("project catch-up --dir project 2", "Continue with milestone 2"),
+        ("project check --dir project 1", "Milestone 1 is done"),
+    ):
+        command = [sys.executable, "-m", "labkit.cli", *line.split()]
+        result = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
+        assert expected in result.stdout + result.stderr
