@@ -14,7 +14,7 @@ from typing import Any
 from tornado import web
 
 from labkit.base.errors import LabkitError
-from labkit.base.lesson_labs import PRACTICE, all_labs
+from labkit.base.lesson_labs import PRACTICE, LessonLab, all_labs
 from labkit.base.stored_file import replace_file
 from labkit.client.lab_selection import OWN, existing_labs, find_lab, last_cell
 from labkit.client.ownership.files import workdir_name
@@ -122,7 +122,8 @@ def _location(root: Path, name: object, cwd: str | None) -> tuple[str, Path]:
         lab = find_lab(str(name))
         directories = [lab.directory / workdir_name(lab.owner), lab.directory] if lab else []
         return str(name), next(filter(Path.is_dir, directories), start)
-    for lab in all_labs():
+    # A deleted course copy leaves labs with the same directories.
+    for lab in sorted(all_labs(), key=LessonLab.used_at, reverse=True):
         is_chapter = lab.owner.startswith("chapter:")
         directory = lab.directory / workdir_name(lab.owner) if is_chapter else lab.directory
         if start.is_relative_to(directory) and lab.owner != PRACTICE and not lab.is_temporary:

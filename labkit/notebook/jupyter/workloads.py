@@ -14,7 +14,7 @@ from typing import Any
 
 from labkit.base.course_panel import DRILL_NOTEBOOK
 from labkit.base.errors import LabkitError
-from labkit.base.lesson_labs import PRACTICE, all_labs, is_enabled
+from labkit.base.lesson_labs import PRACTICE, LessonLab, all_labs, is_enabled
 from labkit.base.paths import LabPaths
 from labkit.base.types import JsonDict
 from labkit.client import ConnectFailed
@@ -77,7 +77,8 @@ def _find_lab(folder: Path, notebook: Path) -> tuple[str, LabPaths | None]:
     is_drill = notebook == folder / DRILL_NOTEBOOK
     if not is_enabled() or notebook.suffix != ".ipynb":
         return own
-    for lab in all_labs():
+    # A deleted course copy leaves labs with the same directories.
+    for lab in sorted(all_labs(), key=LessonLab.used_at, reverse=True):
         is_owner = lab.owner == f"chapter:{notebook.name[:2]}" or lab.owner.startswith("exercise:")
         is_lessons = is_owner and lab.directory == notebook.parent and not lab.is_temporary
         if lab.name == PRACTICE if is_drill else is_lessons:

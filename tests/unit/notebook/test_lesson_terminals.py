@@ -3,6 +3,7 @@
 import os
 import shutil
 from contextlib import chdir, closing
+from dataclasses import replace
 from tempfile import TemporaryDirectory
 from types import SimpleNamespace
 
@@ -15,6 +16,7 @@ from labkit.client.lab_selection import record_last_cell, selected
 from labkit.client.shutdown import take_down
 from labkit.commands.lab.client_scripts import write_scripts
 from labkit.notebook.jupyter.lesson_terminals import start_in_lessons
+from labkit.notebook.jupyter.workloads import lesson_workloads
 
 
 @pytest.fixture
@@ -118,3 +120,13 @@ def test_a_lesson_sets_aside_what_startup_files_select(root, shell, used_home):
                 terminal.expect_exact(f"<{host} {used_home.variables['KUBECONFIG']}>")
     finally:
         take_down(paths)
+
+
+def test_a_new_copy_at_the_same_path_shows_its_own_lab(root):
+    old = lab_of("chapter:05", root / "notebooks")
+    new = replace(old, paths=old.own.lesson("chapter-05.2"), copy_id="new")
+    new.save()
+    new.mark_used()
+    assert lesson_workloads(root, root / "notebooks/05-building.ipynb")["name"] == new.name
+    options = new_terminal(root, ["sh"], cwd=str(root / "notebooks/work-05/app"))
+    assert options["extra_env"]["LABKIT_LAB"] == new.name
