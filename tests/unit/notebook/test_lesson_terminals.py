@@ -11,7 +11,7 @@ import pexpect
 import pytest
 from tornado.web import HTTPError
 
-from labkit.base.lesson_labs import lab_of
+from labkit.base.lesson_labs import all_labs, lab_of
 from labkit.client.lab_selection import record_last_cell, selected
 from labkit.client.shutdown import take_down
 from labkit.commands.lab.client_scripts import write_scripts
@@ -35,6 +35,8 @@ def root(tmp_path, monkeypatch):
         with selected(lab_of("chapter:05", root / "notebooks")), chdir(root / "notebooks/work-05"):
             record_last_cell()
         yield root
+        for lab in all_labs():
+            take_down(lab.paths)
 
 
 def new_terminal(root, command, **request):
@@ -109,17 +111,14 @@ def test_a_lesson_sets_aside_what_startup_files_select(root, shell, used_home):
     paths = lab_of("chapter:05", root / "notebooks").paths
     env = "labkit env --shell fish {} | source" if shell == "fish" else 'eval "$(labkit env {})"'
     show = 'echo "<$DOCKER_HOST $KUBECONFIG>"'
-    try:
-        with closing(pexpect.spawn(program, args, env=environment)) as terminal:
-            terminal.expect_exact("DOCKER_HOST, KUBECONFIG, HELM_KUBEAPISERVER, the Docker context")
-            for leave in ("--builtin own", "--unset"):
-                terminal.sendline(f"{env.format('--builtin chapter-05')}; docker ps; {show}")
-                terminal.expect_exact("CONTAINER ID")
-                terminal.expect_exact(f"<unix://{paths.docker_socket} {paths.kubeconfig}>")
-                terminal.sendline(f"{env.format(leave)}; {show}")
-                terminal.expect_exact(f"<{host} {used_home.variables['KUBECONFIG']}>")
-    finally:
-        take_down(paths)
+    with closing(pexpect.spawn(program, args, env=environment)) as terminal:
+        terminal.expect_exact("DOCKER_HOST, KUBECONFIG, HELM_KUBEAPISERVER, the Docker context")
+        for leave in ("--builtin own", "--unset"):
+            terminal.sendline(f"{env.format('--builtin chapter-05')}; docker ps; {show}")
+            terminal.expect_exact("CONTAINER ID")
+            terminal.expect_exact(f"<unix://{paths.docker_socket} {paths.kubeconfig}>")
+            terminal.sendline(f"{env.format(leave)}; {show}")
+            terminal.expect_exact(f"<{host} {used_home.variables['KUBECONFIG']}>")
 
 
 def test_a_new_copy_at_the_same_path_shows_its_own_lab(root):
