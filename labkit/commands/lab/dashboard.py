@@ -59,8 +59,10 @@ def _certificate() -> tuple[bytes, bytes]:
 def manifests() -> list[JsonDict]:
     """Return the dashboard's Kubernetes objects."""
     labels = {"k8s-app": NAME}
+    html = (_PAGES / "dashboard.html").read_text(encoding="utf-8")
+    script = (_PAGES / "dashboard.js").read_text(encoding="utf-8")
     page = {
-        "index.html": (_PAGES / "dashboard.html").read_text(encoding="utf-8"),
+        "index.html": html.replace("</script>", f"{script}</script>"),
         "nginx.conf": (_PAGES / "dashboard.conf").read_text(encoding="utf-8"),
     }
     certificate, key = (base64.b64encode(pem).decode() for pem in _certificate())

@@ -1,7 +1,8 @@
 """The course panel's routes. `?path=` names a document or a directory below the server's root.
 
-They read state, and record the learner's place and route. The panel's other buttons run commands in
-a kernel or a terminal. The course's code is imported only once a course is found.
+They read state, record the learner's place and route, and write an author's preview. The panel's
+other buttons run commands in a kernel or a terminal. The course's code is imported only once a
+course is found.
 """
 
 from __future__ import annotations
@@ -9,6 +10,9 @@ from __future__ import annotations
 import asyncio
 import json
 import os
+import subprocess
+import sys
+import threading
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -20,7 +24,7 @@ from tornado import web
 
 from labkit.base.course_copy import copy_around, last_copy
 from labkit.base.course_directory import is_course
-from labkit.base.errors import InvalidParameter, LabkitError
+from labkit.base.errors import CommandError, InvalidParameter, LabkitError
 from labkit.base.types import JsonDict
 from labkit.notebook.jupyter.hub import COURSE_COPY, is_course_hub
 
@@ -136,6 +140,38 @@ class _RouteHandler(_CourseHandler):
         await self.respond(work)
 
 
+class _PreviewHandler(_CourseHandler):
+    _lock = threading.Lock()
+
+    @web.authenticated
+    @authorized(action="execute", resource="kernels")
+    async def put(self) -> None:
+        def work(folder: Path, path: Path) -> JsonDict:
+            if not (is_course(folder) and path.is_relative_to(folder)):
+                raise InvalidParameter("only an author's course has a preview")
+            with self._lock:
+                if not (folder / "preview" / path.relative_to(folder)).is_file():
+                    _write_preview(folder)
+            return {}
+
+        await self.respond(work)
+
+
+def _write_preview(folder: Path) -> None:
+    """Run `labkit course preview`. It loads the course's checks, so it needs its own process."""
+    process = subprocess.run(
+        [sys.executable, "-P", "-m", "labkit.cli", "course", "preview"],
+        cwd=folder,
+        input="",
+        capture_output=True,
+        errors="replace",
+        check=False,
+    )
+    if process.returncode:
+        reason = "; ".join(process.stderr.removeprefix("labkit: ").splitlines())
+        raise CommandError(f"`labkit course preview` failed: {reason}")
+
+
 def course_routes(base: str) -> list[tuple[str, Any]]:
     """Return the routes below the extension's URL."""
     course = url_path_join(base, "api", "course")
@@ -143,5 +179,6 @@ def course_routes(base: str) -> list[tuple[str, Any]]:
         (course, _OutlineHandler),
         (f"{course}/lab", _LabHandler),
         (f"{course}/place", _PlaceHandler),
+        (f"{course}/preview", _PreviewHandler),
         (f"{course}/route", _RouteHandler),
     ]

@@ -53,12 +53,13 @@ def outline(folder: Path) -> JsonDict:
     routes = {} if is_course(folder) else course.routes  # only a copy can follow one
     return {
         "title": course.title,
+        "is_preview": folder.name == "preview" and is_course(folder.parent),
         "route": chosen_route() if chosen_route() in routes else "",
         "routes": [
             {"name": name, "title": route.title, "about": route.about, "chapters": route.chapters}
             for name, route in routes.items()
         ],
-        "sections": [_section(course, section, contents) for section in course.sections],
+        "sections": [_section(folder, course, section, contents) for section in course.sections],
         "places": places.visited_cells(),
         "pages": [
             {"title": title, "path": path}
@@ -70,14 +71,14 @@ def outline(folder: Path) -> JsonDict:
     }
 
 
-def _section(course: Course, section: Section, contents: list[Entry]) -> JsonDict:
+def _section(folder: Path, course: Course, section: Section, contents: list[Entry]) -> JsonDict:
     chapters, unattached = [], list(section.exercises)
     for number in map(number_of, section.chapters):
         if parts := [entry for entry in contents if entry.chapter.number == number]:
-            chapter, exercise = _chapter(parts), parts[0].chapter.exercise
+            chapter, exercise = _chapter(folder, parts), parts[0].chapter.exercise
             if exercise and exercise in unattached:
                 unattached.remove(exercise)
-                chapter["exercise"] = _exercise(exercise)
+                chapter["exercise"] = _exercise(folder, exercise)
             chapters.append(chapter)
     dates = week_dates(course, section)
     return {
@@ -86,11 +87,17 @@ def _section(course: Course, section: Section, contents: list[Entry]) -> JsonDic
         "due": dates.due_text,
         "is_past_due": bool(dates.due and dates.due < course_time(course)),
         "chapters": chapters,
-        "exercises": [_exercise(exercise) for exercise in unattached],
+        "exercises": [_exercise(folder, exercise) for exercise in unattached],
     }
 
 
-def _chapter(contents: list[Entry]) -> JsonDict:
+def _location(folder: Path, path: str, source: Path) -> JsonDict:
+    """Return a lesson's path. An author's course only names the lessons that it inherits."""
+    is_own = (folder / path).resolve().is_relative_to(source.resolve())
+    return {"path": path, "is_inherited": is_course(folder) and not is_own}
+
+
+def _chapter(folder: Path, contents: list[Entry]) -> JsonDict:
     chapter = contents[0].chapter
     lesson, done = lesson_of(chapter), steps_done(chapter.number)
     by_number = {part.number: part for part in lesson.parts}
@@ -111,17 +118,17 @@ def _chapter(contents: list[Entry]) -> JsonDict:
         "kind": "chapter",
         "number": chapter.number,
         "title": chapter.title,
-        "path": f"notebooks/{chapter.notebook.name}",
+        **_location(folder, f"notebooks/{chapter.notebook.name}", chapter.notebook),
         "parts": parts,
     }
 
 
-def _exercise(directory: Path) -> JsonDict:
+def _exercise(folder: Path, directory: Path) -> JsonDict:
     name = directory.name
     return {
         "kind": "exercise",
         "title": exercise_title(directory),
-        "path": f"exercises/{name}/{name}.ipynb",
+        **_location(folder, f"exercises/{name}/{name}.ipynb", directory),
         "check": latest_mark(name, "check"),
         "handin": latest_mark(name, "handin"),
     }

@@ -111,13 +111,13 @@ export function restoreMessageHandler(model) {
 
 // Keeps a view live only while `el` is on the screen. Out of sight, Python gets no heartbeat and stops polling, CSS
 // animations pause, and the functions in `redraws`, by the trait that they show, wait. Returns a function that ends it.
-export function whileVisible(model, el, redraws, onVisibility = () => {}) {
+export function whileVisible(model, el, redraws, onVisibility = (_isVisible) => {}) {
   restoreMessageHandler(model);
   const view = newId();
   const pending = new Set();
   let isInViewport = false;
   let isVisible = false;
-  let timer = null;
+  let timer = 0;
 
   function sendPresence(type) {
     try {
@@ -160,7 +160,7 @@ export function whileVisible(model, el, redraws, onVisibility = () => {}) {
     });
   for (const [event, listener] of listeners) model.on(event, listener);
   const intersections = new IntersectionObserver((entries) => {
-    isInViewport = entries.at(-1).isIntersecting;
+    isInViewport = entries[entries.length - 1].isIntersecting;
     update();
   });
   // A view in full screen leaves its container, which may then scroll away.

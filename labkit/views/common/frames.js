@@ -36,7 +36,7 @@ class FramePlayer {
     this.svg = s("svg", { tabindex: 0, role: "img" });
     this.slider = h("input", { type: "range", min: 0, "aria-label": "moment" });
     this.at = -1;
-    this.clock = null;
+    this.clock = 0;
     this.previousNames = null;
     this.steps = stepFrame({
       label: "moments",

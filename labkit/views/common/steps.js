@@ -16,23 +16,32 @@ svg.lk-stage text{fill:var(--fg);font-family:var(--jp-ui-font-family,system-ui,s
 svg.lk-stage .m{font-family:var(--mono)}svg.lk-stage .s{fill:color-mix(in srgb,var(--fg) 75%,var(--back))}svg.lk-stage .b{font-weight:600}
 `;
 
-// at() and last() are positions, go(to) draws one. A view may also provide:
-//   next(from, by)  where a step leads, if some positions are not worth a stop
-//   run(on)         its clock, if it moves between steps; people who prefer no movement get steps
-//   stepMs          the time between steps when it plays without `run`
-//   isOver()        whether playing has come to its end; end() what the End key does
-//   place()         the text before the caption
-//   looks           attributes of the buttons "back", "play" and "next", `text` among them
-//   arrange(buttons)  what the bar holds; say, the caption element; name, the bar's class
+/**
+ * @param {object} view
+ * @param {string} view.label
+ * @param {() => number} view.at the current position
+ * @param {() => number} view.last the last position
+ * @param {(to: number) => void} view.go draws a position
+ * @param {(from: number, by: number) => number} [view.next] where a step leads, if some positions are not worth a stop
+ * @param {(on: boolean) => void} [view.run] its clock, if it moves between steps; people who prefer no motion get steps
+ * @param {number} [view.stepMs] the time between steps when it plays without `run`
+ * @param {() => boolean} [view.isOver] whether playing has come to its end
+ * @param {() => void} [view.end] what the End key does
+ * @param {() => string} [view.place] the text before the caption
+ * @param {object} [view.looks] attributes of the buttons "back", "play" and "next", `text` among them
+ * @param {string} [view.name] the bar's class
+ * @param {Element} [view.say] the caption
+ * @param {(buttons: Record<"back" | "play" | "next", Element>, say: Element) => unknown[]} [view.arrange] fills the bar
+ */
 export function stepFrame({
   label,
   at,
   last,
   go,
   next = (from, by) => from + by,
-  run = null,
+  run,
   isOver = () => at() >= last(),
-  end = null,
+  end,
   stepMs = 900,
   place = () => `${at() + 1} of ${last() + 1} · `,
   looks = {},
@@ -42,7 +51,7 @@ export function stepFrame({
 }) {
   const calm = matchMedia("(prefers-reduced-motion: reduce)");
   let playing = false;
-  let timer = null;
+  let timer = 0;
 
   const move = (to) => go(Math.max(0, Math.min(last(), to)));
 

@@ -101,7 +101,7 @@ export class FileTree {
     const rows = this.model.get("state").rows.filter((row) => row.kind !== "note");
     const now = rows.findIndex((row) => row.path === this.at);
     const row = rows[now];
-    let next = null;
+    let next;
     if (event.key === "ArrowDown") next = rows[Math.min(rows.length - 1, now + 1)];
     else if (event.key === "ArrowUp") next = rows[Math.max(0, now - 1)];
     else if (event.key === "Home") next = rows[0];

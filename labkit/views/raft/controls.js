@@ -1,5 +1,7 @@
 // The explorer's playback controls, and the caption of the current event.
 
+/** @import { Playback } from "./playback.js" */
+
 import { h } from "../common/base.js";
 import { button } from "../common/controls.js";
 import { stepFrame } from "../common/steps.js";
@@ -15,6 +17,7 @@ const SPEEDS = [
 ];
 
 export class PlaybackControls {
+  /** @param {Playback} playback */
   constructor(playback, isLive) {
     this.playback = playback;
     this.isLive = isLive;

@@ -1,10 +1,12 @@
 // The position in a trace, and the clock that moves it.
 
+/** @import { Explorer } from "./explorer.js" */
+
 // A healthy swarm sends heartbeats for ever. The animation stops this long after anything else happened.
 export const REST_AFTER_MS = 10_000;
 
 export class Playback {
-  // `view` is the explorer, which draws each position.
+  /** @param {Explorer} view draws each position */
   constructor(view) {
     this.view = view;
     this.trace = null;

@@ -24,6 +24,7 @@ export class Trace {
     this.states = new Map(); // node → its states there
     this.flights = [];
     this.open = new Map(); // "sender:id" → flight that has not ended
+    /** @type {[number, Set<string>][]} */
     this.cuts = [[-1, new Set()]];
     for (const [node, state] of Object.entries(piece.base)) {
       this.steps.set(Number(node), [-1]);

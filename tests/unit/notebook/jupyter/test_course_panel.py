@@ -2,7 +2,9 @@
 
 import pytest
 
+from labkit.authoring.course.scaffold import take_over
 from labkit.coursefiles.answers_directory import answers_of_copy
+from labkit.coursefiles.course_config import load_course
 from labkit.coursefiles.files import course_files
 from labkit.notebook.jupyter.course_handlers import find_course
 from labkit.notebook.jupyter.course_outline import outline, revision
@@ -84,3 +86,17 @@ def test_a_name_that_would_need_quoting_is_in_no_command(name):
     row = container_row(details, "default")
     assert (row.state, row.health) == ("exited (3)", "bad")
     assert row.commands == {"log": "docker logs --tail 100 web"}
+
+
+def test_only_an_authors_course_inherits_lessons(copy, tmp_path):
+    assert not chapter(copy, 7)["is_inherited"]
+    folder = tmp_path / "cs340"
+    folder.mkdir()
+    (folder / "course.toml").write_text(
+        'id = "c"\ntitle = "C"\n[[weeks]]\ndate = 2020-01-06\nchapters = ["labkit:07-volumes"]\n'
+    )
+    assert chapter(folder, 0)["is_inherited"]
+    assert chapter(folder, 0)["exercise"]["is_inherited"]
+    take_over(load_course(folder), "exercise", "07-volumes")
+    assert chapter(folder, 0)["is_inherited"]
+    assert not chapter(folder, 0)["exercise"]["is_inherited"]

@@ -1,6 +1,9 @@
 // What the course panel's buttons do. Each runs a command that the learner could type, in the lesson's kernel or in a
 // terminal of its lab.
 
+/** @import { Course } from "./course.js" */
+/** @import { Lesson, Part } from "./types.js" */
+
 import { PLAYGROUND } from "./course.js";
 import { element } from "./elements.js";
 import { goToCell, indexOfCell, keepPlace, revealVerdict } from "./place.js";
@@ -29,16 +32,20 @@ const execute = (kernel, code) => kernel.requestExecute({ code, stop_on_error: f
 
 export class Actions {
   #notebooks = new WeakMap();
+  #routeChange = Promise.resolve();
   #terminals = []; // those below a lesson
 
+  /** @param {Course} course */
   constructor(app, course, jupyter) {
-    Object.assign(this, { app, course, jupyter });
+    this.app = app;
+    this.course = course;
+    this.jupyter = jupyter;
   }
 
   // Returns what is known about a lesson's loaded notebook. The first call restores the learner's place.
   adopt(panel) {
     if (this.#notebooks.has(panel)) return this.#notebooks.get(panel);
-    const { kind } = this.course.lessonAt(panel.context.path);
+    const { kind } = this.course.requireLesson(panel.context.path);
     const state = { kind, edited: new WeakSet(), release: keepPlace(panel, this.course) };
     this.#notebooks.set(panel, state);
     // A style shows this in the tab, because a new label would rename the file.
@@ -85,18 +92,42 @@ export class Actions {
     return kernel;
   }
 
-  async open(lesson, part = undefined) {
-    const path = this.course.outline.root + lesson.path;
+  /**
+   * @param {Lesson} lesson
+   * @param {Part} [part]
+   */
+  async open(lesson, part) {
+    await Promise.allSettled([this.#routeChange]); // it rewrites the chapters
+    const path = lesson.is_inherited ? await this.#preview(lesson) : this.course.outline.root + lesson.path;
     this.stowTerminals(path);
     if (path.endsWith(".md"))
       return this.app.commands.execute("docmanager:open", { path, factory: "Markdown Preview" });
     if (lesson.kind === "drill") await this.#createDrillNotebook(path);
     const panel = await this.app.commands.execute("docmanager:open", { path });
-    await panel.context.ready;
+    await Promise.all([panel.context.ready, this.course.enter(path)]);
     this.adopt(panel);
     // A part's heading is in the cell above its first code.
     if (part) goToCell(panel, Math.max(0, indexOfCell(panel, part.cell) - 1));
     return panel;
+  }
+
+  // Returns a lesson's path in the preview, which the server writes if the lesson is not there yet.
+  async #preview({ kind, path }) {
+    const { Notification } = this.jupyter;
+    const { root } = this.course.outline;
+    const progress = Notification.emit("Preparing the students' edition in preview/…", "in-progress", {
+      autoClose: false,
+    });
+    try {
+      await this.course.request("/preview", root + path, {});
+    } finally {
+      Notification.dismiss(progress);
+    }
+    const command = `labkit course edit ${kind} ${path.split("/").at(-1).replace(".ipynb", "")}`;
+    Notification.info(`To change this ${kind} for your students, run: ${command}`, {
+      autoClose: 10_000,
+    });
+    return `${root}preview/${path}`;
   }
 
   async #createDrillNotebook(path) {
@@ -109,17 +140,17 @@ export class Actions {
   }
 
   // Returns the notebook whose kernel reaches the open lesson's lab.
-  #notebook(lesson = this.course.lesson) {
+  #notebook(lesson = this.course.requireLesson()) {
     const current = this.app.shell.currentWidget;
     if (this.#notebooks.has(current) && current.context.path === this.course.path) return current;
     return this.open(lesson.kind === "project" ? PLAYGROUND : lesson);
   }
 
-  async resume(lesson, part = undefined) {
+  async resume(lesson, part) {
     await this.startLab(await this.open(lesson, part));
   }
 
-  async startLab(notebook = undefined) {
+  async startLab(notebook) {
     const panel = notebook ?? (await this.#notebook());
     this.starting = panel.context.path;
     this.course.onChange();
@@ -165,7 +196,7 @@ export class Actions {
   }
 
   async check() {
-    const { kind, next } = this.course.lesson;
+    const { kind, next } = this.course.requireLesson();
     if (kind === "project") return this.terminal(`${ENTER_PROJECT}; labkit project check ${next}`);
     const panel = await this.#notebook();
     const note = this.adopt(panel).edited.has(panel.content.activeCell) ? NOT_RUN : "";
@@ -183,7 +214,7 @@ export class Actions {
   }
 
   async again() {
-    if (!(await this.#confirm("Start again", AGAIN[this.course.lesson.kind]))) return;
+    if (!(await this.#confirm("Start again", AGAIN[this.course.requireLesson().kind]))) return;
     const result = await this.show("Start again", "%lab again");
     const banner = result?.output.node.querySelector("[data-part-cell]");
     const index = banner ? indexOfCell(result.notebook, banner.dataset.partCell) : -1;
@@ -267,7 +298,7 @@ export class Actions {
   }
 
   // Opens a terminal of the lesson's lab below the lesson, and types a line into it.
-  async terminal(line = this.course.lesson.kind === "project" ? ENTER_PROJECT : "") {
+  async terminal(line = this.course.lesson?.kind === "project" ? ENTER_PROJECT : "") {
     const { app, course } = this;
     const { path } = course;
     const labName = async () => (await course.request("/lab", path)).lab.name;
@@ -288,7 +319,7 @@ export class Actions {
     if (!line) return;
     const { session } = terminal.content;
     await new Promise((resolve) => {
-      session.messageReceived.connect((_, { type, content }) => type === "stdout" && content[0] && resolve());
+      session.messageReceived.connect((_, { type, content }) => type === "stdout" && content[0] && resolve(null));
       setTimeout(resolve, PROMPT_TIMEOUT_MS);
     });
     session.send({ type: "stdin", content: [`${line}\r`] });
@@ -313,12 +344,13 @@ export class Actions {
       ({ context }) => course.lessonAt(context?.path)?.parts || context?.path === `${course.outline.root}start.md`,
     );
     for (const { context } of widgets) if (context.model.dirty) await context.save();
-    await course.request("/route", course.outline.root, { name });
+    this.#routeChange = course.request("/route", course.outline.root, { name });
+    await this.#routeChange;
     for (const widget of widgets) {
       const index = widget.content.activeCellIndex ?? -1;
       if (!widget.context.model.dirty) await widget.context.revert();
       goToCell(widget, index);
     }
-    await course.load();
+    await course.reload();
   }
 }

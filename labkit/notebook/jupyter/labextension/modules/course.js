@@ -1,38 +1,61 @@
 // The course panel's state: the course, the open lesson and its lab. course_handlers.py serves it.
 
+/** @import { Lab, Lesson, Outline } from "./types.js" */
+
 const POLL_MS_MIN = 1000;
 const POLL_MS_MAX = 6000;
+/** @type {Lesson} */
 export const PLAYGROUND = { kind: "playground", title: "Playground", path: "playground.ipynb" };
 
 export class Course {
-  outline = null;
+  /** @type {Outline} Unset until a course is found, and nothing is drawn before that. */
+  outline;
   path = ""; // the open lesson's, from the server's root
+  /** @type {Lab | null} */
   lab = null;
   problem = "";
+  #directory = ""; // of the document that was entered last
   #isWatched = false;
   #timer = 0;
   #polls = 0;
 
   constructor(connection, settings, onChange) {
-    Object.assign(this, { connection, settings, onChange });
+    this.connection = connection;
+    this.settings = settings;
+    this.onChange = onChange;
   }
 
-  async send(route, method = "GET", body = undefined) {
+  async send(route, method, body) {
     const init = { method, body: JSON.stringify(body), keepalive: method === "PUT" };
     const response = await this.connection.makeRequest(this.settings.baseUrl + route, init, this.settings);
     if (!response.ok) throw await this.connection.ResponseError.create(response);
     return response.json();
   }
 
-  request(route, path, body = undefined) {
+  request(route, path, body) {
     return this.send(`labkit/api/course${route}?path=${encodeURIComponent(path)}`, body ? "PUT" : "GET", body);
   }
 
-  // Loads the course around a path. Outside any course, the previous one stays.
-  async load(path = this.outline.root) {
-    const outline = await this.request("", path);
-    if (!outline) return;
-    if (outline.root === this.outline?.root) outline.places = this.outline.places; // this page's are newer
+  // Changes to the nearest course around a document, such as a preview within its author's course. Outside any course,
+  // the previous one stays.
+  async enter(path) {
+    const directory = path.slice(0, path.lastIndexOf("/") + 1);
+    this.#directory = directory;
+    if (this.lessonAt(path) || directory === this.outline?.root) return;
+    const outline = await this.request("", directory);
+    if (!outline || directory !== this.#directory || outline.root === this.outline?.root) return;
+    this.outline = outline;
+    this.path = "";
+    this.lab = null;
+    this.onChange();
+  }
+
+  async reload() {
+    const { root, places } = this.outline;
+    const outline = await this.request("", root);
+    if (!outline || root !== this.outline.root) return;
+    // The root differs if a preview was deleted.
+    if (outline.root === root) outline.places = places; // this page's are newer
     this.outline = outline;
     this.onChange();
   }
@@ -41,25 +64,35 @@ export class Course {
     return this.outline.sections.flatMap((section) => section.chapters);
   }
 
+  /** @returns {Lesson | undefined} */
   lessonAt(path) {
     if (!this.outline) return undefined;
     const { root, sections, project, practice } = this.outline;
-    const lessons = [project, practice, PLAYGROUND, ...sections.flatMap((section) => section.exercises)];
-    for (const chapter of this.chapters) lessons.push(chapter, chapter.exercise);
+    const exercises = sections.flatMap((section) => section.exercises);
+    const chapters = this.chapters.flatMap((chapter) => [chapter, chapter.exercise]);
+    const lessons = [project, practice, PLAYGROUND, ...exercises, ...chapters];
     // An update puts an exercise's new edition beside the one that the learner has begun.
     const original = path?.replace(/\.new\.ipynb$/, ".ipynb");
     const match = lessons.find((lesson) => lesson && root + lesson.path === original);
-    return match && original !== path ? { ...match, path: path.slice(root.length), listed: match } : match;
+    if (!match) return undefined;
+    return original !== path ? { ...match, path: path.slice(root.length), listed: match } : match;
   }
 
   get lesson() {
     return this.lessonAt(this.path);
   }
 
+  // Returns the lesson that an action needs. A tab may have been closed or renamed since its button was drawn.
+  requireLesson(path = this.path) {
+    const lesson = this.lessonAt(path);
+    if (!lesson) throw new Error("No lesson is open. Choose one in the course panel.");
+    return lesson;
+  }
+
   get lastVisited() {
     const { root, places } = this.outline;
     const lessons = Object.keys(places).map((path) => this.lessonAt(root + path));
-    return lessons.findLast((lesson) => lesson?.has_drill || ["chapter", "exercise"].includes(lesson?.kind));
+    return lessons.findLast((lesson) => lesson?.has_drill || lesson?.kind === "chapter" || lesson?.kind === "exercise");
   }
 
   select(path) {
@@ -93,7 +126,7 @@ export class Course {
       const state = await this.request("/lab", path || this.outline.root);
       if (!state) throw new Error("the course's directory was moved or removed");
       if (path === this.path) this.lab = state.lab;
-      if (state.revision !== this.outline.revision) await this.load();
+      if (state.revision !== this.outline.revision) await this.reload();
       this.problem = "";
     } catch (error) {
       this.lab = null;

@@ -1,6 +1,6 @@
 // Editing of YAML and Dockerfiles, in cells and in files: indentation, line numbers, completions and error marks.
 
-import { typeOfFile } from "./cells.js";
+import { typeOfFile } from "./languages.js";
 import { addStyle } from "./elements.js";
 import { connect } from "./requests.js";
 import { PROBLEMS_STYLE, problemMarks } from "./problems.js";
@@ -11,8 +11,8 @@ const DOCKERFILE = "text/x-dockerfile";
 const STYLE = ".cm-editor.lk-editor .cm-lineNumbers .cm-gutterElement{color:var(--jp-ui-font-color1)}";
 
 // Returns the column in which the line after `line` starts.
-function nextColumn(line) {
-  const [, indent, dashes, rest] = /^( *)((?:- +)*)(.*)/.exec(line.replace(/(\S) +#.*/, "$1"));
+export function nextColumn(line) {
+  const [, indent = "", dashes = "", rest = ""] = /^( *)((?:- +)*)(.*)/.exec(line.replace(/(\S) +#.*/, "$1")) ?? [];
   const keyColumn = indent.length + dashes.length;
   if (rest.startsWith("#")) return indent.length;
   if (/:( +([|>][-+]?|&\S+))? *$/.test(rest)) return keyColumn + 2;

@@ -22,7 +22,7 @@ export function redraw(node, ...children) {
   const content = text("div", ...children);
   if (content.innerHTML === node.innerHTML) return;
   const hadFocus = node.contains(document.activeElement);
-  const key = document.activeElement?.dataset.key;
+  const key = document.activeElement?.getAttribute("data-key") ?? "";
   node.replaceChildren(...content.childNodes);
   if (!hadFocus) return;
   const control = node.querySelector(`[data-key="${window.CSS.escape(key)}"]`) ?? node.closest("[tabindex]");

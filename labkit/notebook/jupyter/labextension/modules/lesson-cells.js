@@ -17,11 +17,17 @@ function protectText(cell) {
   };
 }
 
-// Handles a key on a selected code cell whose editor does not have the focus.
+// Handles a key on a selected cell whose editor does not have the focus.
 function onCommandKey({ activeCell, activeCellIndex, widgets }, event) {
-  if (event.target !== activeCell?.node || activeCell.model.type !== "code" || activeCell.hasClass("lk-asks")) return;
+  if (event.target !== activeCell?.node || activeCell.hasClass("lk-asks")) return;
+  const questionAt = (index) => widgets[index]?.node.querySelector(".lk-question");
+  if (activeCell.model.type !== "code") {
+    // JupyterLab would turn the lesson's text into a heading.
+    if (activeCell.readOnly) chooseByNumber(questionAt(activeCellIndex + 1), event);
+    return;
+  }
   // Shift+Enter passes a question, which still asks for a number.
-  const question = widgets[activeCellIndex - 1]?.node.querySelector(".lk-question");
+  const question = questionAt(activeCellIndex - 1);
   if (question) chooseByNumber(question, event);
   const { editor, model } = activeCell;
   const offset = model.sharedModel.source.indexOf(BLANK);

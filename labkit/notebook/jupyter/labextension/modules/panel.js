@@ -9,10 +9,10 @@ import { BUTTONS, isAvailable, PanelView } from "./panel_view.js";
 const PACKAGES = ["application", "apputils", "notebook", "outputarea", "services", "ui-components"];
 
 class CoursePanel {
-  #lookups = new Map(); // by directory
-
   constructor(app, jupyter, palette) {
-    Object.assign(this, { app, jupyter, palette });
+    this.app = app;
+    this.jupyter = jupyter;
+    this.palette = palette;
     this.course = new Course(jupyter.ServerConnection, app.serviceManager.serverSettings, () => this.#draw());
     this.actions = new Actions(app, this.course, jupyter);
   }
@@ -31,7 +31,7 @@ class CoursePanel {
 
   #draw() {
     if (!this.view) this.#install();
-    this.view.draw();
+    this.view?.draw();
   }
 
   #install() {
@@ -75,19 +75,13 @@ class CoursePanel {
     if (key) this.app.commands.addKeyBinding({ command, keys: [`Alt Shift ${key}`], selector: "body" });
   }
 
-  // Loads the course of a document, unless it is in the present one.
   async find(path) {
-    const { course } = this;
-    if (course.outline && path.startsWith(course.outline.root)) return;
-    const directory = path.slice(0, path.lastIndexOf("/") + 1);
-    if (!this.#lookups.has(directory)) this.#lookups.set(directory, course.load(directory));
     try {
-      await this.#lookups.get(directory);
+      await this.course.enter(path);
     } catch (error) {
       const isCourseError = [400, 503].includes(error.response?.status);
       if (isCourseError) this.jupyter.Notification.warning(`Cannot show the course: ${error.message}`);
     }
-    this.#lookups.delete(directory);
   }
 
   // A terminal or a file that is opened beside a lesson leaves that lesson selected.
@@ -98,6 +92,8 @@ class CoursePanel {
     if (!course.outline) return;
     const path = shell.currentWidget?.context?.path;
     const lessons = [...shell.widgets("main")].filter((widget) => course.lessonAt(widget.context?.path));
+    for (const widget of lessons)
+      if (widget instanceof this.jupyter.NotebookPanel && widget.context.isReady) this.actions.adopt(widget);
     if (course.lessonAt(path)) course.select(path);
     else if (path === `${course.outline.root}start.md` || path?.endsWith(".ipynb")) course.select("");
     else if (shell.currentWidget?.id === "labkit-review")
@@ -124,10 +120,8 @@ export async function makePlugin(loadShared) {
       const follow = () => started.then(() => panel.followCurrentWidget());
       shell.currentChanged.connect(follow);
       app.restored.then(follow);
-      tracker.widgetAdded.connect(async (_, notebook) => {
-        await Promise.all([started, notebook.context.ready]);
-        await panel.find(notebook.context.path);
-        if (!notebook.isDisposed && course.lessonAt(notebook.context.path)) actions.adopt(notebook);
+      tracker.widgetAdded.connect((_, notebook) => {
+        notebook.context.ready.then(follow);
         notebook.disposed.connect(follow);
       });
       const { executionScheduled, executed } = jupyter.NotebookActions;
@@ -140,7 +134,7 @@ export async function makePlugin(loadShared) {
         course.refresh();
       });
       document.addEventListener("keyup", ({ key, target }) => {
-        if (key === "Enter" && target.closest?.(".jp-Terminal")) course.refresh();
+        if (key === "Enter" && target instanceof Element && target.closest(".jp-Terminal")) course.refresh();
       });
     },
   };

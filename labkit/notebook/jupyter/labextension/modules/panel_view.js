@@ -1,8 +1,13 @@
 // Draws the course panel. `act(name, ...args)` returns a listener that calls a method of actions.js.
 
+/** @import { Actions } from "./actions.js" */
+/** @import { Course } from "./course.js" */
+/** @import { Chapter, Lesson, Part, Section, Workload } from "./types.js" */
+
 import { element, redraw, text } from "./elements.js";
 
 const JUDGED = ["chapter", "exercise", "drill"];
+/** @type {{ action: keyof Actions, label: string, about: string, key?: string, kinds?: string[] }[]} */
 export const BUTTONS = [
   { action: "check", label: "Check", about: "Judge your work: %check", key: "C", kinds: [...JUDGED, "project"] },
   { action: "hint", label: "Hint", about: "Show the next hint: %hint", key: "H", kinds: JUDGED },
@@ -16,6 +21,7 @@ const LAB_STATES = {
   running: "No containers, services or Pods yet.",
 };
 
+/** @param {{ kinds?: string[] }} button */
 export function isAvailable({ kinds }, lesson) {
   return Boolean(lesson) && (!kinds || (kinds.includes(lesson.kind) && lesson.has_drill !== false));
 }
@@ -50,8 +56,15 @@ export class PanelView {
   #folds = new Map(); // the chapters that the learner has opened or closed
   #topic = "";
 
+  /**
+   * @param {Course} course
+   * @param {Actions} actions
+   * @param {(name: keyof Actions, ...args: unknown[]) => (event?: Event) => Promise<void>} act
+   */
   constructor(node, course, actions, act) {
-    Object.assign(this, { course, actions, act });
+    this.course = course;
+    this.actions = actions;
+    this.act = act;
     this.areas = { top: text("div.lkp-top"), lab: text("div.lkp-lab"), practice: text("div"), route: text("div") };
     const section = (title, area) => element("details.lkp-section", { open: "" }, text("summary", title), area);
     const { top, lab, practice, route } = this.areas;
@@ -60,10 +73,11 @@ export class PanelView {
   }
 
   draw() {
-    const { lesson, problem } = this.course;
+    const { lesson, outline, problem } = this.course;
     const { top, lab, practice, route } = this.areas;
     const alert = problem && element("p.lkp-problem", { role: "alert" }, problem);
-    redraw(top, lesson ? this.#lesson(lesson) : this.#welcome(), alert);
+    const preview = outline.is_preview && text("p.lkp-muted", "Preview: edits here are not published.");
+    redraw(top, preview, lesson ? this.#lesson(lesson) : this.#welcome(), alert);
     lab.parentNode.hidden = !lesson;
     redraw(lab, this.#lab());
     redraw(practice, this.#practice());
@@ -76,7 +90,11 @@ export class PanelView {
     if (section.open && !section.hidden) section.scrollIntoView({ block: "nearest" });
   }
 
-  #lead(verb, lesson, part = undefined) {
+  /**
+   * @param {Lesson} lesson
+   * @param {Part} [part]
+   */
+  #lead(verb, lesson, part) {
     const attributes = { click: this.act("resume", lesson, part), "data-key": verb, title: part?.title };
     const selector = this.course.lesson ? "button.lkp-button.lkp-lead" : "button.lkp-button.lkp-lead.lkp-primary";
     return element(selector, attributes, text("strong", verb), " ", text("span", lesson.title));
@@ -96,6 +114,7 @@ export class PanelView {
     return [text("h2", outline.title), lead, next];
   }
 
+  /** @param {Lesson} lesson */
   #lesson(lesson) {
     const buttons = BUTTONS.map((entry) => {
       const title = entry.key ? `${entry.about} (Alt+Shift+${entry.key})` : entry.about;
@@ -115,9 +134,10 @@ export class PanelView {
     ];
   }
 
+  /** @param {Lesson} lesson */
   #facts(lesson) {
     const { kind, parts, check, handin } = lesson;
-    if (kind === "chapter") return [`${countDone(parts)} of ${parts.length} parts done`];
+    if (parts) return [`${countDone(parts)} of ${parts.length} parts done`];
     if (kind === "project") return [`Check judges milestone ${lesson.next} of ${lesson.total}.`];
     if (kind !== "exercise") return [];
     const listed = lesson.listed ?? lesson;
@@ -145,6 +165,7 @@ export class PanelView {
     ]);
   }
 
+  /** @param {Workload} workload */
   #workload({ name, state, health, detail, commands: { log, shell, view }, pages }) {
     const link = (label, line, click) =>
       line &&
@@ -219,6 +240,7 @@ export class PanelView {
     ];
   }
 
+  /** @param {Section} section */
   #section(section, chapters) {
     if (section.chapters.length && !chapters.length && !section.exercises.length && !section.due) return [];
     return [
@@ -229,9 +251,10 @@ export class PanelView {
     ];
   }
 
+  /** @param {Chapter} chapter */
   #chapter(chapter) {
     const { path, title, parts, exercise } = chapter;
-    const isCurrent = [chapter, exercise].includes(this.course.lesson ?? this.course.lastVisited ?? null);
+    const isCurrent = [chapter, exercise].includes(this.course.lesson ?? this.course.lastVisited);
     const isOpen = this.#folds.get(path) ?? isCurrent;
     const toggle = () => {
       this.#folds.set(path, !isOpen);
@@ -252,6 +275,7 @@ export class PanelView {
     );
   }
 
+  /** @param {Lesson} exercise */
   #exercise(exercise, title) {
     const mark = exercise.handin ?? exercise.check;
     const icon = ring(mark?.max ? mark.score / mark.max : 0);

@@ -1,5 +1,7 @@
 // Keeps the learner's place in each lesson, across reloads, days and browsers.
 
+/** @import { Course } from "./course.js" */
+
 const SAVE_DELAY_MS = 700;
 
 export async function goToCell({ content }, index, align = "start") {
@@ -43,15 +45,16 @@ function holdActiveCell({ content }, signal) {
 }
 
 // Returns a function that releases the restored cell, as input does.
+/** @param {Course} course */
 export function keepPlace(panel, course) {
-  const { path } = course.lessonAt(panel.context.path);
-  const { places } = course.outline;
+  const { path } = course.requireLesson(panel.context.path);
   const opening = new AbortController();
   let timer = 0;
 
   function save() {
     timer = 0;
     if (panel.isDisposed || course.path !== panel.context.path) return;
+    const { places } = course.outline;
     const cell = (opening.signal.aborted ? cellOnScreen(panel) : panel.content.activeCell)?.model.id;
     if (!cell || (places[path] === cell && Object.keys(places).at(-1) === path)) return;
     delete places[path];
@@ -64,7 +67,7 @@ export function keepPlace(panel, course) {
   }
   const flush = () => timer && save();
 
-  if (panel.content.activeCellIndex <= 0) goToCell(panel, indexOfCell(panel, places[path]));
+  if (panel.content.activeCellIndex <= 0) goToCell(panel, indexOfCell(panel, course.outline.places[path]));
   holdActiveCell(panel, opening.signal);
   for (const type of ["wheel", "pointerdown", "keydown"])
     panel.node.addEventListener(type, () => opening.abort(), { capture: true, passive: true, signal: opening.signal });

@@ -44,12 +44,12 @@ export function questionBox({ text, choices, chosen }, onChoice) {
 
 export const isPlainKey = (event) => !(event.shiftKey || event.ctrlKey || event.altKey || event.metaKey);
 
-// Chooses the answer whose number was pressed. Some keyboards need Shift for a digit.
+// Chooses the answer whose number was pressed, if there is a `box`. Some keyboards need Shift for a digit.
 export function chooseByNumber(box, event) {
   if (!/^[1-9]$/.test(event.key) || event.ctrlKey || event.altKey || event.metaKey) return;
   event.preventDefault();
   event.stopPropagation();
-  box.querySelectorAll("input")[event.key - 1]?.click();
+  box?.querySelectorAll("input")[event.key - 1]?.click();
 }
 
 // Shows the question in place of its cell. The notebook is unchanged, so other front ends still run the cell.

@@ -16,8 +16,8 @@ async function showSavedViews(panel) {
   const saved = cells.map(({ outputs }) => ({ outputs, last: outputs.get(outputs.length - 1) }));
   const reply = await panel.sessionContext.session?.kernel?.requestCommInfo({});
   const live = reply?.content.comms ?? {};
-  const isStale = ({ data = {} }) =>
-    WIDGET in data && !(data[WIDGET].model_id in live) && ("image/svg+xml" in data || "text/html" in data);
+  const isStale = ({ data }) =>
+    data?.[WIDGET] && !(data[WIDGET].model_id in live) && ("image/svg+xml" in data || "text/html" in data);
   for (const { outputs, last } of saved) {
     if (!last || outputs.get(outputs.length - 1) !== last) continue; // the cell ran in the meantime
     const values = outputs.toJSON();
@@ -48,7 +48,7 @@ async function explainRestart(panel, model) {
   const user_expressions = { started: "hasattr(get_ipython(), '_labkit_guide')" };
   const reply = await kernel.requestExecute({ code: "", silent: true, user_expressions }).done;
   if (reply.content.user_expressions?.started.data["text/plain"] === "True") return;
-  const [line] = PART.exec(start.sharedModel.source);
+  const [line] = start.sharedModel.source.match(PART);
   const text = `This kernel has not started the part yet. Run the cell above with \`${line}\`, which restores what earlier parts created. Then run the cells from there to here.`;
   model.outputs.add({ output_type: "display_data", data: { "text/markdown": text, "text/plain": text }, metadata: {} });
 }

@@ -2,7 +2,7 @@
 
 import { addStyle, element } from "./elements.js";
 import { connect } from "./requests.js";
-import { chooseByNumber, inline, isPlainKey, questionBox } from "./question.js";
+import { chooseByNumber, inline, isPlainKey, QUESTION_STYLE, questionBox } from "./question.js";
 
 const COMMAND = "labkit:review";
 const STYLE = `
@@ -24,7 +24,9 @@ const code = (source) => element("pre.lk-review-code", {}, source);
 class Deck {
   // `markdown(text, path)` returns a node, whose links are relative to `path`.
   constructor(node, request, markdown) {
-    Object.assign(this, { node, request, markdown });
+    this.node = node;
+    this.request = request;
+    this.markdown = markdown;
   }
 
   show(title, ...children) {
@@ -133,7 +135,7 @@ export async function makePlugin(loadShared) {
         deck.show("Review", "Looking for due questions…");
         return deck.next();
       }
-      addStyle(STYLE);
+      addStyle(QUESTION_STYLE + STYLE);
       app.commands.addCommand(COMMAND, { label: "Review Due Questions", execute });
       palette?.addItem({ command: COMMAND, category: "Course" });
     },

@@ -18,6 +18,8 @@ export class Suggestions {
     this.view = view;
     this.fetchCompletions = fetchCompletions;
     this.items = [];
+    this.index = 0;
+    this.from = 0;
     this.list = element("div", { id: "lk-suggestions", role: "listbox", "aria-label": "Completions", tabindex: 0 });
     this.description = element("div", { role: "status", tabindex: 0 });
     this.node = element("div.lk-suggest", {}, this.list, this.description);
@@ -86,7 +88,7 @@ export class Suggestions {
     const typed = state.sliceDoc(this.from, head).toLowerCase();
     const item = this.items.slice(index).find(({ text }) => text.toLowerCase().includes(typed));
     if (!item || head < this.from) return false;
-    const [restOfWord] = /^\w*/.exec(state.sliceDoc(head, state.doc.lineAt(head).to));
+    const [restOfWord] = state.sliceDoc(head, state.doc.lineAt(head).to).match(/^\w*/);
     this.view.dispatch({
       changes: { from: this.from, to: head + restOfWord.length, insert: item.text },
       selection: { anchor: this.from + item.text.length },

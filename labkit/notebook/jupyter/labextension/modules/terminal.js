@@ -4,6 +4,8 @@
 // A cell stores only the terminal's name, so the session survives page reloads and kernel restarts. This module does
 // not long-poll: browsers allow six connections per server, and six waiting terminals would block all of JupyterLab.
 
+/** @import { LuminoPanel } from "./types.js" */
+
 import { addStyle, element } from "./elements.js";
 import { CSS } from "./style.js";
 
@@ -18,7 +20,7 @@ const ENDINGS = { left: "detached; the container goes on", ended: "ended", gone:
 const button = (label, title, click) => element("button", { type: "button", title, click }, label);
 
 // Returns the end of the output as coloured text, without cursor movements or title sequences.
-function readableOutput(text) {
+export function readableOutput(text) {
   return text
     .replace(/\x1b\][^\x07\x1b]*(?:\x07|\x1b\\)/g, "")
     .replace(/\x1b\[[0-9;?<=>]*[ -/]*[@-ln-~]/g, "")
@@ -36,7 +38,10 @@ export async function makePlugin(loadShared) {
     ["@jupyterlab/rendermime", "@lumino/widgets", "@jupyterlab/services"].map(loadShared),
   );
 
-  class Session extends Panel {
+  /** @type {new () => LuminoPanel} */
+  const TypedPanel = Panel;
+
+  class Session extends TypedPanel {
     constructor(app, registry) {
       super();
       this.app = app;

@@ -1,0 +1,94 @@
+// Declarations for the type check. Browsers never load this file.
+
+// What course_outline.py sends.
+
+export interface Outline {
+  root: string;
+  revision: string;
+  title: string;
+  is_preview: boolean;
+  route: string;
+  routes: { name: string; title: string; about: string; chapters: string[] }[];
+  sections: Section[];
+  places: Record<string, string>;
+  pages: { title: string; path: string }[];
+  project: (Lesson & { done: number; total: number }) | null;
+  practice: Lesson & { due_questions: number; due_drills: number; topics: { name: string; result: string }[] };
+}
+
+export interface Section {
+  title: string;
+  release: string;
+  due: string;
+  is_past_due: boolean;
+  chapters: Chapter[];
+  exercises: Lesson[];
+}
+
+export interface Lesson {
+  kind: "chapter" | "exercise" | "drill" | "project" | "playground";
+  title: string;
+  path: string;
+  is_inherited?: boolean; // labkit's, so the author's course has no file for it
+  parts?: Part[];
+  exercise?: Lesson;
+  check?: Mark | null;
+  handin?: Mark | null;
+  has_drill?: boolean;
+  next?: number;
+  total?: number;
+  listed?: Lesson; // the outline's entry, if this is its new edition
+}
+
+export interface Chapter extends Lesson {
+  number: string;
+  parts: Part[];
+}
+
+export interface Part {
+  title: string;
+  minutes: number;
+  cell: string;
+  progress: number;
+  is_done: boolean;
+  is_next: boolean;
+}
+
+export interface Mark {
+  score: number;
+  max: number;
+}
+
+// What workloads.py sends.
+
+export interface Lab {
+  name?: string;
+  state: "new" | "stopped" | "running" | "unknown";
+  message?: string;
+  groups: { title: string; command: string; rows: Workload[]; note: string }[];
+}
+
+export interface Workload {
+  name: string;
+  state: string;
+  health: string;
+  detail: string;
+  commands: { log?: string; shell?: string; view?: string };
+  pages: { port: number; open: string; why: string }[];
+}
+
+// What terminal.js inherits from Lumino's Panel. With an untyped base class, any misspelt member would pass.
+export interface LuminoPanel {
+  node: HTMLElement;
+  isDisposed: boolean;
+  addClass(name: string): void;
+  removeClass(name: string): void;
+  addWidget(widget: object): void;
+  dispose(): void;
+}
+
+declare global {
+  interface Window {
+    _JUPYTERLAB?: Record<string, object>;
+  }
+}
