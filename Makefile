@@ -14,7 +14,9 @@ INSTALLED := $(shell find native labkit/notebook/jupyter/labextension labkit/not
 # Many images set this variable. With it, every process that a test starts compiles labkit again.
 unexport PYTHONDONTWRITEBYTECODE
 BIOME := npm exec --yes --prefer-offline -- @biomejs/biome@2.6.11
-BIOME_SKIPPED := echo "Skipped the JavaScript linter: npm is not installed."
+TSC := npm exec --yes --prefer-offline --package typescript@7.1.2 -- tsc
+NODE_TESTS := node --test --test-reporter=dot tests/javascript/*.test.mjs
+BIOME_SKIPPED := echo "Skipped the JavaScript's linter, type check and unit tests: npm is not installed."
 LINTED := labkit tests exercises notebooks binder docs/site
 PYTEST := $(BIN)/python -m pytest
 PARALLEL = $(PYTEST) -n $(WORKERS) --dist loadfile -q -rfE $(ARGS)
@@ -196,7 +198,7 @@ sim: $(VENV)/.dev # live through SEEDS simulated clusters (default 1000) on ever
 diff-docker: $(VENV)/.dev # the same commands against Docker Engine (as root); prints what differs and why
 	$(BIN)/python -m tests.differential --verbose
 
-check: $(VENV)/.dev ## ruff, mypy strict, clang-format, the C compiler's warnings; Biome where npm is installed
+check: $(VENV)/.dev ## ruff, mypy strict, clang-format, the C compiler's warnings; with npm, the JavaScript's lint, types and tests
 	$(BIN)/ruff format --check $(LINTED)
 	$(BIN)/ruff check $(LINTED)
 	$(BIN)/mypy
@@ -204,7 +206,7 @@ check: $(VENV)/.dev ## ruff, mypy strict, clang-format, the C compiler's warning
 	@rm -rf build/checks && mkdir -p build/checks && for path in exercises/*/checks.py; do \
 		ln -s ../../$$path build/checks/$$(echo $$path | tr / -); done
 	$(BIN)/mypy notebooks/*.checks.py build/checks/*.py
-	@if command -v npm >/dev/null; then $(BIOME) ci --error-on-warnings; else $(BIOME_SKIPPED); fi
+	@if command -v npm >/dev/null; then $(BIOME) ci --error-on-warnings && $(TSC) && $(NODE_TESTS); else $(BIOME_SKIPPED); fi
 	@export PATH="$(abspath $(BIN)):$$PATH"; \
 	cmake -S native -B build/werror --log-level=WARNING -DLABKIT_WERROR=$(WERROR) -DCMAKE_C_FLAGS="-U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=3" \
 		-DPython_EXECUTABLE="$(abspath $(BIN))/python" >/dev/null && cmake --build build/werror --parallel $(WORKERS) >/dev/null

@@ -347,6 +347,7 @@ def test_the_top_level_has_only_the_documented_entries() -> None:
         "constraints.txt",
         "course.toml",
         "biome.jsonc",
+        "tsconfig.json",
         "README.md",
         "labkit",
         "native",

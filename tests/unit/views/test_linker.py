@@ -1,4 +1,4 @@
-"""Linking of the views' ES modules, and the one check of them that Biome lacks."""
+"""Linking of the views' ES modules."""
 
 from __future__ import annotations
 
@@ -9,11 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from labkit import views
 from labkit.views.common.base import view_module
 from labkit.views.common.linker import link
-
-MODULES = sorted(Path(views.__file__).parent.rglob("*.js"))
 
 
 def output_of(module: str) -> str:
@@ -53,11 +50,3 @@ def test_a_released_list_of_files_still_serves_appended_code() -> None:
     module = view_module("steps.js", "rafttrace.js", "raftdrawing.js", "rafttour.js", "raft.js")
     assert module.count("export default") == 1
     assert output_of(module + "console.log(h.name, stepFrame.name);") == "h stepFrame\n"
-
-
-def test_a_class_uses_only_members_that_it_declares() -> None:
-    for path in MODULES:
-        for body in re.findall(r"(?ms)^(?:export )?class \w+ \{$.*?^\}", path.read_text()):
-            methods = re.findall(r"(?m)^  (?:get |async )?(\w+)(?:\(| =)", body)
-            fields = re.findall(r"this\.(\w+) = ", body)
-            assert set(re.findall(r"this\.(\w+)", body)) - {*methods, *fields} == set(), path

@@ -1,0 +1,77 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import { Course } from "../../labkit/notebook/jupyter/labextension/modules/course.js";
+import { BUTTONS, isAvailable } from "../../labkit/notebook/jupyter/labextension/modules/panel_view.js";
+
+const CHAPTER = "notebooks/07-volumes.ipynb";
+const EXERCISE = "exercises/07-volumes/07-volumes.ipynb";
+
+// Returns a course whose server has a course in each of `roots`, innermost first.
+function served(roots) {
+  const course = new Course(null, null, () => {});
+  course.request = async (_, path) => {
+    const root = roots.find((candidate) => path.startsWith(candidate));
+    if (root === undefined) return null;
+    const chapter = { kind: "chapter", path: CHAPTER, exercise: { kind: "exercise", path: EXERCISE } };
+    return { root, places: {}, sections: [{ chapters: [chapter], exercises: [] }] };
+  };
+  return course;
+}
+
+test("the nearest course counts, and it stays for a file outside any course", async () => {
+  const course = served(["cs/preview/", "cs/"]);
+  for (const [path, root] of [
+    ["notes.md", undefined],
+    ["cs/course.toml", "cs/"],
+    [`cs/preview/${CHAPTER}`, "cs/preview/"],
+    ["notes.md", "cs/preview/"],
+    [`cs/${CHAPTER}`, "cs/"],
+  ]) {
+    await course.enter(path);
+    assert.equal(course.outline?.root, root, path);
+  }
+});
+
+test("a late response does not replace the course of the current tab", async () => {
+  const course = served(["preview/", ""]);
+  await course.enter("");
+  await Promise.all([course.enter(`preview/${CHAPTER}`), course.enter(CHAPTER)]);
+  assert.equal(course.outline.root, "");
+  await Promise.all([course.enter(`preview/${CHAPTER}`), course.reload()]);
+  assert.equal(course.outline.root, "preview/");
+});
+
+test("the author's course returns when its preview is deleted", async () => {
+  const roots = ["preview/", ""];
+  const course = served(roots);
+  await course.enter("preview/start.md");
+  roots.shift();
+  await course.reload();
+  assert.equal(course.outline.root, "");
+});
+
+test("the new edition of an exercise is that exercise, under its own path", async () => {
+  const course = served(["cs/"]);
+  await course.enter("cs/");
+  const path = EXERCISE.replace(".ipynb", ".new.ipynb");
+  assert.deepEqual(course.lessonAt(`cs/${path}`), { kind: "exercise", path, listed: course.chapters[0].exercise });
+  assert.throws(() => course.requireLesson("cs/mine.new.ipynb"), /No lesson is open/);
+});
+
+test("Continue skips the playground and removed lessons, also after a reload", async () => {
+  const course = served([""]);
+  await course.enter("");
+  course.outline.places = { [EXERCISE]: "a", [CHAPTER]: "b", "playground.ipynb": "c", "removed.ipynb": "d" };
+  await course.reload();
+  assert.equal(course.lastVisited.path, CHAPTER);
+});
+
+test("each kind of lesson has its buttons", () => {
+  const labels = (lesson) => BUTTONS.filter((button) => isAvailable(button, lesson)).map(({ label }) => label);
+  assert.deepEqual(labels(undefined), []);
+  assert.deepEqual(labels({ kind: "exercise" }), ["Check", "Hint", "Terminal", "Start again", "Hand in"]);
+  assert.deepEqual(labels({ kind: "chapter" }), ["Check", "Hint", "Terminal", "Start again"]);
+  assert.deepEqual(labels({ kind: "project" }), ["Check", "Terminal"]);
+  assert.deepEqual(labels({ kind: "drill", has_drill: false }), ["Terminal"]);
+});

@@ -1,0 +1,49 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import { Trace } from "../../labkit/views/raft/rafttrace.js";
+
+const event = (step, kind, fields) => ({ step, kind, t_ns: step * 10, node: 1, state: {}, detail: {}, ...fields });
+const piece = (...events) => ({ meta: {}, base: { 1: { term: 1, role: "follower" } }, events });
+
+test("stepping back shows the state of that moment", () => {
+  const trace = new Trace(piece(event(1, "tick"), event(2, "tick", { state: { term: 2 } })));
+  assert.deepEqual(trace.state(1, 1), { term: 2, role: "follower" });
+  assert.deepEqual(trace.state(1, 0), { term: 1, role: "follower" });
+  assert.equal(trace.state(2, 1), null);
+  assert.deepEqual(
+    [9, 10, 19, 20, 99].map((time) => trace.atTime(time)),
+    [-1, 0, 0, 1, 1],
+  );
+});
+
+test("a live trace skips repeated events and refuses a gap", () => {
+  const trace = new Trace(piece(event(5, "tick")));
+  assert.equal(trace.add(piece(event(5, "tick"), event(6, "tick"))), true);
+  assert.equal(trace.add(piece(event(8, "tick"))), false);
+  assert.equal(trace.events.length, 2);
+});
+
+test("a message is in flight until it is delivered or lost", () => {
+  const sends = [1, 2, 3].map((id) => event(id, "send", { detail: { id, to: 2 } }));
+  const delivery = event(4, "deliver", { node: 2, detail: { id: 2, from: 1 } });
+  const { flights } = new Trace(piece(...sends, delivery, event(5, "lost", { detail: { id: 1 } })));
+  assert.deepEqual(
+    flights.map(({ ended }) => ended),
+    [50, 40, Infinity],
+  );
+  assert.deepEqual(
+    flights.map(({ lost }) => lost),
+    [true, false, false],
+  );
+});
+
+test("partitions add up until the network heals", () => {
+  const oneWay = event(1, "cut", { detail: { from: [1], to: [2] } });
+  const bothWays = event(2, "cut", { detail: { from: [1], to: [3], both: true } });
+  const trace = new Trace(piece(oneWay, bothWays, event(3, "heal")));
+  assert.deepEqual(
+    [0, 1, 2].map((at) => [...trace.cutAt(at)]),
+    [["1:2"], ["1:2", "1:3", "3:1"], []],
+  );
+});
