@@ -21,7 +21,7 @@ import psutil
 
 from labkit.base.paths import LabPaths
 from tests.browser.conftest import ROOT, Page, running_browser, running_lab
-from tests.browser.test_course_panel import Learner
+from tests.browser.panel import Learner
 
 SETUP = """%docker run -d --name web busybox sleep 1d
 %swarm up --managers 3"""

@@ -49,6 +49,16 @@ class Lab:
     home: Path
     run: Path
 
+    def labkit(self, line: str) -> None:
+        """Run a command of labkit in this lab, as in a terminal."""
+        subprocess.run(
+            [sys.executable, "-m", "labkit.cli", *line.split()],
+            env={**os.environ, "LABKIT_HOME": str(self.home), "LABKIT_RUN": str(self.run)},
+            cwd=self.folder,
+            stdin=subprocess.DEVNULL,
+            check=True,
+        )
+
 
 def _free_port() -> int:
     with socket.socket() as probe:
@@ -117,6 +127,7 @@ def running_lab(
             sys.executable, "-m", "jupyterlab", "--no-browser", "--allow-root", "--ip=127.0.0.1",
             f"--port={port}", f"--IdentityProvider.token={TOKEN}", "--expose-app-in-browser",
             "--LabApp.check_for_updates_class=jupyterlab.NeverCheckForUpdate",
+            "--LabApp.extension_manager=readonly",  # the default one asks PyPI for newer versions
             f"--ServerApp.root_dir={paths['work']}", f"--ServerApp.base_url={prefix}/",
         ],
         env=environment, stdout=log, stderr=log, cwd=paths["work"], start_new_session=True,

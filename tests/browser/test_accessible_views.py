@@ -9,6 +9,8 @@ from importlib.resources import files
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 AXE = files("axe_playwright_python").joinpath("axe.min.js")
 SETUP = [
     "docker run -d --name ax-web busybox sleep 1d",
@@ -25,6 +27,7 @@ volumes: {data: {}}
 """
 
 
+@pytest.mark.slow
 def test_every_view_passes_the_accessibility_checks(lab: Any, browser: Any, tmp_path: Path) -> None:
     (tmp_path / "compose.yaml").write_text(COMPOSE)
 

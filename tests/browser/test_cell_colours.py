@@ -1,6 +1,9 @@
 """Cells in the colours of what they hold, and the course's first page."""
 
+import pytest
 
+
+@pytest.mark.slow
 def test_a_file_or_a_command_in_a_cell_is_not_coloured_as_python(notebook):
     cells = {
         "%%writefile web/Dockerfile\nFROM busybox": "text/x-dockerfile",
@@ -29,6 +32,7 @@ def test_a_file_or_a_command_in_a_cell_is_not_coloured_as_python(notebook):
     assert page.problems == []
 
 
+@pytest.mark.slow
 def test_the_dashes_of_a_question_can_be_read_in_the_dark(notebook):
     page = notebook("dashes.ipynb", ["%%ask\nWho?\n- you\n- I"])
     page.theme("JupyterLab Dark")

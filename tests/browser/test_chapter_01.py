@@ -40,6 +40,7 @@ def chapter(notebook, tmp_path):
     return open_it
 
 
+@pytest.mark.slow
 def test_nothing_on_the_page_gives_an_answer_away(chapter):
     page = chapter(filled=False)
     text = page.page.evaluate(
@@ -53,6 +54,7 @@ def test_nothing_on_the_page_gives_an_answer_away(chapter):
         assert f"Result: {step.expected}" not in text
 
 
+@pytest.mark.slow
 def test_a_learner_fills_gaps_and_answers_questions_in_chapter_01(chapter):
     page = chapter(filled=False)
     cells = learners_form(DOCUMENT)["cells"]
@@ -82,6 +84,7 @@ def test_a_learner_fills_gaps_and_answers_questions_in_chapter_01(chapter):
     assert page.errors() == []
 
 
+@pytest.mark.slow
 def test_chapter_01_runs_and_its_namespaces_view_is_on_the_screen(chapter):
     page = chapter(filled=True)
     page.run_all()

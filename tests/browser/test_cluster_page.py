@@ -5,7 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+import pytest
 
+
+@pytest.mark.slow
 def test_the_cluster_view_follows_a_swarm_and_steps_back(notebook: Callable[..., Any]) -> None:
     page = notebook(
         "cluster.ipynb",

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+import pytest
+
 from tests.browser.test_terminal import Terminal
 
 SHOP = """%%compose up -d
@@ -24,6 +26,7 @@ volumes: {rows: }
 """
 
 
+@pytest.mark.slow
 def test_compose_cells_show_progress_and_open_a_terminal(notebook: Callable[..., Any]) -> None:
     page = notebook(
         "compose.ipynb",

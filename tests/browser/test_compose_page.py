@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+import pytest
+
 LABELS = (
     "--label com.docker.compose.project=shop --label com.docker.compose.container-number=1 "
     "--label com.docker.compose.service={service} --label com.docker.compose.depends_on={needs}"
@@ -16,6 +18,7 @@ def labels(service: str, needs: str = "") -> str:
     return LABELS.format(service=service, needs=needs)
 
 
+@pytest.mark.slow
 def test_the_compose_view_follows_an_application(notebook: Callable[..., Any]) -> None:
     page = notebook(
         "compose.ipynb",

@@ -3,54 +3,20 @@
 import json
 import urllib.error
 import urllib.request
+import zipfile
 
 import pytest
 
-from tests.browser.conftest import ARTIFACTS, TOKEN, Page, running_lab
-from tests.browser.test_accessible_views import AXE
+from tests.browser.conftest import TOKEN, running_lab
+from tests.browser.panel import NOTEBOOK, Learner
 
-NOTEBOOK = "window.jupyterapp.shell.currentWidget.content"
 CONTAINERS = """
 %docker run -d --name web -p 80 busybox sh -c 'echo "<b>up</b>" | tee index.html; exec httpd -f'
 %docker run -d --name mute -p 80 busybox httpd -f -p 81
 """
 
 
-class Learner(Page):
-    def __init__(self, browser, lab):
-        super().__init__(browser.new_page(viewport={"width": 1366, "height": 768}), lab)
-        self.panel = self.page.locator("#labkit-course")
-        self.result = self.page.locator(".lkp-result:visible")
-        self.page.goto(f"{lab.url}/lab?reset&token={TOKEN}")
-
-    def press(self, name):
-        self.panel.get_by_role("button", name=name).first.press("Enter")
-
-    def confirm(self):
-        self.page.locator(".jp-Dialog .jp-mod-accept").press("Enter")
-
-    def wait_for_cell(self, index):
-        self.page.wait_for_function(
-            f"""() => {{
-              const notebook = window.jupyterapp?.shell.currentWidget?.content;
-              const top = notebook?.activeCell?.node.getBoundingClientRect().top;
-              return notebook?.activeCellIndex === {index} && top > 50 && top < 700;
-            }}"""
-        )
-
-    def violations(self, name):
-        """Keep a picture in each theme, and return what axe-core finds."""
-        self.page.evaluate(AXE.read_text())
-        violations = []
-        for theme in ("Dark", "Light"):
-            self.theme(f"JupyterLab {theme}")
-            self.page.locator("#jupyterlab-splash").wait_for(state="detached")
-            self.page.screenshot(path=ARTIFACTS / f"panel-{name}-{theme.lower()}.png")
-            violations += self.page.evaluate("axe.run('.lkp-panel, .lkp-result')")["violations"]
-        return [f"{item['help']}: {item['nodes'][0]['html']}" for item in violations]
-
-
-@pytest.fixture(scope="module")
+@pytest.fixture
 def course():
     with running_lab(prefix="/user/learner", has_course=True) as lab:
         yield lab
@@ -74,11 +40,98 @@ def test_the_routes_need_a_login_and_refuse_bad_input(course):
     for route in ("", "/lab"):
         assert send(route, token="") == 403
         assert send(f"{route}?path=..") is None
-    for route in ("/place?path=playground.ipynb", "/route"):
+    for route in ("/place?path=playground.ipynb", "/route", "/preview"):
         assert send(route, {"cell": "intro", "name": "short"}, token="") == 403
         assert send(route, {"cell": 1, "name": "scenic"}) == 400
     assert send("/lab?path=notebooks/15-pods.ipynb")["lab"]["state"] == "new"
     assert not list(course.home.glob("lessons/chapter-15"))
+
+
+def test_a_student_works_through_a_chapter_and_an_exercise(course, browser):
+    with Learner(browser, course, "start.md") as student:
+        predict_and_review(student)
+        hand_in_an_exercise(student)
+        assert student.outside == []
+
+
+def predict_and_review(student):
+    student.click("Short route")
+    student.panel.get_by_role("button", name="Short route", pressed=True).wait_for()
+    student.click("Start 00")
+    student.see("No containers")
+    student.see("Restore cell")
+    student.run("labkit.learn")
+    student.run("%%writefile app.py")
+    # Shift+Enter has selected the text above the question.
+    text = student.select("Your colleague has just installed Python")
+    wrong = student.page.locator(".lk-question label", has_text="the application starts").first
+    student.page.keyboard.press(wrong.locator("kbd").text_content())
+    student.see("Saved. Now run")
+    assert text.evaluate("cell => cell.model.sharedModel.source").startswith("Your colleague")
+    student.run("python:slim python /app/app.py")
+    student.panel.get_by_text("exited (1)").wait_for()
+    student.click("Log of")
+    student.see_result("No module named 'flask'")
+    student.picture("student-chapter")
+
+    student.click("Review 1 due")
+    review = student.page.locator(".lk-review")
+    review.get_by_label("it stops with an error").check()
+    review.get_by_role("button", name="Check").click()
+    review.get_by_role("button", name="Finish").click()
+    student.button("Review nothing due").wait_for()
+
+
+def hand_in_an_exercise(student):
+    name = "02-running-containers"
+    student.click("Parts of 02")
+    student.click("done Exercise")
+    student.wait_for_notebook(f"exercises/{name}/{name}.ipynb")
+    student.run("seed = 0")
+    student.run("%lab begin")
+    student.click("Check")
+    student.see_result("0 of")
+    student.see("Last check: 0 of")
+    student.click("Hint")
+    student.see_result("takes several filters")
+    answer = "%docker rename $(docker ps -q -f label=team=billing -f label=stage=live) billing"
+    student.run("# YOUR CODE HERE", answer)
+    student.click("Check")
+    student.see_result("1 of")
+    student.see("Last check: 1 of")
+    student.picture("student-check")
+
+    student.click("Hand in")
+    with student.page.expect_download() as download:
+        student.page.get_by_role("link", name=f"Download {name}.zip").click()
+    with zipfile.ZipFile(download.value.path()) as archive:
+        assert answer.encode() in archive.read(f"{name}/{name}.ipynb")
+        assert json.loads(archive.read(f"{name}/labkit-receipt.json"))["score"] == 1
+    student.see("File to upload: 1 of")
+    student.picture("student-hand-in")
+
+    student.click("Terminal")
+    student.see("Terminal (exercise-02)")
+    student.type_in_terminal("docker rename billing typed")
+    student.button("Log of typed").wait_for()
+    student.click("Start again")
+    student.confirm()
+    student.see_result("trash")
+    student.button("Log of typed").wait_for(state="detached")
+
+
+@pytest.mark.slow
+def test_a_drill_is_started_checked_and_ended(course, browser):
+    with Learner(browser, course) as student:
+        student.panel.get_by_label("Topic of the drill").select_option("volumes")
+        student.click("New drill")
+        student.button("End drill").wait_for()
+        student.click("Check")
+        student.see_result("✗")
+        student.picture("student-drill")
+        student.click("End drill")
+        student.confirm()
+        student.button("End drill").wait_for(state="detached")
 
 
 @pytest.mark.slow
@@ -122,17 +175,6 @@ def test_a_chapter_by_keyboard_with_its_containers_and_its_place(course, browser
     learner.page.on("request", lambda request: requests.append(request.url))
     learner.page.wait_for_timeout(7000)
     assert [url for url in requests if "/course/lab" in url] == []
-    learner.page.close()
-
-
-@pytest.mark.slow
-def test_the_new_edition_of_a_begun_exercise_has_the_buttons(course, browser):
-    path = "exercises/07-volumes/07-volumes.new.ipynb"
-    (course.folder / path).write_bytes((course.folder / path.replace(".new", "")).read_bytes())
-    learner = Learner(browser, course)
-    learner.page.goto(f"{course.url}/lab/tree/{path}")
-    learner.panel.get_by_role("button", name="Hand in", disabled=False).wait_for()
-    assert learner.problems == []
     learner.page.close()
 
 

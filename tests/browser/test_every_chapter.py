@@ -1,4 +1,4 @@
-"""The chapters in turn, as a learner's copy at 1366 × 768, pictured in artifacts/chapters/."""
+"""Every chapter, as a learner's copy at 1366 × 768, pictured in artifacts/chapters/."""
 
 import json
 import shutil
@@ -32,7 +32,7 @@ def course(lab, tmp_path_factory):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("chapter", in_turn(CHAPTERS, always=CHAPTERS[:1]))
+@pytest.mark.parametrize("chapter", CHAPTERS)
 def test_a_chapter_runs_in_the_browser_without_a_traceback(chapter, course, notebook):
     if chapter.startswith("24-") and not shutil.which("kube-apiserver"):
         pytest.skip("needs kube-apiserver on PATH")

@@ -6,9 +6,12 @@ from collections.abc import Callable
 from typing import Any
 from urllib.parse import urlsplit
 
+import pytest
+
 START = "%load_ext labkit\n%lab kube start --nodes 1"
 
 
+@pytest.mark.slow
 def test_a_manifest_is_edited_in_a_tab_and_each_save_is_applied(
     notebook: Callable[..., Any],
 ) -> None:
@@ -27,6 +30,7 @@ def test_a_manifest_is_edited_in_a_tab_and_each_save_is_applied(
     assert page.problems == []
 
 
+@pytest.mark.slow
 def test_the_dashboard_lists_scales_and_shows_logs(notebook: Callable[..., Any]) -> None:
     page = notebook(
         "dashboard.ipynb",

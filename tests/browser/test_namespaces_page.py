@@ -18,6 +18,7 @@ spec:
   - {name: sidecar, image: busybox, command: [sleep, 1d]}"""
 
 
+@pytest.mark.slow
 def test_the_view_opens_on_the_containers_just_started(notebook: Callable[..., Any]) -> None:
     containers = """%load_ext labkit
 %docker run -d --name plain busybox sleep 1d

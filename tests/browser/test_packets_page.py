@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+import pytest
+
 CELLS = [
     "%load_ext labkit\n%lab chapter 08\n%docker network create shop",
     "%docker run -d --name web --network shop -p 8081:80 busybox httpd -f -p 80",
@@ -16,6 +18,7 @@ CELLS = [
 ]
 
 
+@pytest.mark.slow
 def test_the_packets_view_follows_a_packet_through_nat_to_its_reply(
     notebook: Callable[..., Any],
 ) -> None:

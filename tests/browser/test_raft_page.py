@@ -5,11 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+import pytest
+
 SMALLEST_TEXT_PX = """view => Math.min(...[...view.querySelectorAll('svg text')]
     .filter(text => text.checkVisibility())
     .map(text => parseFloat(getComputedStyle(text).fontSize) * text.getScreenCTM().a))"""
 
 
+@pytest.mark.slow
 def test_a_raft_scenario_can_be_stepped_forward_and_back(notebook: Callable[..., Any]) -> None:
     page = notebook("raft.ipynb", ["%load_ext labkit", "%lab view raft split-vote at=155"])
     page.run_all()
@@ -110,6 +113,7 @@ def test_the_docked_raft_tour_allows_interventions_and_a_restart(
     assert page.problems == []
 
 
+@pytest.mark.slow
 def test_the_live_view_is_readable_on_half_a_laptop_screen(notebook: Callable[..., Any]) -> None:
     start = "%load_ext labkit\n%swarm up --managers 3 --clock fast --hollow"
     page = notebook("docked.ipynb", [start, "%lab view raft --dock"])
@@ -142,6 +146,7 @@ def test_the_live_view_is_readable_on_half_a_laptop_screen(notebook: Callable[..
     assert page.problems == []
 
 
+@pytest.mark.slow
 def test_a_live_swarm_is_broken_with_a_click(notebook: Callable[..., Any]) -> None:
     page = notebook(
         "swarm.ipynb",

@@ -2,6 +2,8 @@
 
 import json
 
+import pytest
+
 from labkit.coursefiles.files import chapter_document
 from labkit.tutor.lesson import learners_form
 
@@ -44,6 +46,7 @@ def test_a_reopened_notebook_shows_its_saved_question_and_says_to_start_the_part
     page.shoot(".jp-Notebook", "reopened.png")
 
 
+@pytest.mark.slow
 def test_run_all_stops_at_the_first_gap(notebook, tmp_path):
     cells = learners_form(chapter_document("01"))["cells"]
     page = open_cells(notebook, tmp_path, "run-all.ipynb", cells)

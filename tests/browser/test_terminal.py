@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+import pytest
+
 CELL = ".lkx"
 
 
@@ -126,6 +128,7 @@ def test_a_terminal_types_resizes_and_survives_a_reload(notebook: Callable[..., 
     assert page.errors() == []
 
 
+@pytest.mark.slow
 def test_terminals_detach_and_show_how_their_sessions_ended(notebook: Callable[..., Any]) -> None:
     page = notebook(
         "two.ipynb",
@@ -159,6 +162,7 @@ def test_terminals_detach_and_show_how_their_sessions_ended(notebook: Callable[.
     assert page.errors() == []
 
 
+@pytest.mark.slow
 def test_jupyter_lists_the_terminal_and_shows_it_in_a_tab(notebook: Callable[..., Any]) -> None:
     page = notebook(
         "tab.ipynb", ["%load_ext labkit", "%docker run -it --rm --name tabbed alpine sh"]
@@ -183,6 +187,7 @@ def test_jupyter_lists_the_terminal_and_shows_it_in_a_tab(notebook: Callable[...
     assert page.errors() == []
 
 
+@pytest.mark.slow
 def test_more_terminals_than_a_browser_has_connections_open_at_once(
     notebook: Callable[..., Any],
 ) -> None:
@@ -197,6 +202,7 @@ def test_more_terminals_than_a_browser_has_connections_open_at_once(
     assert page.errors() == []
 
 
+@pytest.mark.slow
 def test_a_terminal_that_cannot_connect_prints_the_command_and_retries(
     notebook: Callable[..., Any],
 ) -> None:
@@ -212,6 +218,7 @@ def test_a_terminal_that_cannot_connect_prints_the_command_and_retries(
     terminal.wait_state("ended, exit code 0")
 
 
+@pytest.mark.slow
 def test_the_output_of_a_one_shot_becomes_the_cells_text(notebook: Callable[..., Any]) -> None:
     page = notebook("once.ipynb", ["%load_ext labkit", "%docker run -dit --name once alpine"])
     page.run_all()
@@ -226,6 +233,7 @@ def test_the_output_of_a_one_shot_becomes_the_cells_text(notebook: Callable[...,
     _run(page, "%docker rm -f once")
 
 
+@pytest.mark.slow
 def test_a_kernel_without_a_server_prints_the_command_to_paste(
     notebook: Callable[..., Any],
 ) -> None:
@@ -243,6 +251,7 @@ def test_a_kernel_without_a_server_prints_the_command_to_paste(
     assert page.page.locator(CELL).count() == 0
 
 
+@pytest.mark.slow
 def test_a_terminal_supports_paste_and_copy(
     notebook: Callable[..., Any],
 ) -> None:
@@ -266,6 +275,7 @@ def test_a_terminal_supports_paste_and_copy(
     _run(page, "%docker rm -f clip")
 
 
+@pytest.mark.slow
 def test_after_exit_keyboard_focus_returns_to_the_notebook(notebook: Callable[..., Any]) -> None:
     page = notebook("exit.ipynb", ["%docker run -it --rm alpine sh", "print('gone', 'on')"])
     page.execute("%load_ext labkit")
@@ -278,6 +288,7 @@ def test_after_exit_keyboard_focus_returns_to_the_notebook(notebook: Callable[..
     page.page.get_by_text("gone on").wait_for(timeout=60_000)
 
 
+@pytest.mark.slow
 def test_a_container_without_d_says_so_and_one_click_stops_it(notebook: Callable[..., Any]) -> None:
     cells = ["%load_ext labkit", "%docker run -q --name held alpine sleep 1d"]
     page = notebook("foreground.ipynb", cells)

@@ -1,5 +1,7 @@
 """`%check --add` in JupyterLab restores the code of a cell that was overwritten."""
 
+import pytest
+
 CHECKS = """
 from labkit.judging.checks import check
 
@@ -15,6 +17,7 @@ def run_cell(page, index):
     page.evaluate("window.jupyterapp.commands.execute('notebook:run-cell')")
 
 
+@pytest.mark.slow
 def test_the_missing_code_appears_in_a_new_cell(notebook, lab):
     folder = lab.folder / "shop"
     folder.mkdir()

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+import pytest
+
 QUOTES = """%docker run -d --name quotes busybox \\
     sh -c 'i=0; while :; do i=$((i+1)); echo quote $i; sleep 0.3; done'"""
 CONFINED = (
@@ -19,6 +21,7 @@ EXPIRE_LOAD_TIMEOUT = """() => {
 }"""
 
 
+@pytest.mark.slow
 def test_the_namespaces_view_draws_a_running_container_and_follows_it(
     notebook: Callable[..., Any],
 ) -> None:
@@ -56,6 +59,7 @@ def test_the_namespaces_view_draws_a_running_container_and_follows_it(
     assert page.problems == []
 
 
+@pytest.mark.slow
 def test_the_confinement_panel_expands_and_answers_queries(notebook: Callable[..., Any]) -> None:
     page = notebook(
         "confinement.ipynb",
@@ -82,6 +86,7 @@ def test_the_confinement_panel_expands_and_answers_queries(notebook: Callable[..
     assert page.problems == []
 
 
+@pytest.mark.slow
 def test_a_namespace_tile_updates_when_a_box_unshares(notebook: Callable[..., Any]) -> None:
     page = notebook(
         "box.ipynb",
@@ -109,6 +114,7 @@ def test_a_namespace_tile_updates_when_a_box_unshares(notebook: Callable[..., An
     assert page.errors() == []
 
 
+@pytest.mark.slow
 def test_explain_draws_the_timeline(notebook: Callable[..., Any]) -> None:
     page = notebook(
         "explain.ipynb",
@@ -128,6 +134,7 @@ def test_explain_draws_the_timeline(notebook: Callable[..., Any]) -> None:
     assert page.errors() == []
 
 
+@pytest.mark.slow
 def test_the_lifecycle_view_and_the_live_log_panel_follow_a_container(
     notebook: Callable[..., Any],
 ) -> None:
@@ -176,6 +183,7 @@ def test_the_lifecycle_view_and_the_live_log_panel_follow_a_container(
     assert page.errors() == []
 
 
+@pytest.mark.slow
 def test_the_events_view_and_the_stats_chart_are_live(notebook: Callable[..., Any]) -> None:
     page = notebook(
         "events.ipynb",
@@ -214,6 +222,7 @@ def test_the_events_view_and_the_stats_chart_are_live(notebook: Callable[..., An
     assert page.problems == []
 
 
+@pytest.mark.slow
 def test_the_mounts_view_draws_volumes_and_their_containers(notebook: Callable[..., Any]) -> None:
     page = notebook(
         "mounts.ipynb",
@@ -243,6 +252,7 @@ def test_the_mounts_view_draws_volumes_and_their_containers(notebook: Callable[.
     assert page.problems == []
 
 
+@pytest.mark.slow
 def test_a_view_rests_out_of_sight_and_catches_up(notebook: Callable[..., Any]) -> None:
     page = notebook("rest.ipynb", ["%load_ext labkit\n%lab view lifecycle\nprint('\\n' * 300)"])
     page.run_all()
@@ -279,6 +289,7 @@ def test_a_view_stays_live_after_its_widget_module_loads_slowly(
     assert page.problems == ["[anywidget] Failed to initialize model."]
 
 
+@pytest.mark.slow
 def test_a_question_stays_live_after_its_widget_module_loads_slowly(notebook):
     source = (
         "from labkit.views.prediction.view import PredictionWidget\n"

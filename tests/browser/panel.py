@@ -1,0 +1,130 @@
+"""JupyterLab with the course panel, on a laptop's screen."""
+
+from tests.browser.conftest import ARTIFACTS, TOKEN, Page
+from tests.browser.test_accessible_views import AXE
+
+NOTEBOOK = "window.jupyterapp.shell.currentWidget.content"
+
+
+class Learner(Page):
+    def __init__(self, browser, lab, path=""):
+        super().__init__(browser.new_page(viewport={"width": 1366, "height": 768}), lab)
+        self.page.set_default_timeout(120_000)  # one step may start a lab and build its images
+        self.panel = self.page.locator("#labkit-course")
+        self.result = self.page.locator(".lkp-result:visible")
+        route = f"lab/tree/{path}" if path else "lab"
+        self.page.goto(f"{lab.url}/{route}?reset&token={TOKEN}")
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, kind, error, traceback):
+        if error:
+            picture = self.picture(f"failed-{traceback.tb_frame.f_code.co_name}")
+            error.add_note(
+                "\n".join([str(picture), *self.problems, *self.result.all_inner_texts()])
+            )
+        self.page.evaluate("window.jupyterapp.serviceManager.sessions.shutdownAll()")
+        self.page.close()
+        assert error or self.problems == []
+
+    def picture(self, name):
+        path = ARTIFACTS / f"panel-{name}.png"
+        self.page.screenshot(path=path)
+        return path
+
+    def button(self, name):
+        return self.panel.get_by_role("button", name=name, disabled=False).first
+
+    def press(self, name):
+        self.button(name).press("Enter")
+
+    def click(self, name):
+        self.button(name).click()
+
+    def see(self, text):
+        self.page.get_by_text(text).locator("visible=true").first.wait_for()
+
+    def see_result(self, text):
+        """Wait for text in the result pane, and for the end of its command."""
+        matches = self.result.locator(".lkp-result-body").get_by_text(text)
+        matches.locator("visible=true").first.wait_for()
+        self.result.locator(".lkp-result-head [role=status]:empty").wait_for(state="attached")
+
+    def wait_for_notebook(self, path):
+        self.page.wait_for_function(
+            """path => {
+              const { context, sessionContext } = window.jupyterapp?.shell.currentWidget ?? {};
+              return context?.path === path && context.isReady && sessionContext.isReady;
+            }""",
+            arg=path,
+        )
+
+    def open_file(self, path):
+        self.page.evaluate(
+            "async path => { await jupyterapp.commands.execute('docmanager:open', {path}); }", path
+        )
+
+    def select(self, pattern):
+        """Select the first cell that matches `pattern`, and return it."""
+        cell = self.page.evaluate_handle(
+            f"""async pattern => {{
+              const notebook = {NOTEBOOK};
+              const index = notebook.widgets.findIndex(
+                cell => cell.model.sharedModel.source.match(pattern));
+              if (index < 0) throw new Error(`no cell matches ${{pattern}}`);
+              notebook.mode = 'command';
+              notebook.activeCellIndex = index;
+              await notebook.scrollToItem(index, 'center').catch(() => {{}});
+              await notebook.activeCell.ready;
+              return notebook.activeCell;
+            }}""",
+            pattern,
+        )
+        self.page.wait_for_function(
+            "({node}) => { node.focus(); return node === document.activeElement; }", arg=cell
+        )
+        return cell
+
+    def run(self, pattern, answer=None):
+        """Run the first cell that matches `pattern` to its end, with `answer` as its source."""
+        cell = self.select(pattern)
+        if answer:
+            self.page.keyboard.press("Enter")
+            self.page.locator(".jp-mod-active .cm-focused").wait_for()
+            self.page.keyboard.press("Control+a")
+            self.page.keyboard.insert_text(answer)
+        count = cell.evaluate("cell => cell.model.executionCount")
+        self.page.keyboard.press("Shift+Enter")
+        self.page.wait_for_function(
+            "([cell, count]) => cell.model.executionCount > count", arg=[cell, count]
+        )
+
+    def type_in_terminal(self, line):
+        self.page.locator(".jp-Terminal:visible .xterm-screen").click()
+        self.page.wait_for_function(f"{NOTEBOOK}.session?.connectionStatus === 'connected'")
+        self.page.keyboard.insert_text(line)
+        self.page.keyboard.press("Enter")
+
+    def confirm(self):
+        self.page.locator(".jp-Dialog .jp-mod-accept").press("Enter")
+
+    def wait_for_cell(self, index):
+        self.page.wait_for_function(
+            f"""() => {{
+              const notebook = window.jupyterapp?.shell.currentWidget?.content;
+              const top = notebook?.activeCell?.node.getBoundingClientRect().top;
+              return notebook?.activeCellIndex === {index} && top > 50 && top < 700;
+            }}"""
+        )
+
+    def violations(self, name):
+        """Keep a picture in each theme, and return what axe-core finds."""
+        self.page.evaluate(AXE.read_text())
+        violations = []
+        for theme in ("Dark", "Light"):
+            self.theme(f"JupyterLab {theme}")
+            self.page.locator("#jupyterlab-splash").wait_for(state="detached")
+            self.picture(f"{name}-{theme.lower()}")
+            violations += self.page.evaluate("axe.run('.lkp-panel, .lkp-result')")["violations"]
+        return [f"{item['help']}: {item['nodes'][0]['html']}" for item in violations]
