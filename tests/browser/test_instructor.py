@@ -78,7 +78,16 @@ def solve_the_new_chapter_in_the_preview(instructor):
         instructor.click("Page of shop")
     assert opened.value.inner_text("body") == "welcome"
     opened.value.close()
-    instructor.click("View of shop")
+
+    # A click counts although the list changes while the button is down.
+    page = instructor.page
+    instructor.button("View of shop").hover()
+    page.mouse.down()
+    instructor.execute("%docker create --name other busybox")
+    for _ in range(2):  # the second poll begins after the first was handled
+        page.wait_for_event("request", lambda request: "/course/lab" in request.url)
+    page.mouse.up()
+    instructor.button("Log of other").wait_for()
     instructor.see_result("Container shop")
     instructor.picture("instructor-preview")
 

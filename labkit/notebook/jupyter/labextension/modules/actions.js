@@ -8,6 +8,7 @@ import { PLAYGROUND } from "./course.js";
 import { element } from "./elements.js";
 import { goToCell, indexOfCell, keepPlace, revealVerdict } from "./place.js";
 import { ResultPane } from "./result.js";
+import { queueSave } from "./save_queue.js";
 
 const PANEL_CELL = "labkit-panel"; // as in base/course_panel.py
 const LOAD = 'get_ipython().extension_manager.load_extension("labkit");';
@@ -80,7 +81,7 @@ export class Actions {
   #autosave({ isDisposed, context, content }) {
     if (isDisposed || !this.app.commands.isToggled("docmanager:toggle-autosave")) return;
     const isRunning = content.widgets.some(({ model }) => model.executionState === "running"); // `%handin` saves too
-    if (!isRunning && context.model.dirty && context.contentsModel.writable) context.save().catch(console.warn);
+    if (!isRunning && context.model.dirty && context.contentsModel.writable) queueSave(context).catch(console.warn);
   }
 
   #prepare(panel) {
@@ -256,7 +257,7 @@ export class Actions {
       this.#append(panel, "");
       await this.#runCell(panel, index);
       panel.content.activeCellIndex = index + 1; // Shift+Enter on the drill's cell would replace the drill
-      await panel.context.save();
+      await queueSave(panel.context);
     } finally {
       this.isBuildingDrill = false;
     }
@@ -343,7 +344,7 @@ export class Actions {
     const widgets = [...app.shell.widgets("main")].filter(
       ({ context }) => course.lessonAt(context?.path)?.parts || context?.path === `${course.outline.root}start.md`,
     );
-    for (const { context } of widgets) if (context.model.dirty) await context.save();
+    for (const { context } of widgets) if (context.model.dirty) await queueSave(context);
     this.#routeChange = course.request("/route", course.outline.root, { name });
     await this.#routeChange;
     for (const widget of widgets) {

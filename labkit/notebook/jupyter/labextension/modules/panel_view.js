@@ -55,6 +55,7 @@ function row(key, click, icon, title, remark) {
 export class PanelView {
   #folds = new Map(); // the chapters that the learner has opened or closed
   #topic = "";
+  #isPressed = false;
 
   /**
    * @param {Course} course
@@ -70,9 +71,21 @@ export class PanelView {
     const { top, lab, practice, route } = this.areas;
     const sections = [section("What runs", lab), section("Practice", practice), section("Chapters", route)];
     node.append(top, text("div.lkp-sections", sections));
+    node.addEventListener("pointerdown", ({ target }) => {
+      this.#isPressed = Boolean(target.closest("button:enabled"));
+    });
+    for (const type of ["pointerup", "pointercancel", "contextmenu"])
+      document.addEventListener(type, () => this.#release(), true);
+  }
+
+  #release() {
+    if (!this.#isPressed) return;
+    this.#isPressed = false;
+    setTimeout(() => this.draw()); // after the click event
   }
 
   draw() {
+    if (this.#isPressed) return; // a button that is replaced while it is held down gets no click
     const { lesson, outline, problem } = this.course;
     const { top, lab, practice, route } = this.areas;
     const alert = problem && element("p.lkp-problem", { role: "alert" }, problem);

@@ -1,6 +1,8 @@
 // Saves a notebook when `%handin` asks for it, which a kernel cannot do itself. The request is an output, and the
 // kernel knows that the notebook is saved when the file holds that output.
 
+import { queueSave } from "./save_queue.js";
+
 export async function makePlugin(loadShared) {
   const { INotebookTracker } = await loadShared("@jupyterlab/notebook");
   return {
@@ -12,7 +14,7 @@ export async function makePlugin(loadShared) {
         panel.sessionContext.iopubMessage.connect((context, message) => {
           // Another tab on the same kernel has an older version of the notebook.
           const isOwn = message.parent_header.session === context.session?.kernel?.clientId;
-          if (isOwn && message.content.metadata?.labkit?.save) panel.context.save();
+          if (isOwn && message.content.metadata?.labkit?.save) queueSave(panel.context);
         });
       });
     },

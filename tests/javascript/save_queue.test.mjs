@@ -1,0 +1,18 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { setImmediate } from "node:timers/promises";
+
+import { queueSave } from "../../labkit/notebook/jupyter/labextension/modules/save_queue.js";
+
+test("a save waits for the previous one, and runs even if that failed", async () => {
+  const saves = [];
+  const context = { save: () => new Promise((resolve, reject) => saves.push({ resolve, reject })) };
+  const first = queueSave(context);
+  queueSave(context);
+  await setImmediate();
+  assert.equal(saves.length, 1);
+  saves[0].reject(new Error("disk full"));
+  await assert.rejects(first, /disk full/);
+  await setImmediate();
+  assert.equal(saves.length, 2);
+});
