@@ -141,10 +141,11 @@ class _RouteHandler(_CourseHandler):
 
 
 class _PreviewHandler(_CourseHandler):
+    auth_resource = "kernels"  # it runs the course's code
     _lock = threading.Lock()
 
     @web.authenticated
-    @authorized(action="execute", resource="kernels")
+    @authorized
     async def put(self) -> None:
         def work(folder: Path, path: Path) -> JsonDict:
             if not (is_course(folder) and path.is_relative_to(folder)):
