@@ -77,11 +77,22 @@ def set_aside(*, keep: Collection[str] = (), needs_lab: bool = False) -> str:
     else:
         os.environ.pop(LAB_ENGINE_VARIABLE, None)
         names, contexts = [name for name in names if name in _CLUSTER_VARIABLES], []
+    _replace_with_lab(names)
+    return for_terminal(", ".join([*names, *contexts]))
+
+
+def set_aside_cluster() -> str:
+    """Like `set_aside`, but leave the engine as it is."""
+    names = [name for name in _CLUSTER_VARIABLES if _leads_elsewhere(name)]
+    _replace_with_lab(names)
+    return ", ".join(names)
+
+
+def _replace_with_lab(names: Collection[str]) -> None:
     for name in names:
         os.environ[_SAVED[name]] = os.environ.pop(name)
     os.environ.setdefault(IMPLICIT_KUBECONFIG_VARIABLE, str(LabPaths.from_environment().kubeconfig))
     update_implicit_values()
-    return for_terminal(", ".join([*names, *contexts]))
 
 
 def notice(settings: str) -> str:

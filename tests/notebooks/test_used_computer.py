@@ -74,16 +74,17 @@ def test_a_choice_above_the_first_cell_stays(open_exercise, used_home):
         assert "(context office), outside its lab" in kernel.run(BEGIN, "added").text
 
 
-def test_papermill_keeps_a_released_exercise_off_the_cluster_in_any_directory(tmp_path):
+def test_papermill_keeps_a_released_exercise_off_the_cluster_in_any_directory(used_home, tmp_path):
     first_cells = set()
     for handout in read_handouts(ROOT / "exercises"):
         first_cells |= {c.source for c in handout.notebook.cells if c.grade_id == "parameters"}
     assert first_cells
     for source in first_cells:
-        with closing(Kernel(tmp_path)) as kernel:
+        with closing(Kernel(tmp_path, os.environ | {"HOME": str(used_home.directory)})) as kernel:
             kernel.run(source, frontend=False)
             shown = kernel.run("%load_ext labkit\n%kubectl get ns", frontend=False)
             assert "kube-system" in shown.text
+            assert "kube-system" in kernel.run("!kubectl get ns", frontend=False).text
 
 
 def test_a_plain_notebook_follows_the_home_except_during_practice(used_home, tmp_path):

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.base.lesson_labs import is_enabled
-from labkit.client import ownership
+from labkit.client import inherited, ownership
 from labkit.client.lesson_labs import select
 from labkit.coursefiles.course_location import exercise_files
 from labkit.coursefiles.exercise_mark import BEGIN_LINE, has_begin_line
@@ -155,8 +155,9 @@ class ExerciseSetup:
             self.history.install()
         if not self._wants_lab and self._is_exercise_notebook():
             begin_lesson(self._shell)
-        elif self._has_run(_FIRST_RELEASED_SEED):  # chapters had it too, and keep their engine
-            os.environ.pop("KUBECONFIG", None)
+        # Chapters had this comment too, and keep their engine.
+        elif self._has_run(_FIRST_RELEASED_SEED) and (settings := inherited.set_aside_cluster()):
+            print(inherited.notice(settings))
         if self._steps:
             self._shell.events.register("pre_run_cell", self._before_cell)
             self._shell.events.register("post_run_cell", self._after_cell)
