@@ -283,7 +283,7 @@ def set_current(name: str) -> None:
     if defaults_to_lab():
         select_lesson_context(name)
         return
-    if name == "default" and not (docker_config_dir() / "config.json").exists():
+    if name == "default" and not os.path.exists(docker_config_dir() / "config.json"):
         return
     with config_lock():
         config = read_config()
