@@ -6,6 +6,7 @@ import os
 import signal
 import subprocess
 import sys
+from contextlib import suppress
 
 import pytest
 
@@ -88,7 +89,8 @@ def test_a_killed_move_loses_nothing_and_a_finished_one_persists(lab):
     with subprocess.Popen([*LABKIT, "move", "own"], env=lab.env) as moving:
         assert wait_until((home / "move.arriving" / "kernel.log").exists, 60)
         for number in lab.family():
-            os.kill(number, signal.SIGKILL)
+            with suppress(ProcessLookupError):  # it ended with the one before
+                os.kill(number, signal.SIGKILL)
         moving.wait()
     assert "kernel of its own" not in ok(lab, "up")
     assert is_whole(lab)
