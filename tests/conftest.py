@@ -20,7 +20,14 @@ from labkit.base.paths import LabPaths
 from labkit.base.privileges import is_administrator
 from labkit.client.shutdown import take_down
 
-pytest_plugins = ["tests.tiers", "tests.durations", "tests.scheduling", "tests.skips"]
+pytest_plugins = [
+    "tests.tiers",
+    "tests.durations",
+    "tests.scheduling",
+    "tests.skips",
+    "tests.uplink",
+    "tests.used_home",
+]
 
 # Every tier makes the same random choices on every run. To look for new failures, set
 # LABKIT_TEST_SEED or HYPOTHESIS_PROFILE=explores.

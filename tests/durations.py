@@ -1,7 +1,8 @@
 """A pytest plugin that records each test file's CPU and wall time in durations.tsv.
 
 A lab's daemons detach from the test that starts them. Each worker therefore runs below a subreaper,
-and a file is charged with the CPU time of that whole process tree.
+and a file is charged with the CPU time of that whole process tree. The grader's sandboxes escape
+that count, so judge the files that grade by their wall time.
 """
 
 from __future__ import annotations

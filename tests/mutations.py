@@ -1,7 +1,7 @@
-"""Plant seeded faults in the source, one at a time, and count those that the quick tier catches.
+"""Plant seeded faults in the source, one at a time, and count those that a tier catches.
 
     make coverage TIERS=quick
-    python -m tests.mutations [PART...] [--seed N] [--count N]
+    python -m tests.mutations [PART...] [--seed N] [--count N] [--tier long]
 
 The coverage data says which test files reach a fault's line, and only those run. A fault in a line
 that none reaches counts as missed. The source is never written: a `sitecustomize` module on
@@ -109,7 +109,7 @@ def faults_in(path, source):
 def reaching_tests(data, fault):
     """Return the test files that run a fault's line, the closest by name first."""
     contexts = data.contexts_by_lineno(str(fault.path)).get(fault.node.lineno, ())
-    if fault.path.match("grading/sandbox/*") and fault.path.stem in FORKED_MODULES:
+    if fault.path.match("labkit/sandbox/*") and fault.path.stem in FORKED_MODULES:
         contexts = {*contexts, *FORKING_TESTS}
     words = {*fault.path.parts, *fault.path.stem.split("_")}
 
@@ -121,12 +121,12 @@ def reaching_tests(data, fault):
     return sorted(filter(None, contexts), key=distance)
 
 
-def run_tests(tests, hook=""):
+def run_tests(tests, hook="", tier="quick"):
     # A sandbox that has lost its call of unshare would pivot the root of every process beside it.
     own_mounts = ["unshare", "--mount"] if os.geteuid() == 0 else []
     with tempfile.TemporaryDirectory() as directory:
         Path(directory, "sitecustomize.py").write_text(hook)
-        options = ["-xq", "-pno:cacheprovider", "--tier=quick", f"--timeout={TEST_TIMEOUT_S}"]
+        options = ["-xq", "-pno:cacheprovider", f"--tier={tier}", f"--timeout={TEST_TIMEOUT_S}"]
         return subprocess.run(
             [*own_mounts, sys.executable, "-m", "pytest", *options, *tests],
             cwd=ROOT,
@@ -137,10 +137,12 @@ def run_tests(tests, hook=""):
         )
 
 
-def is_caught(fault, tests):
+def is_caught(fault, tests, tier="quick"):
     """Run tests against a fault. Exits if pytest could not judge it."""
     hook = IMPORT_HOOK.format(source=fault.apply(fault.path.read_text()), path=str(fault.path))
-    result = run_tests(tests, hook)
+    result = run_tests(tests, hook, tier)
+    if result.returncode == 5:  # the files have no test of this tier
+        return False
     if result.returncode not in (0, 1) and "error during collection" not in result.stdout:
         sys.exit(f"pytest could not judge {fault}:\n{result.stdout}{result.stderr}")
     return result.returncode != 0
@@ -151,15 +153,16 @@ def main():
     parser.add_argument("parts", nargs="*", metavar="PART", help=", ".join(PARTS))
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--count", type=int, default=40, help="faults for each part")
+    parser.add_argument("--tier", choices=("quick", "long"), default="quick")
     args = parser.parse_args()
     if unknown := set(args.parts) - set(PARTS):
         parser.error(f"no such part: {', '.join(unknown)}")
     data = coverage.CoverageData(ROOT / "build/coverage/data")
     data.read()
     if not data.measured_files():
-        sys.exit("There is no coverage data. Run `make coverage TIERS=quick` first.")
+        sys.exit(f"There is no coverage data. Run `make coverage TIERS={args.tier}` first.")
     # These depend on the machine, and a test that always fails would catch every fault.
-    if (result := run_tests(FORKING_TESTS)).returncode:
+    if (result := run_tests(FORKING_TESTS, tier=args.tier)).returncode:
         sys.exit(f"The tests fail without a fault:\n{result.stdout}{result.stderr}")
     for part in args.parts or PARTS:
         roots = [ROOT / "labkit" / name for name in PARTS[part]]
@@ -168,7 +171,7 @@ def main():
         caught = 0
         for fault in random.Random(f"{args.seed} {part}").sample(possible, args.count):
             tests = reaching_tests(data, fault)
-            if tests and is_caught(fault, tests):
+            if tests and is_caught(fault, tests, args.tier):
                 caught += 1
             else:
                 print(f"{'missed' if tests else 'not reached'}: {fault}", flush=True)

@@ -21,6 +21,8 @@ import pytest
 from labkit.client import inherited
 
 LESSON_TESTS = (
+    "browser/test_course_panel.py",
+    "browser/test_instructor.py",
     "notebooks",
     "system/grading/test_papermill_marks.py",
     "system/grading/test_supervised_exam.py",

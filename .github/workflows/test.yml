@@ -30,13 +30,13 @@ jobs:
   ci:
     name: .ci/run, as root
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 60
     # The package lists have Debian's names. The tests create namespaces, mounts and cgroups.
     container:
       image: debian:12
       options: --privileged --init --cgroupns=host --volume /tmp
     steps:
-      - run: apt-get update && apt-get install -y --no-install-recommends bzip2 ca-certificates curl git make python3
+      - run: apt-get update && apt-get install -y --no-install-recommends bzip2 ca-certificates curl git make npm python3
       - uses: actions/checkout@v6
         with:
           fetch-depth: 0 # the upgrade tests read the earlier releases

@@ -5,7 +5,6 @@ import shutil
 from pathlib import Path
 
 import pytest
-from tests.rotation import in_turn
 
 from labkit.coursefiles.files import chapter_document, course_files
 from labkit.tutor.learner_copy import copy_course

@@ -54,6 +54,7 @@ def shown(cell, mime_type="text/plain"):
     return "".join(pieces)
 
 
+@pytest.mark.clean_home
 def test_the_four_views_draw_what_a_blank_notebook_started(private_lab, tmp_path):
     blank = {"cell_type": "code", "metadata": {}, "outputs": [], "execution_count": None}
     notebook = tmp_path / "work/blank.ipynb"

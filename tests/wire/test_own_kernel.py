@@ -47,6 +47,7 @@ def serving():
     server.server_close()
 
 
+@pytest.mark.long
 def test_status_says_which_kernel_and_why(lab):
     _, status = lab.request("GET", "/v1/status", lab=True)
     assert (status["kernel"], status["kernel_reason"]) == ("own", "it was asked for")
@@ -83,6 +84,7 @@ def test_images_made_of_packages_find_a_place_for_temporary_files(lab):
     assert pulled.returncode == 0 or "no such file" not in pulled.stderr
 
 
+@pytest.mark.long
 def test_a_published_port_answers_on_the_machine(lab):
     lab.ok(
         "run", "-d", "--name", "web", "-p", "127.0.0.1::80", "busybox", "httpd", "-f", "-h", "/etc"
@@ -111,6 +113,7 @@ def test_a_port_that_is_taken_on_the_machine_is_refused(lab):
     assert "address already in use" in result.stderr
 
 
+@pytest.mark.long
 def test_the_machines_loopback_is_unreachable(lab):
     with serving() as port:
         for address in ("127.0.0.1", str(userspace_subnet(machine_routes())[2])):
