@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 PYTEST = "python -m pytest -q -rfE --dist loadfile --max-worker-restart=0 --listed-skips"
 # Each worker has labs of its own to fill, so the rate limit is lifted.
 BEHIND_MOCK_HUB = "python -m tests.online --pull-limit 10000"
-AS_USER = "python tests/rootless/as_user.py"
+AS_USER = "python tests/rootless/as_user.py --path {programs}"
 COURSE = "python -m tests.rootless.course --listed-skips"
 
 
@@ -46,13 +46,17 @@ def pytest(paths: str, *, without: str = "", workers: int = 3) -> str:
 
 
 def course(options: str, items: str) -> str:
-    return f"{AS_USER} --path {{programs}} {options} {COURSE} {items}"
+    return f"{AS_USER} {options} {COURSE} {items}"
 
 
 DRILLS, PROJECT, HUB = "wire/test_drills.py", "wire/test_project.py", "browser/test_jupyterhub.py"
 OWN_KERNEL = "wire/test_moving.py wire/test_own_kernel.py wire/test_pod.py"
 REAL_TOOLS = "differential real_tools"
 REAL_PROGRAMS = ("docker", "clients", "kubernetes")
+USER_TESTS = (
+    "-p no:cacheprovider -k an_ordinary_users "
+    "tests/system/host/machine/test_outbound.py tests/wire/test_moving.py"
+)
 BROWSER = ("packages-browser", ".venv/.site")
 # A directory that no other part names belongs to the part "system".
 NOT_SYSTEM = f"unit sim wire notebooks browser platforms {REAL_TOOLS}"
@@ -70,8 +74,12 @@ PARTS = [
     Part("hub", pytest(HUB, workers=0), programs=("hub",), targets=("packages-browser",)),
     *shards(2, Part("real-tools", pytest(REAL_TOOLS), programs=REAL_PROGRAMS)),
     *shards(5, Part("rootless", course("--online", "chapter rehearsal milestone"))),
-    *shards(2, Part("rootless-offline", course("--downloads", "chapter:03 solution"))),
+    *shards(
+        2,
+        Part("rootless-offline", course("--downloads", "chapter:03 solution drill:in_a_terminal")),
+    ),
     Part("rootless-network", "make test-rootless ITEMS='--listed-skips containers'", programs=()),
+    Part("as-user", f"{AS_USER} --mock-network python -m pytest -q --listed-skips {USER_TESTS}"),
     Part("cgroup-v2", course("--cgroup-v2 --downloads", "containers rehearsal:03")),
     Part("debian-13", ".ci/debian-13", programs=()),
     *shards(3, Part("platforms", pytest("platforms", workers=0), targets=("packages-platforms",))),

@@ -10,23 +10,23 @@ permissions:
 
 jobs:
   slow:
-    name: slow tests of ${{ matrix.paths }}
+    name: test-all, ${{ matrix.parts }}
     runs-on: ubuntu-24.04
     timeout-minutes: 350
     strategy:
       fail-fast: false
       matrix:
-        paths:
-          - tests/notebooks
-          - tests/wire
-          - tests/browser
-          - tests --ignore=tests/notebooks --ignore=tests/wire --ignore=tests/browser
+        parts:
+          - lessons notebooks
+          - wire drills project
+          - browser hub
+          - unit system real-tools as-user debian-13 platforms
     # The package lists have Debian's names. The tests create namespaces, mounts and cgroups.
     container:
       image: debian:12
       options: --privileged --init --cgroupns=host --volume /tmp
     steps:
-      - run: apt-get update && apt-get install -y --no-install-recommends bzip2 ca-certificates curl git make python3
+      - run: apt-get update && apt-get install -y --no-install-recommends bzip2 ca-certificates curl git make npm python3
       - uses: actions/checkout@v6
         with:
           fetch-depth: 0 # the upgrade tests install the earlier releases
@@ -35,12 +35,11 @@ jobs:
         with:
           init-shell: none
       - run: git config --global --add safe.directory "$PWD"
-      - run: python3 binder/packages.py tests/platforms/apt.txt
-      - run: .ci/slow ${{ matrix.paths }}
+      - run: make test-all PARTS="${{ matrix.parts }}"
         env:
           HYPOTHESIS_PROFILE: explores
 
-  # .ci/run has only a sample, on Debian's User-Mode Linux: DNS and clusters need labkit's kernel,
+  # test-all has only a sample, on Debian's User-Mode Linux: DNS and clusters need labkit's kernel,
   # whose build takes 15 minutes.
   rootless:
     name: the course as an ordinary user on cgroup v2
