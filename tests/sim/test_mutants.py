@@ -11,7 +11,7 @@ SEEDS = 150
 """Most are found within the first dozen; chance may move with the code."""
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("name", sorted(MUTANTS))
 def test_a_planted_mistake_is_found(name: str) -> None:
     with planted(name):

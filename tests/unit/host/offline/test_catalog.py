@@ -45,7 +45,7 @@ def only_long_tests_download(
 LARGE = ("httpd", "mariadb", "mysql", "node", "php", "postgres", "python", "wordpress")
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "name",
     [
