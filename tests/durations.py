@@ -87,6 +87,8 @@ class Recorder:
 
     def pytest_sessionfinish(self, session: pytest.Session) -> None:
         root, tier = session.config.rootpath, session.config.getoption("tier")
+        if session.config.getoption("markexpr") == "online":
+            tier += " online"  # the other tests of these files are in another run
         rows = []
         for row in read_table(root):
             is_replaced = row["tier"] == tier and row["file"] in self.totals
