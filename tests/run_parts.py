@@ -95,7 +95,12 @@ def execute(part: Part) -> bool:
         command.append(f"--journal={journal_of(part)}")
         if read_journal(journal_of(part)):
             accepted.append(5)  # no test is left
-    return subprocess.call(command, cwd=ROOT, env=environment) in accepted
+    process = subprocess.Popen(command, cwd=ROOT, env=environment)
+    try:
+        return process.wait() in accepted
+    except KeyboardInterrupt:
+        process.wait()  # it has received Ctrl-C too, and needs the time to stop its labs
+        raise
 
 
 def run(part: Part, revision: str) -> None:
