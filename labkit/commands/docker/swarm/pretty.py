@@ -30,7 +30,7 @@ def _inspect(call: Call, kind: str, describe: Callable[[Json], Iterable[str]], *
             return call.client.request("GET", f"/{kind}/{reference}", query=query).json()
         except LabkitError as error:
             if kind == "services" and getattr(error, "status", 0) == 404:
-                raise CommandError(f"Error: no such service: {reference}") from None
+                raise CommandError(f"no such service: {reference}") from None
             raise
 
     if not call.flags["pretty"]:
