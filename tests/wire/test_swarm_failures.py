@@ -72,6 +72,77 @@ def test_logs_do_not_cross_a_partition_and_the_status_names_it(swarm: LabSwarm) 
     assert "manager, away, down, in fact cut off" in swarm.labkit("view", "cluster")
 
 
+def manager_statuses(swarm: LabSwarm, manager: str) -> list[str]:
+    return sorted(swarm.docker(manager, "node", "ls", "--format={{.ManagerStatus}}").out.split())
+
+
+@pytest.mark.slow
+def test_forcing_a_new_cluster_behind_a_partition_makes_two_swarms(swarm: LabSwarm) -> None:
+    def networks(manager: str) -> set[str]:
+        names = swarm.docker(manager, "network", "ls", "--format={{.Name}}").out.split()
+        return set(names) & {"majority", "forced"}
+
+    swarm.start()
+    swarm.chaos("partition", "manager-3")
+    assert swarm.docker("manager-3", "swarm", "init", "--force-new-cluster").code == 0
+    swarm.docker("manager-1", "network", "create", "--driver=overlay", "majority")
+    swarm.docker("manager-3", "network", "create", "--driver=overlay", "forced")
+    assert (networks("manager-2"), networks("manager-3")) == ({"majority"}, {"forced"})
+    assert "but leads a second swarm" in swarm.labkit("swarm", "status")
+    assert "manager-1" in swarm.labkit("view", "raft")
+
+    swarm.chaos("heal")
+    states = ["node", "ls", "--format={{.Status}}"]
+    until(lambda: "not a swarm manager" in swarm.docker("manager-1", *states).err)
+    until(lambda: swarm.docker("manager-3", *states).out.split() == ["Ready"] * len(NODES))
+    assert "removed" not in swarm.labkit("swarm", "status")
+    swarm.docker("manager-3", "node", "promote", "manager-1", "manager-2")
+    until(lambda: manager_statuses(swarm, "manager-2") == ["Leader", "Reachable", "Reachable"])
+    assert networks("manager-2") == {"forced"}
+
+
+@pytest.mark.slow
+def test_a_demotion_reaches_a_manager_only_after_the_partition(swarm: LabSwarm) -> None:
+    swarm.start()
+    swarm.chaos("partition", "manager-3")
+    until(lambda: swarm.docker("manager-1", "node", "demote", "manager-3").code == 0)
+    until(lambda: "manager-3 was removed as a manager, but" in swarm.labkit("swarm", "status"))
+    assert "does not have a leader" in swarm.docker("manager-3", "node", "ls").err
+    swarm.chaos("heal")
+    until(lambda: "not a swarm manager" in swarm.docker("manager-3", "node", "ls").err)
+    until(lambda: "removed" not in swarm.labkit("swarm", "status"))
+
+
+@pytest.mark.slow
+def test_each_manager_is_unlocked_by_itself_with_the_key_that_it_knows(swarm: LabSwarm) -> None:
+    def is_locked(manager: str) -> bool:
+        return "needs to be unlocked" in swarm.docker(manager, "node", "ls").err
+
+    def unlock(manager: str, key: str) -> int:
+        return swarm.docker(manager, "swarm", "unlock", given=key.encode()).code
+
+    swarm.start()
+    swarm.docker("manager-1", "swarm", "update", "--autolock")
+    old_key = swarm.docker("manager-3", "swarm", "unlock-key", "-q").out
+    swarm.chaos("partition", "manager-3")
+    until(lambda: "Unreachable" in manager_statuses(swarm, "manager-1"))
+    new_key = swarm.docker("manager-1", "swarm", "unlock-key", "--rotate", "-q").out
+    swarm.chaos("kill", "manager-3")
+    swarm.chaos("heal")
+    swarm.chaos("restart", "manager-3")
+    until(lambda: is_locked("manager-3"))
+    assert (unlock("manager-3", new_key), unlock("manager-3", old_key)) == (1, 0)
+
+    swarm.labkit("down")
+    swarm.labkit("up")
+    until(lambda: is_locked("manager-1"))
+    assert unlock("manager-1", new_key) == 0
+    assert is_locked("manager-2")
+    assert unlock("manager-2", new_key) == 0
+    until(lambda: manager_statuses(swarm, "manager-1") == ["Leader", "Reachable", "Unreachable"])
+    assert is_locked("manager-3")
+
+
 @pytest.mark.slow
 def test_a_swarm_of_the_lab_host_notes_unpushed_images_and_can_be_cut() -> None:
     with private_lab() as lab:

@@ -163,6 +163,9 @@ def _show(status: dict[str, Any], surface: Surface) -> None:
         lines.append("  note       too few managers are up: the swarm has no quorum")
     elif connected < status["quorum"]:
         lines.append("  note       too few managers are connected: the swarm has no quorum")
+    for manager in status.get("removed", ()):
+        belief = "leads a second swarm" if manager["leads"] else "still acts as one"
+        lines.append(f"  note       {manager['name']} was removed as a manager, but {belief}")
     for node in status["nodes"]:
         if fault := _describe_fault(node):
             lines.append(f"  note       {fault}")

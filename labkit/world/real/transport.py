@@ -227,6 +227,9 @@ class Transport:
         connection = self._connections.pop(peer, None)
         if connection is not None:
             connection.close()
+        for caller in list(self.callers):
+            if caller.peer == peer:
+                caller.close()
 
     def is_connected(self, peer: int) -> bool:
         """Return whether the peer has accepted this member's connection."""

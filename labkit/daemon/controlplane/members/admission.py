@@ -12,10 +12,12 @@ from labkit.cluster.raft.errors import BadMessage
 from labkit.daemon.controlplane.members.disk_identity import PeerDisks
 from labkit.daemon.controlplane.members.settings import MemberEnvironment
 
-__all__ = ["Admission"]
+__all__ = ["REMOVED", "Admission"]
 
 _LOG = logging.getLogger("labkit.swarm")
 _MAX_REFUSALS = 20
+REMOVED = "member was removed from the cluster"
+"""The rejection from which a member learns that it has been removed."""
 
 
 class Admission:
@@ -26,6 +28,7 @@ class Admission:
         self._number = number
         self._environment = around
         self._peer_disks: PeerDisks | None = None
+        self._removed: set[int] = set()
 
     def open(self, folder: Path | None) -> None:
         """Load the recorded identities of the peers' disks. Raises SystemFailure."""
@@ -36,6 +39,8 @@ class Admission:
         number = hello.get("node")
         # `isinstance` would accept True as member 1.
         name = self._environment.names.get(number) if type(number) is int else None
+        if name is not None and number in self._removed:
+            raise BadMessage(REMOVED)
         try:
             if hello.get("labkit") != 1 or hello.get("swarm") != self._environment.cluster:
                 raise BadMessage("this is another swarm")
@@ -49,7 +54,8 @@ class Admission:
         return number
 
     def forget(self, number: int) -> None:
-        """Discard the disk identity of a removed member."""
+        """Discard the disk identity of a removed member, and reject it from now on."""
+        self._removed.add(number)
         if self._peer_disks is not None:
             self._peer_disks.forget(number)
 

@@ -14,7 +14,7 @@ import logging
 import random
 import secrets
 import shutil
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from functools import partial
@@ -217,7 +217,8 @@ class Members:
 
     `names` are the initial members of a new store; the first becomes leader at once. `place_of`
     gives their addresses, by default Unix sockets in `run`. A new store saves `notes` in its record
-    and starts from `state`. With `lock`, opening the store requires the same key.
+    and starts from `state`. With `lock`, opening the store requires the same key. The `held`
+    members start only with `start_member`.
     """
 
     def __init__(
@@ -232,6 +233,7 @@ class Members:
         lock: Cipher | None = None,
         notes: Mapping[str, Any] | None = None,
         state: Capture | None = None,
+        held: Collection[str] = (),
     ) -> None:
         """Read or create the store's record.
 
@@ -246,9 +248,14 @@ class Members:
         )
         self.settings = settings_for(str(self.record["clock"]))
         self.names = {int(n): str(name) for n, name in self.record["managers"].items()}
+        self._all_names = dict(self.names)
+        """Those of `members` and of `removed`."""
+        self.held = held
         self.recorder = Recorder(self._meta())
         self.link_faults = link_faults if link_faults is not None else LinkFaults(random.Random())  # noqa: S311
         self.members: dict[int, Member] = {}
+        self.removed: dict[int, Member] = {}
+        """Former members that still run, because the news has not reached them. See `discard`."""
         self._voters = Voters(self.members, lambda: self.settings.tick_s)
         self._stores: dict[int, MemberStore] = {}
         self._lock = lock
@@ -264,7 +271,7 @@ class Members:
         options = self.settings.options
         return {
             "swarm": self.record["id"],
-            "names": {str(number): name for number, name in self.names.items()},
+            "names": {str(number): name for number, name in self._all_names.items()},
             "clock": self.record["clock"],
             "tick_ns": int(self.settings.tick_s * 1e9),
             "election_ticks": options.election_ticks,
@@ -322,7 +329,8 @@ class Members:
         for number in self.names:
             self._create_member(number, config)
         for member in self.members.values():
-            await self.start_member(member)
+            if member.name not in self.held:
+                await self.start_member(member)
         if not self._has_places and not any(member.up for member in self.members.values()):
             failures = [m.failure for m in self.members.values() if m.failure is not None]
             await self.close()
@@ -338,7 +346,7 @@ class Members:
         addresses = {n: self._place_of(name, other) for n, other in self.names.items()}
         environment = MemberEnvironment(
             str(self.record["id"]),
-            self.names,
+            self._all_names,
             addresses,
             self.link_faults,
             self._executor,
@@ -397,7 +405,7 @@ class Members:
         """Stop all members and keep their state on disk."""
         for store in self._stores.values():
             await store.close()
-        for member in self.members.values():
+        for member in self.everyone.values():
             member.crash()
         await asyncio.to_thread(self._executor.shutdown)
 
@@ -412,7 +420,7 @@ class Members:
         self.record["clock"] = clock
         self._save_record()
         self.settings = settings
-        for member in self.members.values():
+        for member in self.everyone.values():
             member.settings = settings
         self.recorder.trace.meta.update(self._meta())
         self.recorder.note(f"the clock is {clock}: a tick is {settings.tick_s:g} s")
@@ -429,6 +437,11 @@ class Members:
 
     # -- lookup --------------------------------------------------
 
+    @property
+    def everyone(self) -> dict[int, Member]:
+        """The members, and the removed ones that still run."""
+        return self.members | self.removed
+
     def store(self, name: str = "") -> MemberStore:
         """Return the Store served by a member, by default the first. Raises NotFound."""
         member = self.named(name) if name else self.members[min(self.members)]
@@ -438,7 +451,7 @@ class Members:
 
     def named(self, name: str) -> Member:
         """Return the member with this name. Raises NotFound."""
-        for member in self.members.values():
+        for member in self.everyone.values():
             if member.name == name:
                 return member
         raise NotFound(
@@ -462,9 +475,10 @@ class Members:
             if len(self.names) >= MEMBERS_MAX:
                 raise InvalidParameter(f"a store has at most {MEMBERS_MAX} members")
             leader = self._voters.need_leader()
-            number = max(*self.names, int(self.record.get("last", 0))) + 1
+            await self.discard(name)
+            number = max(*self._all_names, int(self.record.get("last", 0))) + 1
             self.record["last"] = number  # member IDs are never reused
-            self.names[number] = name
+            self.names[number] = self._all_names[number] = name
             self.recorder.trace.meta.update(self._meta())  # the Raft view acts on members by name
             self._save_record()
             # The new member starts as a learner, with the others as voters.
@@ -483,11 +497,12 @@ class Members:
                 await self._voters.change(lambda v, learners: (v | {number}, learners - {number}))
             except BaseException:
                 await self._remove_from_config(number)
+                await self.discard(name)
                 raise
             return member
 
     async def drop(self, name: str) -> None:
-        """Remove a member and delete its data.
+        """Remove a member. Its data is deleted, unless it runs on unaware: see `removed`.
 
         Raises NotFound, Conflict for the last member, or Unavailable without a quorum.
         """
@@ -506,29 +521,50 @@ class Members:
 
     async def _remove_from_config(self, number: int) -> None:
         await self._voters.change(lambda v, learners: (v - {number}, learners - {number}))
-        await self._delete_member(number)
+        await self._remove_from_record(number)
 
-    async def _delete_member(self, number: int) -> None:
-        member = self.members.pop(number)
-        store = self._stores.pop(number, None)
-        if store is not None:
-            await store.close()
-        member.crash()
+    async def _remove_from_record(self, number: int) -> None:
+        member = self.removed[number] = self.members.pop(number)
         name = self.names.pop(number)
         self._save_record()
         for other in self.members.values():
-            other.part(number)
+            if other.up and number not in other.node.config.voters:  # its own log says so
+                other.part(number)
+        if not member.up or number not in member.node.config.voters:
+            await self.discard(name)
+
+    async def discard(self, name: str) -> None:
+        """Stop a removed member and delete its data. A current member is left alone."""
+        if name in self.names.values():
+            return
+        for number, member in list(self.removed.items()):
+            if member.name == name:
+                del self.removed[number]
+                store = self._stores.pop(number, None)
+                if store is not None:
+                    await store.close()
+                member.crash()
+                del self._all_names[number]
+                for other in self.members.values():
+                    other.part(number)
         await asyncio.to_thread(shutil.rmtree, self.folder / name, ignore_errors=True)
 
     async def alone(self, name: str) -> None:
         """Make a member the only one, after a permanent loss of quorum (`--force-new-cluster`).
 
-        Entries that only the others had are lost. Raises NotFound or the member's startup error.
+        Entries that only the others had are lost. Raises NotFound, Conflict for a removed member,
+        or the member's startup error.
         """
         async with self._membership_lock:
             member = self.named(name)
+            if member.number in self.removed:
+                raise Conflict(
+                    f"cannot force a new cluster on {name}: the other managers have removed it, "
+                    "and the lab stores only their cluster",
+                    hint="docker swarm leave --force, then docker swarm init",
+                )
             for number in [number for number in self.members if number != member.number]:
-                await self._delete_member(number)
+                await self._remove_from_record(number)
             member.crash()
             await member.go_alone()
             await member.start()
@@ -551,11 +587,15 @@ class Members:
 
     def status(self) -> JsonDict:
         """Return the store's size, clock, quorum, leader and the status of each member."""
-        return status_of(self.record, self.settings, self.members, self.leader())
+        status = status_of(self.record, self.settings, self.members, self.leader())
+        status["removed"] = [
+            {"name": member.name, "leads": member.leads} for member in self.removed.values()
+        ]
+        return status
 
     def table(self) -> list[JsonDict]:
         """Return the rows of `%lab raft`."""
-        return rows_of(self.members)
+        return rows_of(self.everyone)
 
 
 def _record(names: Sequence[str], clock: str) -> JsonDict:

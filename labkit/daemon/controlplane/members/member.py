@@ -29,7 +29,7 @@ from labkit.cluster.store.keyspace import Keyspace
 from labkit.cluster.store.replica import Replica
 from labkit.cluster.store.state_machine import Machine
 from labkit.daemon.controlplane.members import forwarding
-from labkit.daemon.controlplane.members.admission import Admission
+from labkit.daemon.controlplane.members.admission import REMOVED, Admission
 from labkit.daemon.controlplane.members.calls import PeerCalls, is_call
 from labkit.daemon.controlplane.members.disk_identity import DiskIdentity
 from labkit.daemon.controlplane.members.persistence import Batches, Compaction, DiskWorker
@@ -74,6 +74,8 @@ class Member:
         """True if this member is the leader and has applied all entries of earlier terms."""
         self.turned = asyncio.Event()
         """Set when `leads` changes; the waiter clears it."""
+        self.expelled = asyncio.Event()
+        """Set once a peer has answered that this member was removed."""
         self.speed = 1.0
         """The speed of its clock (`labkit chaos clock-skew`)."""
         self.failure: LabkitError | None = None
@@ -287,7 +289,10 @@ class Member:
 
     def refused(self, peer: int, reason: str) -> None:
         """Record that a peer rejected this member or was disconnected (TransportHandler)."""
-        self.gate.note(f"{self._environment.names.get(peer, peer)}: {reason}")
+        if reason == REMOVED:
+            self.expelled.set()
+        else:
+            self.gate.note(f"{self._environment.names.get(peer, peer)}: {reason}")
 
     def _post(self, target: int, frame: bytes) -> None:
         self._post_after(self._delay(target), target, frame)

@@ -9,10 +9,13 @@ from __future__ import annotations
 import asyncio
 import base64
 import binascii
+import secrets
 from collections.abc import Callable, Sequence
+from functools import partial
 from pathlib import Path
 
 from aiohttp import web
+from aiohttp.typedefs import Handler
 
 from labkit.base.errors import InvalidParameter
 from labkit.daemon.controlplane.context import Context
@@ -25,6 +28,7 @@ from labkit.world.real.cipher import AesGcm
 __all__ = ["key_for", "lock_of", "new_unlock_key", "wait_for_key"]
 
 _PREFIX = "SWMKEY-1-"
+_INVALID_KEY = "swarm could not be unlocked: invalid key provided"
 
 
 def new_unlock_key() -> str:
@@ -42,48 +46,71 @@ def lock_of(key: str) -> AesGcm | None:
         # Like SwarmKit's, the key is printed without padding; 32 bytes need one `=`.
         return AesGcm(base64.b64decode(key[len(_PREFIX) :] + "=", validate=True))
     except (ValueError, binascii.Error, InvalidParameter):
-        raise InvalidParameter("swarm could not be unlocked: invalid key provided") from None
+        raise InvalidParameter(_INVALID_KEY) from None
 
 
-async def key_for(context: Context, folder: Path, control: str) -> str:
-    """Return the store's unlock key, waiting for it if locked; empty if there is no lock."""
+async def key_for(
+    context: Context,
+    folder: Path,
+    control: str,
+    on_still_locked: Callable[[list[str]], None] = lambda _: None,
+) -> str:
+    """Return the store's unlock key, waiting for it if locked; empty if there is no lock.
+
+    `on_still_locked` receives the managers other than the one on which the key was entered.
+    """
     try:
         await asyncio.to_thread(read_key, folder / "key", None)
     except Locked:
         record = Members.found_in(folder)
         assert record is not None
         names = list(record["managers"].values())
-        return await wait_for_key(context, folder, names, context.ready, control)
+        check = partial(_check, folder / "key")
+        manager, key = await _serve_locked(context, check, names, context.ready, control)
+        on_still_locked([name for name in names if name != manager])
+        return key
     return ""
 
 
-async def wait_for_key(
+async def wait_for_key(context: Context, manager: str, expected: str) -> None:
+    """Report a manager as locked until this key is entered on it."""
+
+    def check(key: str) -> None:
+        if not secrets.compare_digest(key.encode(errors="replace"), expected.encode()):
+            raise InvalidParameter(_INVALID_KEY)
+
+    await _serve_locked(context, check, [manager])
+
+
+async def _serve_locked(
     context: Context,
-    folder: Path,
+    check: Callable[[str], None],
     managers: Sequence[str],
     on_listening: Callable[[], None] = lambda: None,
     control: str = "",
-) -> str:
-    """Report the swarm as locked on these managers' sockets until the key is supplied."""
-    unlocked: asyncio.Future[str] = asyncio.get_running_loop().create_future()
+) -> tuple[str, str]:
+    """Answer on these managers' sockets until one gets a valid key; return it and the key."""
+    unlocked: asyncio.Future[tuple[str, str]] = asyncio.get_running_loop().create_future()
 
-    async def answer(request: web.Request) -> web.StreamResponse:
+    async def answer(manager: str, request: web.Request) -> web.StreamResponse:
         if request.path.endswith("/swarm/info"):
             return json_response({"LocalNodeState": "locked", "ControlAvailable": False})
         if not request.path.endswith("/swarm/unlock"):
             raise Locked
         body = parse_json(await request.text())
         key = str(body.get("UnlockKey") or "") if isinstance(body, dict) else ""
-        await asyncio.to_thread(_check, folder / "key", key)
+        await asyncio.to_thread(check, key)
         if not unlocked.done():
-            unlocked.set_result(key)
+            unlocked.set_result((manager, key))
         return web.Response()
 
     async def ignore(_: web.Request) -> web.Response:
         """Ignore labkitd's manager announcements; they are reconciled once the store is open."""
         return json_response({})
 
-    sockets = dict.fromkeys(managers, answer) | ({control: ignore} if control else {})
+    sockets: dict[str, Handler] = {name: partial(answer, name) for name in managers}
+    if control:
+        sockets[control] = ignore
     try:
         for name, handler in sockets.items():
             app = build_app(None, (), errors=ErrorFormat(), otherwise=handler)
@@ -100,4 +127,4 @@ def _check(path: Path, key: str) -> None:
         # An empty key would mean "no lock" to `lock_of`; it must fail as an invalid one.
         read_key(path, lock_of(key or "none"))
     except InvalidParameter:
-        raise InvalidParameter("swarm could not be unlocked: invalid key provided") from None
+        raise InvalidParameter(_INVALID_KEY) from None

@@ -65,6 +65,8 @@ class Managers:
         self._watching: dict[str, asyncio.Task[None]] = {}
         self._locked: dict[str, asyncio.Task[None]] = {}
         """The restarted managers that wait for the unlock key."""
+        self._last_keys: dict[str, str] = {}
+        """The unlock key that each manager had received when it stopped."""
         self._membership_lock = asyncio.Lock()
         self._dirty = asyncio.Event()
         self._unlock_key = unlock_key
@@ -75,6 +77,8 @@ class Managers:
         for member in list(self._members.members.values()):
             if member.up:
                 await self._serve(member.name)
+        for node in self._members.held:
+            self._lock(node, self._unlock_key)
         routes = [*ROUTES, member_admin_route(self._members)]
         app = build_app(self, routes)
         await self._context.listen(CONTROL, app)
@@ -95,20 +99,25 @@ class Managers:
     @property
     def runs(self) -> bool:
         """Return whether any manager is running."""
-        return bool(self._running)
+        return bool(self._current())
+
+    def _current(self) -> list[ManagerInstance]:
+        """Return the running managers that have not been removed."""
+        names = self._members.names.values()
+        return [managing for node, managing in self._running.items() if node in names]
 
     def any(self) -> ManagerInstance:
         """Return the leader, or else any running manager. Raises Unavailable."""
         leader = self._members.leader()
         if leader is not None and leader.name in self._running:
             return self._running[leader.name]
-        for managing in self._running.values():
+        for managing in self._current():
             return managing
         raise Unavailable("no manager of this swarm runs")
 
     def up(self) -> dict[str, bool]:
         """Return whether each manager is up, by node name."""
-        return {member.name: member.up for member in self._members.members.values()}
+        return {member.name: member.up for member in self._members.everyone.values()}
 
     def node_states(self) -> dict[str, str]:
         """Return the leader's state of each node, by hostname; nothing without a leader."""
@@ -143,17 +152,21 @@ class Managers:
         """
         if node in self._locked:
             return
-        if self._unlock_key and node not in self._running and node in self._members.names.values():
+        key = self._last_keys.get(node, self._unlock_key)
+        if key and node not in self._running and node in self._members.names.values():
             node_id = self._places.credentials(node).member.node_id
             self._check_role(node_id)
             if self._member_belongs_to(node, node_id):
-                self._locked[node] = asyncio.create_task(self._start_once_unlocked(node))
+                self._lock(node, key)
                 return
         await self._start(node)
 
-    async def _start_once_unlocked(self, node: str) -> None:
+    def _lock(self, node: str, key: str) -> None:
+        self._locked[node] = asyncio.create_task(self._start_once_unlocked(node, key))
+
+    async def _start_once_unlocked(self, node: str, key: str) -> None:
         try:
-            await wait_for_key(self._context, self._members.folder, [node])
+            await wait_for_key(self._context, node, key)
         finally:
             del self._locked[node]
         try:
@@ -185,15 +198,22 @@ class Managers:
         await self._register_manager(node)
 
     def _check_role(self, node_id: str) -> None:
-        """Raise NotFound if the node has been demoted since its certificate was issued."""
-        for managing in self._running.values():
-            node: Node | None = managing.swarm.view.value(f"nodes/{node_id}")
-            if node is not None and node.spec.get("Role") != "manager":
-                raise NotFound(f"node {node_id} is a worker of this swarm")
+        """Raise NotFound if the node has been demoted, or has joined through a removed manager."""
+        if not self.runs:
+            return
+        key = f"nodes/{node_id}"
+        node: Node | None = self.any().swarm.view.value(key)
+        if node is not None and node.spec.get("Role") != "manager":
+            raise NotFound(f"node {node_id} is a worker of this swarm")
+        if node is None and self._members.removed:
+            raise NotFound(
+                "cannot add a manager to the managers that --force-new-cluster has left behind",
+                hint="join through the manager of the new cluster",
+            )
 
     def _member_belongs_to(self, node: str, node_id: str) -> bool:
         """Return whether the store member on a node belongs to this node ID, as far as is known."""
-        if not self._running:
+        if not self.runs:
             return True  # no other manager is running to check against
         number = self._members.named(node).number
         nodes = (stored.value for stored in self.any().swarm.view.every("nodes"))
@@ -217,8 +237,17 @@ class Managers:
         await managing.change(f"nodes/{managing.own.node_id}", fields)
 
     async def _watch(self, node: str, host: NodeHost) -> None:
-        await host.ended()
-        _LOG.warning("node %s stopped, stopping its manager", node)
+        """Stop a manager when its node stops, or when it learns that it was removed."""
+        stopped = asyncio.create_task(host.ended())
+        expelled = asyncio.create_task(self._members.named(node).expelled.wait())
+        try:
+            await asyncio.wait((stopped, expelled), return_when=asyncio.FIRST_COMPLETED)
+            reason = "stopped" if stopped.done() else "was removed from the managers"
+        finally:
+            stopped.cancel()
+            expelled.cancel()
+            await asyncio.gather(stopped, expelled, return_exceptions=True)
+        _LOG.warning("node %s %s, stopping its manager", node, reason)
         del self._watching[node]
         await self.end(node)
 
@@ -235,13 +264,23 @@ class Managers:
         task = self._watching.pop(node, None)
         if task is not None:
             task.cancel()
-        for member in self._members.members.values():
+            await asyncio.gather(task, return_exceptions=True)
+        for member in self._members.everyone.values():
             if member.name == node:
                 member.crash()
         self._places.leave(node)
         managing = self._running.pop(node, None)
         if managing is not None:
+            if (cluster := cluster_of(managing.swarm.view)) is not None:
+                self._last_keys[node] = cluster.unlock_key
             await managing.close()
+        if any(member.name == node for member in self._members.removed.values()):
+            await self._members.discard(node)
+
+    async def _end_if_discarded(self, node: str) -> None:
+        """Stop a removed manager, unless its member runs on until a peer tells it."""
+        if node not in self.up():
+            await self._end(node)
 
     def renewed(self, node: str) -> None:
         """Reload a node's certificate."""
@@ -250,7 +289,7 @@ class Managers:
     async def force_new_cluster(self, node: str) -> None:
         """Make this manager the only one, with its own state (`--force-new-cluster`).
 
-        The other managers become workers if they return.
+        The other managers run on until they reach this one, and then become workers.
         """
         async with self._membership_lock:
             if node not in self._running:
@@ -258,7 +297,7 @@ class Managers:
             others = [name for name in self._members.names.values() if name != node]
             await self._members.alone(node)
             for name in others:
-                await self._end(name)
+                await self._end_if_discarded(name)
         managing = self._running[node]
         view = managing.swarm.view
         await managing.catch_up()
@@ -283,6 +322,8 @@ class Managers:
         while True:
             await self._dirty.wait()
             self._dirty.clear()
+            if not self.runs:
+                continue
             try:
                 await self._sync_unlock_key()
                 self._sync_snapshot_interval()
@@ -342,7 +383,7 @@ class Managers:
             name = self._members.names.get(node.member)
             if name is not None:
                 await self._members.drop(name)
-                await self._end(name)
+                await self._end_if_discarded(name)
         await self.any().change(f"nodes/{node.id}", _WORKER)
 
 

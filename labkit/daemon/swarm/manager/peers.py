@@ -29,8 +29,8 @@ class StorePeers:
     """The implementation of the API's Peers interface on a replicated store."""
 
     def __init__(self, members: Members, node: str, swarm: Swarm) -> None:
-        self._members = members
-        self._node = node
+        self._member = members.named(node)
+        self._store = members.store(node)
         self._swarm = swarm
         self._waited_until = 0.0
         """The time at which a request last failed for lack of a leader."""
@@ -40,7 +40,7 @@ class StorePeers:
         failed_recently = time.monotonic() - self._waited_until < _BARRIER_TIMEOUT_S
         return (
             _FAIL_FAST_TIMEOUT_S
-            if failed_recently and self._members.named(self._node).node.leader == NO_NODE
+            if failed_recently and self._member.node.leader == NO_NODE
             else _BARRIER_TIMEOUT_S
         )
 
@@ -48,13 +48,13 @@ class StorePeers:
         """Wait until all committed writes are visible here. Raises Unavailable without a leader."""
         try:
             async with asyncio.timeout(self._timeout_s()):
-                await self._members.store(self._node).confirm()
+                await self._store.confirm()
                 await self._swarm.loaded.wait()
-                await self._swarm.reached(self._members.named(self._node).keyspace.revision)
+                await self._swarm.reached(self._member.keyspace.revision)
         except (TimeoutError, LabkitError):
             self._waited_until = time.monotonic()
             raise Unavailable(NO_LEADER) from None
 
     def reachability(self, node: Node) -> str:
         """Return a manager's status as seen from here: leader, reachable or unreachable."""
-        return self._members.named(self._node).reachability_of(node.member)
+        return self._member.reachability_of(node.member)

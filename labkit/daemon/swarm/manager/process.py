@@ -35,7 +35,8 @@ async def serve(context: Context) -> None:
     trust: JsonDict = {}
     if Members.found_in(folder) is None:
         trust = await asyncio.to_thread(_first_certificate, options, places)
-    key = await key_for(context, folder, CONTROL)
+    still_locked: list[str] = []
+    key = await key_for(context, folder, CONTROL, still_locked.extend)
     async with Members(
         folder,
         [options["node"]],
@@ -43,6 +44,7 @@ async def serve(context: Context) -> None:
         place_of=places.of,
         clock=options.get("clock", "docker"),
         lock=lock_of(key),
+        held=still_locked,
     ) as members:
         managers = Managers(context, members, places, key)
         await managers.open()
