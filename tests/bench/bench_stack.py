@@ -18,29 +18,28 @@ import tempfile
 import time
 from pathlib import Path
 
+import yaml
+
 from labkit import free_port
 from labkit.coursefiles.markup import without_marks
 from tests.bench.peers import ROOT, Engine, dockerd, labkit_engine
 
 LIMIT_S = 300.0
+IMAGE = "voting:1"
 
 
-def chapter(folder: Path) -> dict[str, str]:
-    """Dockerfiles by tag; the compose file and the password it names go into `folder`."""
+def chapter(folder: Path) -> None:
+    """Write the chapter's Compose file and the password that it names into `folder`."""
     (path,) = (ROOT / "notebooks").glob("20-*.ipynb")
     cells = [
         without_marks("".join(cell["source"])) for cell in json.loads(path.read_text())["cells"]
     ]
-    files = {}
     for cell in cells:
         first, _, rest = cell.partition("\n")
-        if first.startswith("%%docker build -q -t "):
-            files[first.split()[4]] = rest
-        elif first.startswith("%%writefile") and first.endswith("compose.yaml"):
+        if first.startswith("%%writefile") and first.endswith("compose.yaml"):
             (folder / "compose.yaml").write_text(rest)
     (folder / "password").write_text("open-sesame")
     os.environ.update(VOTE_PORT=str(free_port("vote")), RESULT_PORT=str(free_port("result")))
-    return files
 
 
 def docker(engine: Engine, *args: str, given: bytes | None = None) -> bytes:
@@ -94,13 +93,14 @@ def main() -> None:
     results: dict[str, float] = {}
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
-        files = chapter(folder)
+        chapter(folder)
         with labkit_engine() as lab:
-            for tag, text in files.items():
-                docker(lab, "build", "-q", "-t", tag, "-", given=text.encode())
-            for image in ("redis", "postgres:17"):
+            docker(lab, "build", "-q", "-t", IMAGE, str(ROOT / "labkit/tutor/sample-apps/voting"))
+            services = yaml.safe_load((folder / "compose.yaml").read_text())["services"]
+            official = {service["image"] for service in services.values()} - {IMAGE}
+            for image in official:
                 docker(lab, "pull", "-q", image)
-            images = docker(lab, "save", *files, "redis", "postgres:17")
+            images = docker(lab, "save", IMAGE, *official)
             if selected.only != "dockerd":
                 results["labkit"] = statistics.median(measure(lab, folder, selected.rounds))
         if selected.only != "labkit":
