@@ -115,6 +115,15 @@ def test_a_chapter_reports_a_full_disk(disk, first_call):
     assert "The disk is full" in result.stdout
 
 
+def test_a_home_without_a_reserve_names_the_disk_and_keeps_its_data(disk):
+    assert disk.labkit("docker", "volume", "create", "earlier").returncode == 0
+    disk.labkit("down")
+    (disk.path / "home/labkit-reserve").unlink()  # as in a home of 0.5.0
+    with disk.full():
+        assert_names_the_disk(disk.labkit("up"))
+    assert "earlier" in disk.labkit("docker", "volume", "ls").stdout
+
+
 @pytest.mark.parametrize("removal", ["rmi alpine", "image prune --all --force"])
 def test_images_can_be_removed_to_free_space(disk, removal):
     assert disk.labkit("docker", "pull", "alpine").returncode == 0

@@ -193,11 +193,12 @@ def up(call: Call) -> None:
         lab_status = call.client.json("GET", "/v1/status")
     except Unavailable:
         # The daemon listens before its start-up checks have finished.
+        from labkit.base.disk_space import has_room
         from labkit.client.daemon_log import last_error
 
         reason = last_error(paths).removeprefix("cannot serve: ")
-        if not reason or is_daemon_running(paths):
-            raise
+        if not reason or is_daemon_running(paths) or not has_room(paths.own.home):
+            raise  # the client's error names a full disk, while the log has only a symptom
         raise Unavailable(
             f"the lab did not start: {reason}", hint="run labkit doctor to check this machine"
         ) from None
