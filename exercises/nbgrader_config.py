@@ -2,7 +2,7 @@
 
 c = get_config()  # noqa: F821 - nbgrader defines it
 
-# An exercise's notebook begins with its number. solution.ipynb is for labkit's self-check.
-c.CourseDirectory.notebook_id = "[0-9]*"
+# An exercise's notebook has a hyphen in its name. solution.ipynb is for labkit's self-check.
+c.CourseDirectory.notebook_id = "*-*"
 c.ClearSolutions.code_stub = {"python": "# YOUR CODE HERE"}
 c.Execute.timeout = 120

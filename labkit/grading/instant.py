@@ -24,7 +24,8 @@ from labkit.coursefiles.editions import Editions, edition_folder
 from labkit.grading.exercise_history import notebook_file
 from labkit.grading.kept_points import with_kept_points
 from labkit.grading.reports.report import Report, run_all
-from labkit.judging.checks import CannotJudge, hidden_points, load_checks
+from labkit.judging.checklist import Checklist
+from labkit.judging.checks import CannotJudge, Check, evaluate, hidden_points, load_checks
 from labkit.judging.state.bounded_http import (
     BoundedHttpClient,
     connect_unix,
@@ -34,7 +35,7 @@ from labkit.judging.state.images import image_ids
 from labkit.judging.state.selected_api import SelectedApi
 from labkit.judging.state.world import World
 from labkit.targets.selection import selected_engine
-from labkit.tutor.marks import record_mark
+from labkit.tutor.marks import record_checks
 from labkit.views.common.style import as_code, with_style
 
 __all__ = [
@@ -69,26 +70,32 @@ class Hint:
 
 
 def check(
-    exercise: str | None = None, *, seed: int | None = None, failed_pulls: Sequence[str] = ()
+    exercise: str | None = None,
+    *,
+    seed: int | None = None,
+    failed_pulls: Sequence[str] = (),
+    stage: int | None = None,
 ) -> Report:
     """Evaluate the visible checks of `exercise` against the lab that is running here.
 
-    `seed` is the notebook's own parameter of that name unless given.
+    `seed` is the notebook's own parameter of that name unless given. `stage` selects one stage.
     While the lab lacks an image of `failed_pulls`, what is not met is not judged.
     While a submission is graded the checks are elsewhere, and the report is empty and says so.
     """
     if os.environ.get("LABKIT_GRADING"):
-        if request_check := getattr(_shell(), "request_check", None):
+        if stage is None and (request_check := getattr(_shell(), "request_check", None)):
             request_check()
-        return Report(exercise or os.environ.get("LABKIT_EXERCISE", ""), ())
+        return Report(exercise or os.environ.get("LABKIT_EXERCISE", ""), (), stage=stage)
     folder = _find_edition(exercise)
     world = local_world(folder.name, seed=seed)
-    report = with_kept_points(run_checks(folder, world).visible(), folder)
+    report = with_kept_points(run_checks(folder, world, stage=stage), folder)
     missing_images = sorted(set(failed_pulls) - image_ids(world, failed_pulls).keys())
     if missing_images and not report.passed:
         report = _without_verdicts(report, missing_images)
     else:
-        record_mark(Path(), folder.name, "check", report.score, report.max_score)
+        scores = {result.check.name: result.score for result in report.results}
+        points = {definition.name: definition.points for definition in _visible_checks(folder)}
+        record_checks(Path(), folder.name, scores, points)
     return replace(
         report,
         images=image_ids(world, _image_names(folder)),
@@ -96,6 +103,18 @@ def check(
         hidden_points=hidden_points(folder),
         edition=Editions(folder).own,
     )
+
+
+def _visible_checks(folder: Path, stage: int | None = None) -> list[Check]:
+    """Return the checks that a student can run, or those of one stage."""
+    checks = [definition for definition in load_checks(folder) if not definition.hidden]
+    if stage is None:
+        return checks
+    stages = sorted({definition.stage for definition in checks if definition.stage is not None})
+    if stage not in stages:
+        hint = f"its stages: {', '.join(map(str, stages))}" if stages else "leave out --stage"
+        raise InvalidParameter(f"{folder.name} has no stage {stage}", hint=hint)
+    return [definition for definition in checks if definition.stage == stage]
 
 
 def _without_verdicts(report: Report, missing_images: Sequence[str]) -> Report:
@@ -150,10 +169,12 @@ def _notebook_names() -> dict[str, Any]:
     return shell.user_ns if shell is not None else {}
 
 
-def run_checks(folder: Path, world: World, *, hidden: bool = False) -> Report:
-    """Evaluate the checks in `folder` against `world`, including hidden ones only with `hidden`."""
-    chosen = [definition for definition in load_checks(folder) if hidden or not definition.hidden]
-    return run_all(folder.name, chosen, world)
+def run_checks(
+    folder: Path, world: World, *, hidden: bool = False, stage: int | None = None
+) -> Report:
+    """Evaluate the checks in `folder` against `world`: the visible ones, a stage's, or all."""
+    chosen = load_checks(folder) if hidden else _visible_checks(folder, stage)
+    return replace(run_all(folder.name, chosen, world), stage=stage)
 
 
 def local_world(exercise: str, *, seed: int | None = None) -> World:
@@ -229,11 +250,13 @@ def hints_for(exercise: str | None = None) -> dict[str, tuple[str, ...]]:
     }
 
 
-def next_hint(exercise: str | None = None, check: str | None = None) -> Hint | None:
+def next_hint(
+    exercise: str | None = None, check: str | None = None, *, stage: int | None = None
+) -> Hint | None:
     """Return the next hint, from vague to explicit, or None if there is none.
 
-    Without `check` (a title or part of one), it is for the first failing check. The last hint
-    repeats.
+    Without `check` (a title or part of one), it is for the first failing check of the exercise or
+    of its `stage`. The last hint repeats.
     """
     if os.environ.get("LABKIT_GRADING"):
         return None
@@ -241,17 +264,25 @@ def next_hint(exercise: str | None = None, check: str | None = None) -> Hint | N
     hints = hints_for(str(folder))
     title = next((name for name in hints if check and check.lower() in name.lower()), None)
     if check is None:
-        report = run_checks(folder, local_world(folder.name)).visible()
-        failing = [r.check.title for r in report.results if r.outcome == "unmet"]
-        if report.undecided and not failing:
-            result = report.undecided[0]
-            raise CannotJudge(
-                f"no hint, because “{result.check.title}” could not be judged: {result.problem}"
-            )
-        title = next((name for name in failing if name in hints), None)
+        title = _first_unmet_title(_visible_checks(folder, stage), local_world(folder.name))
     if title is None:
         return None
     key = (str(folder), title)
     number = min(_given.get(key, 0) + 1, len(hints[title]))
     _given[key] = number
     return Hint(title, hints[title][number - 1], number, len(hints[title]))
+
+
+def _first_unmet_title(checks: Sequence[Check], world: World) -> str | None:
+    """Return the title of the first unmet check with hints. The later checks do not run."""
+    results = []
+    for definition in checks:
+        results.append(evaluate(definition, world))
+        if results[-1].outcome == "unmet" and definition.hints:
+            return definition.title
+    checklist = Checklist(tuple(results))
+    if not checklist.first_unmet and (result := checklist.first_not_judged):
+        raise CannotJudge(
+            f"no hint, because “{result.check.title}” could not be judged: {result.problem}"
+        )
+    return None

@@ -18,6 +18,7 @@ import ast
 import importlib.util
 import inspect
 import math
+import re
 import sys
 import textwrap
 import traceback
@@ -204,6 +205,12 @@ class Check:
     wait_s: float = 0.0
     stop: bool = False
     is_gate: bool = False
+
+    @property
+    def stage(self) -> int | None:
+        """The number N if its cell is `stage-N` or `stage-N-…`, for `%check --stage N`."""
+        match = re.match(r"stage-(\d+)(-|$)", self.cell)
+        return int(match[1]) if match else None
 
 
 class CheckOptions(TypedDict, total=False):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import Literal
@@ -19,10 +20,31 @@ def record_mark(
     directory: Path, exercise: str, source: _Source, score: float | None, maximum: float
 ) -> None:
     """Record a mark, if `directory` is within that exercise in a course copy."""
-    copy = copy_around(directory)
-    if copy and directory.absolute().is_relative_to(copy / "exercises" / exercise):
+    if copy := _copy_with(directory, exercise):
         with answers_of_copy(copy), suppress(LabkitError):  # the mark is still shown
             record(f"{source}:{exercise}", [score, maximum], exercise=_FILE)
+
+
+def record_checks(
+    directory: Path, exercise: str, scores: Mapping[str, float], points: Mapping[str, float]
+) -> None:
+    """Record the sum of each check's latest score, so that the stages add up.
+
+    `scores` has the checks that have just run, and `points` what every check is worth, by name.
+    """
+    if copy := _copy_with(directory, exercise):
+        with answers_of_copy(copy), suppress(LabkitError):
+            stored = read_answers(answers_file(_FILE)).get(f"scores:{exercise}")
+            latest = {**stored, **scores} if isinstance(stored, dict) else dict(scores)
+            record(f"scores:{exercise}", latest, exercise=_FILE)
+            score = round(sum(latest.get(name, 0) for name in points), 6)
+            record_mark(directory, exercise, "check", score, round(sum(points.values()), 6))
+
+
+def _copy_with(directory: Path, exercise: str) -> Path | None:
+    copy = copy_around(directory)
+    is_within = copy and directory.absolute().is_relative_to(copy / "exercises" / exercise)
+    return copy if is_within else None
 
 
 def latest_mark(exercise: str, source: _Source) -> dict[str, float] | None:

@@ -19,7 +19,7 @@ MIME_TYPE = "application/vnd.labkit.check+json"
 _UNSAVED = "The grader runs only the saved notebook, so it will not see this, and may give less:"
 _LIVE = "This judges your lab as it is now. Hand in (`%handin`) grades your file, which counts."
 _FINISHED = "If you study alone, you have finished. In a class, only Hand in (`%handin`) counts."
-_MORE_HELP = "For more help, click Hint or run `%hint`."
+_MORE_HELP = "For more help, click Hint or run `{command}`."
 _LINE_WIDTH = 70
 _LATER = "checked from outside the notebook"
 
@@ -74,6 +74,8 @@ class Report:
     """The earlier edition of the exercise that was checked, or "" for the current one."""
     after_stop: str = ""
     """The remark on checks that count because they passed before the lab stopped."""
+    stage: int | None = None
+    """The only stage that was checked. Such a report is no mark."""
 
     @property
     def score(self) -> float:
@@ -111,14 +113,15 @@ class Report:
 
     @property
     def card(self) -> Card:
+        subject = self.exercise if self.stage is None else f"Stage {self.stage}"
         if not self.results:
-            return Card("not checked", f"{self.exercise}: {_LATER}", is_score=True)
-        score = f"{self.exercise}: {format_points(self.score)} of {format_points(self.max_score)}"
+            return Card("not checked", f"{subject}: {_LATER}", is_score=True)
+        score = f"{subject}: {format_points(self.score)} of {format_points(self.max_score)}"
         if self.target:
             score += f" on {self.target}"
         rows = [row_of(result, _points(result)) for result in self.results]
         # Below a list of terminal commands, it would be off the screen.
-        remarks = [Remark(_FINISHED)] if self.passed else []
+        remarks = [Remark(_FINISHED)] if self.passed and self.stage is None else []
         remarks += unsaved_remarks(f"⚠ {_UNSAVED}", self.unsaved)
         remarks += map(Remark, self._remarks())
         return Card(Checklist(self.results).outcome, score, rows, remarks=remarks, is_score=True)
@@ -128,7 +131,8 @@ class Report:
 
     def _remarks(self) -> list[str]:
         has_hints = any(result.check.hints for result in self.results if result.outcome == "unmet")
-        remarks = [_MORE_HELP] if has_hints else []
+        command = "%hint" if self.stage is None else f"%hint --stage {self.stage}"
+        remarks = [_MORE_HELP.format(command=command)] if has_hints else []
         if self.after_stop:
             remarks.append(self.after_stop)
         if self.undecided:
@@ -148,12 +152,14 @@ class Report:
                 "own checks. `labkit course copy DIR` updates your copy of the course, and puts "
                 f"the current edition beside your work, as {self.exercise}.new.ipynb."
             )
-        return remarks if self.passed else [*remarks, _LIVE]
+        return remarks if self.passed or self.stage is not None else [*remarks, _LIVE]
 
     def _repr_html_(self) -> str:
         return self.card.html
 
     def _repr_mimebundle_(self, **_: Any) -> dict[str, Any]:
+        if self.stage is not None:  # the grader and scrapbook would read it as the whole mark
+            return {"text/html": self._repr_html_(), "text/plain": repr(self)}
         return {
             MIME_TYPE: self.to_json(),
             **(score_scrap(self.score) if self.results and not self.undecided else {}),

@@ -136,7 +136,7 @@ def _exercise(folder: Path, directory: Path) -> JsonDict:
         path = others[0]
     return {
         "kind": "exercise",
-        "title": exercise_title(directory),
+        "title": exercise_title(directory).replace("`", ""),
         **_location(folder, path, directory),
         "other_paths": others,
         "check": latest_mark(name, "check"),

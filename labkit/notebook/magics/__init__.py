@@ -286,14 +286,14 @@ def _line_magics(notebook: Callable[[], Notebook]) -> dict[str, Any]:
 
     @no_var_expand
     def check(line: str) -> Any:
-        """%check [--add] [EXERCISE]: does the lab look as the task, exercise or drill asks?"""
+        """%check [--add] [--stage N] [EXERCISE]: is the task, exercise or drill solved?"""
         from labkit.notebook.magics.exercise import run_check
 
         return run_check(notebook(), line, keep=is_result_used())
 
     @no_var_expand
     def hint(line: str) -> Any:
-        """%hint [EXERCISE] [CHECK]: the next hint, one at a time."""
+        """%hint [--stage N] [EXERCISE] [CHECK]: the next hint, one at a time."""
         from labkit.notebook.magics.exercise import run_hint
 
         return run_hint(notebook(), line, keep=is_result_used())

@@ -9,7 +9,7 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -22,6 +22,7 @@ from labkit.base.errors import CommandError, InvalidParameter
 from labkit.base.exam_journal import running_exam
 from labkit.base.lesson_labs import current_lab, is_enabled
 from labkit.base.polling import wait_until
+from labkit.coursefiles.course_location import has_exercise
 from labkit.coursefiles.editions import edition_folder
 from labkit.coursefiles.notebook_file import parse_document
 from labkit.grading.nbgrader import is_running
@@ -49,14 +50,14 @@ def run_check(notebook: Notebook, text: str, *, keep: bool) -> Any:
     def work(surface: NotebookSurface) -> int:
         from labkit.grading import instant
 
-        args = notebook.parse(text).words
+        stage, args = _split_stage(notebook.parse(text).words)
         names = [arg for arg in args if arg != "--add"]
         _start_lab_if_selected(notebook)
         if names or _history() is None:
-            report = instant.check(names[0] if names else None)
+            report = instant.check(names[0] if names else None, stage=stage)
         else:
             failed_pulls = notebook.shell._labkit_notebook[0].exercise_setup.missing_images
-            report = instant.check(_own_exercise(), failed_pulls=failed_pulls)
+            report = instant.check(_own_exercise(), failed_pulls=failed_pulls, stage=stage)
         reports.append(_with_history(report))
         if is_unattended(notebook.shell) and is_enabled() and current_lab() is None:
             surface.err("This lab may hold earlier work. For a mark: papermill --engine labkit\n")
@@ -70,6 +71,21 @@ def run_check(notebook: Notebook, text: str, *, keep: bool) -> Any:
     if not reports and hasattr(notebook.shell, "kernel") and not notebook.can_ask():
         raise CommandError("%check could not run; for a mark, use papermill --engine labkit")
     return _deliver(reports, keep=keep)
+
+
+def _split_stage(args: Sequence[str]) -> tuple[int | None, list[str]]:
+    """Return the value of `--stage`, and the other arguments."""
+    stage, others = None, []
+    remaining = iter(args)
+    for arg in remaining:
+        flag, _, value = arg.partition("=")
+        if flag != "--stage":
+            others.append(arg)
+        elif (number := value or next(remaining, "")).isdecimal():
+            stage = int(number)
+        else:
+            raise InvalidParameter("--stage needs a stage's number", hint="%check --stage 1")
+    return stage, others
 
 
 def _outside_exercise(notebook: Notebook, action: str) -> Callable[[NotebookSurface], int] | None:
@@ -223,11 +239,11 @@ def run_hint(notebook: Notebook, text: str, *, keep: bool) -> Any:
     def work(surface: NotebookSurface) -> int:
         from labkit.grading import instant
 
-        words = notebook.parse(text).words
+        stage, words = _split_stage(notebook.parse(text).words)
         _start_lab_if_selected(notebook)
         exercise = words[0] if words and _is_exercise(words[0]) else None
         check = " ".join(words[1:] if exercise else words) or None
-        hint = instant.next_hint(exercise or _own_exercise(), check)
+        hint = instant.next_hint(exercise or _own_exercise(), check, stage=stage)
         if hint is None:
             surface.out("There are no more hints: every check passes, or has no hint.\n")
         else:
@@ -363,7 +379,7 @@ def _run_json(
 
 
 def _is_exercise(word: str) -> bool:
-    return word[:2].isdecimal()
+    return word[:2].isdecimal() or has_exercise(word)
 
 
 def _deliver(results: list[Any], *, keep: bool) -> Any:

@@ -54,6 +54,7 @@ def test_in_the_grader_a_check_asks_to_be_judged_and_shows_nothing(shell, monkey
     monkeypatch.setenv("LABKIT_EXERCISE", "21-ticket")
     requests = []
     shell.request_check = lambda: requests.append("check")
+    instant.check(stage=1)
     report = instant.check()
     assert (report.exercise, report.results, requests) == ("21-ticket", (), ["check"])
     assert instant.next_hint() is None
@@ -113,3 +114,28 @@ def test_another_cluster_is_named_and_a_check_of_the_labs_nodes_is_not_gradable(
     with pytest.raises(NotGradableHere, match="another cluster"):
         world.loads("deployment/web")
     assert world.target == "the cluster at school"
+
+
+STAGES = """
+from labkit.checks import check
+
+@check(title="first", cell="stage-1", points=1, hint="one")
+def first(world):
+    return world.answer("first", False)
+
+@check(title="tenth", cell="stage-10-code", points=2, hint="ten")
+def tenth(world):
+    return world.answer("tenth", False)
+"""
+
+
+def test_a_stage_is_checked_alone_and_is_no_mark(folder):
+    (folder / "checks.py").write_text(STAGES)
+    assert instant.next_hint(stage=10).text == "ten"
+    record("first", True)
+    report = instant.check(stage=1)
+    assert repr(report) == "Stage 1: 1 of 1\n  ✓ first (1 of 1)"
+    assert set(report._repr_mimebundle_()) == {"text/html", "text/plain"}
+    with pytest.raises(InvalidParameter, match="no stage 2") as raised:
+        instant.check(stage=2)
+    assert raised.value.hint == "its stages: 1, 10"

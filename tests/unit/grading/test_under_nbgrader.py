@@ -46,14 +46,14 @@ def report(score: float) -> Report:
 
 @pytest.mark.parametrize("score", [0.0, 2.5, 4.0])
 def test_a_check_is_worth_its_points(monkeypatch: pytest.MonkeyPatch, score: float) -> None:
-    monkeypatch.setattr(instant, "check", lambda name: report(score))
+    monkeypatch.setattr(instant, "check", lambda name, stage: report(score))
     assert run_check(Notebook(), "01", keep=False) is None
     monkeypatch.setenv("NBGRADER_EXECUTION", "autograde")
     assert repr(run_check(Notebook(), "01", keep=False)) == repr(score)
 
 
 def test_checks_that_cannot_run_are_an_error(monkeypatch: pytest.MonkeyPatch) -> None:
-    def fail(name: str | None) -> Report:
+    def fail(name: str | None, stage: int | None) -> Report:
         raise CommandError("no lab")
 
     monkeypatch.setattr(instant, "check", fail)
@@ -102,7 +102,7 @@ def test_an_assignment_has_one_notebook() -> None:
     exercises = course_files() / "exercises"
     runpy.run_path(str(exercises / "nbgrader_config.py"), {"get_config": lambda: config})
     pattern = f"{config.CourseDirectory.notebook_id}.ipynb"
-    for folder in exercises.glob("[0-9]*"):
-        if folder.is_dir():
+    for folder in exercises.iterdir():
+        if (folder / "checks.py").is_file():
             names = [path.name for path in folder.glob("*.ipynb") if fnmatch(path.name, pattern)]
             assert names == [f"{folder.name}.ipynb"]

@@ -9,7 +9,7 @@ from labkit.coursefiles.files import course_files
 from labkit.notebook.jupyter.course_handlers import find_course
 from labkit.notebook.jupyter.course_outline import outline, revision
 from labkit.notebook.jupyter.workloads import container_row
-from labkit.tutor.marks import record_mark
+from labkit.tutor.marks import record_checks, record_mark
 from labkit.tutor.places import record_last_part, record_visit
 from labkit.tutor.progress import record_part
 from labkit.tutor.review import Card, record_result
@@ -57,6 +57,12 @@ def test_a_mark_counts_only_from_the_exercises_directory(copy):
     record_mark(copy, "07-volumes", "check", 0, 10)
     assert chapter(copy, 7)["exercise"]["check"] == {"score": 7, "max": 10}
     assert revision(copy) != before
+
+
+def test_the_latest_scores_of_the_stages_add_up(copy):
+    for scores in ({"removed": 5, "a": 2}, {"b": 3}, {"a": 1}):
+        record_checks(copy / "exercises/07-volumes", "07-volumes", scores, {"a": 2, "b": 8})
+    assert chapter(copy, 7)["exercise"]["check"] == {"score": 4, "max": 10}
 
 
 def test_a_week_shows_its_dates(copy):

@@ -16,6 +16,8 @@ import {
   milestoneHeadings,
   milestoneInSight,
   revealVerdict,
+  stageInSight,
+  stageOf,
 } from "./place.js";
 import { ResultPane } from "./result.js";
 import { queueSave } from "./save_queue.js";
@@ -82,6 +84,10 @@ export class Actions {
     panel.title.dataset = { ...panel.title.dataset, lesson: kind };
     panel.content.node.addEventListener("input", ({ target }) => {
       if (target.closest(".jp-CodeCell .jp-InputArea")) state.edited.add(panel.content.activeCell);
+    });
+    // A stage's cells run the file that the learner has just edited.
+    panel.content.node.addEventListener("focusin", () => {
+      if (panel.content.widgets.some(stageOf)) this.workspace.saveFiles();
     });
     panel.addClass("lkp-lesson");
     const followLink = (event) => {
@@ -282,13 +288,18 @@ export class Actions {
     return this.course.requireLesson().kind === "project";
   }
 
+  #forStage(command, panel) {
+    const stage = this.adopt(panel).kind === "exercise" && stageInSight(panel);
+    return stage ? `${command} --stage ${stage}` : command;
+  }
+
   async check() {
     await this.workspace.saveFiles();
     if (this.#isProject)
       return this.show("Check", `%lab project check ${await this.#milestone()}`, { needsLesson: true, showsEnd: true });
     const panel = await this.#notebook();
     const note = this.adopt(panel).edited.has(panel.content.activeCell) ? NOT_RUN : "";
-    const result = await this.show("Check", "%check", { note, needsLesson: true });
+    const result = await this.show("Check", this.#forStage("%check", panel), { note, needsLesson: true });
     if (result) await this.#moveVerdictToCell(panel, result);
     return result;
   }
@@ -312,7 +323,8 @@ export class Actions {
 
   async hint() {
     if (this.#isProject) return this.show("Hint", `%lab project hint ${await this.#milestone()}`);
-    return this.show("Hint", "%hint", { showsEnd: true });
+    await this.workspace.saveFiles();
+    return this.show("Hint", this.#forStage("%hint", await this.#notebook()), { showsEnd: true });
   }
 
   async catchUp() {

@@ -33,6 +33,13 @@ const countDone = (parts) => parts.filter((part) => part.is_done).length;
 const shareDone = (part) => (part.is_done ? 1 : part.progress);
 const dueText = (section) => section?.due && `${section.is_past_due ? "Was due" : "Due"} ${section.due}`;
 
+// The panel is narrow, so a row does not repeat the heading above it.
+export function titleWithin(section, { title }) {
+  const prefix = `${section.title}: `;
+  const rest = title.startsWith(prefix) ? title.slice(prefix.length) : "";
+  return rest ? rest[0].toUpperCase() + rest.slice(1) : title;
+}
+
 // In a class, the file that is handed in counts. Someone who studies alone needs no file.
 export function markOf(exercise, { has_instructor }) {
   const { check, handin } = exercise;
@@ -298,7 +305,7 @@ export class PanelView {
       text("div.lkp-group", text("h3", section.title), text("span.lkp-muted", section.release)),
       section.due && text("p.lkp-muted", dueText(section)),
       ...chapters.map((chapter) => this.#chapter(chapter)),
-      ...section.exercises.map((exercise) => this.#exercise(exercise, exercise.title)),
+      ...section.exercises.map((exercise) => this.#exercise(exercise, titleWithin(section, exercise))),
     ];
   }
 

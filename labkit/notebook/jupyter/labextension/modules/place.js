@@ -49,6 +49,17 @@ export function cellsInSight(panel) {
   return [...cells];
 }
 
+// In an exercise with stages, the cells of stage N have the ID `stage-N` or `stage-N-…`.
+export const stageOf = (cell) => cell?.model.id.match(/^stage-(\d+)(-|$)/)?.[1];
+
+// Returns the stage of the cell on screen, if it has one. A cell that the learner added is in the stage above it.
+export function stageInSight(panel) {
+  const { widgets, activeCell } = panel.content;
+  const cell = cellOnScreen(panel) === activeCell ? activeCell : cellsInSight(panel)[0];
+  const above = widgets.slice(0, widgets.indexOf(cell) + 1);
+  return stageOf(above.findLast((other) => stageOf(other) || other.model.getMetadata("nbgrader")));
+}
+
 // Returns the file that the task in sight writes, with the text that its cell gives to start from.
 export function fileInSight(panel) {
   const { widgets, activeCell } = panel.content;
