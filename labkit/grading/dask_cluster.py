@@ -126,7 +126,7 @@ class DaskCluster:
         self._client.close()
 
     def _grade(self, grader: Grader, submission: Submission) -> Result:
-        if submission.notebook is None or grader.exercise.is_blank(submission.notebook):
+        if submission.notebook is None or submission.is_blank(grader.exercise):
             return grader.grade(submission)
         run = self._runs[grader.exercise.for_notebook(submission.notebook).edition]
         try:

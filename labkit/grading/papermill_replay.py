@@ -73,7 +73,7 @@ def grade_notebook(manager: Any, saved: str, directory: Path, options: Mapping[s
         grader.seed = _seed(manager.nb)
         originals = list(zip(parse_notebook(saved.encode()).cells, manager.nb.cells, strict=True))
         grader.execute = _KernelRun(manager, originals, grader.limits.cell_s, options).execute
-        if exercise.is_blank(submission.notebook):  # `grade` would not run it
+        if submission.is_blank(exercise):  # `grade` would not run it
             result = grader.run_notebook(submission.notebook)
         else:
             result = grader.grade(submission)

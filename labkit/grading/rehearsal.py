@@ -97,7 +97,7 @@ def grade_archive(
         submission = find_submissions(Path(submissions), exercise)[0]
         grader = grader.for_edition(exercise.for_notebook(submission.notebook))
         grader.seed = seed
-        if submission.notebook is not None and not exercise.is_blank(submission.notebook):
+        if submission.notebook is not None and not submission.is_blank(exercise):
             prepare_grader(grader, _print_progress)
         return grader.grade(submission), grader.seed_for(submission.notebook)
 

@@ -157,7 +157,7 @@ class Grader:
         elif self.unmet_needs:
             result.status, result.score = "not-gradable-here", None
             result.reason = "this machine cannot enforce: " + ", ".join(self.unmet_needs)
-        elif self.exercise.is_blank(notebook):
+        elif submission.is_blank(self.exercise):
             result.status, result.score = "blank", 0.0
             result.reason = "no code was written"
         else:

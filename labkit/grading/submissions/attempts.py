@@ -71,6 +71,16 @@ class Submission:
     progress: bytes = field(default=b"", repr=False)
     """The untrusted progress file that came with the notebook. No mark depends on it."""
 
+    def is_blank(self, exercise: Exercise) -> bool:
+        """Return whether the student has neither written a cell nor changed an editable file."""
+        if self.notebook is not None and not exercise.is_blank(self.notebook):
+            return False
+        edition = exercise.for_notebook(self.notebook)
+        return not any(
+            edition.is_editable(file.path) and edition.is_edited(file.path, file.data)
+            for file in self.attachments
+        )
+
 
 @dataclass(frozen=True)
 class _ParsedCandidate:

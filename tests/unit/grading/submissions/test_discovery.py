@@ -4,9 +4,11 @@ import gc
 import io
 import os
 import zipfile
+from dataclasses import replace
 
 import pytest
 
+from labkit.grading.submissions.discovery import find_submissions
 from labkit.grading.submissions.receipt import RECEIPT_FILE, Receipt
 from labkit.grading.submissions.uploads import open_zip
 from tests.unit.grading.submissions.walls import NAME, OTHER_TEXTS, notebook
@@ -141,3 +143,13 @@ def test_a_lost_executable_bit_comes_from_the_receipt_or_else_the_shebang(find):
     students = find({"ada.zip": zipped(files | receipt), "bo.zip": zipped(files)})
     executables = [[f.path for f in s.attachments if f.is_executable] for s in students.values()]
     assert executables == [["plain"], ["run.sh"]]
+
+
+@pytest.mark.parametrize(("text", "is_blank"), [(b"pass\r\n", True), (b"work()\n", False)])
+def test_work_in_an_editable_file_alone_is_not_blank(exercise, tmp_path, text, is_blank):
+    put(exercise.folder / "mine.py", b"pass\n")
+    exercise = replace(exercise, editable=("mine.py",))
+    put(tmp_path / f"class/ann/{NAME}.ipynb", notebook("# write here"))
+    put(tmp_path / "class/ann/mine.py", text)
+    [submission] = find_submissions(tmp_path / "class", exercise)
+    assert submission.is_blank(exercise) == is_blank
