@@ -42,10 +42,14 @@ def _exercises_in(root: Path) -> list[Path]:
 
 def named_exercise(name: str, folders: Iterable[Path]) -> Path | None:
     """Return the first exercise with this directory name or number."""
+    matches = []
     for folder in folders:
-        if folder.name == name or folder.name.partition("-")[0] == name.zfill(2):
+        if folder.name == name:
             return folder
-    return None
+        if folder.name.partition("-")[0] == name.zfill(2):
+            matches.append(folder)
+    is_ambiguous = len(matches) > 1 and not name.isdecimal()  # `build` names none of build-*
+    return matches[0] if matches and not is_ambiguous else None
 
 
 def has_exercise(name: str) -> bool:

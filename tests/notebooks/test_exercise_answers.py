@@ -2,7 +2,7 @@
 
 An answer is the reference solution with some cells replaced (`cells`, by grade id; a list
 gives several cells) or some text replaced (`replace`, pairs of old and new). `unmet` names the
-checks that it fails.
+checks that it fails. The exercises build-* have their planted mistakes in files of their own.
 """
 
 import json
@@ -58,7 +58,7 @@ def test_an_answer_still_fits_its_reference_solution(number, answer):
 
 
 @pytest.mark.parametrize(
-    "path", sorted(ROOT.glob("exercises/*/checks.py")), ids=lambda path: path.parent.name
+    "path", sorted(ROOT.glob("exercises/[0-9]*/checks.py")), ids=lambda path: path.parent.name
 )
 def test_every_check_has_a_wrong_answer_that_fails_it(path):
     unmet = set()

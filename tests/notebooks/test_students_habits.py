@@ -14,7 +14,8 @@ PASTED = {
     **{number: {"pod"} for number in ("16", "18", "19", "20", "21", "22", "23", "24")},
 }
 """What the student must have pasted, or the attempt says nothing about IDs."""
-NUMBERS = sorted(path.parent.name[:2] for path in ROOT.glob("exercises/*/checks.py"))
+# The work on build-* is one file, which these habits with cells do not affect.
+NUMBERS = sorted(path.parent.name[:2] for path in ROOT.glob("exercises/[0-9]*/checks.py"))
 EXERCISES = [
     pytest.param(number, marks=[] if number in SAMPLE else [pytest.mark.slow]) for number in NUMBERS
 ]

@@ -73,7 +73,7 @@ def chapter(number, paths, directory):
 
 def exercise_copy(number, directory):
     """Copy an exercise's directory, with the reference solution as the student's notebook."""
-    (source,) = ROOT.glob(f"exercises/{number}-*")
+    (source,) = ROOT.glob(f"exercises/{number}*")
     folder = shutil.copytree(source, directory / source.name)
     return (folder / "solution.ipynb").replace(folder / f"{source.name}.ipynb")
 
@@ -101,7 +101,7 @@ def solution(number, _paths, directory):
 
 
 def rehearsal(number, _paths, directory):
-    (source,) = ROOT.glob(f"exercises/{number}-*")
+    (source,) = ROOT.glob(f"exercises/{number}*")
     folder = directory / source.name
     folder.mkdir()
     shutil.copyfile(source / "solution.ipynb", folder / f"{source.name}.ipynb")
@@ -138,6 +138,7 @@ TEST_FILES = {
 def all_items():
     chapters = sorted(path.name[:2] for path in ROOT.glob("notebooks/[0-9]*.ipynb"))
     exercises = sorted(path.name[:2] for path in ROOT.glob("exercises/[0-9]*"))
+    exercises += sorted(path.name for path in ROOT.glob("exercises/build-*"))
     return [
         *(f"chapter:{number}" for number in chapters),
         *(f"{kind}:{number}" for number in exercises for kind in ("solution", "rehearsal")),

@@ -30,6 +30,7 @@ from labkit.coursefiles.published_list import PUBLISHED_RECORD, written_hashes
 from labkit.coursefiles.schedule import course_time, week_dates
 from labkit.grading.command_line import run_subcommand
 from labkit.tutor.git_commands import ignored_files
+from labkit.tutor.index import exercise_title
 from labkit.tutor.launcher import course_folder
 from labkit.tutor.learner_copy import CopyResult, choose_route
 from labkit.tutor.origin import take_course, update_copy
@@ -157,6 +158,11 @@ def ls(call: Call) -> None:
             _say(call, f"{head} {entry.chapter.title}", f"      {entry.chapter.question}")
         if entry.part:
             _say(call, f"    {mark} part {entry.part}: {entry.title} ({entry.minutes} minutes)")
+    course = load_course(course_folder())
+    chapter_names = {path.stem for path in course.chapters.values()}
+    for name, folder in course.exercises.items():
+        if name not in chapter_names:
+            _say(call, f"  {exercise_title(folder)}", f"      exercise {name}")
     legend = "✓ done   > next   (`labkit lab` opens the course, `labkit course copy DIR` copies it)"
     _say(call, "", legend)
 

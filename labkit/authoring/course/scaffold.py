@@ -79,6 +79,10 @@ def create_course(folder: Path, start: datetime.date) -> None:
     for week, first in enumerate(range(0, len(entries), _CHAPTERS_PER_WEEK)):
         text += f"\n[[weeks]]\ndate = {start + datetime.timedelta(weeks=week)}\n"
         text += f"chapters = [{', '.join(entries[first : first + _CHAPTERS_PER_WEEK])}]\n"
+    for section in builtin.sections:
+        if not section.chapters:
+            names = ", ".join(f'"{BUILTIN}{path.name}"' for path in section.exercises)
+            text += f"\n# Optional, for any week:\n# exercises = [{names}]\n"
     files = {
         folder / "welcome.md": "Welcome to the course.\n",
         folder / LOCK_NAME: read_text(builtin.root / "notebooks" / LOCK_NAME),

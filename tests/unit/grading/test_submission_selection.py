@@ -21,7 +21,7 @@ NAME = "01-what-is-a-container"
 each_exercise = pytest.mark.parametrize(
     "folder",
     [pytest.param(path, marks=[] if path.name == NAME else [pytest.mark.slow]) for path in FOLDERS],
-    ids=lambda folder: folder.name[:2],
+    ids=lambda folder: folder.name,
 )
 
 

@@ -19,8 +19,8 @@ LOCK = tomllib.loads((COURSE / "notebooks/images.lock").read_text())
 PUBLIC_IMAGE = "(?:" + "|".join(sorted({name.partition(":")[0] for name in LOCK})) + ")"
 LESSONS = {f"chapter-{path.name[:2]}": path for path in COURSE.glob("notebooks/*.ipynb")}
 EXERCISES = sorted(path.parent for path in COURSE.glob("exercises/*/checks.py"))
-LESSONS |= {f"exercise-{path.name[:2]}": path / f"{path.name}.ipynb" for path in EXERCISES}
-LESSONS |= {f"solution-{path.name[:2]}": path / "solution.ipynb" for path in EXERCISES}
+LESSONS |= {f"exercise-{path.name}": path / f"{path.name}.ipynb" for path in EXERCISES}
+LESSONS |= {f"solution-{path.name}": path / "solution.ipynb" for path in EXERCISES}
 SAMPLE_FILES = sorted([*SAMPLES.rglob("*Dockerfile"), *SAMPLES.rglob("*.yaml")])
 SWITCH = r"-[ditqP]+|--(?:rm|init|detach|quiet|privileged|read-only|no-[\w-]+)"
 OPTION = rf"(?>(?:{SWITCH}|--[\w-]+=\S+|-\S+ +\S+) +)"
@@ -71,7 +71,7 @@ def files_in_strings(source):
     return lines
 
 
-@pytest.mark.parametrize("lesson", sorted(name for name in LESSONS if name[-2:] > "05"))
+@pytest.mark.parametrize("lesson", sorted(name for name in LESSONS if name.split("-")[1] > "05"))
 def test_a_lesson_shows_good_habits(lesson):
     faults = []
     for cell in json.loads(LESSONS[lesson].read_text(encoding="utf-8"))["cells"]:
