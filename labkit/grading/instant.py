@@ -150,6 +150,12 @@ def _shell() -> Any:
     return getattr(sys.modules.get("IPython"), "get_ipython", lambda: None)()
 
 
+def _notebook_directory() -> Path:
+    """Return the directory of the calling lesson's files, which `%cd` does not change."""
+    extension = getattr(_shell(), "_labkit_notebook", None)
+    return extension[0].exercise_setup.directory() if extension else Path()
+
+
 def _notebook_seed() -> int:
     """Return the calling notebook's `seed` variable, or 0."""
     seed = _notebook_names().get("seed", 0)
@@ -195,6 +201,7 @@ def local_world(exercise: str, *, seed: int | None = None) -> World:
         answers=answers,
         seed=_notebook_seed() if seed is None else seed,
         controller=_notebook_function,
+        directory=_notebook_directory(),
     )
 
 

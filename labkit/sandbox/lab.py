@@ -87,6 +87,8 @@ class Lab:
     _mountpoint: Path
     _log: Path
     _pinned: list[int] = field(default_factory=list)
+    directory: Path = Path(STUDENT_HOME)
+    """The notebook's directory inside the sandbox."""
 
     def wait_ready(self, timeout_s: float = _DAEMON_START_S) -> None:
         """Wait for the daemon's sockets and pin them with descriptors.
@@ -137,6 +139,7 @@ class Lab:
             controller=lambda name: remote_controller(
                 name, self.session.decide, self.limits.cell_s
             ),
+            directory=self.directory,
         )
 
     def pull(self, reference: str, *, deadline_s: float) -> str:
@@ -312,7 +315,9 @@ class LabFactory:
                 plan, log=sink.fileno(), cancelled=cancelled
             )
         control.settimeout(_DAEMON_START_S)
-        return Lab(session, limits, exercise.lab, child, control, group, mountpoint, log)
+        lab = Lab(session, limits, exercise.lab, child, control, group, mountpoint, log)
+        lab.directory = Path(plan.cwd)
+        return lab
 
     def close(self) -> None:
         self._store_lock.close()

@@ -22,6 +22,7 @@ from labkit.base.errors import (
     NotFound,
     SystemFailure,
     Unavailable,
+    Unsupported,
 )
 
 __all__ = ["BoundedHttpClient", "connect_unix"]
@@ -100,35 +101,42 @@ class BoundedHttpClient:
         """Send a POST request and return the decoded JSON response."""
         return _decode(self.read("POST", path, body=body), path)
 
+    def upgrade(self, path: str, body: Mapping[str, Any] | None = None) -> socket.socket:
+        """Send a POST request that upgrades its connection, and return that connection."""
+        payload = "" if body is None else json.dumps(body)
+        lines = (
+            f"POST {quote(path)} HTTP/1.1",
+            "Host: labkit",
+            "Content-Type: application/json",
+            f"Content-Length: {len(payload)}",
+            "Connection: Upgrade",
+            "Upgrade: tcp",
+        )
+        connection = self._connect()
+        connection.settimeout(self._timeout_s)
+        head = b""
+        try:
+            connection.sendall("\r\n".join((*lines, "", payload)).encode())
+            # Read byte by byte: what follows the headers belongs to the new protocol.
+            while not head.endswith(b"\r\n\r\n") and len(head) < _HEAD_BYTES_MAX:
+                byte = connection.recv(1)
+                if not byte:
+                    break
+                head += byte
+            if head.startswith(b"HTTP/1.1 101 "):
+                return connection
+        except OSError as error:
+            connection.close()
+            raise Unavailable(f"cannot open a connection to {path} in the lab: {error}") from error
+        connection.close()
+        if head.startswith(b"HTTP/1.1 501 "):
+            raise Unsupported(f"this lab cannot serve {path}", hint="labkit doctor")
+        raise NotFound(f"the lab has no API at {path}", hint="%lab nodes")
+
     def behind(self, path: str) -> BoundedHttpClient:
         """Return a client for the API that is tunneled through an upgraded POST to `path`."""
-
-        def connect() -> socket.socket:
-            connection = self._connect()
-            connection.settimeout(self._timeout_s)
-            headers = ("Host: labkit", "Content-Length: 0", "Connection: Upgrade", "Upgrade: tcp")
-            head = b""
-            try:
-                lines = "\r\n".join((f"POST {quote(path)} HTTP/1.1", *headers))
-                connection.sendall(f"{lines}\r\n\r\n".encode())
-                # Read byte by byte: what follows the headers belongs to the tunneled API.
-                while not head.endswith(b"\r\n\r\n") and len(head) < _HEAD_BYTES_MAX:
-                    byte = connection.recv(1)
-                    if not byte:
-                        break
-                    head += byte
-                if head.startswith(b"HTTP/1.1 101 "):
-                    return connection
-            except OSError as error:
-                connection.close()
-                raise Unavailable(
-                    f"cannot open a connection to {path} in the lab: {error}"
-                ) from error
-            connection.close()
-            raise NotFound(f"the lab has no API at {path}", hint="%lab nodes")
-
         return BoundedHttpClient(
-            connect,
+            lambda: self.upgrade(path),
             timeout_s=self._timeout_s,
             deadline_s=self._deadline_s,
             max_bytes=self._max_bytes,

@@ -7,6 +7,7 @@ predictions and answers are read with `answer`.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
 from typing import Any
 
 from labkit.judging.state.bounded_http import BoundedHttpClient
@@ -15,6 +16,7 @@ from labkit.judging.state.disturber import Disturber
 from labkit.judging.state.engine_view import Container, ExecResult
 from labkit.judging.state.errors import UNANSWERED, Missing, NotGradableHere
 from labkit.judging.state.lab_view import LabView
+from labkit.judging.state.program import Program
 from labkit.judging.state.waiting import note_change
 
 __all__ = ["Container", "ExecResult", "World"]
@@ -26,7 +28,8 @@ class World(LabView):
     """A read-only view of a lab. `seed` is the notebook's parameter of that name.
 
     `docker` and `lab` are the two APIs; a lab on a real Docker Engine has no `lab`, and checks
-    that need it end as not gradable here.
+    that need it end as not gradable here. `directory` has the student's files, as the lab sees
+    them; by default it is the working directory.
     """
 
     def __init__(
@@ -37,10 +40,12 @@ class World(LabView):
         answers: Mapping[str, Any] | None = None,
         seed: int = 0,
         controller: Callable[[str], Reconcile] | None = None,
+        directory: Path = Path(),
     ) -> None:
         super().__init__(docker, lab)
         self._answers = dict(answers or {})
         self._controller = controller
+        self._directory = directory
         self.seed = seed
 
     @property
@@ -64,6 +69,7 @@ class World(LabView):
             answers=self._answers,
             seed=self.seed,
             controller=self._controller,
+            directory=self._directory,
         )
 
     def pod_exec(self, name: str, argv: Sequence[str], namespace: str = "default") -> ExecResult:
@@ -117,6 +123,16 @@ class World(LabView):
         if self._controller is None:
             raise missing(name)
         return self._controller(name)
+
+    def start(self, file: str, *args: str, privileged: bool = False) -> Program:
+        """Run `python FILE`, or `python ARGS` beside a copy of that file of the student's.
+
+        It runs in throwaway namespaces, without a network or the student's other files, and is
+        their root if `privileged`. Use the result in a `with` block. The check fails if the file
+        is missing.
+        """
+        path = (self._directory / file).absolute()
+        return Program(self._lab(), path, args or [path.name], privileged=privileged)
 
     def not_gradable(self, reason: str) -> NotGradableHere:
         """Return the error that marks a check as not gradable here: `raise

@@ -99,6 +99,10 @@ class ExerciseSetup:
             elif step:
                 self._answer_ids.add(cell.id or step)
 
+    def directory(self) -> Path:
+        """Return the directory with the exercise's files, or else the working directory."""
+        return self._entry.notebook_directory() if self.history else Path()
+
     def _request(self, part: str) -> dict[str, Any]:
         return dict((getattr(self._shell, "parent_header", None) or {}).get(part) or {})
 

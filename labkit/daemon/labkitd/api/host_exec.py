@@ -27,10 +27,11 @@ __all__ = ["ROUTES"]
 
 _CHUNK = 1 << 16
 _ARGV_MAX = 4096
+_DRAIN_TIMEOUT_S = 5.0
 _STDOUT, _STDERR, _OUTCOME = 1, 2, 3
 _RESIZE = 4
 _MULTIPLEXED = "application/vnd.docker.multiplexed-stream"
-_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+HOST_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,13 +79,20 @@ async def run(call: Call[Lab]) -> web.StreamResponse:
         if command.tty:
             terminal = stack.enter_context(contextlib.closing(PseudoTerminal()))
         child = await _spawn(call.state, command, terminal)
-        try:
-            tunnel = hijack(call.request, _MULTIPLEXED)
-        except BaseException:
-            _kill(child)
-            await child.wait()
-            raise
-        await _serve(tunnel, child, terminal)
+        return await attach(call.request, child, terminal)
+
+
+async def attach(
+    request: web.Request, child: asyncio.subprocess.Process, terminal: PseudoTerminal | None = None
+) -> web.StreamResponse:
+    """Relay a child's streams on the request's connection, and kill it if the client leaves."""
+    try:
+        tunnel = hijack(request, _MULTIPLEXED)
+    except BaseException:
+        _kill(child)
+        await child.wait()
+        raise
+    await _serve(tunnel, child, terminal)
     return tunnel.response
 
 
@@ -108,7 +116,7 @@ async def _spawn(
             stdin=asyncio.subprocess.PIPE if command.stdin else asyncio.subprocess.DEVNULL,
             stdout=asyncio.subprocess.PIPE,
             stderr=asyncio.subprocess.PIPE,
-            env={"PATH": _PATH, "HOME": "/root", "TERM": "dumb", **command.env},
+            env={"PATH": HOST_PATH, "HOME": "/root", "TERM": "dumb", **command.env},
             pass_fds=fds,
             # The command gets its own process group, which `_kill` ends as a whole.
             start_new_session=True,
@@ -191,7 +199,8 @@ async def _serve(
         stdin_task = asyncio.ensure_future(_relay_keys(tunnel, terminal))
     elif child.stdin is not None:
         stdin_task = asyncio.ensure_future(_relay_stdin(tunnel, child.stdin))
-    output: asyncio.Future[Any] = asyncio.gather(*relays)
+    relay_tasks = [asyncio.ensure_future(relay) for relay in relays]
+    output: asyncio.Future[Any] = asyncio.gather(*relay_tasks)
     disconnected: asyncio.Future[Any] = asyncio.ensure_future(tunnel.gone.wait())
     try:
         await asyncio.wait({output, disconnected}, return_when=asyncio.FIRST_COMPLETED)
@@ -205,10 +214,16 @@ async def _serve(
     finally:
         if child.returncode is None:
             _kill(child)
-        for task in (output, disconnected, stdin_task):
+        for task in (*relay_tasks, disconnected, stdin_task):
             if task is not None:
                 task.cancel()
-        await asyncio.gather(output, disconnected, return_exceptions=True)
+        await asyncio.gather(output, *relay_tasks, disconnected, return_exceptions=True)
+        # asyncio reports the exit only after the pipes have ended, and a full one is not read.
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(_DRAIN_TIMEOUT_S):
+                for pipe in (child.stdout, child.stderr):
+                    while await pipe.read(_CHUNK):
+                        pass
         await child.wait()
         await tunnel.close()
 
