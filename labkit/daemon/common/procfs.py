@@ -32,7 +32,7 @@ _ARGUMENT_CHARS_MAX = 200
 
 @dataclass(frozen=True, slots=True)
 class ProcessOwner:
-    """The owner of a process. `kind` is host, anchor, labkit, shim, container, exec or box."""
+    """A process's owner. `kind` is host, anchor, labkit, shim, container, exec, box or testbed."""
 
     kind: str
     id: str = ""

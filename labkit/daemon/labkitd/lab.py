@@ -66,6 +66,8 @@ class Lab:
         self.engine = opened.engine
         self.images = opened.images
         self.boxes = boxes
+        self.testbeds: dict[int, str] = {}
+        """The file that each privileged throwaway host runs, by the PID of its launcher."""
         self.started_at = time.time()
         self.boot = _boot_of(machine)
         """What identifies this run of the lab host. A restart of the daemon alone keeps it."""

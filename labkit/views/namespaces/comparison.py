@@ -44,6 +44,18 @@ class Aspect(NamedTuple):
     host: Listing
 
 
+def with_host_of(state: Mapping[str, Any], group: Process) -> Mapping[str, Any]:
+    """Return the state for comparing a group's processes: their testbed, if any, is the host."""
+    for testbed in state["groups"]:
+        if testbed["id"] == group.get("testbed"):
+            groups = [other for other in state["groups"] if other["testbed"] == testbed["id"]]
+            main = next(each for each in testbed["processes"] if each["pid"] == testbed["main"])
+            host = {**testbed, "pid_level": len(main["chain"]) - 1}
+            # Its PID 1 is labkit's, and is not listed.
+            return {**state, "host": host, "groups": groups, "others": 1}
+    return state
+
+
 def aspects_of(state: Mapping[str, Any], process: Process) -> list[Aspect]:
     """Return the process tree, host name, interfaces and mounts, for `process` and the host."""
     everyone = {
@@ -56,7 +68,8 @@ def aspects_of(state: Mapping[str, Any], process: Process) -> list[Aspect]:
         host_inode = state["host"]["namespaces"].get(kind)
         inode = process["namespaces"].get(kind, host_inode)
         if kind == "pid":
-            inside, host = _process_trees(everyone, process, len(everyone) + state["others"])
+            count, level = len(everyone) + state["others"], state["host"].get("pid_level", 0)
+            inside, host = _process_trees(everyone, process, count, level)
         else:
             inside, host = _listing(state, kind, inode), _listing(state, kind, host_inode)
         aspects.append(Aspect(kind, None if inode == host_inode else inside, host))
@@ -70,7 +83,7 @@ def _listing(state: Mapping[str, Any], kind: str, inode: int | None) -> Listing:
 
 
 def _process_trees(
-    everyone: Mapping[int, Process], chosen: Process, host_count: int
+    everyone: Mapping[int, Process], chosen: Process, host_count: int, host_level: int
 ) -> tuple[Listing, Listing]:
     """Return the processes of the PID namespace of `chosen`, and its ancestors on the host."""
     limit = _LINES_MAX["pid"]
@@ -94,7 +107,7 @@ def _process_trees(
             )
         return entries
 
-    return Listing(tree(near, -1), len(members)), Listing(tree(lineage, 0), host_count)
+    return Listing(tree(near, -1), len(members)), Listing(tree(lineage, host_level), host_count)
 
 
 def comparison_lines(state: Mapping[str, Any], process: Process) -> list[str]:
@@ -163,7 +176,8 @@ def draw_comparison(
     """Draw a row for each aspect: two boxes if the sides differ, one if they share a namespace."""
     shapes = Shapes()
     right = _LEFT + _COLUMN + _GAP
-    title = f"What {process['name']} in {group['name']} sees"
+    place = "your container" if group.get("testbed") else group["name"]
+    title = f"What {process['name']} in {place} sees"
     shapes.text(_LEFT + 2, 18, fit(title, _COLUMN, 14), size=14, classes="b")
     shapes.text(right + 2, 18, f"What the {_host_word(state)} sees", size=14, classes="b")
     y = 27.0
@@ -189,6 +203,8 @@ def draw_comparison(
 
 
 def _host_word(state: Mapping[str, Any]) -> str:
+    if state["host"].get("kind") == "testbed":
+        return "testbed"
     return "node" if state["host"]["is_node"] else "host"
 
 

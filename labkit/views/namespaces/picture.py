@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from labkit.views.common.frames import WIDTH, Placed, ShapePool
 from labkit.views.common.svg import Drawing, fit
-from labkit.views.namespaces.comparison import comparison_lines, draw_comparison
+from labkit.views.namespaces.comparison import comparison_lines, draw_comparison, with_host_of
 from labkit.views.namespaces.confinement import (
     HEIGHT,
     confinement_lines,
@@ -50,7 +50,7 @@ def describe(state: Mapping[str, Any]) -> str:
         lines += ["", f"{group['kind']} {group['name']}{image}: {_sharing_sentence(group)}"]
         lines += _text_table(group["processes"], inside=True)
         main = next(process for process in group["processes"] if process["pid"] == group["main"])
-        lines += comparison_lines(state, main)
+        lines += comparison_lines(with_host_of(state, group), main)
         lines += confinement_lines(group["confinement"])
     if state["others"]:
         lines += ["", f"{state['others']} other processes of this machine are not listed."]
@@ -117,21 +117,24 @@ def scene(state: Mapping[str, Any], wanted: str = "") -> dict[str, Any]:
     that is named `wanted`, or else all of many containers, what was started last, or the simplest.
     """
     pool = ShapePool()
-    is_crowded = sum(group["kind"] != "box" for group in state["groups"]) > ROOMY_MAX
+    is_crowded = (
+        sum(group["kind"] not in ("box", "testbed") for group in state["groups"]) > ROOMY_MAX
+    )
     placements, height = (draw_tiles if is_crowded else draw_map)(state, pool)
     cases = [_case(state, groups, pool) for groups in cases_of(state)]
     keys = {placed.key for case in cases for placed in case["map"]}
     keys |= {placed.key for placed in placements}
     comparisons = {}
     for group in state["groups"]:
+        compared = with_host_of(state, group)
         for process in group["processes"]:
             if (key := f"pid:{process['pid']}") in keys:
-                shapes, panel_height = draw_comparison(state, group, process)
+                shapes, panel_height = draw_comparison(compared, group, process)
                 label = f"What {process['name']} in {group['name']} sees, beside the host’s view."
                 comparisons[key] = {
                     "part": pool.add(shapes),
                     "height": panel_height,
-                    "label": " ".join([label, *comparison_lines(state, process)]),
+                    "label": " ".join([label, *comparison_lines(compared, process)]),
                 }
     named = [case for case in cases if wanted in case["names"]]
     named += [case for case in cases if any(is_named(name, wanted) for name in case["names"])]
@@ -142,7 +145,9 @@ def scene(state: Mapping[str, Any], wanted: str = "") -> dict[str, Any]:
     started = [
         group for group in state["groups"] if group["started_at_s"] and not group["is_system"]
     ]
-    if not cases or wanted == ALL or (len(started) > ROOMY_MAX and not named):
+    # A learner's own containers are there to be compared with Docker's.
+    self_built = [group for group in state["groups"] if group.get("testbed")]
+    if not cases or wanted == ALL or ((self_built or len(started) > ROOMY_MAX) and not named):
         opening = ALL
     elif named or not recent:
         opening = (named or cases)[0]["key"]
@@ -157,7 +162,7 @@ def scene(state: Mapping[str, Any], wanted: str = "") -> dict[str, Any]:
         "map": placements,
         "height": height,
         "comparisons": comparisons,
-        "first": _first(recent[0] if recent else state["groups"], placements),
+        "first": _first(self_built or (recent[0] if recent else state["groups"]), placements),
         "cases": cases,
         "opening": opening,
     }

@@ -91,6 +91,8 @@ def nest(state: Mapping[str, Any]) -> Region:
 
 def title_of(owners: Sequence[Mapping[str, Any]]) -> str:
     """Return the title of the region that holds these groups."""
+    if any(owner["kind"] == "testbed" for owner in owners):
+        return "Testbed"
     pods = {owner["pod"] for owner in owners}
     if len(owners) > 1 and len(pods) == 1 and all(pods):
         return f"Pod {owners[0]['pod']}"

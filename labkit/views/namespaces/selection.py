@@ -40,7 +40,7 @@ def locate(client: LabClient, wanted: str) -> JsonDict:
     """
     data = fetch_host(client)
     owners = [process["owner"] for process in data["processes"]]
-    boxes = [owner["name"] for owner in owners if owner["kind"] == "box"]
+    boxes = [owner["name"] for owner in owners if owner["kind"] in ("box", "testbed")]
     lab_host, workloads = data["host"]["name"], data.get("workloads", {})
     # A box records no start, and must not be hidden by an older workload on another node.
     running = [(lab_host, {"name": name, "started_at_ns": math.inf}) for name in boxes]

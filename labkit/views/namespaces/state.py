@@ -90,7 +90,10 @@ def _owner_key(owner: Mapping[str, Any]) -> tuple[str, str]:
     kind = owner["kind"]
     if kind in _HOST_OWNERS:
         return ("host", "")
-    return ("box" if kind == "box" else "container", str(owner.get("container") or owner["id"]))
+    return (
+        kind if kind in ("box", "testbed") else "container",
+        str(owner.get("container") or owner["id"]),
+    )
 
 
 def _order(key: tuple[str, str], processes: list[Mapping[str, Any]]) -> tuple[int, str, str]:
@@ -116,6 +119,8 @@ def _group(
         "kind": kind,
         "name": name,
         "pod": pod,
+        # The group that a container of the learner's own runtime has for its host.
+        "testbed": f"testbed:{key[1].partition('/')[0]}" if "/" in key[1] else "",
         "is_system": workload.get("namespace") == "kube-system",
         "started_at_s": workload.get("started_at_ns", 0) / 1e9,
         "image": str(owner.get("image") or ""),
@@ -147,7 +152,7 @@ def _process(process: Mapping[str, Any], reference: Mapping[str, int]) -> dict[s
         "user": str(process.get("user", "")),
         "command": _command(process, arguments),
         "name": str(process["command"]),
-        "role": "" if kind in ("container", "box", "host") else kind,
+        "role": "" if kind in ("container", "box", "testbed", "host") else kind,
         "namespaces": dict(process["namespaces"]),
         "differs": [k for k, i in process["namespaces"].items() if i != reference.get(k, i)],
     }
@@ -157,6 +162,8 @@ def _command(process: Mapping[str, Any], arguments: list[str]) -> str:
     owner = process["owner"]
     if owner["kind"] == "labkit":  # clearer than the interpreter's command line
         return str(owner.get("name") or "labkitd")
+    if owner["kind"] == "testbed" and arguments[1:2] == ["-u"]:  # python -u /program/FILE
+        return " ".join(arguments[2:]).removeprefix("/program/")
     return " ".join(arguments) or str(process["command"])
 
 

@@ -48,6 +48,9 @@ async def _run(call: Call[Lab], plan: JsonDict) -> web.StreamResponse:
         plan["has_namespaces"] = lab.host is not None
         plan["cgroups"] = _create_cgroup(lab, stack) if lab.host else {}
         child = await _spawn(lab, plan, stack)
+        if plan["privileged"]:
+            lab.testbeds[child.pid] = os.path.basename(plan["file"])
+            stack.callback(lab.testbeds.pop, child.pid)
         return await attach(call.request, child)
 
 

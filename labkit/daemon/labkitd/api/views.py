@@ -15,6 +15,7 @@ from labkit.daemon.common.procfs import ProcessOwner, describe_all, namespaces_o
 from labkit.daemon.http.call import Call, json_response
 from labkit.daemon.http.routing import Route, get
 from labkit.daemon.labkitd.api.confinement import confinements
+from labkit.daemon.labkitd.testbed_processes import owners_on_testbeds
 
 if TYPE_CHECKING:
     from labkit.daemon.labkitd.lab import Lab
@@ -69,6 +70,8 @@ async def namespaces(call: Call[Lab]) -> web.Response:
     owners, host = owners_of(lab, node), host_namespaces(lab, node)
     workloads = {name: engine.views.workloads() for name, engine in engines.items()}
     confinement = await confinements(lab, node)
+    if node == lab.node and lab.testbeds:
+        owners |= await asyncio.to_thread(owners_on_testbeds, dict(lab.testbeds))
     processes, others = await asyncio.to_thread(describe_all, owners)
     return json_response(
         {
