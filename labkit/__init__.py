@@ -12,6 +12,7 @@ from labkit.base.version import __version__
 
 if TYPE_CHECKING:
     from labkit.coursefiles.answers import record as answer
+    from labkit.notebook.testbed import testbed as testbed
     from labkit.tutor.box import Box as Box
     from labkit.tutor.iproute import IPRoute as IPRoute
     from labkit.tutor.parts import learn as learn
@@ -37,6 +38,7 @@ __all__ = [
     "predict",
     "sample",
     "scratch_directory",
+    "testbed",
     "transfer",
     "unload_ipython_extension",
     "workdir",
@@ -70,6 +72,7 @@ _LAZY_EXPORTS = {
     "predict": ("labkit.tutor.predictions", "predict"),
     "sample": ("labkit.tutor.samples", "sample"),
     "scratch_directory": ("labkit.tutor.scratch", "scratch_directory"),
+    "testbed": ("labkit.notebook.testbed", "testbed"),
     "transfer": ("labkit.views.transfer", "transfer"),
     "workdir": ("labkit.tutor.workdir", "workdir"),
 }

@@ -154,7 +154,7 @@ DAEMON_ORDER = (
     ("docker_host",),
     ("kube", "swarm"),
     ("nodes",),
-    ("labkitd", "repair"),
+    ("labkitd", "repair", "testbed"),
     ("__main__",),
 )
 

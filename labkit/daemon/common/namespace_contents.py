@@ -71,7 +71,9 @@ def _interfaces(pid: int) -> JsonDict:
     with NetlinkSocket() as netlink:
         links = sorted(list_links(netlink), key=lambda link: link.index)
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
-        entries = {link.index: [link.name, _address(sock, link.name.encode())] for link in links}
+        entries = {
+            link.index: [link.name, interface_address(sock, link.name.encode())] for link in links
+        }
     veths = [
         {
             "index": link.index,
@@ -85,7 +87,8 @@ def _interfaces(pid: int) -> JsonDict:
     return {"count": len(links), "entries": list(entries.values())[:_LISTED_MAX], "veths": veths}
 
 
-def _address(sock: socket.socket, name: bytes) -> str:
+def interface_address(sock: socket.socket, name: bytes) -> str:
+    """Return the IPv4 address of an interface in the socket's namespace, or ""."""
     try:
         reply = fcntl.ioctl(sock, _SIOCGIFADDR, struct.pack("40s", name))
     except OSError:  # no IPv4 address

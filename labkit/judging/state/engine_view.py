@@ -235,12 +235,16 @@ class EngineView:
         query = {"filters": _as_json(filters)}
         return list(self._docker.get("/volumes", query=query).get("Volumes") or [])
 
+    def saved_image(self, image: str) -> bytes:
+        """Return the archive that `docker save` writes. The check fails if the image is missing."""
+        self.image(image)
+        return self._docker.read("GET", f"/images/{image}/get")
+
     def in_layers(self, image: str, path: str) -> list[tuple[int, bytes]]:
         """Return (layer number, content) for each image layer that has `path`, even if hidden."""
         from labkit.judging.state.image_archive import files_in_layers
 
-        self.image(image)
-        return files_in_layers(self._docker.read("GET", f"/images/{image}/get"), path)
+        return files_in_layers(self.saved_image(image), path)
 
     def layers_holding(self, image: str, needle: bytes) -> list[int]:
         """Return the numbers of the image layers in which any file, even hidden, contains
@@ -248,8 +252,7 @@ class EngineView:
         """
         from labkit.judging.state.image_archive import layers_holding
 
-        self.image(image)
-        return layers_holding(self._docker.read("GET", f"/images/{image}/get"), needle)
+        return layers_holding(self.saved_image(image), needle)
 
     # -- Swarm objects, read from this engine's manager --
     def nodes(self, **filters: str | Sequence[str]) -> list[Node]:
