@@ -1,0 +1,173 @@
+"""The exercise "your own docker run": solutions pass, and each mistake gets its own hint."""
+
+from __future__ import annotations
+
+import re
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from labkit.base.polling import wait_until
+from labkit.checks import CheckResult, evaluate, load_checks
+from labkit.client import LabClient
+from labkit.coursefiles.notebook_file import read_notebook
+from labkit.judging.checklist import result_text
+from labkit.judging.testbed import open_testbed
+from labkit.views.namespaces.picture import picture
+
+from .conftest import ROOT, Lab, private_lab
+from .test_learner_programs import program_cgroups, world_of
+
+EXERCISE = ROOT / "exercises/build-runtime"
+STAGES = {definition.stage: definition for definition in load_checks(EXERCISE)}
+MODEL = read_notebook(EXERCISE / "solution.ipynb").by_grade_id("program").source.partition("\n")[2]
+SOLUTIONS = {path.stem: path.read_text() for path in Path(__file__).parent.glob("runtimes/*.py")}
+SOLUTIONS["model"] = MODEL
+
+PULL = "manifest = pull(args.image)"
+PIVOT = 'isolation.pivot_root(root, f"{root}/old")'
+PROC = 'isolation.mount("proc", f"{root}/proc", "proc")'
+UMOUNT = 'isolation.umount("/old", detach=True)\n    os.rmdir("/old")'
+PID, UTS = 'isolation.unshare("pid")', 'isolation.unshare("uts", "ipc")'
+JOIN = '(directory / "cgroup.procs").write_text("0")'
+FORWARD = "os.kill(child, received)"
+# The stage, a part of its hint, and the replacements in the model answer.
+MISTAKES = {
+    "no verification": (1, "Hash every blob", {'sys.exit(f"mydocker:': 'print(f"'}),
+    "no configuration": (1, "the configuration", {'[manifest["config"], *': "[*"}),
+    "no prefix": (1, "is intact", {'"sha256:" + ': ""}),
+    "tag in the URL": (1, "has no tag", {"{name}/blobs": "{image}/blobs"}),
+    "stored first": (
+        1,
+        "Verify first",
+        {".read()": ".read(); (BLOBS / digest).write_bytes(content)"},
+    ),
+    "no return": (1, "return the manifest", {"return manifest": "pass"}),
+    "syntax": (1, "cannot read the file", {"def pull(image):": "def pull(image)"}),
+    "endless loop": (1, "endless loop", {PULL: "while True: print('again')"}),
+    "calls docker": (3, "no Docker", {PULL: "os.execvp('sh', ['sh', '-c', 'docker run busybox'])"}),
+    "layer order": (2, "begins with the top", {"reversed(layers)": "layers"}),
+    "no whiteouts": (2, "character device", {"os.mknod(": "print("}),
+    "lstrip": (2, "lstrip", {"removeprefix": "lstrip"}),
+    "opaque in one layer": (2, "all of the layers", {"lower in layers:": "lower in layers[-1:]:"}),
+    "markers stay": (2, "Remove each marker", {"marker.unlink()": "pass"}),
+    "commas": (2, "between layers", {'":".join': '",".join'}),
+    "no mount namespace": (3, 'unshare("mnt")', {'isolation.unshare("mnt")': "pass"}),
+    "shared mounts": (3, "refuses shared", {'isolation.mount("none"': "# "}),
+    "chroot": (3, "`chroot` leaves", {PIVOT: "os.chroot(root)", UMOUNT: "pass"}),
+    "old root stays": (3, "Unmount the old root", {UMOUNT: "pass"}),
+    "no chdir": (3, "os.chdir", {'os.chdir("/")': "pass"}),
+    "old path": (3, "begin at the new root", {'umount("/old"': 'umount(f"{root}/old"'}),
+    "late PID namespace": (4, "before the fork", {PID: "pass", UTS: f"{UTS}; {PID}"}),
+    "no UTS namespace": (4, 'unshare("uts")', {'"uts", ': ""}),
+    "early host name": (4, "rename the whole", {UTS: f"isolation.sethostname(args.name); {UTS}"}),
+    "no proc": (4, "type `proc`", {PROC: "pass"}),
+    "late proc": (4, "before you unmount", {PROC: "pass", UMOUNT: f"{UMOUNT}; root = ''; {PROC}"}),
+    "not joined": (5, "let the child join", {JOIN: "pass"}),
+    "MiB as bytes": (5, "takes bytes", {" * 1024 * 1024": ""}),
+    "parent joins": (5, "only the child", {"directories.add(directory)": JOIN}),
+    "cgroup stays": (5, "after `waitpid`", {"directory.rmdir()": "pass"}),
+    "rmtree": (5, "without deleting", {"directory.rmdir()": "shutil.rmtree(directory)"}),
+    "no network namespace": (6, 'unshare("net")', {'isolation.unshare("net")': "pass"}),
+    "one veth name": (6, "name of its own", {" + os.urandom(4).hex()": ""}),
+    "long veth name": (6, "15 characters", {"os.urandom(4).hex()": "args.name"}),
+    "port down": (6, "both ends", {'bridges[0], state="up"': "bridges[0]"}),
+    "no bridge": (6, "`master`", {"master=bridges[0], ": ""}),
+    "eth0 down": (6, "reachable gateway", {'index=eth0, state="up"': "index=eth0"}),
+    "wrong side": (6, "IPRoute's namespace", {"port = outside": "port = IPRoute()"}),
+    "raw status": (7, "Decode the status", {"os.waitstatus_to_exitcode(status)": "status"}),
+    "failed exec": (7, "exit with 127", {"except OSError": "except KeyError"}),
+    "negative status": (7, "128 + N", {"128 - code": "code"}),
+    "signal dropped": (7, "Handle SIGTERM", {FORWARD: "None"}),
+    "only SIGTERM": (7, "Handle SIGINT", {", signal.SIGINT)": ",)"}),
+}
+
+
+@pytest.fixture(scope="module")
+def lab() -> Iterator[Lab]:
+    with private_lab() as lab:
+        assert lab.request("POST", "/images/create?fromImage=busybox&tag=1.38")[0] == 200
+        before = lab_host(lab)
+        yield lab
+        assert wait_until(lambda: not program_cgroups(lab), 30)
+        assert lab_host(lab) == before
+
+
+def lab_host(lab: Lab) -> list[object]:
+    """Return the host name and top mounts of the lab host, on which each testbed starts."""
+    view = world_of(lab, Path()).namespaces()
+    inodes = view["host"]["namespaces"]
+    return [view["contents"][f"{kind}:{inodes[kind]}"]["entries"] for kind in ("uts", "mnt")]
+
+
+def judge(lab: Lab, directory: Path, source: str, stage: int) -> CheckResult:
+    (directory / "mydocker.py").write_text(source)
+    result = evaluate(STAGES[stage], world_of(lab, directory))
+    if result.state == "ungradable":
+        pytest.skip(result.problem)
+    return result
+
+
+def test_the_view_compares_the_learners_container_with_its_testbed(
+    lab: Lab, tmp_path: Path
+) -> None:
+    (tmp_path / "mydocker.py").write_text(MODEL)
+    with open_testbed(world_of(lab, tmp_path)) as testbed:
+        testbed.push("base:1", testbed.base)
+        pid = testbed.start(["sh", "-c", "mydocker run --name mine --ip 10.77.0.9 base:1 sleep 99"])
+        job = testbed.wait(pid, command="sleep 99")
+        assert job.state == "started", job.output
+        with closing(LabClient(f"unix://{lab.paths.lab_socket}")) as client:
+            drawing, text = picture(client, [])
+    assert "Container by mydocker.py" in drawing
+    assert "What the testbed sees" in drawing
+    assert "host name: mine (host: testbed)" in text
+    assert re.search(r"veth pair: eth0 10.77.0.9 to veth\w+, bridge bridge0 10.77.0.1", text)
+
+
+def test_the_program_cannot_open_the_supervisors_output(lab: Lab, tmp_path: Path) -> None:
+    result = judge(lab, tmp_path, "open('/proc/1/fd/1', 'w')", 1)
+    assert "PermissionError" in result.losses[0].found
+
+
+def test_the_given_file_runs_only_on_a_testbed() -> None:
+    command = [sys.executable, EXERCISE / "mydocker.py", "--help"]
+    result = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert "Run this from the notebook" in result.stderr
+
+
+def test_the_source_files_that_the_notebook_names_exist() -> None:
+    text = (EXERCISE / "build-runtime.ipynb").read_text()
+    paths = re.findall(r"`((?:labkit|native)/[\w/.]+)`", text)
+    assert paths
+    assert [path for path in paths if not (ROOT / path).is_file()] == []
+
+
+@pytest.mark.parametrize("stage", STAGES)
+@pytest.mark.parametrize(
+    "name",
+    [
+        pytest.param(name, marks=[] if name == "model" else pytest.mark.slow)
+        for name in sorted(SOLUTIONS)
+    ],
+)
+def test_a_solution_passes(lab: Lab, tmp_path: Path, name: str, stage: int) -> None:
+    result = judge(lab, tmp_path, SOLUTIONS[name], stage)
+    assert result.state == "passed", result_text(result)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", MISTAKES)
+def test_a_mistake_fails_with_its_hint(lab: Lab, tmp_path: Path, name: str) -> None:
+    stage, hint, replacements = MISTAKES[name]
+    source = MODEL
+    for old, new in replacements.items():
+        assert source.count(old) == 1, old
+        source = source.replace(old, new)
+    result = judge(lab, tmp_path, source, stage)
+    assert result.state == "failed", result_text(result)
+    assert hint in " ".join(result.hints), result_text(result)
