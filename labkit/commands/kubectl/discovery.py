@@ -73,6 +73,12 @@ class Kind(NamedTuple):
         singular = self.singular or self.kind.lower()
         return f"{singular}.{self.group}/{name}" if self.group else f"{singular}/{name}"
 
+    def result_name(self, value: Mapping[str, Any]) -> str:
+        """Return the name of a write's result. A review has none, and a Binding's is a Status."""
+        name = (value.get("metadata") or {}).get("name") or "<unknown>"
+        is_status = (value.get("apiVersion"), value.get("kind")) == ("v1", "Status")
+        return f"status/{name}" if is_status else self.display_name(name)
+
     def path(self, namespace: str = "", name: str = "", part: str = "") -> str:
         """Return the API path of the collection, an object, or its subresource `part`."""
         path = f"/apis/{self.group}/{self.version}" if self.group else f"/api/{self.version}"

@@ -40,9 +40,7 @@ def create_object(
                 **value,
                 "metadata": {**metadata, "namespace": call.namespace_for(kind, value)},
             }
-        return _print_created(
-            call, value, kind.display_name(metadata.get("name") or ""), verb + dry.suffix
-        )
+        return _print_created(call, value, kind.result_name(value), verb + dry.suffix)
     namespace = call.namespace_for(kind, value)
     if kind.namespaced:
         value = {**value, "metadata": {**metadata, "namespace": namespace}}
@@ -63,14 +61,12 @@ def create_object(
             colon = "" if value["kind"] == "Secret" else ":"  # matches kubectl's message
             raise CommandError(f"{doing}{colon} {error.said}") from None
         raise CommandError(error.sentence(doing), hint=error.hint) from None
-    return _print_created(
-        call, created, kind.display_name(created["metadata"]["name"]), verb + dry.suffix
-    )
+    return _print_created(call, created, kind.result_name(created), verb + dry.suffix)
 
 
 def _print_created(call: Call, value: JsonDict, name: str, verb: str) -> JsonDict:
     if is_object_format(call.flags["output"]):
-        metadata = {k: v for k, v in value["metadata"].items() if k != "managedFields"}
+        metadata = {k: v for k, v in (value.get("metadata") or {}).items() if k != "managedFields"}
         call.print_object(
             format_object(call.flags["output"], {**value, "metadata": metadata}, [name])
         )

@@ -124,7 +124,7 @@ def update_metadata(call: Call, field: str, past_tense: str) -> int:
 
 def print_write_result(call: Call, kind: Kind, value: JsonDict, verb: str) -> None:
     """Print the object as `-o` asks, or else its name and what happened to it."""
-    name = kind.display_name(value["metadata"]["name"])
+    name = kind.result_name(value)
     if is_object_format(call.flags["output"]):
         call.print_object(
             format_object(call.flags["output"], without_managed_fields(value), [name])

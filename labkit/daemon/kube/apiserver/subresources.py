@@ -212,8 +212,14 @@ class SubresourceHandler:
 
     async def _binding(self, request: web.Request, asked: RequestInfo) -> web.Response:
         binding = _decoded("core.v1.Binding", await body_of(request))
-        name = asked.name or binding.get("metadata", {}).get("name", "")
-        node = binding.get("target", {}).get("name")
+        metadata, target = binding.get("metadata", {}), binding.get("target", {})
+        name, node = asked.name or metadata.get("name", ""), target.get("name")
+        if metadata.get("name", name) != name:
+            raise errors.bad_request("name in URL does not match name in Binding object")
+        if target.get("kind") not in (None, "", "Node"):
+            message = f'Unsupported value: "{target["kind"]}": supported values: "Node", "<empty>"'
+            cause = errors.Cause("FieldValueNotSupported", message, "target.kind")
+            raise errors.invalid("Binding", "", name, [cause])
         if not node:
             cause = errors.Cause("FieldValueRequired", "Required value", "target.name")
             raise errors.invalid("Binding", "", name, [cause])
@@ -221,6 +227,13 @@ class SubresourceHandler:
         pod = self._cluster.registry.get_latest(key)
         if pod is None:
             raise errors.not_found("pods", name)
+        for field, label in (("uid", "UID"), ("resourceVersion", "ResourceVersion")):
+            expected, actual = metadata.get(field), pod["metadata"].get(field)
+            if expected and expected != actual:
+                values = f"{label} in precondition: {expected}, {label} in object meta: {actual}"
+                raise errors.conflict("pods", name, f"Precondition failed: {values}")
+        if annotations := metadata.get("annotations"):
+            pod = merged(pod, {"metadata": {"annotations": annotations}})
         await self._cluster.result_of(self._requests.bind(key, pod, node, options_of(request)))
         return api_response(_success(), 201)
 

@@ -197,8 +197,11 @@ class Requests:
         return RequestResult(value or current, self._store(key, value, options))
 
     def bind(self, key: str, pod: JsonDict, node: str, options: RequestOptions) -> RequestResult:
-        """Assign a pod to a node. Raises Conflict if it has one, or has scheduling gates."""
+        """Assign a pod to a node. Raises Conflict unless it is waiting for one."""
         name, spec = pod["metadata"]["name"], pod["spec"]
+        if pod["metadata"].get("deletionTimestamp"):
+            reason = f"pod {name} is being deleted, cannot be assigned to a host"
+            raise errors.conflict("pods/binding", name, reason)
         if spec.get("nodeName"):
             reason = f'pod {name} is already assigned to node "{spec["nodeName"]}"'
             raise errors.conflict("pods/binding", name, reason)
