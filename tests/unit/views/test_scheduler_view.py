@@ -65,3 +65,8 @@ def test_the_drawn_terms_add_up_to_the_total_and_name_their_plugins():
     for plugin in response["weights"]:
         assert plugin in drawn
         assert plugin in text
+
+
+def test_a_pod_of_another_scheduler_is_not_about_to_be_bound():
+    explanation = view_state(cluster(), pod("1Gi", schedulerName="mine"))
+    assert "Pending: it waits for the scheduler mine" in explanation

@@ -326,4 +326,7 @@ def explain_scheduling(view: View, pod: Json) -> dict[str, Any]:
             entry["total"] = round(-verdict.rank, 1)
         nodes.append(entry)
     weights = {score.name: score.weight for score in SCORES}
-    return {"waits": claims_pending_reason(view, pod), "weights": weights, "nodes": nodes}
+    reason = claims_pending_reason(view, pod)
+    if (scheduler := spec.get("schedulerName") or SCHEDULER_NAME) != SCHEDULER_NAME:
+        reason = f"it waits for the scheduler {scheduler}"
+    return {"waits": reason, "weights": weights, "nodes": nodes}
