@@ -15,6 +15,7 @@ from labkit.cluster.control import Object, Outcome, View, Write
 from labkit.cluster.kube.model_checker.world import (
     HAPPENINGS,
     KEY,
+    NAME_TAKEN,
     WANTED,
     InvalidWriteError,
     World,
@@ -26,6 +27,7 @@ __all__ = ["Fault", "Reconcile", "Turn", "Verdict", "judge"]
 Reconcile: TypeAlias = Callable[[View, str, float], Any]
 
 _NOW = 1_700_000_000.0
+_VALID_WRITE = "a new pod needs the key pods/NAMESPACE/NAME, metadata.name, a spec, and NEW"
 _ROUNDS = 12
 """The maximum number of reconciliations in a convergence check."""
 
@@ -215,23 +217,27 @@ class _Trial:
                 _turn(f"Its view is up to date. It {_summarize(actions)}.", world.live(), before)
             )
         else:
-            raise _Violation(
-                Fault("It never converges: it keeps writing.",
-                      "write only what differs from the current state"), *turns[:4]
-            )  # fmt: skip
+            hint = "write only what differs from the current state"
+            if world.active() > WANTED:
+                hint = "it does not count the pods that it creates: look at their `ownerReferences`"
+            raise _Violation(Fault("It never converges: it keeps writing.", hint), *turns[:4])
         end = _turn("Nothing more happens.", world)
         actual, desired = world.active(), world.wanted
         if actual != desired:
+            hint = _hint(world, actual, desired)
+            if actions and actions[-1].endswith(NAME_TAKEN):
+                end = _turn(f"It {_summarize(actions)}, again and again.", world)
+                hint = "take a name that no Pod has: a terminating or failed one keeps its name"
             raise _Violation(Fault(f"{_pods(actual)}; wanted "
             f"{'is' if desired == 1 else 'are'} {desired}.",
-                               _hint(world, actual, desired)), *turns, end)  # fmt: skip
+                               hint), *turns, end)  # fmt: skip
 
     def _apply_writes(self, world: World, writes: list[Write]) -> tuple[World, list[str]]:
         try:
             after, actions = world.write(writes)
         except InvalidWriteError as error:
             text = str(error)
-            fault = Fault(f"{text[0].upper()}{text[1:]}.")
+            fault = Fault(f"{text[0].upper()}{text[1:]}.", _VALID_WRITE)
             raise _Violation(fault, _turn("It decides.", world)) from None
         if not after.is_unrelated_pod_intact():
             hint = "look at ownerReferences, or at the labels that the selector names"

@@ -28,6 +28,7 @@ Objects: TypeAlias = Mapping[str, Object]
 KIND = "PodSet"
 RESOURCE = "podsets.labkit.example"
 KEY = f"{RESOURCE}/default/web"
+NAME_TAKEN = "which is there already"
 WANTED, FEWER = 3, 1
 HAPPENINGS = ("fewer", "node", "pod", "gone")
 """The events that can occur, each at most once."""
@@ -118,12 +119,15 @@ class World(NamedTuple):
             if write.based_on is not None and write.based_on != (
                 current.revision if current else 0
             ):
-                actions.append(f"is refused {name}, which is there already" if write.based_on == NEW
+                actions.append(f"is refused {name}, {NAME_TAKEN}" if write.based_on == NEW
                             else f"is refused {name}, which has changed")  # fmt: skip
                 break
             if current is None and write.value is None:
                 continue
             if current is None and write.based_on is None:
+                if write.key in self.heard:  # the controller could not know
+                    actions.append(f"is refused {name}, which is gone")
+                    break
                 raise InvalidWriteError(
                     f"it writes {write.key}, which is not there. A new object needs NEW: "
                     "Write(key, value, NEW)"
