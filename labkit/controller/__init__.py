@@ -17,6 +17,7 @@ to set. A value of None deletes the object.
 
 from __future__ import annotations
 
+from labkit.client.kube_api import KubeError
 from labkit.cluster.control import Object, Outcome, View, Write
 from labkit.cluster.control.controller import NEW
 from labkit.cluster.kube.model_checker import KIND, RESOURCE, Fault, Turn, Verdict, judge
@@ -27,6 +28,7 @@ __all__ = [
     "NEW",
     "RESOURCE",
     "Fault",
+    "KubeError",
     "Object",
     "Outcome",
     "Running",

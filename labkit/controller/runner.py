@@ -17,55 +17,20 @@ from typing import Any, ClassVar
 
 from labkit.base.errors import CommandError, LabkitError
 from labkit.base.types import JsonDict
-from labkit.client.kube import KubeClient, KubeError
+from labkit.client.kube import KubeClient
 from labkit.client.streams import StreamResponse
 from labkit.cluster.control import Update, View, WorkQueue, Write
 from labkit.cluster.control.controller import NEW
 from labkit.cluster.control.view import IndexOf
-from labkit.cluster.kube.model_checker import KIND, RESOURCE, Reconcile
+from labkit.cluster.kube.model_checker import RESOURCE, Reconcile
+from labkit.controller.api import collection_path, define_pod_sets, definition, key_of, send_write
 
 __all__ = ["Running", "definition"]
 
 
-_PLURAL, _, _GROUP = RESOURCE.partition(".")
-_PATHS = {"pods": "/api/v1", RESOURCE: f"/apis/{_GROUP}/v1"}
-_DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 _RETRY_DELAY_S = 1.0
 _IDLE_S = 0.5
 _LOG_LINES_MAX = 200
-
-
-def definition() -> JsonDict:
-    """Return the CustomResourceDefinition of PodSet."""
-    anything = {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
-    spec = {
-        "type": "object",
-        "required": ["replicas", "template"],
-        "properties": {
-            "replicas": {"type": "integer", "minimum": 0},
-            "selector": anything,
-            "template": anything,
-        },
-    }
-    schema = {"type": "object", "properties": {"spec": spec, "status": anything}}
-    columns = [
-        {"name": "Wanted", "type": "integer", "jsonPath": ".spec.replicas"},
-        {"name": "Age", "type": "date", "jsonPath": ".metadata.creationTimestamp"},
-    ]
-    version = {
-        "name": "v1",
-        "served": True,
-        "storage": True,
-        "schema": {"openAPIV3Schema": schema},
-        "additionalPrinterColumns": columns,
-    }
-    names = {"plural": _PLURAL, "singular": KIND.lower(), "kind": KIND, "shortNames": ["pset"]}
-    return {
-        "apiVersion": "apiextensions.k8s.io/v1",
-        "kind": "CustomResourceDefinition",
-        "metadata": {"name": RESOURCE},
-        "spec": {"group": _GROUP, "scope": "Namespaced", "names": names, "versions": [version]},
-    }
 
 
 class _PodSets:
@@ -96,7 +61,7 @@ class _Reflector(threading.Thread):
         self._closed = threading.Event()
 
     def run(self) -> None:
-        path = f"{_PATHS[self._resource]}/{self._resource.partition('.')[0]}"
+        path = collection_path(self._resource)
         while not self._closed.is_set():
             with contextlib.suppress(LabkitError, OSError, ValueError, HTTPException):
                 listing = self._client.get(path)
@@ -131,7 +96,7 @@ class Running:
         self.told: deque[str] = deque(maxlen=_LOG_LINES_MAX)
         """The most recent log lines of the controller."""
         self._client = connect()
-        self._define()
+        define_pod_sets(self._client)
         self._view = View()
         self._driver = WorkQueue(self._view, {"podset-controller": _PodSets(reconcile)})
         self._events: queue.Queue[Any] = queue.Queue()
@@ -149,13 +114,6 @@ class Running:
         self._thread.join()
         self._client.close()
 
-    def _define(self) -> None:
-        try:
-            self._client.request("POST", _DEFINITIONS, None, definition())
-        except KubeError as error:
-            if error.reason != "AlreadyExists":
-                raise
-
     # -- the loop --------------------------------------------------
 
     def _run(self) -> None:
@@ -165,7 +123,7 @@ class Running:
                 event = self._events.get(timeout=_IDLE_S)
                 self._apply_event(*event)
                 synced.add(event[0])
-            if len(synced) < len(_PATHS) or not self._events.empty():
+            if len(synced) < len(self._listeners) or not self._events.empty():
                 continue  # reconcile only when the cache has synced
             for decision in self._driver.decide(time.time()):
                 try:
@@ -183,7 +141,7 @@ class Running:
 
     def _apply_event(self, resource: str, verb: str, payload: Any) -> None:
         if verb == "ALL":
-            keys = {_key(resource, obj) for obj in payload}
+            keys = {key_of(resource, obj) for obj in payload}
             gone = [obj.key for obj in self._view.every(resource) if obj.key not in keys]
             for key in gone:
                 self._driver.on_update(self._view.delete(key, self._view.revision))
@@ -191,12 +149,12 @@ class Running:
                 self._put(resource, obj)
         elif verb == "DELETED":
             revision = int(payload["metadata"]["resourceVersion"])
-            self._driver.on_update(self._view.delete(_key(resource, payload), revision))
+            self._driver.on_update(self._view.delete(key_of(resource, payload), revision))
         else:
             self._put(resource, payload)
 
     def _put(self, resource: str, value: JsonDict) -> None:
-        key, revision = _key(resource, value), int(value["metadata"]["resourceVersion"])
+        key, revision = key_of(resource, value), int(value["metadata"]["resourceVersion"])
         cached = self._view.get(key)
         if (
             cached is None or cached.revision < revision
@@ -205,39 +163,11 @@ class Running:
 
     def _write(self, write: Write) -> None:
         """Send a write to the API server and put the response into the cache."""
-        resource, namespace, name = write.key.split("/")
-        path = f"{_PATHS[resource]}/namespaces/{namespace}/{resource.partition('.')[0]}"
-        query = {"fieldManager": "podset-controller"}
-        if write.value is None:
-            verb = "ended"
-            with contextlib.suppress(KubeError):  # it is gone already
-                response, _ = self._client.request("DELETE", f"{path}/{name}", query)
-                if response.get("kind") != "Status":
-                    self._put(resource, response)
-        else:
-            verb = "made" if write.based_on == NEW else "changed"
-            self._put(resource, self._send(path, name, write, query))
-        self._log(f"{verb} {name}")
-
-    def _send(self, path: str, name: str, write: Write, query: JsonDict) -> JsonDict:
-        value = write.value
-        if write.based_on == NEW:
-            response, _ = self._client.request("POST", path, query, value)
-        elif write.based_on is None:
-            content = "application/merge-patch+json"
-            response, _ = self._client.request(
-                "PATCH", f"{path}/{name}", query, value, content=content
-            )
-        else:
-            metadata = {**value["metadata"], "resourceVersion": str(write.based_on)}
-            body = {**value, "metadata": metadata}
-            response, _ = self._client.request("PUT", f"{path}/{name}", query, body)
-        return dict(response)
+        resource, _, name = write.key.split("/")
+        if (stored := send_write(self._client, write)) is not None:
+            self._put(resource, stored)
+        verb = "made" if write.based_on == NEW else "changed"
+        self._log(f"{'ended' if write.value is None else verb} {name}")
 
     def _log(self, text: str) -> None:
         self.told.append(f"{time.strftime('%H:%M:%S')}  {text}")
-
-
-def _key(resource: str, value: Mapping[str, Any]) -> str:
-    metadata = value["metadata"]
-    return f"{resource}/{metadata['namespace']}/{metadata['name']}"

@@ -18,6 +18,8 @@ from shlex import quote
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlencode
 
+import aiohttp
+
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, NotFound, Unavailable
 from labkit.base.paths import LabPaths
 from labkit.base.tasks import supervise
@@ -507,6 +509,20 @@ class KubernetesManager:
     async def delete_object(self, key: str) -> None:
         """Delete an API object such as `pods/default/web`, if it exists."""
         await self._control().ask("kubelets", "POST", "/delete", {"key": key})
+
+    async def request(self, method: str, path: str, body: Any, content_type: str) -> JsonDict:
+        """Send a request to the built-in API server, and return the status `code` and `body`."""
+        control, headers = self._control(), {"Content-Type": content_type}
+        if self._upstream_clients:
+            raise Conflict("this needs the built-in control plane, but the upstream one runs")
+        try:
+            async with (
+                asyncio.timeout(_HEALTH_TIMEOUT_S),
+                control.session("api").request(method, path, json=body, headers=headers) as reply,
+            ):
+                return {"code": reply.status, "body": await reply.json()}
+        except (aiohttp.ClientError, TimeoutError, ValueError) as error:
+            raise Unavailable(f"the API server sent no JSON for {path}: {error}") from None
 
     async def join(self, name: str) -> None:
         """Run a kubelet on a lab node until that is removed, and wait until the node is ready.

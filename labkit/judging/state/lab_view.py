@@ -9,6 +9,7 @@ from labkit.judging.state.bounded_http import BoundedHttpClient
 from labkit.judging.state.commands import record_command
 from labkit.judging.state.engine_view import EngineView
 from labkit.judging.state.errors import Missing, NotGradableHere
+from labkit.judging.state.kube_api import LabKubeApi
 from labkit.judging.state.selected_api import SelectedApi
 
 __all__ = ["LOAD_TEST", "LabView"]
@@ -198,6 +199,11 @@ class LabView(EngineView):
         return dict(self._lab().get("/v1/chaos"))
 
     # -- the lab's Kubernetes cluster --------------------------------------------------------
+    def kube_api(self) -> LabKubeApi:
+        """Return a client for a check that creates objects of its own in the lab's cluster."""
+        self._require_lab_cluster()
+        return LabKubeApi(self._lab())
+
     def pod(self, name: str, namespace: str = "default") -> dict[str, Any]:
         """Return a pod of the lab's cluster. The check fails if it does not exist."""
         try:

@@ -20,6 +20,8 @@ if TYPE_CHECKING:
 __all__ = ["ROUTES"]
 
 _DELETABLE = re.compile(r"(pods/[a-z0-9-]+|nodes)/[a-z0-9][a-z0-9.-]*")
+_METHODS = ("GET", "POST", "PUT", "PATCH", "DELETE")
+_CONTENT_TYPES = ("application/json", "application/merge-patch+json")
 _RESOURCE = re.compile(r"[a-z]+(\.[a-z0-9.-]+)?")
 
 
@@ -146,6 +148,20 @@ async def delete_object(call: Call[Lab]) -> web.Response:
     return json_response({})
 
 
+async def request(call: Call[Lab]) -> web.Response:
+    """POST /v1/kube/request: relay one request to the API server, and return {"code", "body"}.
+
+    The body is {"method": "GET", "path": "/api/v1/pods", "body": null, "content_type": "…"}.
+    """
+    fields = await call.body()
+    method, path = fields.get("method"), str(fields.get("path"))
+    content_type = fields.get("content_type", _CONTENT_TYPES[0])
+    if method not in _METHODS or content_type not in _CONTENT_TYPES or not path.startswith("/api"):
+        raise InvalidParameter("a request needs a method, a path below /api or /apis, and JSON")
+    cluster = await call.state.kubernetes()
+    return json_response(await cluster.request(str(method), path, fields.get("body"), content_type))
+
+
 async def route(call: Call[Lab]) -> web.Response:
     """POST /v1/kube/route {"node": NAME}: route a node's address from the machine, if possible."""
     lab, name = call.state, str((await call.body()).get("node") or "")
@@ -171,5 +187,6 @@ ROUTES: tuple[Route, ...] = (
     post("/v1/kube/load", load),
     post("/v1/kube/join", join),
     post("/v1/kube/delete-object", delete_object),
+    post("/v1/kube/request", request),
     post("/v1/kube/route", route),
 )
