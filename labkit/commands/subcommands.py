@@ -262,9 +262,9 @@ MORE = {
     ),
     "completion": Entry("Set up Tab completion in bash, zsh or fish", terminal="completion:main"),
     "control": Entry(
-        "Run a controller of this notebook on the cluster",
+        "Run your controller or scheduler on the cluster",
         magic="controller:control",
-        operands="[FUNCTION|stop]",
+        operands="[FUNCTION|FILE|stop]",
     ),
     "elections": Entry(
         "Time the leader elections of a simulated Raft cluster",
@@ -274,7 +274,7 @@ MORE = {
     "judge": Entry(
         "Test a controller against crashes and stale reads",
         magic="lab:run_judge",
-        operands="FUNCTION [--hasty]",
+        operands="FUNCTION|FILE [--hasty|--stage N]",
     ),
     "logs": Entry(
         "Show the daemon's log",

@@ -534,7 +534,8 @@ def _clean_document(notebook: Notebook) -> Any:
 
 def _quotes(notebook: Notebook, exercise: Exercise) -> dict[str, str]:
     """Return the student's cells that visible checks grade, by grade_id."""
-    grade_ids = {check.cell for check in exercise.checks if not check.hidden}
+    # A stage's cell only explains it: the work is in a file.
+    grade_ids = {c.cell for c in exercise.checks if not c.hidden and c.stage is None}
     cells = ((name, notebook.by_grade_id(name)) for name in sorted(grade_ids))
     return {name: cell.source[:_MAX_QUOTE] for name, cell in cells if cell is not None}
 

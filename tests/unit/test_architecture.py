@@ -132,6 +132,13 @@ ALLOWED: dict[str, tuple[str, ...]] = {
         "labkit.host.image.builder.dockerfile",
         "labkit.host.image.builder.plan",
     ),
+    # A learner's placement is judged with the cluster's own reading of Pods and taints.
+    "labkit.practice.scheduler": (
+        "labkit.cluster.kube",
+        "labkit.controller",
+        "labkit.judging",
+        "labkit.views",
+    ),
     # The editor works without a lab, from the API server's schemas and the builder's parser.
     "labkit.notebook.editing": (
         "labkit.cluster.kube.apiserver",

@@ -20,11 +20,16 @@ _SHOWN = 20
 _EXAMPLE = "def reconcile(view, key, now): return []"
 
 
-def judge(notebook: Notebook, words: list[str], surface: NotebookSurface) -> Verdict:
+def judge(notebook: Notebook, words: list[str], surface: NotebookSurface) -> Verdict | None:
     """Test a controller in all short histories and show the first one in which it fails."""
     from labkit.controller import judge as tried
 
     waits = _HASTY not in words
+    if any(word.endswith(".py") for word in words):
+        from labkit.notebook.magics.controller_file import judge_file
+
+        judge_file(notebook, [word for word in words if word != _HASTY], surface, waits=waits)
+        return None
     name, function = _function(notebook, [word for word in words if word != _HASTY], "judge")
     verdict = tried(function, waits=waits)
     if verdict.fault is None:
@@ -77,6 +82,11 @@ def control(notebook: Notebook, words: list[str], surface: NotebookSurface) -> i
         )
         nothing = "nothing yet" if session.controller is not None else "no controller runs"
         surface.out("\n".join(log_lines or [nothing]) + "\n")
+        return 0
+    if len(words) == 1 and words[0].endswith(".py"):
+        from labkit.notebook.magics.controller_file import control_file
+
+        control_file(notebook, words[0], surface)
         return 0
     name, _ = _function(notebook, words, "control")
     from labkit.base.paths import LabPaths

@@ -50,7 +50,7 @@ def run_check(notebook: Notebook, text: str, *, keep: bool) -> Any:
     def work(surface: NotebookSurface) -> int:
         from labkit.grading import instant
 
-        stage, args = _split_stage(notebook.parse(text).words)
+        stage, args = split_stage(notebook.parse(text).words)
         names = [arg for arg in args if arg != "--add"]
         _start_lab_if_selected(notebook)
         if names or _history() is None:
@@ -73,7 +73,7 @@ def run_check(notebook: Notebook, text: str, *, keep: bool) -> Any:
     return _deliver(reports, keep=keep)
 
 
-def _split_stage(args: Sequence[str]) -> tuple[int | None, list[str]]:
+def split_stage(args: Sequence[str]) -> tuple[int | None, list[str]]:
     """Return the value of `--stage`, and the other arguments."""
     stage, others = None, []
     remaining = iter(args)
@@ -239,7 +239,7 @@ def run_hint(notebook: Notebook, text: str, *, keep: bool) -> Any:
     def work(surface: NotebookSurface) -> int:
         from labkit.grading import instant
 
-        stage, words = _split_stage(notebook.parse(text).words)
+        stage, words = split_stage(notebook.parse(text).words)
         _start_lab_if_selected(notebook)
         exercise = words[0] if words and _is_exercise(words[0]) else None
         check = " ".join(words[1:] if exercise else words) or None

@@ -1,0 +1,55 @@
+"""`%lab judge FILE` and `%lab control FILE`: a scheduler and controller in a process of its own."""
+
+from __future__ import annotations
+
+from labkit.base.errors import InvalidParameter
+from labkit.grading.instant import local_world
+from labkit.judging.card import Card, printable
+from labkit.judging.checks import Outcome
+from labkit.notebook.magics.exercise import split_stage
+from labkit.notebook.magics.kubectl import ensure_cluster
+from labkit.notebook.magics.line import Notebook
+from labkit.notebook.magics.surface import NotebookSurface
+from labkit.practice.scheduler.stages import (
+    FileResult,
+    control_cluster,
+    judge_controller,
+    judge_stage,
+)
+from labkit.views.common.frames import show_frames
+from labkit.views.common.output import show
+
+_OUTPUT_LINES = 30
+
+
+def judge_file(
+    notebook: Notebook, args: list[str], surface: NotebookSurface, *, waits: bool
+) -> None:
+    """Model-check a file's controller, or play a stage's scenarios, and draw the result."""
+    stage, files = split_stage(args)
+    if len(files) != 1 or (stage is not None and not waits):
+        raise InvalidParameter(
+            "%lab judge takes one file, and either --hasty or --stage",
+            hint="%lab judge myscheduler.py --stage 1",
+        )
+    notebook.session.ensure()
+    if stage is None:
+        result = judge_controller(local_world(""), files[0], waits=waits)
+    else:
+        result = judge_stage(local_world(""), files[0], stage)
+    _show(result, "met", surface)
+
+
+def control_file(notebook: Notebook, file: str, surface: NotebookSurface) -> None:
+    """Run a file's controller and scheduler on the lab's cluster, and draw what they did."""
+    ensure_cluster(notebook)
+    _show(control_cluster(local_world(""), file), "not checked", surface)
+
+
+def _show(result: FileResult, success: Outcome, surface: NotebookSurface) -> None:
+    if lines := printable(result.output).splitlines()[-_OUTPUT_LINES:]:
+        surface.out("\n".join(["The last lines that your file printed:", *lines, ""]))
+    if result.picture:
+        show_frames(result.picture)
+    card = Card(success if result.passed else "unmet", result.summary, hint=result.hint)
+    show(card.text, card.html)

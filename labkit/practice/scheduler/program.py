@@ -1,0 +1,132 @@
+"""The functions of a learner's file, called from another process. No response is trusted."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import PurePath
+from typing import Any
+
+from labkit.base.types import JsonDict
+from labkit.controller import KubeError, View, Write
+from labkit.judging.state.errors import CannotJudge, Missing
+from labkit.judging.state.program import Program, ProgramTimeout
+from labkit.judging.state.world import World
+from labkit.practice.scheduler import worker
+
+ENDLESS = (
+    "Look for a loop that never ends, or a `sleep`. Each function makes one pass and returns; "
+    "labkit calls it again."
+)
+_HINTS = {
+    "_Timeout": ENDLESS,
+    "KeyError": "The API leaves out a field that is empty. Read an optional one with a default, "
+    'as in `spec.get("taints", [])`, and check its spelling and its place in the object.',
+    "KubeError": "The API server refused a request. Compare its path and body with stage 1.",
+}
+_ANY_ERROR = "Correct that error. `%lab judge` also shows what your file prints."
+_START_TIMEOUT_S = 30.0
+# The worker has tighter limits, and names the line. These hold if the learner's code defeats them.
+_GRACE_S = 2.0
+_TOTAL_TIMEOUT_S = 80.0
+
+Handler = Callable[[str, str, Any], Any]
+"""Serves a method, a path and a body. Raises KubeError."""
+
+
+class Mistake(Exception):
+    """What the learner's program did wrong. `rule` names its kind, and `pod` is a Pod's key."""
+
+    def __init__(self, message: str, hint: str, *, rule: str = "", pod: str = "") -> None:
+        super().__init__(message)
+        self.message, self.hint, self.rule, self.pod = message, hint, rule, pod
+
+
+class LearnerProgram:
+    """A running worker. Its methods raise Mistake."""
+
+    def __init__(self, program: Program, file: str) -> None:
+        self._program, self._file = program, file
+        self._used_s = 0.0
+        names = self._call({"call": "load"})
+        self.functions = names if isinstance(names, list) else []
+
+    @property
+    def output(self) -> str:
+        """The end of what the file has printed."""
+        return self._program.stderr
+
+    def schedule(self, handler: Handler) -> None:
+        """Call `schedule` once, and let `handler` serve its requests."""
+        self._require("schedule", "api")
+        self._call({"call": "schedule"}, handler)
+
+    def reconcile(self, view: View, key: str, now: float) -> list[Write]:
+        """Call `reconcile` once."""
+        self._require("reconcile", "view, key, now")
+        objects = [obj for kind in view.kinds() for obj in view.every(kind)]
+        result = self._call({"call": "reconcile", "objects": objects, "key": key, "now": now})
+        writes = []
+        for item in result if isinstance(result, list) else [None]:
+            match item:
+                case [str(), dict() | None, int() | None]:
+                    writes.append(Write(*item))
+                case _:
+                    raise Mistake(
+                        "`reconcile` did not return a list of valid Writes.",
+                        "Every path returns a list, if only `[]`. A Write takes a key as text, "
+                        "a dictionary or `None`, and optionally `NEW` or a `.revision`.",
+                    )
+        return writes
+
+    def _require(self, name: str, parameters: str) -> None:
+        if name not in self.functions:
+            hint = f"Write `def {name}({parameters}):`, and save the file."
+            raise Mistake(f"{self._file} has no function `{name}`.", hint)
+
+    def _call(self, request: JsonDict, handler: Handler | None = None) -> Any:
+        subject = f"Loading {self._file}" if request["call"] == "load" else f"`{request['call']}`"
+        limit_s = self._used_s + worker.CALL_TIMEOUT_S + _GRACE_S
+        self._program.send(request)
+        while True:
+            match self._receive(subject, limit_s - self._used_s):
+                case {"result": result}:
+                    return result
+                case {"error": str(text), "type": str(rule)}:
+                    hint = _HINTS.get(rule, _ANY_ERROR)
+                    raise Mistake(f"{subject} failed: {text[:600]}", hint, rule=rule)
+                case {"method": str(method), "path": str(path), "body": body} if handler:
+                    try:
+                        self._program.send({"body": handler(method, path, body)})
+                    except KubeError as error:
+                        self._program.send({"refusal": error.status, "code": error.code})
+                case _:
+                    hint = "Only `schedule` may use `api`; `reconcile` returns Writes."
+                    raise Mistake(f"{subject} sent an unexpected message.", hint)
+
+    def _receive(self, subject: str, timeout_s: float) -> Any:
+        if self._used_s > _TOTAL_TIMEOUT_S:
+            raise Mistake(f"The calls took more than {_TOTAL_TIMEOUT_S:g} s in all.", ENDLESS)
+        start = time.monotonic()
+        try:
+            return self._program.receive(timeout_s)
+        except ProgramTimeout:
+            message = f"{subject} did not return within {worker.CALL_TIMEOUT_S:g} s."
+            raise Mistake(message, ENDLESS) from None
+        except Missing as error:
+            hint = "The process must not exit, or fill the memory in an endless loop."
+            raise Mistake(f"{subject} failed: {error.found}", hint) from None
+        finally:
+            self._used_s += time.monotonic() - start
+
+
+@contextmanager
+def start_program(world: World, file: str) -> Iterator[LearnerProgram]:
+    """Load a file in a process that ends with the block. Raises Missing or Mistake."""
+    with world.start(file, "-m", worker.__name__, PurePath(file).name) as program:
+        try:
+            program.receive(_START_TIMEOUT_S)  # none of the learner's code has run yet
+        except Missing as error:
+            raise CannotJudge(f"cannot start the process for {file}: {error.found}") from None
+        yield LearnerProgram(program, file)

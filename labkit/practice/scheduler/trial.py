@@ -1,0 +1,121 @@
+"""A learner's program in one scenario, judged by what the API server holds after each request."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from labkit.base.types import JsonDict
+from labkit.cluster.kube.pods import is_active, node_of
+from labkit.controller import NEW, RESOURCE, Write
+from labkit.controller.api import collection_path, key_of, send_write
+from labkit.practice.scheduler.program import LearnerProgram, Mistake
+from labkit.practice.scheduler.rules import name_of
+from labkit.practice.scheduler.scenarios import Scenario
+from labkit.practice.scheduler.session import Session
+from labkit.practice.scheduler.trial_cluster import TrialCluster
+
+_OWNERSHIP = "A Pod belongs to the PodSet whose `uid` is in its `ownerReferences`, and to no other."
+
+
+class Trial(Session):
+    """A session that sees only a scenario's objects, and ends at the first mistake."""
+
+    def __init__(self, cluster: TrialCluster, program: LearnerProgram, scenario: Scenario) -> None:
+        super().__init__(cluster.api, program)
+        self._cluster, self._scenario = cluster, scenario
+        self._races = list(scenario.races)
+        self._replicas: dict[str, int] = {}
+        """What the user has last asked of each PodSet."""
+
+    def run(self) -> None:
+        """Play the scenario. Raises Mistake."""
+        self._cluster.load(self._scenario)
+        self.observe("The scenario begins.")
+        try:
+            if self._scenario.pod_sets:
+                self._check_controller()
+            self.run_scheduler()
+            self.placement.check_complete()
+        except Mistake as mistake:
+            if mistake.rule == "waiting" and self.refusal:
+                mistake.message += f"\nThe API server refused a Binding: {self.refusal}"
+                mistake.hint = "Compare your Binding with that of stage 1."
+            mistake.hint = self._scenario.hints.get(mistake.rule, mistake.hint)
+            raise
+
+    def visible(self, resource: str, obj: JsonDict) -> JsonDict | None:
+        return self._cluster.visible(resource, obj)
+
+    def bind(self, key: str, path: str, binding: Any) -> Any:
+        before = self.placement
+        before.check_pod(key)
+        _, namespace, name = key.split("/")
+        if self._is_next_race("bind"):
+            rival = {"metadata": {"name": name}, "target": {"name": max(before.nodes)}}
+            self.api.request("POST", collection_path("bindings", namespace), body=rival)
+            self.observe(f"A second copy of the scheduler binds {name}.")
+        elif self._is_next_race("delete"):
+            send_write(self.api, Write(key, None))
+            self.observe(f"A user deletes {name}.")
+        response = super().bind(key, path, binding)
+        node = node_of(self.placement.pods[key])
+        before.check_choice(key, node, is_scored=self._scenario.is_scored)
+        return response
+
+    def write(self, write: Write) -> None:
+        _, namespace, name = write.key.split("/")
+        if namespace not in self._cluster.namespaces:
+            hint = "Create each Pod in the `metadata.namespace` of its PodSet."
+            raise Mistake(f"`reconcile` writes {write.key}, outside the PodSet's namespace.", hint)
+        if write.based_on != NEW and write.key in self.steps[0].pods:
+            message = f"`reconcile` changes {name}, which no PodSet owns."
+            raise Mistake(message, _OWNERSHIP, pod=write.key)
+        if write.key in self._replicas and self._is_next_race("scale"):
+            self._replicas[write.key] += 1
+            replicas = self._replicas[write.key]
+            send_write(self.api, Write(write.key, {"spec": {"replicas": replicas}}))
+            self.record(f"A user scales {name} to {replicas}, after the controller has read it.")
+        super().write(write)
+
+    def _is_next_race(self, race: str) -> bool:
+        """Return whether this race is due, and if so, count it as done."""
+        return self._races[:1] == [race] and bool(self._races.pop(0))
+
+    def _pod_sets(self) -> dict[str, JsonDict]:
+        return {key_of(RESOURCE, pod_set): pod_set for pod_set in self.objects(RESOURCE)}
+
+    def _check_controller(self) -> None:
+        self._replicas = {key: obj["spec"]["replicas"] for key, obj in self._pod_sets().items()}
+        self.run_controller()
+        pod_sets = self._pod_sets()
+        for key, replicas in self._replicas.items():
+            if key not in pod_sets:
+                raise Mistake(f"`reconcile` deleted {key}.", "Delete a Pod by its own `.key`.")
+            self._check_pod_set(pod_sets[key], replicas)
+
+    def _check_pod_set(self, pod_set: JsonDict, replicas: int) -> None:
+        name, template = name_of(pod_set), pod_set["spec"]["template"]
+        if (stored := pod_set["spec"]["replicas"]) != replicas:
+            raise Mistake(
+                f"A user asked for {replicas} replicas of {name}, but the controller set {stored}.",
+                "It wrote back an old copy. Give the Write the `.revision` that you have read.",
+            )
+        owned = {}
+        for key, pod in self.placement.pods.items():
+            owners = [owner["uid"] for owner in pod["metadata"].get("ownerReferences", [])]
+            if is_active(pod) and pod_set["metadata"]["uid"] in owners:
+                owned[key] = pod
+        if len(owned) != replicas:
+            message = f"The PodSet {name} owns {len(owned)} Pods instead of {replicas}."
+            raise Mistake(message, f"Create the missing Pods, as in stage 6. {_OWNERSHIP}")
+        for key, pod in owned.items():
+            labels = pod["metadata"].get("labels", {})
+            has_labels = labels.items() >= template["metadata"]["labels"].items()
+            if not has_labels or pod["spec"]["schedulerName"] != template["spec"]["schedulerName"]:
+                hint = "Copy the labels and the whole `spec` from the PodSet's `spec.template`."
+                raise Mistake(f"{name_of(pod)} differs from its template.", hint, pod=key)
+        if (reported := pod_set.get("status", {}).get("replicas", "missing")) != replicas:
+            raise Mistake(
+                f"`status.replicas` of the PodSet {name} is {reported}, but should be {replicas}.",
+                "Write the number of active Pods to `status.replicas` whenever it differs.",
+            )
