@@ -26,7 +26,10 @@ from typing import Any
 
 from labkit.base.errors import InvalidParameter
 
-__all__ = ["read_marks", "source_of", "without_marks"]
+__all__ = ["OPTIONAL", "read_marks", "source_of", "without_marks"]
+
+OPTIONAL = "(optional)"
+"""In the title of a part or of an exercise's check: the lesson can be finished without it."""
 
 _MARK = re.compile(r"^ *#\| *(.*)\n?", re.MULTILINE)
 _CHECKBOX = re.compile(r"^- \[([ xX])\] +(.*)", re.MULTILINE)

@@ -21,6 +21,7 @@ from labkit.base.paths import LabPaths
 from labkit.coursefiles.answers import answers_for
 from labkit.coursefiles.course_location import exercise_files, named_exercise
 from labkit.coursefiles.editions import Editions, edition_folder
+from labkit.coursefiles.markup import OPTIONAL
 from labkit.grading.exercise_history import notebook_file
 from labkit.grading.kept_points import with_kept_points
 from labkit.grading.reports.report import Report, run_all
@@ -35,7 +36,7 @@ from labkit.judging.state.images import image_ids
 from labkit.judging.state.selected_api import SelectedApi
 from labkit.judging.state.world import World
 from labkit.targets.selection import selected_engine
-from labkit.tutor.marks import record_checks
+from labkit.tutor.marks import record_checks, record_mark
 from labkit.views.common.style import as_code, with_style
 
 __all__ = [
@@ -96,6 +97,10 @@ def check(
         scores = {result.check.name: result.score for result in report.results}
         points = {definition.name: definition.points for definition in _visible_checks(folder)}
         record_checks(Path(), folder.name, scores, points)
+        results = tuple(result for result in report.results if OPTIONAL not in result.check.title)
+        if stage is None:
+            required = replace(report, results=results or report.results)
+            record_mark(Path(), folder.name, "required", required.score, required.max_score)
     return replace(
         report,
         images=image_ids(world, _image_names(folder)),

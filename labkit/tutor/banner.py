@@ -79,18 +79,25 @@ def part_banner(lesson: Lesson, part: Part, done: Iterable[str], *, restored: bo
 def finish_text(lesson: Lesson, number: int) -> str:
     """Return Markdown that marks the end of a part or of the chapter, and says what is next."""
     done = steps_done(lesson.number)
-    remaining = [part for part in lesson.parts if not finished(lesson, part, done)]
+    unfinished = [part for part in lesson.parts if not finished(lesson, part, done)]
+    remaining = [part for part in unfinished if part in lesson.required_parts]
+    optional = [part for part in unfinished if part not in remaining and part.number > number]
     if remaining:
         part = next((part for part in remaining if part.number > number), remaining[0])
         # The link would lead past the cells below the task, which often free a name or a port.
         last = [step for step in lesson.steps if step.part == number][-1]
         lead = "Next" if last.id in done else "Run its remaining cells below. Then"
-        return (
-            f"**✓ Part {number} of {len(lesson.parts)} is finished.** "
-            f"{lead}: [{part.title}](#cell-id={part.id}), about {part.minutes} minutes."
-        )
+        text = f"**✓ Part {number} of {len(lesson.parts)} is finished.** {lead}: {_link(part)}."
+        if optional and optional[0].number < part.number:
+            text += f" That skips {_link(optional[0])}."
+        return text
     navigation = Navigation(load_course(course_files()), chosen_route())
     chapter = navigation.chapters.get(lesson.number)
     lines = [f"### ✓ You have finished chapter {lesson.number}", ""]
+    lines += [f"- Go deeper with {_link(part)}" for part in optional]
     lines += navigation.next_steps(chapter) if chapter else []
     return "\n".join(f"> {line}" for line in lines)
+
+
+def _link(part: Part) -> str:
+    return f"[{part.title}](#cell-id={part.id}), about {part.minutes} minutes"

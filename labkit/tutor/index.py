@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
+import tomllib
 from dataclasses import dataclass
 from functools import lru_cache
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter
+from labkit.base.text_files import read_text
 from labkit.coursefiles.course_config import Course, load_course
 from labkit.coursefiles.markup import source_of
 from labkit.coursefiles.notebook_file import read_document
 from labkit.tutor.lesson import Lesson, read_lesson
 
-__all__ = ["Chapter", "chapters", "chapters_of", "exercise_title", "lesson_of"]
+__all__ = ["Chapter", "chapters", "chapters_of", "exercise_minutes", "exercise_title", "lesson_of"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,6 +57,14 @@ def exercise_title(folder: Path) -> str:
     """Return the heading of an exercise's notebook."""
     opening = _opening(folder / f"{folder.name}.ipynb")
     return opening[0] if opening else folder.name
+
+
+def exercise_minutes(folder: Path) -> int:
+    """Return the minutes in an exercise's exercise.toml, or 30 if they cannot be read."""
+    try:
+        return int(tomllib.loads(read_text(folder / "exercise.toml"))["minutes"])
+    except (OSError, InvalidParameter, KeyError, TypeError, ValueError, OverflowError):
+        return 30
 
 
 def _opening(path: Path) -> tuple[str, str] | None:

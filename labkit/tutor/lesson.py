@@ -27,7 +27,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
-from labkit.coursefiles.markup import read_marks, source_of
+from labkit.coursefiles.markup import OPTIONAL, read_marks, source_of
 from labkit.coursefiles.pictures import source_with_pictures
 
 if TYPE_CHECKING:
@@ -240,7 +240,7 @@ def without_task_label(source: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Part:
-    """A section of a chapter that takes ten to fifteen minutes."""
+    """A section of a chapter for one sitting."""
 
     number: int
     title: str
@@ -263,6 +263,11 @@ class Lesson:
     steps: tuple[Step, ...]
     retired: frozenset[str] = frozenset()
     """The IDs of cells that were released and then deleted."""
+
+    @property
+    def required_parts(self) -> tuple[Part, ...]:
+        """The parts that finish the chapter: those that are not optional, or else all."""
+        return tuple(part for part in self.parts if OPTIONAL not in part.title) or self.parts
 
     def calls_workdir(self, part: int, steps: int) -> bool:
         """Return whether the first `steps` steps or the parts up to `part` call `workdir()`."""

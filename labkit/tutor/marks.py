@@ -13,7 +13,8 @@ from labkit.coursefiles.answers import answers_file, read_answers, record
 from labkit.coursefiles.answers_directory import answers_of_copy
 
 _FILE = "marks"
-_Source = Literal["check", "handin"]
+_Source = Literal["check", "required", "handin"]
+"""`required` is the last check without its optional levels."""
 
 
 def record_mark(

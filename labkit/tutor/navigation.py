@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from pathlib import Path
 from typing import Any
 
 from labkit.coursefiles.course_config import Course, Route
@@ -54,16 +55,23 @@ class Navigation:
         cells.insert(position, {**cell, "source": "\n".join(lines)})
         return {**document, "cells": cells}
 
-    def next_steps(self, chapter: Chapter) -> list[str]:
-        """Return the items of a Markdown list of what follows a chapter."""
-        lines = []
+    def exercises_after(self, chapter: Chapter) -> list[Path]:
+        """Return a chapter's exercise and, after a section's last chapter, those without one."""
+        exercises = []
         section = next(s for s in self.course.sections if chapter.notebook in s.chapters)
         names = {path.stem for path in section.chapters}
         for exercise in section.exercises:
             ends_section = exercise.name not in names and chapter.notebook == section.chapters[-1]
             if exercise == chapter.exercise or ends_section:
-                target = f"../exercises/{exercise.name}/{exercise.name}.ipynb"
-                lines.append(f"- Practice with [{exercise_title(exercise)}]({target})")
+                exercises.append(exercise)
+        return exercises
+
+    def next_steps(self, chapter: Chapter) -> list[str]:
+        """Return the items of a Markdown list of what follows a chapter."""
+        lines = []
+        for exercise in self.exercises_after(chapter):
+            target = f"../exercises/{exercise.name}/{exercise.name}.ipynb"
+            lines.append(f"- Practice with [{exercise_title(exercise)}]({target})")
         routes = [route for route in self.routes if chapter.number in route.chapters]
         steps = {r.title: self._continuation(r, chapter.number) for r in routes or self.routes}
         if len(set(steps.values())) == 1:

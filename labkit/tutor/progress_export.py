@@ -42,8 +42,9 @@ def _collect(lessons: Iterable[Lesson]) -> Progress:
     progress, predictions = Progress(), counted_predictions()
     for lesson in lessons:
         done, attempts = steps_done(lesson.number), failed_attempts(lesson.number)
-        count = sum(finished(lesson, part, done) for part in lesson.parts)
-        progress.chapters.append(ChapterProgress(lesson.title, len(lesson.parts), count))
+        parts = lesson.required_parts
+        count = sum(finished(lesson, part, done) for part in parts)
+        progress.chapters.append(ChapterProgress(lesson.title, len(parts), count))
         for step in lesson.steps:
             part = f"{lesson.number}.{step.part}"
             for title, failures in attempts.get(step.id, {}).items():

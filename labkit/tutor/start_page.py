@@ -15,7 +15,7 @@ from labkit.coursefiles.course_config import Course, Section, load_course, numbe
 from labkit.coursefiles.links import GLOSSARY
 from labkit.coursefiles.published_list import LIST_FILE, read_list
 from labkit.coursefiles.schedule import week_dates
-from labkit.tutor.index import Chapter, exercise_title, lesson_of
+from labkit.tutor.index import Chapter, exercise_minutes, exercise_title, lesson_of
 from labkit.tutor.lesson import Lesson
 from labkit.tutor.navigation import Navigation
 from labkit.tutor.places import last_part
@@ -48,6 +48,7 @@ class Entry:
     done: bool
     next: bool
     part: int = 0
+    is_optional: bool = False
 
 
 def entries(course: Path) -> list[Entry]:
@@ -69,13 +70,14 @@ def _on_route(contents: list[Entry], numbers: Sequence[str]) -> list[Entry]:
 
 
 def _upcoming(contents: list[Entry], numbers: Sequence[str]) -> Entry | None:
-    """Return the first unfinished entry from the last visited, or else the furthest finished."""
+    """Return the first entry to be done from the last visited, or else the furthest finished."""
     route = _on_route(contents, numbers)
     start = max((index for index, entry in enumerate(route) if entry.done), default=0)
     names, visited = [f"{entry.chapter.number}.{entry.part}" for entry in route], last_part()
     if visited in names:
         start = names.index(visited)
-    return next((entry for entry in route[start:] + route if not entry.done), None)
+    ahead = route[start:] + route
+    return next((entry for entry in ahead if not entry.done and not entry.is_optional), None)
 
 
 def _chapter_entries(chapter: Chapter) -> Iterator[Entry]:
@@ -84,9 +86,8 @@ def _chapter_entries(chapter: Chapter) -> Iterator[Entry]:
     if not lesson.parts:
         yield Entry(chapter, _plain_title(chapter), 45, _is_mostly_done(lesson, done), False)
     for part in lesson.parts:
-        yield Entry(
-            chapter, part.title, part.minutes, finished(lesson, part, done), False, part.number
-        )
+        is_done, is_optional = finished(lesson, part, done), part not in lesson.required_parts
+        yield Entry(chapter, part.title, part.minutes, is_done, False, part.number, is_optional)
 
 
 def _is_mostly_done(lesson: Lesson, done: list[str]) -> bool:
@@ -161,24 +162,34 @@ def _continue_lines(navigation: Navigation, contents: list[Entry]) -> list[str]:
     return lines or ["You have finished every chapter so far. Drills keep it fresh.", ""]
 
 
-def _duration(contents: list[Entry]) -> str:
-    minutes = sum(entry.minutes for entry in contents)
-    return f"about {minutes / 60:.0f} hours" if minutes >= 90 else f"about {minutes} minutes"
+def _required_minutes(contents: list[Entry]) -> int:
+    return sum(entry.minutes for entry in contents if not entry.is_optional)
+
+
+def _format_minutes(minutes: int) -> str:
+    return f"{minutes / 60:.0f} hours" if minutes >= 90 else f"{minutes} minutes"
+
+
+def _duration(contents: list[Entry], exercises: Sequence[Path]) -> str:
+    practice = sum(map(exercise_minutes, exercises))
+    total = f"about {_format_minutes(_required_minutes(contents) + practice)}"
+    return f"{total}, including {_format_minutes(practice)} of exercises" if practice else total
 
 
 def _routes_section(navigation: Navigation, contents: list[Entry]) -> list[str]:
     routes, lines = navigation.course.routes, [""]
     for route in routes.values():
         taken = _on_route(contents, route.chapters)
+        chapters = dict.fromkeys(entry.chapter for entry in taken)
+        exercises = [path for chapter in chapters for path in navigation.exercises_after(chapter)]
         links = " · ".join(
-            f"[{chapter.number}](notebooks/{chapter.notebook.name})"
-            for chapter in dict.fromkeys(entry.chapter for entry in taken)
+            f"[{chapter.number}](notebooks/{chapter.notebook.name})" for chapter in chapters
         )
         if taken == contents:
             links = "all chapters, in order"
         title = f"{route.title}: {route.about}" if route.about else route.title
         chosen = " (yours)" if navigation.routes == [route] else ""
-        lines.append(f"- **{title}**{chosen}, {_duration(taken)}: {links}")
+        lines.append(f"- **{title}**{chosen}, {_duration(taken, exercises)}: {links}")
     if len(routes) > 1:
         commands = " or ".join(f"`labkit course route {name}`" for name in routes)
         lines += ["", f"Choose your route in the course panel, or in a terminal: {commands}."]
@@ -193,7 +204,8 @@ def _section(course: Course, section: Section, contents: list[Entry]) -> list[st
         lines += [f"**Due {dates.due_text}.**", ""]
     taken = _on_route(contents, [number_of(path) for path in section.chapters])
     if taken:
-        lines += [f"{_duration(taken).capitalize()}. {section.about}".strip(), ""]
+        duration = _duration(taken, section.exercises)
+        lines += [f"{duration.capitalize()}. {section.about}".strip(), ""]
         lines += ["| Chapter | Parts | Minutes | Practice |", "|:--|:--|--:|:--|"]
         for _, parts in groupby(taken, lambda entry: entry.chapter):
             lines.append(_row(list(parts), section))
@@ -248,7 +260,9 @@ def _link(chapter: Chapter) -> str:
 def _row(parts: list[Entry], section: Section) -> str:
     chapter = parts[0].chapter
     name = chapter.notebook.stem
-    has_exercise = chapter.exercise in section.exercises
-    exercise = f"[Exercise](exercises/{name}/{name}.ipynb)" if has_exercise else ""
+    exercise = ""
+    if chapter.exercise and chapter.exercise in section.exercises:
+        minutes = exercise_minutes(chapter.exercise)
+        exercise = f"[Exercise](exercises/{name}/{name}.ipynb), {minutes} min"
     titles = "<br>".join(f"{'✓' if part.done else '○'} {part.title}" for part in parts)
-    return f"| {_link(chapter)} | {titles} | {sum(part.minutes for part in parts)} | {exercise} |"
+    return f"| {_link(chapter)} | {titles} | {_required_minutes(parts)} | {exercise} |"

@@ -117,6 +117,7 @@ def _chapter(folder: Path, contents: list[Entry]) -> JsonDict:
                 "progress": part_progress(lesson, part, done) if part else 0,
                 "is_done": entry.done,
                 "is_next": entry.next,
+                "is_optional": entry.is_optional,
             }
         )
     return {
@@ -140,6 +141,7 @@ def _exercise(folder: Path, directory: Path) -> JsonDict:
         **_location(folder, path, directory),
         "other_paths": others,
         "check": latest_mark(name, "check"),
+        "required": latest_mark(name, "required"),
         "handin": latest_mark(name, "handin"),
     }
 

@@ -26,7 +26,7 @@ _BASICS = {
 def finished_chapters() -> set[str]:
     """Return the numbers of the learner's finished chapters. The first is taken for granted."""
     parts = entries(course_files())
-    unfinished = {part.chapter.number for part in parts if not part.done}
+    unfinished = {part.chapter.number for part in parts if not part.done and not part.is_optional}
     return {part.chapter.number for part in parts} - unfinished | {"00"}
 
 

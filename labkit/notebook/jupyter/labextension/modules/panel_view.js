@@ -30,6 +30,8 @@ export function isAvailable({ kinds }, lesson) {
 
 const points = ({ score, max }) => `${Number(score.toFixed(2))} of ${max}`;
 const countDone = (parts) => parts.filter((part) => part.is_done).length;
+// An optional part counts once it is done, so that skipping it leaves nothing open.
+const counted = (parts) => parts.filter((part) => part.is_done || !part.is_optional);
 const shareDone = (part) => (part.is_done ? 1 : part.progress);
 const dueText = (section) => section?.due && `${section.is_past_due ? "Was due" : "Due"} ${section.due}`;
 
@@ -47,8 +49,9 @@ export function markOf(exercise, { has_instructor }) {
 }
 
 export function isFinished(lesson, { has_instructor }) {
-  const { parts, check, handin } = lesson;
-  if (parts) return parts.every((part) => part.is_done);
+  const { parts, handin } = lesson;
+  const check = lesson.required ?? lesson.check;
+  if (parts) return counted(parts).every((part) => part.is_done);
   return Boolean(handin || (!has_instructor && check && check.score >= check.max));
 }
 
@@ -195,7 +198,7 @@ export class PanelView {
   /** @param {Lesson} lesson */
   #facts(lesson) {
     const { kind, parts, check, handin } = lesson;
-    if (parts) return [`${countDone(parts)} of ${parts.length} parts done`];
+    if (parts) return [`${countDone(parts)} of ${counted(parts).length} parts done`];
     if (kind === "project") return ["Check judges the milestone on your screen."];
     if (kind !== "exercise") return [];
     const listed = lesson.listed ?? lesson;
@@ -282,7 +285,7 @@ export class PanelView {
     const numbers = routes.find(({ name }) => name === route)?.chapters;
     const onRoute = (chapters) =>
       numbers?.flatMap((number) => chapters.filter((chapter) => chapter.number === number)) ?? chapters;
-    const parts = onRoute(this.course.chapters).flatMap((chapter) => chapter.parts);
+    const parts = onRoute(this.course.chapters).flatMap((chapter) => counted(chapter.parts));
     const choices = routes.map(({ name, title, about }) =>
       button("lkp-button", title, this.act("chooseRoute", name), {
         title: about,
@@ -320,7 +323,7 @@ export class PanelView {
     };
     const fold = button("lkp-fold", "", toggle, { "aria-label": `Parts of ${title}`, "aria-expanded": String(isOpen) });
     const mark = exercise && markOf(exercise, this.course.outline);
-    const icon = ring(parts.reduce((sum, part) => sum + shareDone(part), 0) / parts.length);
+    const icon = ring(counted(parts).reduce((sum, part) => sum + shareDone(part), 0) / counted(parts).length);
     const link = row(path, this.act("open", chapter), icon, title, !isOpen && mark && points(mark));
     const rows = parts.map((part) => {
       const progress = ring(shareDone(part));

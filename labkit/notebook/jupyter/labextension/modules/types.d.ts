@@ -35,6 +35,7 @@ export interface Lesson {
   parts?: Part[];
   exercise?: Lesson;
   check?: Mark | null;
+  required?: Mark | null; // the last check, without optional levels
   handin?: Mark | null;
   has_drill?: boolean;
   next?: number;
@@ -56,6 +57,7 @@ export interface Part {
   progress: number;
   is_done: boolean;
   is_next: boolean;
+  is_optional: boolean;
 }
 
 export interface Mark {
