@@ -13,8 +13,7 @@ COURSE = Path(__file__).resolve().parents[3]
 def test_the_chapters_of_this_checkout_have_titles_questions_and_exercises() -> None:
     listed = chapters(COURSE)
     numbers = [item.number for item in listed]
-    assert sorted(numbers) == sorted(path.name[:2] for path in COURSE.glob("notebooks/*.ipynb"))
-    assert numbers[9:12] == ["09", "25", "10"]  # the order is that of course.toml
+    assert numbers == sorted(path.name[:2] for path in COURSE.glob("notebooks/*.ipynb"))
     assert all(item.question.endswith("?") for item in listed)
     assert [item.number for item in listed if item.exercise is None] == ["00", "90"]
 
