@@ -1,0 +1,162 @@
+"""Estimate how long each part and exercise takes, from its reading, typing and waiting.
+
+    python -m tests.notebooks.minutes [NN...] [--write]
+
+`--write` states the estimates in the chapters and in exercise.toml. The rates are assumptions
+about a beginner who reads English as a second language; no learner was timed. Code is counted in
+words, so that a manifest takes equally long in block style and in flow style.
+"""
+
+import argparse
+import json
+import math
+import re
+from collections import defaultdict
+from dataclasses import dataclass
+
+from labkit.coursefiles.files import chapter_document, chapter_path, course_files
+from labkit.coursefiles.markup import OPTIONAL, source_of
+from labkit.coursefiles.notebook_file import read_notebook
+from labkit.tutor.chapter_checks import load_lesson
+from labkit.tutor.index import exercise_minutes
+
+PART_MINUTES_MAX = 25
+PROSE_WORD_S = 0.45
+CODE_WORD_S = 0.75
+OUTPUT_S = 12
+"""To read what a cell shows."""
+PICTURE_S = 30
+PREDICTION_S = 30
+TYPED_WORD_S = 14
+"""To choose a word of an answer, look it up, type it and correct it."""
+ANSWER_S = 30
+"""To plan an answer in a chapter, and to read its verdict."""
+EXERCISE_ANSWER_S = 120
+"""The same in an exercise, which has no worked example above the answer."""
+CELL_S = 2
+WAIT_S = 10
+"""For a build, a rollout or the like. Downloads depend on the network, and are not counted."""
+
+PICTURE = re.compile(r"!\[.*?\]\(.*?\)|^%lab view .*", re.MULTILINE)
+SLOW_COMMAND = re.compile(
+    r"docker build|compose .*\bup\b|service (?:create|update|scale)|stack deploy|kubectl wait"
+    r"|rollout status|helm (?:install|upgrade)|%lab (?:load|measure|cluster)"
+)
+
+
+def words_in(text):
+    return sum(any(map(str.isalnum, word)) for word in text.split())
+
+
+@dataclass
+class Estimate:
+    reading_s: float = 0
+    typing_s: float = 0
+    waiting_s: float = 0
+
+    @property
+    def minutes(self):
+        return round((self.reading_s + self.typing_s + self.waiting_s) / 60)
+
+    def add_prose(self, text):
+        prose, pictures = PICTURE.subn("", text)
+        self.reading_s += PROSE_WORD_S * words_in(prose) + PICTURE_S * pictures
+
+    def add_code(self, given, typed):
+        self.reading_s += CODE_WORD_S * words_in(given) + OUTPUT_S
+        self.reading_s += PICTURE_S * len(PICTURE.findall(given))
+        self.typing_s += TYPED_WORD_S * words_in(typed)
+        self.waiting_s += CELL_S + WAIT_S * len(SLOW_COMMAND.findall(f"{given}\n{typed}"))
+
+
+def part_estimates(lesson):
+    """Return each part's estimate. The opening counts for the first, the summary for the last."""
+    estimates, part = defaultdict(Estimate), 1
+    for cell in chapter_document(lesson.number)["cells"]:
+        if cell["cell_type"] == "markdown":
+            for text in re.split(r"(?m)^(?=## )", source_of(cell)):
+                if heading := re.match(r"## (\d+)\. ", text):
+                    part = int(heading[1])
+                estimates[part].add_prose(text)
+    for step in lesson.steps:
+        estimate = estimates[step.part]
+        estimate.add_code(step.shown, step.gap.text if step.gap else "")
+        estimate.waiting_s += WAIT_S * len(step.waits)
+        if step.gap:
+            estimate.typing_s += ANSWER_S
+        if step.question:
+            estimate.add_prose(step.question)
+            estimate.reading_s += PREDICTION_S
+    return [estimates[part.number] for part in lesson.parts]
+
+
+def exercise_estimate(folder):
+    """Return the estimate for an exercise without its optional levels."""
+    handout = read_notebook(folder / f"{folder.name}.ipynb")
+    given_lines = {line.strip() for cell in handout.code for line in cell.source.splitlines()}
+    estimate, is_optional = Estimate(), False
+    for cell in read_notebook(folder / "solution.ipynb").cells:
+        heading = None if cell.is_code else re.search(r"(?m)^## (.*)", cell.source)
+        if heading:
+            is_optional = OPTIONAL in heading[1]
+        if is_optional:
+            continue
+        if cell.is_code:
+            lines = [line.strip() for line in cell.source.splitlines()]
+            given = [line for line in lines if line in given_lines]
+            typed = [line for line in lines if line not in given_lines and line[:1] != "#"]
+            estimate.add_code("\n".join(given), "\n".join(typed))
+            if cell.solution:
+                estimate.typing_s += EXERCISE_ANSWER_S
+        else:
+            estimate.add_prose(cell.source)
+    return estimate
+
+
+def minutes_to_state(folder):
+    """Return what exercise.toml should state: the estimate, rounded up to five minutes."""
+    return 5 * math.ceil(exercise_estimate(folder).minutes / 5)
+
+
+def write_chapter(lesson):
+    path = chapter_path(lesson.number)
+    document = json.loads(path.read_bytes())
+    cells = {cell["id"]: cell for cell in document["cells"]}
+    for part, estimate in zip(lesson.parts, part_estimates(lesson), strict=True):
+        source = re.sub(r"(?<=#\| minutes: )\d+", str(estimate.minutes), source_of(cells[part.id]))
+        cells[part.id]["source"] = source.splitlines(keepends=True)
+    path.write_text(json.dumps(document, indent=1, ensure_ascii=False) + "\n", encoding="utf-8")
+
+
+def write_exercise(folder):
+    path = folder / "exercise.toml"
+    minutes = str(minutes_to_state(folder))
+    path.write_text(re.sub(r"(?m)(?<=^minutes = )\d+", minutes, path.read_text()))
+
+
+def print_row(name, stated, estimate):
+    shares = (estimate.reading_s, estimate.typing_s, estimate.waiting_s)
+    print(f"{name:11} {stated:6} {estimate.minutes:9}", *(f"{s / 60:7.1f}" for s in shares))
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    parser.add_argument("chapters", nargs="*", help="default: all")
+    parser.add_argument("--write", action="store_true", help="state the estimates")
+    args = parser.parse_args()
+    notebooks = sorted(course_files().glob("notebooks/*.ipynb"))
+    print("            stated estimated reading  typing waiting")
+    for number in args.chapters or [path.name[:2] for path in notebooks]:
+        lesson = load_lesson(number)
+        for part, estimate in zip(lesson.parts, part_estimates(lesson), strict=True):
+            print_row(f"{number}.{part.number}", part.minutes, estimate)
+        if args.write:
+            write_chapter(lesson)
+        for folder in course_files().glob(f"exercises/{number}-*"):
+            print_row(f"exercise {number}", exercise_minutes(folder), exercise_estimate(folder))
+            if args.write:
+                write_exercise(folder)
+
+
+if __name__ == "__main__":
+    main()
