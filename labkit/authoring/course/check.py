@@ -37,6 +37,8 @@ __all__ = ["Problem", "check_course", "describe_step"]
 _WARNING = "warning: "
 _TAGS = ("explanation", "keep", "parameters", "raises-exception", "resume")
 _GENERATED = ("start.md", "cheat-sheet.md", "playground.ipynb", "tour.ipynb")
+# Courses from 0.5.0 were ordered before labkit added these, and must still be publishable.
+_LATER_PREREQUISITES = {"10-health": {"09"}, "26-shipping": {"19", "21", "23"}}
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,11 +106,13 @@ def _check_prerequisites(course: Course) -> Iterator[Problem]:
             required = course.prerequisites.get(number, [])
             met = [other for other in required if other in order[:position]]
             if missing := ", ".join(other for other in required if other not in met):
+                later = _LATER_PREREQUISITES.get(course.chapters[number].stem, set())
                 yield Problem(
                     f"notebooks/{course.chapters[number].name}",
                     f"chapter {number} requires {missing}, which {subject} does not have before "
                     f"it. Add or move that, or write under [prerequisites] in {COURSE_FILE}: "
                     f"{number} = {json.dumps(met)}",
+                    is_warning=set(required) - set(met) <= later,
                 )
 
 
