@@ -11,7 +11,10 @@ from labkit.coursefiles.course_config import Course, Route
 from labkit.coursefiles.markup import source_of
 from labkit.tutor.index import Chapter, chapters_of, exercise_title
 
-__all__ = ["Navigation"]
+__all__ = ["LAST_PAGE", "Navigation"]
+
+LAST_PAGE = "notebooks/leaving-the-lab.md"
+"""Every route ends there, in a course that lists it."""
 
 _AFTER_OPENING = re.compile(r"^(?=\*\*You need|\*\*Other engines|!\[|## )|\Z", re.MULTILINE)
 
@@ -31,6 +34,10 @@ class Navigation:
         """The numbers of the chapters that the learner takes, in order."""
         order = self.routes[0].chapters if len(self.routes) == 1 else self.chapters
         return [number for number in order if number in self.chapters]
+
+    @property
+    def has_last_page(self) -> bool:
+        return self.course.root / LAST_PAGE in self.course.files
 
     def link(self, number: str) -> str:
         """Return a Markdown link to a chapter."""
@@ -84,4 +91,6 @@ class Navigation:
         for later in order[order.index(number) + 1 :]:
             if later in route.chapters and later in self.chapters:
                 return f"Continue with {self.link(later)}"
+        if self.has_last_page:
+            return f"Finish with [Leaving the lab]({Path(LAST_PAGE).name})"
         return "Go back to the [start page](../start.md)"

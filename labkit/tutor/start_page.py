@@ -17,7 +17,7 @@ from labkit.coursefiles.published_list import LIST_FILE, read_list
 from labkit.coursefiles.schedule import week_dates
 from labkit.tutor.index import Chapter, exercise_minutes, exercise_title, lesson_of
 from labkit.tutor.lesson import Lesson
-from labkit.tutor.navigation import Navigation
+from labkit.tutor.navigation import LAST_PAGE, Navigation
 from labkit.tutor.places import last_part
 from labkit.tutor.progress import chosen_route, finished, milestones_done, steps_done
 from labkit.tutor.review import cards, topic_results
@@ -25,6 +25,7 @@ from labkit.tutor.review import cards, topic_results
 __all__ = ["Entry", "entries", "start_page"]
 
 PROJECT = "notebooks/project.md"
+_LAST_LINK = f"[Leaving the lab]({LAST_PAGE})"
 _PICTURE = "notebooks/diagrams/start.svg"
 _ABOUT_PICTURE = "You type a command, real containers run, and labkit draws and checks them."
 _EXPLORE = (
@@ -159,6 +160,8 @@ def _continue_lines(navigation: Navigation, contents: list[Entry]) -> list[str]:
         if entry:
             route = f" ({title})" if title else ""
             lines += [f"**{verb} here:** {_link(entry.chapter)}, {entry.title}{route}.", ""]
+    if not lines and navigation.has_last_page:
+        return [f"You have finished every chapter of your route. **Last step:** {_LAST_LINK}.", ""]
     return lines or ["You have finished every chapter so far. Drills keep it fresh.", ""]
 
 
@@ -187,9 +190,13 @@ def _routes_section(navigation: Navigation, contents: list[Entry]) -> list[str]:
         )
         if taken == contents:
             links = "all chapters, in order"
+        if navigation.has_last_page:
+            links += f", then {_LAST_LINK}"
         title = f"{route.title}: {route.about}" if route.about else route.title
         chosen = " (yours)" if navigation.routes == [route] else ""
         lines.append(f"- **{title}**{chosen}, {_duration(taken, exercises)}: {links}")
+    if any(entry.is_optional for entry in contents):
+        lines += ["", "The times are estimates, and leave out what is marked as optional."]
     if len(routes) > 1:
         commands = " or ".join(f"`labkit course route {name}`" for name in routes)
         lines += ["", f"Choose your route in the course panel, or in a terminal: {commands}."]

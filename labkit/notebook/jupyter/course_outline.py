@@ -20,6 +20,7 @@ from labkit.practice.project.milestones import MILESTONES
 from labkit.tutor import places
 from labkit.tutor.index import exercise_title, lesson_of
 from labkit.tutor.marks import latest_mark
+from labkit.tutor.navigation import LAST_PAGE
 from labkit.tutor.progress import TOPICS, chosen_route, milestones_done, part_progress, steps_done
 from labkit.tutor.review import cards, topic_results
 from labkit.tutor.start_page import PROJECT, Entry, entries
@@ -32,6 +33,7 @@ _PAGES = {
     "Playground": "playground.ipynb",
     "Cheat sheet": "cheat-sheet.md",
     "Glossary": "notebooks/glossary.md",
+    "Leaving the lab": LAST_PAGE,
 }
 
 

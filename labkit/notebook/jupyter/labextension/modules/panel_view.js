@@ -28,6 +28,8 @@ export function isAvailable({ kinds }, lesson) {
   return Boolean(lesson) && (!kinds || (kinds.includes(lesson.kind) && lesson.has_drill !== false));
 }
 
+const LAST_PAGE = "notebooks/leaving-the-lab.md"; // as in navigation.py
+
 const points = ({ score, max }) => `${Number(score.toFixed(2))} of ${max}`;
 const countDone = (parts) => parts.filter((part) => part.is_done).length;
 // An optional part counts once it is done, so that skipping it leaves nothing open.
@@ -153,8 +155,14 @@ export class PanelView {
 
   #upcoming(verb) {
     const chapter = this.course.chapters.find(({ parts }) => parts.some((part) => part.is_next));
-    const index = chapter?.parts.findIndex((part) => part.is_next);
-    return chapter && this.#lead(verb, chapter, index ? chapter.parts[index] : undefined);
+    if (!chapter) {
+      // An instructor's course may only be waiting for its next week.
+      const { pages, has_instructor } = this.course.outline;
+      const page = !has_instructor && pages.find(({ path }) => path === LAST_PAGE);
+      return page && button("lkp-button.lkp-lead", `${verb}: ${page.title}`, this.act("open", page));
+    }
+    const index = chapter.parts.findIndex((part) => part.is_next);
+    return this.#lead(verb, chapter, index ? chapter.parts[index] : undefined);
   }
 
   #welcome() {
