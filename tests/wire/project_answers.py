@@ -127,14 +127,14 @@ RIGHT = (
     Answer(4, "mounted-configuration", (
         ("redis.conf", "", "appendonly yes\nprotected-mode no\n"),
         ("compose.yaml", "--appendonly yes", "/etc/redis.conf"),
-        ("compose.yaml", '"votes:/data"', '"votes:/data", "./redis.conf:/etc/redis.conf:ro"'),
+        ("compose.yaml", "votes:/data", "votes:/data\n      - ./redis.conf:/etc/redis.conf:ro"),
     )),
     Answer(7, "full-dns-name-and-latest-redis", (
-        (_WEB, "value: redis}", "value: redis.default.svc.cluster.local}"),
-        (_REDIS, "redis:7", "redis"),
+        (_WEB, "value: redis", "value: redis.default.svc.cluster.local"),
+        (_REDIS, "redis:8", "redis"),
     )),
     Answer(9, "parent-with-a-namespace", (
-        (_ROUTE, "[{name: poll}]", "[{name: poll, namespace: default}]"),
+        (_ROUTE, "- name: poll", "- {name: poll, namespace: default}"),
     )),
     Answer(11, "default-denial", (("k8s/deny.yaml", "", _DENY_ALL),)),
     Answer(1, "edited-greeting", (_GREETING, ("Dockerfile", 'ENV GREETING="Good morning"\n', ""))),
@@ -147,24 +147,24 @@ RIGHT = (
     )),
     Answer(6, "stop-first", (("stack.yaml", "order: start-first", "order: stop-first"),)),
     Answer(7, "node-port-and-crlf", (
-        (_WEB, "  ports:\n    - {", "  type: NodePort\n  ports:\n    - {nodePort: 30080, "),
+        (_WEB, "  ports:\n    -", "  type: NodePort\n  ports:\n    - nodePort: 30080\n     "),
         (_WEB, "poll:1", "poll:2"),
         (_WEB, "\n", "\r\n"),
     )),
     Answer(8, "sleep-action-and-default-strategy", (
-        (_WEB, 'exec: {command: [sleep, "5"]}', "sleep: {seconds: 5}"),
-        (_WEB, "  strategy:\n    rollingUpdate: {maxUnavailable: 0, maxSurge: 1}\n", ""),
+        (_WEB, 'exec:\n                command: [sleep, "5"]', "sleep: {seconds: 5}"),
+        (_WEB, "  strategy:\n    rollingUpdate:\n      maxUnavailable: 0\n      maxSurge: 1\n", ""),
     )),
     Answer(9, "host-on-the-listener", (
-        ("k8s/route.yaml", "  hostnames: [poll.test]\n", ""),
-        ("k8s/route.yaml", "name: http,", "name: http, hostname: poll.test,"),
+        (_ROUTE, "  hostnames:\n    - poll.test\n", ""),
+        ("k8s/route.yaml", "name: http", "name: http\n      hostname: poll.test"),
     )),
     Answer(10, "stateful-set-in-another-namespace", (
         (_REDIS, "", _STATEFUL_SET),
-        (_WEB, "value: redis}", "value: redis.poll}"),
+        (_WEB, "value: redis", "value: redis.poll"),
     )),
     Answer(11, "any-port-from-web", (
-        ("k8s/policy.yaml", "      ports:\n        - {port: 6379}\n", ""),
+        ("k8s/policy.yaml", "      ports:\n        - port: 6379\n", ""),
         (_WEB, "        runAsUser: 1000\n", ""),
     )),
     Answer(12, "defaults-in-templates", (
@@ -194,11 +194,11 @@ WRONG = (
     Answer(4, "relayed-port", (
         ("compose.yaml", "services:\n", "services:\n" + _RELAY),
     ), ("publishes no port",), shows="port 7000"),
-    Answer(9, "wildcard", ((_ROUTE, "[poll.test]", '[poll.test, "*.x.org"]'),), ("other host",)),
+    Answer(9, "wildcard", ((_ROUTE, "- poll.", '- "*.x.org"\n    - poll.'),), ("other host",)),
     Answer(11, "extra-dash-and-projected-token", (
         (_POLICY, "from:", "from:\n        - namespaceSelector: {matchLabels: {team: poll}}"),
         (_REDIS, "      volumes:\n", f"      volumes:\n        - {_TOKEN}\n"),
-        (_REDIS, "/data}\n", "/data}\n            - {name: token, mountPath: /mnt}\n"),
+        (_REDIS, "/data\n", "/data\n            - {name: token, mountPath: /mnt}\n"),
     ), ("token", "Only web")),
     Answer(11, "label-from-every-namespace", (
         (_POLICY, "- podSelector", "- namespaceSelector: {}\n          podSelector"),
@@ -216,7 +216,7 @@ WRONG = (
     Answer(4, "localhost", (("compose.yaml", "HOST: redis", "HOST: localhost"),), ("answers",)),
     Answer(4, "bind-mount", (("compose.yaml", "votes:/data", "./votes:/data"),), ("describes",)),
     Answer(4, "anonymous-volume-and-open-port", (
-        ("compose.yaml", 'volumes: ["votes:/data"]', 'ports: ["6379:6379"]'),
+        ("compose.yaml", "volumes:\n      - votes:/data", 'ports: ["6379:6379"]'),
     ), ("publishes no port", "survive")),
     Answer(5, "untouched", unmet=("waits until", "crash", "health check"), base=4),
     Answer(5, "checks-nothing", (("compose.yaml", _PROBE, "import flask"),), ("health check",)),
@@ -224,34 +224,34 @@ WRONG = (
     Answer(6, "one-replica-and-no-volume", (
         ("stack.yaml", "replicas: 2", "replicas: 1"),
         ("stack.yaml", "order: start-first", "order: stop-first"),
-        ("stack.yaml", '    volumes: ["votes:/data"]\n', ""),
+        ("stack.yaml", "    volumes:\n      - votes:/data\n", ""),
     ), ("two replicas", "No request fails", "survive")),
-    Answer(7, "target-port", ((_WEB, ", targetPort: 5000", ""),), ("answers on port 80",)),
+    Answer(7, "target-port", ((_WEB, "targetPort: 5000", ""),), ("answers on port 80",)),
     Answer(7, "indentation", ((_WEB, "  replicas", "\treplicas"),), ("describe",)),
     Answer(8, "untouched", unmet=("after its deletion", "during a rollout", "reach Redis"), base=7),
     Answer(9, "a-second-backend-fails", (
-        (_ROUTE, "{name: web, port: 80}", "{name: web, port: 80}, {name: redis, port: 6379}"),
+        (_ROUTE, "- name: web", "- {name: redis, port: 6379}\n        - name: web"),
     ), ("A Gateway",), shows="requests failed"),
     Answer(8, "tcp-probe", (
-        (_WEB, "httpGet: {path: /healthz, port: 5000}", "tcpSocket: {port: 5000}"),
+        (_WEB, "httpGet:\n              path: /healthz", "tcpSocket:"),
     ), ("reach Redis",)),
-    Answer(9, "any-host", (("k8s/route.yaml", "  hostnames: [poll.test]\n", ""),), ("other host",)),
-    Answer(9, "pods-port", (("k8s/route.yaml", "web, port: 80", "web, port: 5000"),), ("Gateway",)),
+    Answer(9, "any-host", ((_ROUTE, "  hostnames:\n    - poll.test\n", ""),), ("other host",)),
+    Answer(9, "pods-port", ((_ROUTE, "        port: 80", "        port: 5000"),), ("Gateway",)),
     Answer(9, "only-get", (
         (_ROUTE, "- backendRefs", "- matches: [{method: GET}]\n      backendRefs"),
     ), ("A Gateway",), shows="the vote did not arrive"),
     Answer(9, "untouched", unmet=("A Gateway",), base=8),
     Answer(10, "empty-dir", (
-        (_REDIS, "persistentVolumeClaim: {claimName: votes}", "emptyDir: {}"),
+        (_REDIS, "persistentVolumeClaim:\n            claimName: votes", "emptyDir: {}"),
     ), ("survive",)),
     Answer(10, "host-path", (
-        (_REDIS, "persistentVolumeClaim: {claimName: votes}", "hostPath: {path: /votes}"),
+        (_REDIS, "persistentVolumeClaim:\n            claimName: votes", "hostPath: {path: /v}"),
     ), ("describe",)),
     Answer(11, "untouched", unmet=("read-only", "capabilities", "token", "Only web"), base=10),
     Answer(11, "root-image", ((_REDIS, "        runAsUser: 999\n", ""),), ("answers on",)),
     Answer(7, "defined-twice", (("k8s/old.yaml", "", _STATEFUL_SET),), ("describe",)),
     Answer(11, "policy-selects-nothing", (
-        ("k8s/policy.yaml", "{app: redis}", "{app: db}"),
+        ("k8s/policy.yaml", "app: redis", "app: db"),
     ), ("Only web",)),
     Answer(12, "fixed-values", (
         (_VALUES, "{{ .Values.image | quote }}", "poll:1"),

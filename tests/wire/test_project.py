@@ -34,7 +34,7 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
             pytest.skip("the lab has no range of user IDs, which the solutions' user needs")
         directory = tmp_path_factory.mktemp("own")
         catch_up(directory, 3)
-        labkit(lab, "docker pull -q redis:7")
+        labkit(lab, "docker pull -q redis:8")
         labkit(lab, f"docker build -q -t poll:1 {directory}")
         labkit(lab, "docker network create poll")
         labkit(lab, "docker run -d --name poll --network poll -v poll-votes:/data poll:1")

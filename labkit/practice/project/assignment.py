@@ -112,7 +112,7 @@ def write_exercise(milestone: Milestone, directory: Path) -> None:
         "exercise.toml": _SETTINGS.format(
             **values,
             images=json.dumps(
-                [*milestone.tool_images, "python:3.15-slim", "python:slim", "redis:7"]
+                [*milestone.tool_images, "python:3.15-slim", "python:slim", "redis:8", "redis:7"]
             ),
             limits=LIMITS,
             memory_mib=LIMITS.memory_bytes >> 20,

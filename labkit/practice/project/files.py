@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Collection
 from pathlib import Path
 
@@ -40,6 +41,17 @@ def files_after(number: int) -> dict[str, bytes]:
     return {name: data for step in range(number + 1) for name, data in files_of(step).items()}
 
 
+def _earlier_versions(number: int) -> list[tuple[str, str]]:
+    """Return the name and `content_hash` of earlier releases' solutions, up to a milestone."""
+    record = json.loads((builtin_course() / "notebooks/project/earlier-versions.json").read_bytes())
+    versions = []
+    for path, digests in record.items():
+        milestone, _, name = path.partition("/")
+        if int(milestone) <= number:
+            versions += [(name, digest) for digest in digests]
+    return versions
+
+
 def catch_up(
     directory: Path, number: int, passed: Collection[int] = ()
 ) -> tuple[list[str], list[str]]:
@@ -52,12 +64,11 @@ def catch_up(
     written, kept = [], []
     steps = [files_of(step) for step in range(number + 1)]
     files = WrittenFiles(directory)
-    for step in steps:
-        for name, data in step.items():
-            # Earlier releases wrote the Dockerfiles without a version.
-            for version in (data, data.replace(b"python:3.15-slim", b"python:slim")):
-                files.record(name, content_hash(version))
-                files.record(f"{name}.reference", content_hash(version))
+    versions = _earlier_versions(number)
+    versions += [(name, content_hash(data)) for step in steps for name, data in step.items()]
+    for name, digest in versions:
+        files.record(name, digest)
+        files.record(f"{name}.reference", digest)
     try:
         for name, data in files_after(number).items():
             path = directory / name

@@ -1,7 +1,8 @@
 services:
   web:
     build: .
-    ports: ["8000:5000"]
+    ports:
+      - "8000:5000"
     environment:
       REDIS_HOST: redis
     restart: unless-stopped
@@ -10,14 +11,16 @@ services:
       interval: 5s
       start_period: 30s
     depends_on:
-      redis: {condition: service_healthy}
+      redis:
+        condition: service_healthy
   redis:
-    image: redis:7
+    image: redis:8
     command: redis-server --appendonly yes
-    volumes: ["votes:/data"]
+    volumes:
+      - votes:/data
     restart: unless-stopped
     healthcheck:
-      test: ["CMD", "redis-cli", "ping"]
+      test: ["CMD", "redis-cli", "-e", "ping"]
       interval: 2s
 volumes:
   votes:

@@ -1,7 +1,8 @@
 services:
   web:
     image: poll:1
-    ports: ["8000:5000"]
+    ports:
+      - "8000:5000"
     environment:
       REDIS_HOST: redis
     healthcheck:
@@ -11,14 +12,18 @@ services:
       start_period: 30s
     deploy:
       replicas: 2
-      update_config: {order: start-first, failure_action: rollback}
+      update_config:
+        order: start-first
+        failure_action: rollback
   redis:
-    image: redis:7
+    image: redis:8
     command: redis-server --appendonly yes
-    volumes: ["votes:/data"]
+    volumes:
+      - votes:/data
     deploy:
       placement:
         # A volume is local to its node. With several managers, name one by its hostname.
-        constraints: ["node.role == manager"]
+        constraints:
+          - node.role == manager
 volumes:
   votes:

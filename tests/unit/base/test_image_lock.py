@@ -62,7 +62,7 @@ def test_every_image_that_the_course_declares_is_locked():
     for path in course_files().glob("exercises/**/exercise.toml"):
         declared += tomllib.loads(path.read_text()).get("images", [])
     lock = read_lock(course_lock())
-    declared.append("redis:7")  # the project's
+    declared.append("redis:7")  # in projects that were begun with 0.5.0 or earlier
     assert {find_locked(lock, name) for name in declared} == set(lock.values())
     assert format_lock(lock.values()) == course_lock().read_text()
 

@@ -5,14 +5,16 @@ metadata:
 spec:
   replicas: 1
   selector:
-    matchLabels: {app: redis}
+    matchLabels:
+      app: redis
   template:
     metadata:
-      labels: {app: redis}
+      labels:
+        app: redis
     spec:
       containers:
         - name: redis
-          image: redis:7
+          image: redis:8
           args: [redis-server, --appendonly, "yes"]
 ---
 apiVersion: v1
@@ -20,6 +22,7 @@ kind: Service
 metadata:
   name: redis
 spec:
-  selector: {app: redis}
+  selector:
+    app: redis
   ports:
-    - {port: 6379}
+    - port: 6379

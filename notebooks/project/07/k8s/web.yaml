@@ -5,22 +5,27 @@ metadata:
 spec:
   replicas: 2
   selector:
-    matchLabels: {app: web}
+    matchLabels:
+      app: web
   template:
     metadata:
-      labels: {app: web}
+      labels:
+        app: web
     spec:
       containers:
         - name: web
           image: poll:1
           env:
-            - {name: REDIS_HOST, value: redis}
+            - name: REDIS_HOST
+              value: redis
 ---
 apiVersion: v1
 kind: Service
 metadata:
   name: web
 spec:
-  selector: {app: web}
+  selector:
+    app: web
   ports:
-    - {port: 80, targetPort: 5000}
+    - port: 80
+      targetPort: 5000

@@ -5,31 +5,41 @@ metadata:
 spec:
   replicas: 2
   strategy:
-    rollingUpdate: {maxUnavailable: 0, maxSurge: 1}
+    rollingUpdate:
+      maxUnavailable: 0
+      maxSurge: 1
   selector:
-    matchLabels: {app: web}
+    matchLabels:
+      app: web
   template:
     metadata:
-      labels: {app: web}
+      labels:
+        app: web
     spec:
       containers:
         - name: web
           image: poll:1
           env:
-            - {name: REDIS_HOST, value: redis}
+            - name: REDIS_HOST
+              value: redis
           readinessProbe:
-            httpGet: {path: /healthz, port: 5000}
+            httpGet:
+              path: /healthz
+              port: 5000
             periodSeconds: 2
             timeoutSeconds: 3
           lifecycle:
             preStop:
-              exec: {command: [sleep, "5"]}
+              exec:
+                command: [sleep, "5"]
 ---
 apiVersion: v1
 kind: Service
 metadata:
   name: web
 spec:
-  selector: {app: web}
+  selector:
+    app: web
   ports:
-    - {port: 80, targetPort: 5000}
+    - port: 80
+      targetPort: 5000

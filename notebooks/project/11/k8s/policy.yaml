@@ -4,10 +4,12 @@ metadata:
   name: redis
 spec:
   podSelector:
-    matchLabels: {app: redis}
+    matchLabels:
+      app: redis
   ingress:
     - from:
         - podSelector:
-            matchLabels: {app: web}
+            matchLabels:
+              app: web
       ports:
-        - {port: 6379}
+        - port: 6379

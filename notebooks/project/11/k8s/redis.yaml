@@ -4,12 +4,15 @@ metadata:
   name: redis
 spec:
   replicas: 1
-  strategy: {type: Recreate}  # two servers must not share the files
+  strategy:  # two servers must not share the files
+    type: Recreate
   selector:
-    matchLabels: {app: redis}
+    matchLabels:
+      app: redis
   template:
     metadata:
-      labels: {app: redis}
+      labels:
+        app: redis
     spec:
       automountServiceAccountToken: false
       securityContext:
@@ -17,35 +20,43 @@ spec:
         runAsUser: 999
         runAsGroup: 999
         fsGroup: 999
-        seccompProfile: {type: RuntimeDefault}
+        seccompProfile:
+          type: RuntimeDefault
       containers:
         - name: redis
-          image: redis:7
+          image: redis:8
           args: [redis-server, --appendonly, "yes"]
           securityContext:
             readOnlyRootFilesystem: true
             allowPrivilegeEscalation: false
-            capabilities: {drop: [ALL]}
+            capabilities:
+              drop:
+                - ALL
           volumeMounts:
-            - {name: votes, mountPath: /data}
+            - name: votes
+              mountPath: /data
       volumes:
         - name: votes
-          persistentVolumeClaim: {claimName: votes}
+          persistentVolumeClaim:
+            claimName: votes
 ---
 apiVersion: v1
 kind: Service
 metadata:
   name: redis
 spec:
-  selector: {app: redis}
+  selector:
+    app: redis
   ports:
-    - {port: 6379}
+    - port: 6379
 ---
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
   name: votes
 spec:
-  accessModes: [ReadWriteOnce]
+  accessModes:
+    - ReadWriteOnce
   resources:
-    requests: {storage: 100Mi}
+    requests:
+      storage: 100Mi

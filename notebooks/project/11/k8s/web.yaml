@@ -5,40 +5,53 @@ metadata:
 spec:
   replicas: 2
   strategy:
-    rollingUpdate: {maxUnavailable: 0, maxSurge: 1}
+    rollingUpdate:
+      maxUnavailable: 0
+      maxSurge: 1
   selector:
-    matchLabels: {app: web}
+    matchLabels:
+      app: web
   template:
     metadata:
-      labels: {app: web}
+      labels:
+        app: web
     spec:
       automountServiceAccountToken: false
       securityContext:
         runAsNonRoot: true
         runAsUser: 1000
-        seccompProfile: {type: RuntimeDefault}
+        seccompProfile:
+          type: RuntimeDefault
       containers:
         - name: web
           image: poll:1
           env:
-            - {name: REDIS_HOST, value: redis}
+            - name: REDIS_HOST
+              value: redis
           readinessProbe:
-            httpGet: {path: /healthz, port: 5000}
+            httpGet:
+              path: /healthz
+              port: 5000
             periodSeconds: 2
             timeoutSeconds: 3
           lifecycle:
             preStop:
-              exec: {command: [sleep, "5"]}
+              exec:
+                command: [sleep, "5"]
           securityContext:
             readOnlyRootFilesystem: true
             allowPrivilegeEscalation: false
-            capabilities: {drop: [ALL]}
+            capabilities:
+              drop:
+                - ALL
 ---
 apiVersion: v1
 kind: Service
 metadata:
   name: web
 spec:
-  selector: {app: web}
+  selector:
+    app: web
   ports:
-    - {port: 80, targetPort: 5000}
+    - port: 80
+      targetPort: 5000

@@ -119,6 +119,6 @@ def test_a_reference_file_with_crlf_is_still_replaced(tmp_path: Path) -> None:
 
 
 def test_an_earlier_releases_reference_is_replaced(tmp_path):
-    (tmp_path / "Dockerfile").write_bytes(files_of(1)["Dockerfile"].replace(b"3.15-", b""))
-    written, kept = catch_up(tmp_path, 2)
+    (tmp_path / "Dockerfile").write_bytes(files_of(2)["Dockerfile"].replace(b"3.15-", b""))
+    written, kept = catch_up(tmp_path, 3)
     assert ("Dockerfile" in written, kept) == (True, [])
