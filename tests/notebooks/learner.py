@@ -5,6 +5,7 @@
 The answers come from the checks file. A seed decides their order, and when the learner
 adds a cell, reruns or skips one, interrupts, restarts the kernel or stops the lab.
 With --plain, every listed answer is given in order and nothing else happens.
+After each task's model answer, the learner uses the shops that run.
 """
 
 import argparse
@@ -27,6 +28,7 @@ from labkit.tutor.progress import parts_done
 
 from .conftest import ROOT, clients, temporary_lab
 from .kernel import Kernel
+from .shops import use_shops, world_of
 
 OWN_NAME = "learners-own"
 CLUSTER_STATE = (
@@ -226,6 +228,20 @@ class Learner(Walkthrough):
         self.log(f"--- {action}")
 
 
+class Customer(Learner):
+    """A learner who also uses the shops that each task's model answer leaves."""
+
+    def expect_success(self, step, shown, typed=""):
+        result = super().expect_success(step, shown, typed)
+        if step.task and typed == step.gap.text and result != SKIPPED:
+            task = step.task.removeprefix("# ")
+            for name, problem in use_shops(world_of(self.lab_paths()), task).items():
+                self.note(f"use the shop {name}")
+                if problem:
+                    self.problems.append(f"PROBLEM {task} leaves the shop {name}: {problem}")
+        return result
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("chapter")
@@ -238,7 +254,7 @@ def main():
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the lab is still stopped
     with temporary_lab() as paths, tempfile.TemporaryDirectory() as directory:
         folder = copy_course(Path(directory)).folder / "notebooks"
-        learner = Learner(
+        learner = Customer(
             paths,
             folder,
             args.chapter.zfill(2),

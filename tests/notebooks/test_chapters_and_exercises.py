@@ -8,6 +8,7 @@ import shutil
 import tempfile
 import warnings
 from collections.abc import Iterator
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -22,6 +23,7 @@ from labkit.sandbox.lab import LabFactory
 from labkit.sandbox.launcher import Zygote
 
 from .conftest import ROOT, need_images, over_unix_sockets, remove_everything, with_tiers
+from .shops import use_shops
 
 CHAPTERS = sorted((ROOT / "notebooks").glob("*.ipynb"))
 EXERCISES = sorted(path.parent for path in (ROOT / "exercises").glob("*/checks.py"))
@@ -154,6 +156,18 @@ def factory() -> Iterator[LabFactory]:
         actual_factory.close()
 
 
+@dataclass
+class CustomerGrader(Grader):
+    """A grader that uses the shops which a solution leaves, once it has full marks."""
+
+    shops: dict[str, str] = field(default_factory=dict)
+
+    def _in_lab(self, lab, notebook, evidence, result, receipt):
+        super()._in_lab(lab, notebook, evidence, result, receipt)
+        if self.exercise.lab and evidence.report and evidence.report.passed:
+            self.shops |= use_shops(lab.world(), self.exercise.name)
+
+
 @namespaces
 @pytest.mark.online
 @pytest.mark.timeout(1200)  # an unrepaired control plane uses up every wait of a replay
@@ -163,13 +177,14 @@ def test_a_solution_earns_all_points_and_an_untouched_exercise_none(
 ) -> None:
     need_images(private_lab, folder)
     exercise = Exercise.load(folder)
-    grader = Grader(exercise, factory, exercise.limits)
+    grader = CustomerGrader(exercise, factory, exercise.limits)
     result = run_self_check(grader, jobs=1, count=1, say=lambda text: None)
     if result.unmet:
         pytest.skip(f"this machine cannot enforce {', '.join(result.unmet)}")
     if missing := [problem for problem in result.problems if "is not available" in problem]:
         pytest.skip(missing[0])  # a sandbox has no network to fetch a package from
     assert result.problems == []
+    assert not any(grader.shops.values()), grader.shops
 
 
 @pytest.mark.parametrize("folder", EXERCISES, ids=name)

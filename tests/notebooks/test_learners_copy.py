@@ -12,7 +12,7 @@ from tests.seed import SEED
 
 from .conftest import need_images, with_tiers
 from .kernel import Kernel
-from .learner import Learner
+from .learner import Customer, Learner
 
 pytestmark = pytest.mark.namespaces
 CHAPTERS = sorted((course_files() / "notebooks").glob("*.ipynb"))
@@ -57,7 +57,7 @@ def test_a_learner_works_through_a_chapter(lab, folder, path):
 @pytest.mark.parametrize("path", CHAPTERS, ids=lambda path: path.stem)
 def test_a_learner_makes_every_listed_mistake(lab, folder, path):
     need_images(lab, path)
-    walk(Learner(lab, folder, path.name[:2], SEED))
+    walk(Customer(lab, folder, path.name[:2], SEED))
 
 
 def test_a_part_starts_although_the_chapter_selected_a_node_that_is_gone(kernel, folder):
