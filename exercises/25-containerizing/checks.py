@@ -82,7 +82,7 @@ def image(world: World) -> Iterator[Verdict]:
     cell="level-2",
     hint=[
         "Read `%compose logs`. Both services need the same volume and the same LIBRARY_DB.",
-        "Example: `depends_on: {prepare: {condition: service_completed_successfully}}`",
+        "Below `depends_on`, name the service, and below that write its `condition`, as in 25.3.",
     ],
 )
 def project(world: World) -> Iterator[Verdict]:

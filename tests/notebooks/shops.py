@@ -17,6 +17,7 @@ ORDER = "the-tests-order"
 
 BROKEN_ON_PURPOSE = {
     ("Task 19.1", "butcher"): "it is the example of a crash",
+    ("09-compose", "bakery-kitchen"): "the task asks that it cannot change the orders",
 }
 """The reason, by task or exercise and the start of the shop's name."""
 
