@@ -101,7 +101,9 @@ step = chapter.step(
     ],
 )
 def prints_prices(world: Attempt) -> Verdict:
-    return expect_prints(world, "shop:1", "bread 2.50")
+    # In a notebook of 0.5.0 or earlier, the cell names the image shop:1.
+    image = "bakery:1" if world.read("docker image ls -q bakery:1") else "shop:1"
+    return expect_prints(world, image, "bread 2.50")
 
 
 step = chapter.step(
@@ -492,9 +494,10 @@ SHOP = """\
 FROM python:3.15-slim
 ARG VERSION
 ENV VERSION="${VERSION}"
+RUN mkdir -m 1777 /data
 COPY . /srv/
 USER 1000:1000
-ENTRYPOINT ["python3", "/srv/shop.py"]"""
+ENTRYPOINT ["python3", "-u", "/srv/shop.py"]"""
 
 step = chapter.step(
     "Task 05.4",
@@ -537,7 +540,7 @@ def has_uid(world: Attempt) -> Verdict:
 
 @step.check(
     title="the command has the exec form",
-    wrong=[SHOP.replace('["python3", "/srv/shop.py"]', "python /srv/shop.py")],
+    wrong=[SHOP.replace('["python3", "-u", "/srv/shop.py"]', "python /srv/shop.py")],
 )
 def has_exec_form(world: Attempt) -> Verdict:
     command = command_of(world, "shop:7")
@@ -549,9 +552,12 @@ def has_exec_form(world: Attempt) -> Verdict:
     )
 
 
+def wget_in(container: str) -> str:
+    return f"docker run --rm --network container:{container} busybox wget -T 5 -qO-"
+
+
 def expect_page(world: Attempt, container: str) -> Verdict:
-    client = f"docker run --rm --network container:{container} busybox"
-    result = world.run(f"{client} wget -T 5 -qO- --header 'Accept: text/html' 127.0.0.1:8080")
+    result = world.run(f"{wget_in(container)} --header 'Accept: text/html' 127.0.0.1:8080")
     log = world.logs(container).strip()
     return expect(
         result.exit_code == 0,
@@ -562,14 +568,41 @@ def expect_page(world: Attempt, container: str) -> Verdict:
     )
 
 
+def expect_order(world: Attempt, container: str) -> Verdict:
+    return expect_output(
+        world.run(f"{wget_in(container)} --post-data bread 127.0.0.1:8080/orders"),
+        hint="The shop could not store an order. Set `DATA_DIR` to a directory in which user 1000 "
+        "can write.",
+    )
+
+
+def expect_logged(world: Attempt, container: str) -> Verdict:
+    log = world.logs(container)
+    return expect(
+        "POST /orders" in log,
+        expected="the order in the log",
+        found=log or "an empty log",
+        hint="The line is still in Python's buffer. Set `PYTHONUNBUFFERED` with `ENV`.",
+    )
+
+
 @step.check(
-    title="a container serves the shop's page",
-    wrong=[SHOP.replace("/srv/shop.py", "shop.py"), SHOP.replace("COPY .", "COPY shop.py")],
+    title="a container serves the shop's page, takes an order and logs it",
+    wrong=[
+        SHOP.replace("/srv/shop.py", "shop.py"),
+        SHOP.replace("COPY .", "COPY shop.py"),
+        SHOP.replace("RUN mkdir -m 1777 /data\n", ""),
+        SHOP.replace('"-u", ', ""),
+    ],
 )
 def serves_page(world: Attempt) -> Verdict:
     container = f"check-{secrets.token_hex(4)}"
     try:
-        started = expect_output(world.run(f"docker run -d --name {container} shop:7"))
-        return started and eventually(lambda: expect_page(world, container), 20)
+        return (
+            expect_output(world.run(f"docker run -d --name {container} shop:7"))
+            and eventually(lambda: expect_page(world, container), 20)
+            and expect_order(world, container)
+            and eventually(lambda: expect_logged(world, container), 3)
+        )
     finally:
         world.read(f"docker rm -f -v {container}")

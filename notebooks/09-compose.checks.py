@@ -320,18 +320,18 @@ def _(world: Attempt) -> str | None:
     return "the containers are recreated" if is_recreated else None
 
 
-# Gap: environment: ____
+# Gap: the line below `environment:`
 step = chapter.step(
     "environment",
-    hint="Write a mapping, {KEY: VALUE}, or a list, [KEY=VALUE].",
-    right=["[MESSAGE=Welcome]", '\n      MESSAGE: "Welcome"'],
+    hint="Write an entry of a mapping, `KEY: VALUE`, or an item of a list, `- KEY=VALUE`.",
+    right=["- MESSAGE=Welcome", "{MESSAGE: Welcome}", '\n      MESSAGE: "Welcome"'],
 )
 
 
 @step.check(title="The file is valid", wrong=["MESSAGE=Welcome"])
 def environment_is_valid(world: Attempt) -> Verdict:
     return expect_valid_file(
-        world, "The value must be a mapping, `{KEY: VALUE}`, or a list, `[KEY=VALUE]`."
+        world, "The value must be a mapping, `KEY: VALUE`, or a list, `- KEY=VALUE`."
     )
 
 
@@ -341,8 +341,8 @@ def has_greeting(world: Attempt) -> Verdict:
     hint = ""
     if any(re.search("[:=]", name) for name in variables):
         hint = (
-            "A mapping uses a colon and a space: `{KEY: VALUE}`. A list uses an equals "
-            "sign: `[KEY=VALUE]`."
+            "A mapping uses a colon and a space: `KEY: VALUE`. A list uses an equals "
+            "sign: `- KEY=VALUE`."
         )
     return expect(
         variables.get("MESSAGE") == "Welcome",
@@ -766,6 +766,10 @@ def _(world: Attempt) -> str | None:
     if "/run/secrets/password" in world.output:
         return choices.get(("in-the-open" in world.output, "correct horse" in world.output))
     return None
+
+
+FOR_API = Wait("the proxy to answer", "curl -s localhost:{port}/api/visits", until=r"Visits: \d")
+chapter.step("front end", waits=[FOR_API.before_line("curl")])
 
 
 step = chapter.step(

@@ -555,6 +555,10 @@ chapter.step(
 )
 
 
+FOR_SECOND_START = Wait("the shop to start again", "compose logs web", until="listens", count=2)
+chapter.step("compose restart", waits=[FOR_SECOND_START.before_line("compose logs")])
+
+
 step = chapter.step(
     "Task 10.3",
     hint="Remove the old container first. Then see --env and --restart in %docker run --help.",

@@ -304,7 +304,7 @@ def _(world: Attempt) -> str | None:
 
 step = chapter.step(
     "Task 14.2",
-    hint="You need three options from `%docker service update --help | grep -e --update`.",
+    hint="You need four options from `%docker service update --help | grep -e --update`.",
     mistakes={r"delay[ =]+5(\s|$)": "A duration needs a unit, such as 5s."},
     undo=[
         (
@@ -316,11 +316,11 @@ step = chapter.step(
     right=[
         (
             "%docker service update -d --update-parallelism 2 --update-delay 5s "
-            "--update-failure-action rollback shop"
+            "--update-failure-action rollback --update-monitor 1m shop"
         ),
         """
         %docker service update -d --update-delay=5000ms --update-parallelism=2 shop
-        %docker service update -d --update-failure-action=rollback shop
+        %docker service update -d --update-failure-action=rollback --update-monitor=30s shop
         """,
     ],
     failing=[
@@ -385,6 +385,25 @@ def rolls_back(world: Attempt) -> Verdict:
 )
 def policy_keeps_shop(world: Attempt) -> Verdict:
     return expect_same_shop(world)
+
+
+@step.check(
+    title="A failure counts for 30 seconds",
+    wrong=[
+        r"""
+        %docker service update -d --update-parallelism 2 --update-delay 5s \
+            --update-failure-action rollback shop
+        """
+    ],
+)
+def monitors_tasks(world: Attempt) -> Verdict:
+    monitor_s = (update_setting(world, "Monitor") or 0) / 1e9
+    return expect(
+        monitor_s >= 30,
+        expected="30 s",
+        found=f"{monitor_s:g} s",
+        hint="A failure after the period of `--update-monitor` causes no rollback.",
+    )
 
 
 # -- Part 14.3 ------------------------------------------------------------------------------------
@@ -454,66 +473,6 @@ def keeps_file_name(world: Attempt) -> Verdict:
 
 # task = %docker --context worker-1 ps -q --latest -f name=db
 chapter.step("read new secret", waits=[FOR_TASK_OF_DB_TO_RUN])
-
-
-STACK = """\
-secrets:
-  password: {external: true, name: db-password-2}
-services:
-  shop:
-    image: shop:3
-    deploy: {mode: replicated, replicas: 3}
-    secrets: [password]
-    ports: ["$SHOP_PORT:8080"]"""
-
-step = chapter.step(
-    "stack file",
-    hint="The top-level keys are `services` and `secrets`. The service needs `image`, `ports`, "
-    "`deploy` and `secrets`.",
-    right=[STACK],
-    failing=[STACK.replace("deploy: {mode: replicated, replicas: 3}", "replicas: 3")],
-)
-
-
-@step.check(
-    title="town_shop runs shop:3 with the secret",
-    wrong=[STACK.replace("    secrets: [password]\n", "")],
-)
-def has_image_and_secret(world: Attempt) -> Verdict:
-    spec = container_spec(world, "town_shop")
-    return expect_image(spec["Image"], "shop:3") and expect_in(
-        "db-password-2",
-        [secret["SecretName"] for secret in spec.get("Secrets") or []],
-        hint="Declare the secret at the top level, and list it in the service.",
-    )
-
-
-@step.check(title="It has three replicas", wrong=[STACK.replace(", replicas: 3", "")])
-def has_replicas(world: Attempt) -> Verdict:
-    return expect_equal(
-        world.service("town_shop").replicas,
-        3,
-        hint="The number of tasks is the value of `replicas`, below the key `deploy`.",
-    )
-
-
-@step.check(
-    title="It answers every request on SHOP_PORT", wait_s=30, wrong=[STACK.replace("8080", "80")]
-)
-def stack_answers(world: Attempt) -> Iterator[Verdict]:
-    ports = dig(world.service("town_shop").details, "Spec", "EndpointSpec", "Ports", default=[])
-    published = [f"{port.get('PublishedPort', '')}:{port['TargetPort']}" for port in ports]
-    expected = f"{world.variables['port']}:8080"
-    yield expect(
-        expected in published,
-        expected=expected,
-        found=", ".join(published) or "no published port",
-        hint="`${SHOP_PORT}` comes before the colon, and the container's port after it.",
-        final=True,
-    )
-    yield expect_tasks(world, "town_shop", 3)
-    [load] = world.rows("lab load town_shop --seconds 2")
-    yield expect_no_failures(int(load["ANSWERED"]), int(load["FAILED"]))
 
 
 step = chapter.step(
@@ -615,3 +574,66 @@ def reads_motd(world: Attempt) -> Verdict:
 )
 def banner_runs(world: Attempt) -> Verdict:
     return expect_tasks(world, "banner", 1)
+
+
+# -- Part 14.4 ------------------------------------------------------------------------------------
+
+
+STACK = """\
+secrets:
+  password: {external: true, name: db-password-2}
+services:
+  shop:
+    image: shop:3
+    deploy: {mode: replicated, replicas: 3}
+    secrets: [password]
+    ports: ["$SHOP_PORT:8080"]"""
+
+step = chapter.step(
+    "Task 14.4",
+    hint="The top-level keys are `services` and `secrets`. The service needs `image`, `ports`, "
+    "`deploy` and `secrets`.",
+    right=[STACK],
+    failing=[STACK.replace("deploy: {mode: replicated, replicas: 3}", "replicas: 3")],
+)
+
+
+@step.check(
+    title="town_shop runs shop:3 with the secret",
+    wrong=[STACK.replace("    secrets: [password]\n", "")],
+)
+def has_image_and_secret(world: Attempt) -> Verdict:
+    spec = container_spec(world, "town_shop")
+    return expect_image(spec["Image"], "shop:3") and expect_in(
+        "db-password-2",
+        [secret["SecretName"] for secret in spec.get("Secrets") or []],
+        hint="Declare the secret at the top level, and list it in the service.",
+    )
+
+
+@step.check(title="It has three replicas", wrong=[STACK.replace(", replicas: 3", "")])
+def has_replicas(world: Attempt) -> Verdict:
+    return expect_equal(
+        world.service("town_shop").replicas,
+        3,
+        hint="The number of tasks is the value of `replicas`, below the key `deploy`.",
+    )
+
+
+@step.check(
+    title="It answers every request on SHOP_PORT", wait_s=30, wrong=[STACK.replace("8080", "80")]
+)
+def stack_answers(world: Attempt) -> Iterator[Verdict]:
+    ports = dig(world.service("town_shop").details, "Spec", "EndpointSpec", "Ports", default=[])
+    published = [f"{port.get('PublishedPort', '')}:{port['TargetPort']}" for port in ports]
+    expected = f"{world.variables['port']}:8080"
+    yield expect(
+        expected in published,
+        expected=expected,
+        found=", ".join(published) or "no published port",
+        hint="`${SHOP_PORT}` comes before the colon, and the container's port after it.",
+        final=True,
+    )
+    yield expect_tasks(world, "town_shop", 3)
+    [load] = world.rows("lab load town_shop --seconds 2")
+    yield expect_no_failures(int(load["ANSWERED"]), int(load["FAILED"]))

@@ -235,7 +235,7 @@ services:
     image: postgres:17
     env_file: [db.env]
     volumes: ["pg:/var/lib/postgresql/data"]
-    healthcheck: {test: [CMD, pg_isready, -h, 127.0.0.1], interval: 1s, retries: 60}
+    healthcheck: {test: [CMD, pg_isready, -h, 127.0.0.1, -U, bookings], interval: 1s, retries: 60}
   migrate:
     image: bookings:2
     env_file: [app.env]

@@ -13,6 +13,7 @@ from nbclient import NotebookClient
 from labkit.client import ownership
 from labkit.coursefiles.answers import answers_for
 from labkit.coursefiles.files import chapter_document, course_files
+from labkit.practice.project.files import catch_up
 from labkit.tutor.chapter_checks import load_lesson
 from labkit.tutor.learner_copy import copy_course
 from labkit.tutor.lesson import learners_form, read_lesson, source_of
@@ -20,6 +21,7 @@ from labkit.tutor.predictions import stored_predictions
 from labkit.tutor.progress import parts_done, steps_done
 from labkit.tutor.released import earlier_steps
 from labkit.tutor.review import cards
+from labkit.tutor.start_page import entries
 
 from .conftest import ROOT, clients, over_unix_sockets
 from .writes import restore_all
@@ -88,6 +90,14 @@ for path in pathlib.Path().glob("*.ipynb"):
     record(f"parts:{lesson.number}", parts, exercise="course")
     chapters[path.name] = answers, steps, parts
 print(json.dumps(chapters))
+"""
+
+CATCH_UP = """
+import json, os, pathlib, sys
+sys.path[0] = os.getcwd()
+from labkit.practice.project.files import catch_up
+
+print(json.dumps(catch_up(pathlib.Path(sys.argv[1]), 10)[0]))
 """
 
 STOP_IN_A_CHAPTER = """
@@ -171,9 +181,23 @@ def test_an_update_keeps_every_answer_output_prediction_and_tick(finished, tmp_p
     assert copy_course(folder).kept == {}
 
 
-def test_own_answers_stay_in_their_gaps_or_become_notes(tmp_path, monkeypatch):
-    chapters = run_release("25150eff", ANSWER_EVERY_GAP, tmp_path)
-    assert len(chapters) == 26
+def test_a_finished_course_stays_finished_although_parts_were_split(tmp_path, monkeypatch):
+    run_release("94ad93c5", ANSWER_EVERY_GAP, tmp_path)
+    monkeypatch.setenv("LABKIT_HOME", str(tmp_path / "home"))
+    monkeypatch.chdir(tmp_path / "course")
+    assert [entry.title for entry in entries(course_files()) if not entry.done] == []
+
+
+def test_catching_up_replaces_the_solutions_that_the_last_release_wrote(tmp_path):
+    assert "k8s/web.yaml" in run_release("94ad93c5", CATCH_UP, tmp_path)
+    assert "k8s/web.yaml" in catch_up(tmp_path / "course", 7)[1]  # it is of a later milestone
+    assert catch_up(tmp_path / "course", 12)[1] == []
+
+
+@pytest.mark.parametrize(("release", "count"), [("25150eff", 26), ("94ad93c5", 29)])
+def test_own_answers_stay_in_their_gaps_or_become_notes(tmp_path, monkeypatch, release, count):
+    chapters = run_release(release, ANSWER_EVERY_GAP, tmp_path)
+    assert len(chapters) == count
     monkeypatch.setenv("LABKIT_HOME", str(tmp_path / "home"))
     monkeypatch.chdir(tmp_path / "course")
     assert copy_course(tmp_path / "course").kept == {}
