@@ -5,7 +5,7 @@ from __future__ import annotations
 import datetime
 import re
 import tomllib
-from collections.abc import Iterable, Mapping
+from collections.abc import Container, Iterable, Mapping
 from dataclasses import dataclass, field
 from difflib import get_close_matches
 from pathlib import Path
@@ -16,6 +16,7 @@ from labkit.base.course_directory import COURSE_FILE, SOURCE, builtin_course
 from labkit.base.errors import InvalidParameter
 from labkit.base.image_sources import ImageSources, parse_sources
 from labkit.base.text_files import describe_unusual_whitespace, read_settings, read_text
+from labkit.coursefiles.precedence import replacements
 
 __all__ = [
     "BUILTIN",
@@ -105,6 +106,8 @@ class Course:
     withheld: frozenset[Path] = frozenset()
     """The resolved paths of the files of weeks that are not released."""
     image_sources: ImageSources = field(default_factory=ImageSources)
+    replaced: Mapping[Path, Path] = field(default_factory=dict)
+    """In a clone: labkit's lessons that are left out, and the instructor's with their numbers."""
 
     @property
     def chapters(self) -> dict[str, Path]:
@@ -215,12 +218,20 @@ def load_course(root: Path) -> Course:
     if not identifier or not re.fullmatch(r"[A-Za-z0-9][\w.-]{0,63}", identifier):
         cause = "must be a short name of letters, digits and hyphens"
         raise top.error("id", cause, 'it names the students\' directory: id = "cs340"')
-    sections = _read_sections(top)
-    if root.resolve() == builtin_course():
-        sections += _added_to_clone(root, sections)
+    replaced = {}
+    is_builtin = root.resolve() == builtin_course()
+    if is_builtin:
+        replaced = replacements(available(root, "chapters"), available(root, "exercises"))
+    sections = _read_sections(top, replaced)
+    added = _added_to_clone(root, sections, replaced) if is_builtin else ()
+    sections += added
     chapters = {number_of(path): path for section in sections for path in section.chapters}
     page, lock = top.get("page", str), top.get("image_lock", str)
     prerequisites, topics = _read_relations(top, chapters)
+    for path in replaced.values():
+        if added and path in added[0].chapters:  # course.toml describes the chapter it replaces
+            prerequisites.pop(number_of(path), None)
+            topics.pop(number_of(path), None)
     return Course(
         root,
         identifier,
@@ -235,6 +246,7 @@ def load_course(root: Path) -> Course:
         bool(top.get("share_progress", bool)),
         _read_timezone(top),
         image_sources=parse_sources(settings, file),
+        replaced=replaced,
     )
 
 
@@ -251,7 +263,9 @@ def _read_timezone(top: _Table) -> str:
     return name
 
 
-def _added_to_clone(root: Path, sections: tuple[Section, ...]) -> tuple[Section, ...]:
+def _added_to_clone(
+    root: Path, sections: tuple[Section, ...], replaced: Container[Path]
+) -> tuple[Section, ...]:
     """Return a section with what an instructor has put beside labkit's own chapters, if anything.
 
     Up to 0.3.0 that was the way to add a chapter, and it came with the data files beside it.
@@ -260,6 +274,8 @@ def _added_to_clone(root: Path, sections: tuple[Section, ...]) -> tuple[Section,
     numbers, names = listed.chapters, listed.exercises
     chapters = [p for p in available(root, "chapters").values() if number_of(p) not in numbers]
     exercises = [path for name, path in available(root, "exercises").items() if name not in names]
+    chapters = [path for path in chapters if path not in replaced]
+    exercises = [path for path in exercises if path not in replaced]
     if not chapters and not exercises:
         return ()
     private = (".ipynb", ".checks.py", ".pyc", ".lock", "released-ids.json")
@@ -310,7 +326,7 @@ def read_released(root: Path) -> dict[str, dict[str, str]]:
     return read_settings(path.read_bytes(), str(path)) if path.exists() else {}
 
 
-def _read_sections(top: _Table) -> tuple[Section, ...]:
+def _read_sections(top: _Table, replaced: Container[Path]) -> tuple[Section, ...]:
     key = "sections" if "sections" in top.values else "weeks"
     if key == "sections" and "weeks" in top.values:
         raise top.error(key, "a course has either [[weeks]] or [[sections]]")
@@ -327,16 +343,18 @@ def _read_sections(top: _Table) -> tuple[Section, ...]:
     sections: list[Section] = []
     taken: dict[tuple[str, str], str] = {}
     for table in tables:
-        chapters = _resolve(table, "chapters", known_chapters, taken)
-        exercises = _resolve(table, "exercises", known_exercises, taken)
+        chapters = _resolve(table, "chapters", known_chapters, taken, replaced)
+        exercises = _resolve(table, "exercises", known_exercises, taken, replaced)
         if "exercises" not in table.values:
             for chapter in chapters:
                 exercise = known_exercises.get(BUILTIN + chapter.stem)
                 # One that appears after its chapter was published is a draft until a week lists it.
                 if NO_OWN_EXERCISE not in released.get(number_of(chapter), {}):
                     exercise = known_exercises.get(chapter.stem, exercise)
-                if exercise and chapter.stem not in placed:
+                if exercise and chapter.stem not in placed and exercise not in replaced:
                     exercises.append(exercise)
+        if table.strings("chapters") and not chapters and not exercises:  # all were replaced
+            continue
         title = table.get("title", str) or f"{key[:-1].title()} {len(sections) + 1}"
         release = table.moment("date", datetime.time.min)
         section = Section(
@@ -355,7 +373,11 @@ def _read_sections(top: _Table) -> tuple[Section, ...]:
 
 
 def _resolve(
-    table: _Table, kind: str, known: Mapping[str, Path], taken: dict[tuple[str, str], str]
+    table: _Table,
+    kind: str,
+    known: Mapping[str, Path],
+    taken: dict[tuple[str, str], str],
+    replaced: Container[Path],
 ) -> list[Path]:
     paths = []
     for name in table.strings(kind):
@@ -364,6 +386,8 @@ def _resolve(
             hint = f"did you mean {longer[0]}?" if longer else _suggest(name, known)
             raise table.error(kind, f"there is no {kind[:-1]} {name!r}", hint)
         path = known[name]
+        if path in replaced:
+            continue
         identity = (kind, number_of(path) if kind == "chapters" else path.name)
         if identity in taken:
             cause = f"{name!r} is listed twice"

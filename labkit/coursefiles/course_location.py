@@ -8,6 +8,7 @@ from pathlib import Path
 from labkit.base.course_directory import SOURCE, builtin_course, course_files
 from labkit.base.errors import CommandError, InvalidParameter
 from labkit.coursefiles.course_config import Course, load_course
+from labkit.coursefiles.precedence import own_first
 
 __all__ = ["course_files", "current_course", "exercise_files"]
 
@@ -23,7 +24,7 @@ def course_exercises() -> list[Path]:
     folders = {folder.name: folder for folder in _exercises_in(root)}
     if root.name != SOURCE and root != builtin_course():  # those have all of theirs
         folders |= load_course(root).exercises
-    return [folders[name] for name in sorted(folders)]
+    return own_first(folders[name] for name in sorted(folders))
 
 
 def exercise_files() -> list[Path]:

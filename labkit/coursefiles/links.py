@@ -72,6 +72,14 @@ def notebooks_of(course: Course) -> dict[str, Path]:
     return notebooks
 
 
+def replaced_notebooks(course: Course) -> set[str]:
+    """Return the paths that labkit's replaced lessons would have in a student's copy."""
+    return {
+        f"notebooks/{path.name}" if path.suffix else f"exercises/{path.name}/{path.name}.ipynb"
+        for path in course.replaced
+    }
+
+
 def supporting_files(course: Course) -> dict[str, Path]:
     """Return the files that course.toml lists or a page links to, apart from those of exercises."""
     return {name: path for name, (path, _) in supporting_files_with_reasons(course).items()}

@@ -22,6 +22,7 @@ from labkit.coursefiles.answers import answers_for
 from labkit.coursefiles.course_location import exercise_files, named_exercise
 from labkit.coursefiles.editions import Editions, edition_folder
 from labkit.coursefiles.markup import OPTIONAL
+from labkit.coursefiles.precedence import own_first
 from labkit.grading.exercise_history import notebook_file
 from labkit.grading.kept_points import with_kept_points
 from labkit.grading.reports.report import Report, run_all
@@ -227,7 +228,7 @@ def find_exercise(exercise: str | None = None, directory: Path | None = None) ->
     if "/" in requested and Path(requested, "checks.py").is_file():
         return Path(requested).resolve()
     folders = exercise_folders(here)
-    if folder := named_exercise(requested, folders):
+    if folder := named_exercise(requested, own_first(folders)):
         return folder
     if Path(requested, "checks.py").is_file():
         return Path(requested).resolve()

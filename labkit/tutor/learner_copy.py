@@ -33,8 +33,9 @@ from labkit.coursefiles.answers_directory import answers_of_copy, prepare_copy
 from labkit.coursefiles.course_config import Course, load_course, number_of
 from labkit.coursefiles.editions import edition_folder
 from labkit.coursefiles.given_files import given_files
-from labkit.coursefiles.links import GLOSSARY, notebooks_of, supporting_files
+from labkit.coursefiles.links import GLOSSARY, notebooks_of, supporting_files, without_links_outside
 from labkit.coursefiles.notebook_file import document_text, parse_document, read_document
+from labkit.coursefiles.precedence import replacement_notices
 from labkit.coursefiles.private_content import public_document
 from labkit.tutor.cell_merge import (
     code_hashes,
@@ -86,7 +87,7 @@ class CopyResult:
     skipped: list[str] = field(default_factory=list)
     trashed: list[str] = field(default_factory=list)
     notices: list[str] = field(default_factory=list)
-    """Sentences on renamed and dropped notebooks, and on corrections that were not applied."""
+    """Sentences on renamed, dropped and replaced notebooks, and on unapplied corrections."""
 
     def update_notices(self) -> list[str]:
         """Return sentences that name the updated notebooks, so that a correction is noticed."""
@@ -143,6 +144,7 @@ def copy_course(folder: Path, trashed: Iterable[str] = ()) -> CopyResult:
             f"cannot copy a course to {folder}: it holds a course's originals",
             hint="labkit course preview",
         )
+    result.notices += replacement_notices(course.replaced)
     default_route = next((name for name, route in course.routes.items() if route.is_default), "")
     try:
         folder.mkdir(parents=True, exist_ok=True)
@@ -151,7 +153,7 @@ def copy_course(folder: Path, trashed: Iterable[str] = ()) -> CopyResult:
             manifest = _read_manifest(folder / MARK)
             with answers_of_copy(folder):
                 navigation = Navigation(course, default_route if is_new else chosen_route())
-            _sync_files(supporting_files(course) | _exercise_files(course), manifest, result)
+            _sync_files(course, manifest, result)
             notebooks = notebooks_of(course)
             for name, path in notebooks.items():
                 document = _learners_edition(name, path, navigation)
@@ -183,10 +185,18 @@ def _learners_edition(name: str, path: Path, navigation: Navigation) -> dict[str
     document = public_document(read_document(path))
     if name.startswith("exercises/"):
         return document
+    for cell in document["cells"]:
+        if navigation.course.replaced and cell["cell_type"] == "markdown":
+            cell["source"] = _without_dead_links(source_of(cell), name, navigation.course)
     try:
         return navigation.add_to(number_of(path), learners_form(document))
     except InvalidParameter as error:
         raise InvalidParameter(f"{name}: {error.message}", hint=error.hint) from None
+
+
+def _without_dead_links(text: str, page: str, course: Course) -> str:
+    """Return Markdown in which links to labkit's replaced lessons are plain text."""
+    return without_links_outside(text, page, notebooks_of(course))
 
 
 def given_cells(folder: Path, name: str) -> list[dict[str, Any]]:
@@ -315,8 +325,9 @@ def _read_manifest(path: Path) -> _Manifest:
         return _Manifest()
 
 
-def _sync_files(sources: dict[str, Path], manifest: _Manifest, result: CopyResult) -> None:
+def _sync_files(course: Course, manifest: _Manifest, result: CopyResult) -> None:
     """Create or update the data files, except those that the learner wrote or edited."""
+    sources = supporting_files(course) | _exercise_files(course)
     files = WrittenFiles(result.folder, manifest.files.items())
     if manifest.notebooks and GLOSSARY not in manifest.files:
         # Releases up to 0.2.0 recorded no hash of pages and diagrams, which would stay outdated.
@@ -325,8 +336,14 @@ def _sync_files(sources: dict[str, Path], manifest: _Manifest, result: CopyResul
         trash = FileTrash(result.folder.absolute())
         result.trashed += trash_unrecorded(files, outdated, trash, "before a course update")
     for name, source in sources.items():
-        revision = digest(source.read_bytes())
-        if files.copy(name, source):
+        content = source.read_bytes()
+        if course.replaced and name.startswith("notebooks/") and name.endswith(".md"):
+            content = _without_dead_links(read_text(source), name, course).encode()
+            is_written = files.write(name, content)
+        else:
+            is_written = files.copy(name, source)
+        revision = digest(content)
+        if is_written:
             manifest.files[name] = revision
         elif manifest.files.setdefault(name, "") != revision:
             result.skipped.append(name)

@@ -21,9 +21,10 @@ from labkit.base.course_directory import COURSE_FILE, builtin_course
 from labkit.base.errors import LabkitError
 from labkit.base.image_lock import find_locked, lock_key
 from labkit.coursefiles.course_config import Course, available, load_course
-from labkit.coursefiles.links import links_in, notebooks_of, supporting_files
+from labkit.coursefiles.links import links_in, notebooks_of, replaced_notebooks, supporting_files
 from labkit.coursefiles.markup import without_marks
 from labkit.coursefiles.notebook_file import read_document, read_notebook
+from labkit.coursefiles.precedence import replacement_notices
 from labkit.coursefiles.private_content import check_private_marks, public_document
 from labkit.grading.submissions.written import written_questions, written_solutions
 from labkit.judging.exercise import Exercise
@@ -86,9 +87,11 @@ def _check_weeks(course: Course) -> Iterator[str]:
                 f"{title} ({date}) would be released before {previous_title} ({previous_date}): "
                 "correct the date, or move the week"
             )
+    for notice in replacement_notices(course.replaced):
+        yield f"{_WARNING}{notice}"
     for kind, listed in (("chapters", course.chapters), ("exercises", course.exercises)):
         for name, path in available(course.root, kind).items():
-            if path not in listed.values():
+            if path not in listed.values() and path not in course.replaced:
                 yield (
                     f"{_WARNING}students do not get your {path.relative_to(course.root)}: "
                     f'no week has "{name}" under {kind}'
@@ -211,7 +214,8 @@ def _check_lock(course: Course, images: Iterable[str]) -> Iterator[str]:
 def _check_links(course: Course) -> Iterator[Problem]:
     pages = notebooks_of(course) | supporting_files(course)
     # A link to one of labkit's notebooks that the course drops is published as plain text.
-    known = {*pages, *_GENERATED, *notebooks_of(load_course(builtin_course()))}
+    builtin = load_course(builtin_course())
+    known = {*pages, *_GENERATED, *notebooks_of(builtin), *replaced_notebooks(builtin)}
     if course.page:
         pages[course.page.name] = course.page
     for page, path in pages.items():

@@ -49,6 +49,8 @@ def _write(course: Course, record: dict[str, dict[str, str]]) -> None:
 
 def lost_ids(course: Course, lesson: Lesson) -> dict[str, str]:
     """Return the kind of each released ID that is gone or of another kind, and is not retired."""
+    if course.chapters.get(lesson.number) in course.replaced.values():
+        return {}  # the record under this number has the IDs of labkit's chapter
     released, lost = read_released(course.root).get(lesson.number, {}), {}
     for kind, ids in _ids(lesson).items():
         for cell_id in released.get(kind, "").split():
