@@ -1,6 +1,6 @@
 """The release of Kubernetes that the built-in control plane follows.
 
-docs/maintaining.md says how to raise it.
+CONTRIBUTING.md says how to raise it.
 """
 
 __all__ = ["MINOR", "PROBE_USER_AGENT", "VERSION"]

@@ -11,26 +11,13 @@ from labkit.base.daemon_config import KEYS
 from labkit.cli import COMMANDS
 from labkit.judging.state.world import World
 from labkit.notebook.magics.lab import SUBCOMMANDS
-from labkit.reference import magics_page, tutorial_page
+from labkit.reference import magics_page, tutorial_page, with_signatures
 from labkit.views import VIEWS
 
 ROOT = Path(__file__).resolve().parents[2]
 RECORDING = ROOT / "docs/img/workbench.gif"
 SAMPLES = [ROOT / "docs/samples/docker.md", ROOT / "docs/samples/kubernetes.md"]
 PAGES = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/*.md"), *SAMPLES])
-# Set by labkit for its own processes.
-INTERNAL = {
-    "CELL_RUN",
-    "EXAM_STEP",
-    "START",
-    "STANDS_IN_FOR",
-    "COMPOSE_CELL",
-    "CHAPTER_LEFT",
-    "OWN_KERNEL",
-    "MACHINE_PID",
-    "MACHINE_LACKS",
-    "MACHINE",
-}
 
 
 def test_the_magics_page_matches_the_generated_reference() -> None:
@@ -46,9 +33,20 @@ def test_the_tutorial_is_the_tour() -> None:
 def test_every_setting_and_variable_is_explained() -> None:
     page = (ROOT / "docs/configuration.md").read_text(encoding="utf-8")
     assert not {key for key in KEYS if f"`{key}`" not in page}
-    source = "".join(path.read_text(encoding="utf-8") for path in (ROOT / "labkit").rglob("*.py"))
-    variables = set(re.findall(r"[\"\']LABKIT_([A-Z_]+)[\"\']", source)) - INTERNAL
-    assert not {name for name in variables if f"LABKIT_{name}" not in page}
+    rows = "\n".join(line for line in page.splitlines() if line.startswith("|"))
+    variables = set()
+    for path in (*ROOT.glob("labkit/**/*.py"), *ROOT.glob("binder/*.*")):
+        source = path.read_text(encoding="utf-8")
+        variables.update(re.findall(r"\bLABKIT_[A-Z_]+", source))
+        variables.update(re.findall(r'get\("((?:DOCKER_|COMPOSE_|BUILDKIT_|KUBE)[A-Z_]+)"', source))
+    assert not {name for name in variables if f"`{name}`" not in rows}
+    assert not set(re.findall(r"LABKIT_[A-Z_]+", page)) - variables
+
+
+def test_the_pages_that_the_source_names_exist() -> None:
+    for path in (*ROOT.glob("labkit/**/*.py"), *ROOT.glob("binder/*.*")):
+        for name in re.findall(r"docs/[a-z-]+\.md", path.read_text(encoding="utf-8")):
+            assert (ROOT / name).exists(), path
 
 
 def prose(page: Path) -> str:
@@ -109,23 +107,25 @@ def test_every_exported_name_is_on_the_api_page(module: str) -> None:
     assert not set(import_module(module).__all__) - documented
 
 
-def test_the_api_page_has_the_parameters_of_every_world_method() -> None:
+def test_the_api_page_has_the_signatures_of_the_code() -> None:
+    """To update the page: `python -m labkit.reference api docs/python-api.md`."""
     page = (ROOT / "docs/python-api.md").read_text(encoding="utf-8")
-    documented = {
-        name: re.findall(r"(?:^|, )\**(\w+)", parameters)
-        for name, parameters in re.findall(r"^- `world\.(\w+)\(([^`]*)\)", page, re.MULTILINE)
-    }
-    assert documented == {
-        name: list(inspect.signature(method).parameters)[1:]
+    assert page == with_signatures(page)
+    filled = with_signatures("## `labkit`\n- `box.mkdir()`: Text.")
+    assert filled.endswith("`box.mkdir(path: str, mode: int = 0o755) -> None`: Text.")
+
+
+def test_the_api_page_has_every_world_method() -> None:
+    page = (ROOT / "docs/python-api.md").read_text(encoding="utf-8")
+    assert set(re.findall(r"^- `world\.(\w+)\(", page, re.MULTILINE)) == {
+        name
         for name, method in inspect.getmembers(World, inspect.isfunction)
         # The alias of a renamed method has a different __name__.
         if not name.startswith("_") and method.__name__ == name
     }
 
 
-@pytest.mark.parametrize(
-    "name", ["docs/architecture.md", "docs/maintaining.md", "docs/testing.md", "CONTRIBUTING.md"]
-)
+@pytest.mark.parametrize("name", ["docs/architecture.md", "docs/testing.md", "CONTRIBUTING.md"])
 def test_every_source_path_on_a_page_exists(name: str) -> None:
     page = (ROOT / name).read_text(encoding="utf-8")
     paths = re.findall(r"`(\w[\w/]*(?:/|\.py|\.c|\.txt))`", page)

@@ -55,41 +55,42 @@ packages. The pull, `docker history` and the label `org.labkit.stand-in` all ide
 
 ## The course's images
 
-`notebooks/images.lock` gives each image name that the course uses an exact version and a digest.
-The first cell of a part or an exercise fetches the images that it needs at those digests, and tags
-them with the names in the cells. A shorter form of a locked version, such as `redis:8`, uses that
-entry too. Drills, milestones, the Ingress controller and the dashboard follow the lock as well.
+So that every student sees the same results, the *lock file* `notebooks/images.lock` pins each of
+the course's images to an exact version and digest. The first cell of a part or an exercise fetches
+the images that it needs by digest, and tags them with the names that the cells use, such as
+`redis:8`. Drills, the project, the Ingress controller and the dashboard use the lock file too.
 
-| if | the course |
+| situation | what the lesson does |
 |---|---|
-| you have an image of that name, even a stand-in | uses it. `docker rmi NAME` and `labkit images fetch` get the locked one |
-| the registry lacks the digest | pulls the version's tag, and says so |
-| Docker Hub's rate limit is reached | stops: use `docker login` or a mirror, or accept a stand-in with `docker pull NAME` |
-| no registry answers | takes the image from a bundle, or builds a stand-in |
+| You already have an image of that name, even a stand-in. | It uses yours. To get the pinned image, run `docker rmi NAME` and `labkit images fetch`. |
+| The registry no longer has the digest. | It pulls the same version by its tag, and tells you. |
+| Docker Hub's rate limit is reached. | It stops. Use `docker login` or a mirror, or run `docker pull NAME` to get a stand-in. |
+| No registry answers. | It takes the image from a bundle, or builds a stand-in. |
 
 A `docker pull` that you type ignores the lock, and gets what the tag points to now.
 
-**To renew the lock,** run `labkit images lock`; with `IMAGE`, it renews or adds only that entry.
-An entry's `install`, such as `"pip install flask"`, is the command whose packages are fetched with
-the image. `fetch`, `lock` and `serve` take another file with `--lock FILE`.
+To update all pinned versions, run `labkit images lock`. To update or add one image, run
+`labkit images lock IMAGE`. An entry can have a command such as `install = "pip install flask"`,
+whose packages are then downloaded with the image. To use another lock file, pass `--lock FILE` to
+`fetch`, `lock` or `serve`.
 
 ## The image cache
 
-Your labs and their nodes share `LABKIT_HOME/image-cache`, which they see read-only, so a layer is
-stored once. Each lab lists only its own images, and its `docker rmi` or `prune` affects no other.
-If a build step gives the same files as in another lesson, it takes that lesson's layer, with its
-modification times; `--no-cache` prevents that. Hand in unpacks its images only while it runs.
-In a kernel of its own, a lab shares only what it pulls.
+All your labs and their nodes share the read-only cache `LABKIT_HOME/image-cache`, so each layer is
+stored only once. Each lab still has its own list of images, and `docker rmi` in one lab does not
+affect another. If a build step produces the same files as in another lesson, it reuses that layer,
+including its modification times, unless you pass `--no-cache`. Labs in
+[User-Mode Linux](own-kernel.md) share only downloads.
 
-A built or loaded layer goes with its last user. Removing an image that a lesson has pulled frees no
-space, whatever `prune` prints: `labkit images prune` deletes those that no lab has any more.
-Without a network, a lab's first pull takes the cached image, and a second one rebuilds a stand-in.
+A layer that you built or loaded is deleted when no lab uses it any more. An image that a lesson
+downloaded stays in the cache, so removing it frees no space, even if `docker image prune` says so.
+To delete the downloads that no lab uses, run `labkit images prune`.
 
 ## Stand-ins
 
-- Directories, accounts, variables, the entry point and ports follow the official image, so most
-  Dockerfiles work unchanged. The programs differ: the table names those that are missing, and a
-  stand-in can have more (alpine's has `httpd`).
+- A stand-in has the directories, accounts, variables, entry point and ports of the official image,
+  so most Dockerfiles work unchanged. Its programs differ. The [catalog](#catalog) names those that
+  are missing, and there can be extra ones, such as `httpd` in alpine.
 - The software version is that of this machine's packages, whatever the tag. Tags that contain
   `alpine` have Alpine's layout, `apk` and accounts.
 - In images without `slim` in their tag, compilers, git and wget come from this machine or from apt.
@@ -101,38 +102,44 @@ Without a network, a lab's first pull takes the cached image, and a second one r
 
 ## Real images in a classroom without internet
 
-Name a mirror, a bundle or both in [course.toml](courses.md#coursetoml). Students set nothing.
+You can provide the real images through a *mirror*, which is a registry on your network, or as a
+*bundle*, which is a single file. Name either or both in [course.toml](courses.md#coursetoml).
+Students do not have to configure anything.
 
 ```toml
 image_mirror = "http://images.example.edu:5000"
 image_bundle = "https://example.edu/cs340/images-{arch}.tar"    # or an absolute path
 ```
 
-Lessons and `labkit images fetch` then try the mirror, the bundle and Docker Hub, in that order, and
-say why a source failed. Only what matches the lock's digests is taken, and neither source receives
-a student's credentials. A typed `docker pull` and [other engines](other-engines.md) use neither.
+Lessons and `labkit images fetch` then try the mirror, the bundle and Docker Hub, in that order.
+They accept only images that match the lock file's digests, and never send a student's credentials
+to the mirror or the bundle's server. These settings do not apply to a `docker pull` that a student
+types, or to [other engines](other-engines.md).
 
-**A mirror.** `labkit images serve --mirror --listen :5000` copies the locked images from Docker Hub
-and serves them to the room. The first start costs two counted pulls per image, for amd64 and arm64,
-and uses your `docker login`; later starts need no network. To send typed pulls there too, put
-`{"registry-mirrors": ["http://THAT-MACHINE:5000"]}` in a lab's `LABKIT_HOME/etc/daemon.json`. On
-the mirror, a name such as `redis` points to the locked version. To add an image, push it on that
-machine: `docker push 127.0.0.1:5000/library/httpd`.
+**A mirror.** `labkit images serve --mirror --listen :5000` copies the pinned images from Docker Hub
+and serves them. The first start pulls each image twice, for amd64 and arm64, using your
+`docker login`. Later starts need no internet. On the mirror, a name such as `redis` refers to the
+pinned version. To add an image, push it from the mirror's machine, as in
+`docker push 127.0.0.1:5000/library/httpd`.
 
-**A bundle.** `labkit images fetch -o FILE` writes the course's images and packages to one file, and
-`labkit images bundle IMAGE…` writes other images with the packages cached so far. A bundle serves
-one architecture; `{arch}` in `image_bundle` stands for `amd64` or `arm64`. A URL is downloaded
-once, and again after the lock changes or `labkit images prune` has deleted the copy.
+To make `docker pull` use the mirror too, put `{"registry-mirrors": ["http://THAT-MACHINE:5000"]}`
+in each student's `LABKIT_HOME/etc/daemon.json`.
 
-The lock cannot verify packages, so `image_bundle` provides none. `labkit images load-bundle FILE`
-trusts a bundle and loads all of it. Its images take precedence over stand-ins.
+**A bundle.** `labkit images fetch -o FILE` writes the course's images and packages to one file.
+`labkit images bundle IMAGE…` does the same for images of your choice, with all cached packages.
+A bundle is for one architecture, so labkit replaces `{arch}` in `image_bundle` with `amd64` or
+`arm64`. Each student downloads the bundle once, and again if the lock file changes.
+
+Lessons take only images from `image_bundle`, because the lock file has no digests with which to
+verify packages. To load the packages too, run `labkit images load-bundle FILE` on a bundle that you
+trust. Its images take precedence over stand-ins.
 
 ## Installing packages
 
-In stand-ins, apt, apk, pip, uv, poetry, pipenv, npm, yarn, pnpm and corepack use the lab's package
-index, even if a lock file names a public registry. npm and yarn substitute the index, and
-`/etc/hosts` points `pypi.org` and `files.pythonhosted.org` at it. So `uv sync --locked` succeeds,
-and a lock file that uv or npm writes in the lab is valid elsewhere.
+The lab runs a caching package server, the *package index*. Inside stand-ins, apt, apk, pip, uv,
+poetry, pipenv, npm, yarn, pnpm and corepack all download from it, even if your project's lock file
+names a public registry. `uv sync --locked` therefore works, and a lock file that uv or npm writes
+in the lab is also valid elsewhere.
 
 | the machine | the index serves |
 |---|---|

@@ -1,4 +1,4 @@
-"""The scenarios and their faults. docs/practice.md has the steps for adding a fault."""
+"""The scenarios and their faults. CONTRIBUTING.md has the steps for adding a fault."""
 
 from __future__ import annotations
 
