@@ -14,12 +14,15 @@ from typing import Any
 
 import pytest
 
+from labkit.base.polling import wait_until
 from labkit.grading.reports.class_report import render_class_report
 from labkit.grading.reports.result import Result
 from labkit.grading.reports.term import GradedExercise
 from tests.browser.conftest import ROOT, running_lab
+from tests.browser.panel import Learner
 from tests.browser.recording import record
 from tests.browser.sample_parts import SamplePage
+from tests.browser.test_workspace import CHAPTER, type_in_editor
 from tests.browser.workbench import Workbench, save_picture
 
 SAMPLES = {"docker": ("04", 2), "kubernetes": ("16", 2)}
@@ -27,6 +30,16 @@ README_CELL = re.search(r"```ipython\n(.*?)\n```", (ROOT / "README.md").read_tex
 LAYERS = """%docker run -d --name edited busybox sleep 1d
 %docker exec edited sh -c 'echo hi >> /etc/passwd; rm /bin/vi; echo hi > /notes.txt'"""
 OVERLAY = "%swarm service create -q --name shop -p 80 busybox httpd -f"
+WRONG_PORT = """\
+name: counter
+services:
+  web:
+    build: shop
+    ports:
+      - "${WEB_PORT}:80"
+  redis:
+    image: redis:8
+"""
 # Each image's setup code, its cell, and how often to press the view's Next button.
 IMAGES = {
     "namespaces": (f"!{sys.executable} -m labkit.cli docker pull busybox", README_CELL, 0),
@@ -65,6 +78,29 @@ def workbench(browser: Any) -> Iterator[Workbench]:
 
 def test_make_the_recording(workbench: Workbench) -> None:
     record(workbench, ROOT / "docs/img/workbench.gif")
+
+
+def test_take_screenshot_of_the_workspace(browser: Any) -> None:
+    with running_lab(has_course=True) as lab, Learner(browser, lab, CHAPTER) as student:
+        student.wait_for_notebook(CHAPTER)
+        student.page.add_style_tag(content=".jp-cell-toolbar {visibility: hidden}")
+        student.run('learn."09.2')
+        task = student.select("compose.yaml\n____")
+        student.click("Terminal")
+        # The default prompt names the user and the machine.
+        student.type_in_terminal('PS1="($LABKIT_LAB) $ "; clear')
+        student.click("Editor")
+        type_in_editor(student, WRONG_PORT)
+        student.click("Check")
+        student.see_result("Not yet")
+        student.type_in_terminal("docker compose up -d; touch ../../started")
+        assert wait_until((lab.folder / "started").exists, 120, every_s=0.2)
+        student.type_in_terminal("clear")
+        student.type_in_terminal("curl -sS localhost:$port/visits")
+        student.button("Log of counter-web-1").wait_for()
+        task.evaluate("cell => cell.node.scrollIntoView({block: 'end'})")
+        Workbench(student.page, lab).settle()
+        save_picture(student.picture("workspace"), ROOT / "docs/img/workspace.png")
 
 
 @pytest.mark.parametrize("name", SAMPLES)
