@@ -95,7 +95,7 @@ def check(
     if missing_images and not report.passed:
         report = _without_verdicts(report, missing_images)
     else:
-        scores = {result.check.name: result.score for result in report.results}
+        scores = {r.check.name: None if r.is_unavailable_stage else r.score for r in report.results}
         points = {definition.name: definition.points for definition in _visible_checks(folder)}
         record_checks(Path(), folder.name, scores, points)
         results = tuple(result for result in report.results if OPTIONAL not in result.check.title)

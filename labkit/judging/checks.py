@@ -243,6 +243,11 @@ class CheckResult:
         return _OUTCOMES[self.state]
 
     @property
+    def is_unavailable_stage(self) -> bool:
+        """Whether the check belongs to a stage that this machine cannot run."""
+        return self.state == "ungradable" and self.check.stage is not None
+
+    @property
     def may_become_met(self) -> bool:
         """Whether the check is unmet in a way that waiting can change."""
         return self.outcome == "unmet" and not any(loss.final for loss in self.losses)

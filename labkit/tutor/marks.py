@@ -27,19 +27,22 @@ def record_mark(
 
 
 def record_checks(
-    directory: Path, exercise: str, scores: Mapping[str, float], points: Mapping[str, float]
+    directory: Path, exercise: str, scores: Mapping[str, float | None], points: Mapping[str, float]
 ) -> None:
     """Record the sum of each check's latest score, so that the stages add up.
 
     `scores` has the checks that have just run, and `points` what every check is worth, by name.
+    A score of None leaves its check out of the maximum, so that the learner can finish without it.
     """
     if copy := _copy_with(directory, exercise):
         with answers_of_copy(copy), suppress(LabkitError):
             stored = read_answers(answers_file(_FILE)).get(f"scores:{exercise}")
             latest = {**stored, **scores} if isinstance(stored, dict) else dict(scores)
             record(f"scores:{exercise}", latest, exercise=_FILE)
-            score = round(sum(latest.get(name, 0) for name in points), 6)
-            record_mark(directory, exercise, "check", score, round(sum(points.values()), 6))
+            names = [name for name in points if latest.get(name, 0) is not None] or list(points)
+            score = round(sum(latest.get(name) or 0 for name in names), 6)
+            maximum = round(sum(points[name] for name in names), 6)
+            record_mark(directory, exercise, "check", score, maximum)
 
 
 def _copy_with(directory: Path, exercise: str) -> Path | None:

@@ -135,6 +135,9 @@ class Report:
         remarks = [_MORE_HELP.format(command=command)] if has_hints else []
         if self.after_stop:
             remarks.append(self.after_stop)
+        states = {result.state for result in self.results if not result.is_unavailable_stage}
+        if self.stage is None and not self.passed and states == {"passed"}:
+            remarks.append("You have finished every stage that this machine can run.")
         if self.undecided:
             points = format_points(sum(result.check.points for result in self.undecided))
             remarks.append(

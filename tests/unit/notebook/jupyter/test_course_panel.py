@@ -65,6 +65,16 @@ def test_the_latest_scores_of_the_stages_add_up(copy):
     assert chapter(copy, 7)["exercise"]["check"] == {"score": 4, "max": 10}
 
 
+def test_a_stage_that_the_machine_cannot_run_does_not_count(copy):
+    for scores, mark in (
+        ({"a": None, "b": None}, (0, 10)),
+        ({"b": 8}, (8, 8)),
+        ({"a": 0}, (8, 10)),
+    ):
+        record_checks(copy / "exercises/07-volumes", "07-volumes", scores, {"a": 2, "b": 8})
+        assert tuple(chapter(copy, 7)["exercise"]["check"].values()) == mark
+
+
 def test_a_week_shows_its_dates(copy):
     (copy / ".course").mkdir()
     (copy / ".course/course.toml").write_text(
