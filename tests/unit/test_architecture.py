@@ -38,6 +38,7 @@ CLIENT_SIDE = (
     "labkit.commands",
     "labkit.controller",
     "labkit.diagnosis",
+    "labkit.own_raft",
     "labkit.targets",
 )
 
@@ -98,6 +99,7 @@ ALLOWED: dict[str, tuple[str, ...]] = {
     "labkit.isolation": ("labkit.host.isolation", "labkit.client"),
     # A learner's controller is tested like the built-in ones and connects to a cluster.
     "labkit.controller": ("labkit.cluster", "labkit.client"),
+    "labkit.own_raft": ("labkit.world",),
     "labkit.client": (),
     # Other engines and clusters have no labkitd: their views come from public APIs and pure code.
     "labkit.targets": ("labkit.client", "labkit.cluster", "labkit.load"),

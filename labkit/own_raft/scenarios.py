@@ -1,0 +1,296 @@
+"""The runs that a learner's Raft must survive: directed ones first, and then random ones.
+
+A script only chooses faults and expects nothing, so it cannot fail a correct implementation.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from functools import partial
+from typing import NamedTuple
+
+from labkit.own_raft.history import RpcMessage, Stage
+from labkit.own_raft.liveness import (
+    require_progress,
+    require_random_timeouts,
+    require_stable_leader,
+)
+from labkit.own_raft.simulation import RaftSimulation
+from labkit.world.sim.rng import seeded
+
+Script = Callable[[RaftSimulation], None]
+
+_RANDOM_RUNS = 8
+_RANDOM_RUNS_LAST_STAGE = 24
+_RANDOM_STEPS = 90
+
+
+class FaultScenario(NamedTuple):
+    """A script of faults for `size` servers, and what they must achieve after it."""
+
+    stage: Stage
+    size: int
+    script: Script | None
+    goal: Script | None = None
+
+
+def _replicate(cluster: RaftSimulation, leader: int, *followers: int) -> None:
+    for _ in range(2 * len(cluster.states[leader].log) + 1):
+        cluster.heartbeat(leader, *followers)
+        if all(cluster.states[peer].log == cluster.states[leader].log for peer in followers):
+            return
+
+
+def _write(cluster: RaftSimulation, leader: int, *followers: int) -> None:
+    cluster.act("write", leader)
+    if followers:
+        _replicate(cluster, leader, *followers)
+
+
+def _held_write(cluster: RaftSimulation, leader: int, follower: int) -> RpcMessage | None:
+    """Write, and return the request to `follower` without delivering it."""
+    cluster.act("write", leader)
+    cluster.act("heartbeat", leader)
+    return cluster.latest(leader, follower, "AppendEntries")
+
+
+def _two_timeouts(cluster: RaftSimulation) -> None:
+    cluster.act("timeout", 1)
+    cluster.act("timeout", 1)
+
+
+def _minority_down(cluster: RaftSimulation) -> None:
+    for server in range(cluster.size // 2 + 2, cluster.size + 1):
+        cluster.act("crash", server)
+
+
+def _rivals(cluster: RaftSimulation) -> None:
+    cluster.act("timeout", 1)
+    cluster.act("timeout", 3)
+    cluster.request_votes(1, 2)
+    cluster.act("restart", 2)
+    cluster.request_votes(3, 2, 1)
+
+
+def _two_pairs(cluster: RaftSimulation) -> None:
+    """Give each of two candidates one vote, which arrives twice."""
+    for candidate, voter in ((1, 2), (4, 3)):
+        cluster.campaign(candidate, voter)
+        cluster.deliver(cluster.latest(voter, candidate, "RequestVoteReply"))
+
+
+def _leader_crash(cluster: RaftSimulation) -> None:
+    cluster.campaign(1, 2, 3)
+    _write(cluster, 1, 2)
+    cluster.act("crash", 1)
+
+
+def _deposed_leader(cluster: RaftSimulation) -> None:
+    cluster.campaign(1, 2)
+    cluster.campaign(2, 3, 1)
+
+
+def _late_vote(cluster: RaftSimulation) -> None:
+    cluster.act("timeout", 1)
+    vote = cluster.deliver(cluster.latest(1, 2, "RequestVote"))
+    cluster.act("timeout", 1)
+    cluster.campaign(2, 3)
+    cluster.deliver(vote)
+
+
+def _late_vote_request(cluster: RaftSimulation) -> None:
+    cluster.act("timeout", 1)
+    request = cluster.latest(1, 2, "RequestVote")
+    cluster.campaign(3, 2)
+    cluster.campaign(1, 2)
+    cluster.deliver(cluster.deliver(request))
+
+
+def _outdated_candidate(cluster: RaftSimulation) -> None:
+    _two_timeouts(cluster)
+    cluster.campaign(2, 1)
+
+
+def _votes_of_two_terms(cluster: RaftSimulation) -> None:
+    cluster.campaign(1, 3)
+    cluster.campaign(1, 2)
+    cluster.campaign(3, 4, 5)
+
+
+def _rival_after_heartbeat(cluster: RaftSimulation) -> None:
+    cluster.campaign(1, 2)
+    cluster.heartbeat(1, 2)
+    cluster.campaign(3, 2)
+    cluster.heartbeat(1, 3)
+
+
+def _isolated_leader(cluster: RaftSimulation) -> None:
+    cluster.campaign(1, 2)
+    cluster.campaign(2, 3)
+    _write(cluster, 2, 3)
+    cluster.heartbeat(2, 3)
+    _write(cluster, 1, 3)
+
+
+def _conflicting_logs(cluster: RaftSimulation) -> None:
+    """Leave S1 with a longer log of term 1, and the others with an entry of term 2."""
+    cluster.campaign(1, 2)
+    _write(cluster, 1)
+    _write(cluster, 1)
+    cluster.campaign(2, 3)
+    _write(cluster, 2, 3)
+
+
+def _conflict_under_new_leader(cluster: RaftSimulation) -> None:
+    _conflicting_logs(cluster)
+    cluster.heartbeat(2, 3)
+    cluster.campaign(3, 2)
+
+
+def _late_entries(cluster: RaftSimulation) -> None:
+    cluster.campaign(1, 2)
+    request = _held_write(cluster, 1, 2)
+    _write(cluster, 1, 2)
+    cluster.heartbeat(1, 2)
+    cluster.deliver(cluster.deliver(request))
+
+
+def _late_acknowledgement(cluster: RaftSimulation) -> None:
+    cluster.campaign(1, 2)
+    reply = cluster.deliver(_held_write(cluster, 1, 2))
+    _write(cluster, 1)
+    cluster.deliver(reply)
+    cluster.deliver(reply)
+    cluster.campaign(2, 3)
+
+
+def _repeated_refusal(cluster: RaftSimulation) -> None:
+    _leader_crash(cluster)
+    cluster.campaign(2, 3)
+    refusal = cluster.deliver(_held_write(cluster, 2, 3))
+    for _ in range(3):
+        cluster.deliver(refusal)
+
+
+def _acknowledgement_of_earlier_term(cluster: RaftSimulation) -> None:
+    cluster.campaign(1, 2)
+    reply = cluster.deliver(_held_write(cluster, 1, 2))
+    cluster.deliver(reply)
+    cluster.campaign(2, 1)
+    cluster.campaign(1, 3)
+    cluster.deliver(reply)
+
+
+def _acknowledgement_after_restart(cluster: RaftSimulation) -> None:
+    cluster.campaign(1, 2)
+    reply = cluster.deliver(_held_write(cluster, 1, 2))
+    cluster.act("restart", 1)
+    cluster.deliver(reply)
+
+
+def _write_to_two(cluster: RaftSimulation) -> None:
+    cluster.campaign(1, 2, 3)
+    _write(cluster, 1, 2)
+    cluster.campaign(3, *range(4, cluster.size + 1))
+
+
+def _candidate_without_entry(cluster: RaftSimulation) -> None:
+    cluster.campaign(1, 3)
+    _write(cluster, 1, 2)
+    cluster.campaign(3, 2)
+
+
+def _candidate_with_shorter_log(cluster: RaftSimulation) -> None:
+    cluster.campaign(1, 3)
+    _write(cluster, 1, 3)
+    _write(cluster, 1, 2)
+    cluster.campaign(3, 2)
+
+
+def _candidate_with_older_log(cluster: RaftSimulation) -> None:
+    _conflicting_logs(cluster)
+    cluster.request_votes(2, 1)
+    cluster.act("crash", 2)
+    cluster.campaign(1, 3)
+
+
+def _figure_8(cluster: RaftSimulation) -> None:
+    """Play the paper's figure 8, for which three servers are enough."""
+    cluster.campaign(1, 3)
+    _write(cluster, 1)
+    cluster.campaign(3, 2, 1)
+    _write(cluster, 3)
+    cluster.campaign(1, 2, 3)
+    _replicate(cluster, 1, 2)
+    cluster.campaign(3, 2)
+
+
+def _random_faults(seed: int, cluster: RaftSimulation) -> None:
+    rng = seeded(seed)
+    servers = list(cluster.states)
+    for _ in range(_RANDOM_STEPS):
+        if len(cluster.steps) >= _RANDOM_STEPS:
+            break
+        server, leaders = rng.choice(servers), cluster.with_role("leader")
+        reachable = [peer for peer in servers if rng.random() < 0.6]
+        chance = rng.random()
+        if chance < 0.2 and leaders:
+            cluster.act("write", rng.choice(leaders))
+        elif chance < 0.4 and leaders:
+            cluster.heartbeat(rng.choice(leaders), *reachable)
+        elif chance < 0.52:
+            if cluster.stage == Stage.COMMITS:  # these voters cannot compare logs yet
+                server = max([server, *reachable], key=lambda peer: cluster.states[peer].last_entry)
+            cluster.campaign(server, *reachable)
+        elif chance < 0.56:
+            cluster.act("restart", server)
+        elif chance < 0.85 and cluster.in_flight:
+            cluster.deliver(rng.choice(cluster.in_flight[-8:]))
+        elif cluster.messages:
+            cluster.deliver(rng.choice(list(cluster.messages.values())))
+    if seed % 2:
+        _minority_down(cluster)
+
+
+# The first of each stage is the run that the view shows when nothing fails.
+DIRECTED = (
+    FaultScenario(Stage.TIMEOUTS, 3, _two_timeouts),
+    FaultScenario(Stage.TIMEOUTS, 3, None, require_random_timeouts),
+    FaultScenario(Stage.VOTES, 3, _rivals),
+    FaultScenario(Stage.VOTES, 3, _minority_down, require_progress),
+    FaultScenario(Stage.VOTES, 5, _minority_down, require_progress),
+    FaultScenario(Stage.VOTES, 4, _two_pairs),
+    FaultScenario(Stage.VOTES, 5, _two_pairs),
+    FaultScenario(Stage.TERMS, 3, _leader_crash, require_progress),
+    FaultScenario(Stage.TERMS, 3, _deposed_leader),
+    FaultScenario(Stage.TERMS, 3, _late_vote),
+    FaultScenario(Stage.TERMS, 3, _late_vote_request),
+    FaultScenario(Stage.TERMS, 3, _outdated_candidate),
+    FaultScenario(Stage.TERMS, 5, _votes_of_two_terms),
+    FaultScenario(Stage.HEARTBEATS, 3, _rival_after_heartbeat),
+    FaultScenario(Stage.HEARTBEATS, 3, _minority_down, require_stable_leader),
+    FaultScenario(Stage.HEARTBEATS, 3, _isolated_leader, require_progress),
+    FaultScenario(Stage.REPLICATION, 3, _conflicting_logs, require_progress),
+    FaultScenario(Stage.REPLICATION, 3, _conflict_under_new_leader, require_progress),
+    FaultScenario(Stage.REPLICATION, 3, _late_entries, require_progress),
+    FaultScenario(Stage.REPLICATION, 3, _late_acknowledgement, require_progress),
+    FaultScenario(Stage.REPLICATION, 3, _repeated_refusal, require_progress),
+    FaultScenario(Stage.REPLICATION, 3, _acknowledgement_of_earlier_term),
+    FaultScenario(Stage.REPLICATION, 3, _acknowledgement_after_restart, require_progress),
+    FaultScenario(Stage.COMMITS, 3, None, require_progress),
+    FaultScenario(Stage.COMMITS, 5, _write_to_two),
+    FaultScenario(Stage.COMMITS, 4, _write_to_two),
+    FaultScenario(Stage.LOG_COMPARISON, 3, _candidate_without_entry),
+    FaultScenario(Stage.LOG_COMPARISON, 3, _candidate_with_shorter_log),
+    FaultScenario(Stage.LOG_COMPARISON, 3, _candidate_with_older_log, require_progress),
+    FaultScenario(Stage.COMMIT_RULE, 3, _figure_8),
+)
+
+
+def scenarios_of(stage: Stage) -> Iterator[FaultScenario]:
+    """Yield the same runs every time, so that the grader finds what the learner has seen."""
+    yield from (scenario for scenario in DIRECTED if scenario.stage <= stage)
+    if stage >= Stage.TERMS:
+        for number in range(_RANDOM_RUNS_LAST_STAGE if stage == max(Stage) else _RANDOM_RUNS):
+            script = partial(_random_faults, 1000 * stage + number)
+            yield FaultScenario(stage, 5 if number % 3 == 2 else 3, script, require_progress)
