@@ -88,6 +88,8 @@ class Verdict:
     final: bool = False
     is_error: bool = False
     """Whether `found` is a failed command's message, with which a card begins."""
+    show: Callable[[], None] | None = field(default=None, compare=False, repr=False)
+    """Displays a view of the failure. `%check` calls it below the card."""
 
     def __bool__(self) -> bool:
         return bool(self.passed)

@@ -119,7 +119,8 @@ VIEWS: dict[str, ViewEntry] = {
         4,
         "Without a name, it opens on the managers' last election, or without a swarm on the "
         "tour. A SCENARIO, such as election, split-vote or minority-leader, is simulated with "
-        "servers=N; seed=N selects another run, and at=STEP the step to open on.",
+        "servers=N; seed=N selects another run, and at=STEP the step to open on. In a notebook, "
+        "`%lab view raft FILE.py stage=N` simulates your own Raft, from the exercise build-raft.",
     ),
 }
 

@@ -70,7 +70,16 @@ def run_check(notebook: Notebook, text: str, *, keep: bool) -> Any:
         return _points(reports)
     if not reports and hasattr(notebook.shell, "kernel") and not notebook.can_ask():
         raise CommandError("%check could not run; for a mark, use papermill --engine labkit")
-    return _deliver(reports, keep=keep)
+    result = _deliver(reports, keep=keep)
+    if reports and not keep:
+        _show_first_failure(reports[0])
+    return result
+
+
+def _show_first_failure(report: Any) -> None:
+    losses = [loss for result in report.results for loss in result.losses]
+    if losses and losses[0].show:
+        losses[0].show()
 
 
 def split_stage(args: Sequence[str]) -> tuple[int | None, list[str]]:

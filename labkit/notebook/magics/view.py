@@ -42,6 +42,12 @@ def run_view(notebook: Notebook, words: list[str], surface: NotebookSurface) -> 
         surface.out(views.view_help(words, "%lab"))
         return 0
     name = words[0]
+    if name == "raft" and words[1:] and words[1].endswith(".py"):
+        from labkit.notebook.magics.own_raft import view_own_raft
+
+        notebook.session.lab()  # starts the lab, which runs the file
+        view_own_raft(words[1], words[2:])
+        return 0
     may_offer = name in EXAMPLES and set(words[1:]) <= {"--still", "--dock"} and _is_exploring()
     try:
         arguments = view_arguments(notebook, words)

@@ -46,6 +46,11 @@ def parse_raft_args(words: Sequence[str]) -> tuple[str, dict[str, int]]:
             numbers[key] = int(value)
         elif not equals and arg.isdecimal() and "servers" not in numbers:
             numbers["servers"] = int(arg)
+        elif arg.endswith(".py"):
+            raise InvalidParameter(
+                f"view raft simulates {arg} only as the output of a notebook's cell",
+                hint=f"%lab view raft {arg} stage=1",
+            )
         elif not equals and not name:
             name = arg
         else:

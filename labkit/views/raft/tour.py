@@ -229,20 +229,20 @@ def _logs(trace: RaftTrace, at: int, states: Mapping[int, JsonDict]) -> Shapes:
                 shapes.rect(x + 1, y, _CELL - 2, 50, fill=f"{PLAIN}18")
                 continue
             term = state["log"][index - 1]
-            _entry_box(shapes, (x + 1, y, _CELL - 2, 50), is_committed=index <= state["commit"])
+            entry_box(shapes, (x + 1, y, _CELL - 2, 50), is_committed=index <= state["commit"])
             _, command = writes.get((index, term), (0, "no-op"))
             shapes.text(x + _CELL / 2, y + 23, command, size=14, classes="b", anchor="middle")
             shapes.text(x + _CELL / 2, y + 40, f"term {term}", size=12, anchor="middle")
         shapes.raw("</g>")
     for x, label in ((48, "not committed"), (186, "committed")):
-        _entry_box(shapes, (x, 258, 20, 16), is_committed=label == "committed")
+        entry_box(shapes, (x, 258, 20, 16), is_committed=label == "committed")
         shapes.text(x + 27, 271, label, size=12.5)
     if writes:
         _client(shapes, trace, at, *list(writes.items())[-1])
     return shapes
 
 
-def _entry_box(
+def entry_box(
     shapes: Shapes, box: tuple[float, float, float, float], *, is_committed: bool
 ) -> None:
     if is_committed:

@@ -1,0 +1,31 @@
+"""`%lab view raft FILE.py`: a learner's own Raft in the simulator."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from labkit.base.errors import InvalidParameter
+from labkit.base.exam_journal import refuse_during_exam
+from labkit.grading.instant import local_world
+from labkit.judging.checks import Missing
+from labkit.judging.own_raft import show_raft, simulate_raft
+from labkit.own_raft.history import History, PropertyViolation, Stage
+
+
+def view_own_raft(file: str, args: Sequence[str]) -> None:
+    """Show a run that breaks a property of `stage=N`, by default the last, or else a good one."""
+    refuse_during_exam("the Raft simulator")
+    stages = {f"stage={stage}": stage for stage in Stage}
+    if len(args) > 1 or not stages.keys() >= set(args):
+        raise InvalidParameter(
+            f"cannot read '{' '.join(args)}' after {file}: it takes stage=1 to stage={max(Stage)}",
+            hint=f"%lab view raft {file} stage=2",
+        )
+    stage = stages[args[0]] if args else max(Stage)
+    try:
+        history = simulate_raft(local_world("build-raft"), file, stage)
+    except Missing as error:
+        # An error would end Run All and papermill at a cell that is meant to show a failure.
+        facts = f"Expected {error.expected}; observed: {error.found}"
+        history = History(0, (), PropertyViolation("No Errors", facts))
+    show_raft(history, file, stage)
