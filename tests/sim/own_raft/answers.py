@@ -1,0 +1,142 @@
+"""Answers to the exercise build-raft: the model's stages, its typical mistakes, and other ways."""
+
+from __future__ import annotations
+
+import ast
+import json
+from functools import cache
+from pathlib import Path
+from typing import NamedTuple
+
+EXERCISE = Path(__file__).parents[3] / "exercises/build-raft"
+SOLUTIONS = sorted((Path(__file__).parent / "solutions").glob("*.py"))
+
+
+@cache
+def model(stage: int = 8) -> str:
+    """Return the model answer after a stage, with only the last definition of each function."""
+    source = (EXERCISE / "myraft.py").read_text()
+    cells = json.loads((EXERCISE / "solution.ipynb").read_text())["cells"]
+    for cell in [cell for cell in cells if cell["metadata"]["nbgrader"]["solution"]][:stage]:
+        source += "".join(cell["source"][1:]) + "\n"
+    lines = source.splitlines()
+    blocks = {
+        getattr(node, "name", node): "\n".join(lines[node.lineno - 1 : node.end_lineno])
+        for node in ast.parse(source).body
+    }
+    return "\n\n".join(blocks.values()) + "\n"
+
+
+def edited(old: str, new: str, stage: int = 8) -> str:
+    assert model(stage).count(old) == 1, old
+    return model(stage).replace(old, new)
+
+
+class Planted(NamedTuple):
+    """An edit of the model after `stage`, the property that it breaks, and a part of its hint."""
+
+    stage: int
+    old: str
+    new: str
+    broken: str
+    hint: str
+
+    @property
+    def source(self) -> str:
+        return edited(self.old, self.new, self.stage)
+
+
+RULES = "Rules for Servers"
+FOLLOW = '    server.role = "follower"\n    server.reset_election_timer()\n'
+COMPARISON = "candidate_log >= own_log"
+CONFIRMED = "confirmed = request.prevLogIndex + len(request.entries)"
+BACK_OFF = "max(1, server.nextIndex[peer] - 1)"
+# fmt: off
+MISTAKES = {
+    "fixed timeout": Planted(
+        1, "random.uniform(150, 300)", "200", "Election Liveness", "new random value"),
+    "same term": Planted(1, "Term += 1", "Term = 1", RULES, "new term"),
+    "no own vote": Planted(1, "server.votedFor = server.id", "pass", RULES, "votes for itself"),
+    "last index too high": Planted(1, "len(server.log) - 1", "len(server.log)", RULES, "- 1"),
+    "votes twice": Planted(
+        2, "server.votedFor in (None, request.candidateId)", "True",
+        "Election Safety", "one vote per term"),
+    "vote not recorded": Planted(
+        2, "server.votedFor = request.candidateId", "pass", "Election Safety", "Record the vote"),
+    "counts refusals": Planted(2, " and reply.voteGranted", "", "Election Safety", "voteGranted"),
+    "half is enough": Planted(2, "count > len", "count >= len", "Election Safety", "than half"),
+    "counts replies": Planted(
+        2, "server.votes.add(peer)", "server.votes = [*server.votes, peer]",
+        "Election Safety", "each voter once"),
+    "own vote not counted": Planted(2, "{server.id}", "set()", "Election Liveness", "own vote"),
+    "never leads": Planted(8, 'server.role = "leader"', "pass", "Election Liveness", '"leader"'),
+    "vote outlives its term": Planted(
+        3, "server.votedFor = None", "pass", "Election Liveness", "votedFor = None"),
+    "equal term clears the vote": Planted(
+        3, "if term > server", "if term >= server", "Election Liveness", "term increases"),
+    "does not step down": Planted(
+        3, 'server.role = "follower"', "pass", "Election Safety", "a follower of that term"),
+    "late vote": Planted(
+        3, " or request.term != server.currentTerm", "", "Election Safety", "can be late"),
+    "old votes": Planted(
+        3, "server.votes = {server.id}", "server.votes.add(server.id)",
+        "Election Safety", "earlier election"),
+    "old request": Planted(3, "request.term == server.currentTerm and ", "", RULES, "is lower"),
+    "term of a reply": Planted(3, "observe_term(server, reply.term)", "pass", RULES, "or reply"),
+    "timer runs on": Planted(
+        4, FOLLOW, '    server.role = "follower"\n', "Stable Leadership", "reset_election_timer"),
+    "stays a candidate": Planted(
+        4, FOLLOW, "    server.reset_election_timer()\n", RULES, "same term"),
+    "heartbeat clears the vote": Planted(
+        4, FOLLOW, FOLLOW + "    server.votedFor = None\n", "Election Safety", "term increases"),
+    "obeys a former leader": Planted(
+        6, "request.term < server.currentTerm", "False", "State Machine Safety", "is lower"),
+    "ignores prevLogTerm": Planted(
+        5, "server.log[request.prevLogIndex].term != request.prevLogTerm", "False",
+        "Log Matching", "prevLogTerm"),
+    "keeps conflicts": Planted(
+        5, "del server.log[index:]", "pass", "Log Matching", "delete it"),
+    "overwrites in place": Planted(
+        5, "del server.log[index:]", "server.log[index] = entry",
+        "Log Matching", "all that follow"),
+    "always truncates": Planted(
+        6, " and server.log[index].term != entry.term", "",
+        "State Machine Safety", "only at a conflict"),
+    "never steps back": Planted(
+        5, BACK_OFF, "server.nextIndex[peer]", "Replication Liveness", "lower `nextIndex"),
+    "steps back too far": Planted(
+        5, BACK_OFF, "server.nextIndex[peer] - 1", "No Errors", "between 1"),
+    "matchIndex from the log": Planted(
+        5, CONFIRMED, "confirmed = last_index(server)", RULES, "may have grown"),
+    "late acknowledgement": Planted(
+        5, '"leader" or request.term != server.currentTerm', '"leader"', RULES, "can be late"),
+    "reply to a restarted leader": Planted(
+        5, 'server.role != "leader" or ', "", "No Errors", "Check the role"),
+    "reads beyond the log": Planted(
+        5, "request.prevLogIndex > last_index(server)", "False", "No Errors", "log's length"),
+    "stores but refuses": Planted(6, "return True", "pass", "Commit Liveness", "Accept the"),
+    "commits on one reply": Planted(
+        6, "is_majority(server, copies)", "copies > 1", "Leader Completeness", "than half"),
+    "own copy not counted": Planted(6, "1 + sum", "sum", "Commit Liveness", "the leader, and"),
+    "never commits": Planted(
+        8, "server.commitIndex = index", "pass", "Commit Liveness", "Raise `commitIndex`"),
+    "followers never commit": Planted(
+        6, "    follow_commit(server, request)\n", "", "Commit Liveness", "leaderCommit"),
+    "no comparison": Planted(7, COMPARISON, "True", "Leader Completeness", "less up to date"),
+    "compares lengths": Planted(
+        7, COMPARISON, "candidate_log[1] >= own_log[1]", "Leader Completeness", "terms of the"),
+    "compares terms": Planted(
+        7, COMPARISON, "candidate_log[0] >= own_log[0]", "Leader Completeness", "lengths count"),
+    "demands both": Planted(
+        7, COMPARISON, "candidate_log[0] >= own_log[0] and candidate_log[1] >= own_log[1]",
+        "Election Liveness", "lengths count only"),
+    "demands a better log": Planted(
+        7, COMPARISON, "candidate_log > own_log", "Election Liveness", "good enough"),
+    "figure 8": Planted(
+        8, " and server.log[index].term == server.currentTerm", "",
+        "Leader Completeness", "an entry of `currentTerm`"),
+    "stops at an old entry": Planted(
+        8, "commitIndex = index\n", "commitIndex = index\n        else:\n            break\n",
+        "Commit Liveness", "highest such entry"),
+}
+# fmt: on
