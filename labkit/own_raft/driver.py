@@ -10,7 +10,6 @@ import io
 import json
 import os
 import random
-import resource
 import sys
 import time
 import traceback
@@ -21,7 +20,7 @@ from types import CodeType, ModuleType
 from typing import Any, NoReturn
 
 from labkit.own_raft.history import FIELDS, MESSAGE_FIELDS, SENDS_MAX
-from labkit.own_raft.watchdog import CallStuck, time_limit
+from labkit.own_raft.watchdog import CallStuck, continue_in_child, time_limit
 
 _CALL_S = 1.5
 _START_S = 4.0
@@ -201,12 +200,12 @@ def _refuse_sleep(_seconds: object, /) -> NoReturn:
 
 
 def main(path: str) -> None:
+    continue_in_child()
     # The learner's input() and child processes must not reach the dialogue.
     calls, replies = os.fdopen(os.dup(0)), os.fdopen(os.dup(1), "w")
     os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
     os.dup2(2, 1)
     time.sleep = _refuse_sleep
-    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
     driver = Driver(path, Path(path).read_bytes())
     for line in calls:
         call = json.loads(line)

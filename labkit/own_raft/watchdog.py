@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import math
+import os
 import resource
 import signal
+import sys
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -16,6 +18,18 @@ _GRACE_S = 1
 
 class CallStuck(BaseException):
     """The end of a call's time. The learner's `except Exception` does not catch it."""
+
+
+def continue_in_child() -> None:
+    """Return in a child process, and exit with it. A namespace's PID 1 would ignore SIGXCPU."""
+    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+    if child := os.fork():
+        code = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
+        if code == -signal.SIGXCPU:
+            sys.exit("The call used up its time. Is this an endless loop?")
+        if code == -signal.SIGKILL:
+            sys.exit("The call was killed. Does a loop fill the memory?")
+        sys.exit(code if code >= 0 else 128 - code)
 
 
 @contextmanager

@@ -49,9 +49,9 @@ def test_a_mistake_fails_its_stage_with_its_hint_and_a_view(name: str) -> None:
         ("while True: print('again')", "in on_election_timeout: the call does not return"),
         ("import time; time.sleep(0.2)", "time.sleep would stop the simulation"),
         ("import threading; threading.Event().wait()", "What does it wait for?"),
-        ("sum(iter(int, 1))", "a response from on_election_timeout"),
+        ("sum(iter(int, 1))", "The call used up its time"),
         ("input()", "EOFError"),
-        ("import os; os._exit(0)", "exited with status 0"),
+        ("import os; os._exit(0)", "a response from on_election_timeout"),
     ],
 )
 def test_a_call_that_does_not_return_fails(code: str, message: str) -> None:
