@@ -168,7 +168,7 @@ PROPERTIES = {
     "Replication Liveness": "a write reaches every connected follower",
     "Commit Liveness": "a connected majority commits each write",
     "Rules for Servers": "each step follows figure 2 of the paper",
-    "No Errors": "each call returns, and leaves valid fields",
+    "Valid Calls": "each call returns, and leaves valid fields",
 }
 
 

@@ -37,7 +37,7 @@ def sentence(history: History, position: int) -> str:
         if message in received:
             event += " again"
         elif any(other.sent_at > message.sent_at for other in received):
-            event += f", delayed since step {message.sent_at + 1}"
+            event += " out of order"
     results = "error" if step.has_failed else ", ".join(_results(step))
     return f"S{step.server} {event}" + (f": {results}" if results else "")
 

@@ -153,7 +153,7 @@ class RaftSimulation:
             step.has_failed = True
             advice = _error_advice(step, str(error))
             raise PropertyViolation(
-                "No Errors", str(error), (step.server,), advice=advice
+                "Valid Calls", str(error), (step.server,), advice=advice
             ) from error
         self.states = dict(step.states)
         self._stored_logs[step.server] = effects["state"]["log"][1:]

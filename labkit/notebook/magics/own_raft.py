@@ -27,5 +27,5 @@ def view_own_raft(file: str, args: Sequence[str]) -> None:
     except Missing as error:
         # An error would end Run All and papermill at a cell that is meant to show a failure.
         facts = f"Expected {error.expected}; observed: {error.found}"
-        history = History(0, (), PropertyViolation("No Errors", facts))
+        history = History(0, (), PropertyViolation("Valid Calls", facts))
     show_raft(history, file, stage)

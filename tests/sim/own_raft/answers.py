@@ -105,15 +105,15 @@ MISTAKES = {
     "never steps back": Planted(
         5, BACK_OFF, "server.nextIndex[peer]", "Replication Liveness", "lower `nextIndex"),
     "steps back too far": Planted(
-        5, BACK_OFF, "server.nextIndex[peer] - 1", "No Errors", "between 1"),
+        5, BACK_OFF, "server.nextIndex[peer] - 1", "Valid Calls", "between 1"),
     "matchIndex from the log": Planted(
         5, CONFIRMED, "confirmed = last_index(server)", RULES, "may have grown"),
     "late acknowledgement": Planted(
         5, '"leader" or request.term != server.currentTerm', '"leader"', RULES, "can be late"),
     "reply to a restarted leader": Planted(
-        5, 'server.role != "leader" or ', "", "No Errors", "Check the role"),
+        5, 'server.role != "leader" or ', "", "Valid Calls", "Check the role"),
     "reads beyond the log": Planted(
-        5, "request.prevLogIndex > last_index(server)", "False", "No Errors", "log's length"),
+        5, "request.prevLogIndex > last_index(server)", "False", "Valid Calls", "log's length"),
     "stores but refuses": Planted(6, "return True", "pass", "Commit Liveness", "Accept the"),
     "commits on one reply": Planted(
         6, "is_majority(server, copies)", "copies > 1", "Leader Completeness", "than half"),

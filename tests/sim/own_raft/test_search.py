@@ -107,7 +107,7 @@ def test_a_double_vote_is_drawn_with_the_six_steps_that_cause_it() -> None:
 )
 def test_a_slip_is_named(old: str, new: str, message: str) -> None:
     violation = simulate(edited(old, new, 2), 2).violation
-    assert violation.name == "No Errors"
+    assert violation.name == "Valid Calls"
     assert message in violation.facts
 
 
@@ -118,4 +118,4 @@ def test_a_misspelt_function_is_named() -> None:
 
 @pytest.mark.parametrize("reply", [None, [], {"passed": True}, {"output": "", "state": 1}])
 def test_a_forged_reply_fails(reply: object) -> None:
-    assert examine(lambda _: reply, Stage.TIMEOUTS).violation.name == "No Errors"
+    assert examine(lambda _: reply, Stage.TIMEOUTS).violation.name == "Valid Calls"
