@@ -7,6 +7,7 @@ bottom and can be read anywhere. Marks on its cells say what a learner gets to s
     (the experiment)              an ordinary cell
     tag "explanation"             text that explains the outcome
     # Task 01.2                   the learner types everything below this line
+    # Task 01.2: edit FILE        the same, after changing that file in the editor
     tag "keep"                    what later parts need of this cell when they begin on their own
     tag "resume"                  what a new kernel runs again, such as the definition of a class
     labkit.part("01.2")           here a part begins; the cell's other code runs unseen
@@ -164,9 +165,9 @@ class Step:
         lines = _code_lines(self.shown) or [""]
         line = next((line for line in lines if BLANK in line), lines[0]).strip()
         if line == BLANK:  # a gap of whole lines
-            line = lines[0].strip()
+            line = _unchained(lines[0]).strip()
         elif BLANK in line and lines[0].startswith("%%writefile ") and BLANK not in lines[0]:
-            return f"`{line}` in `{lines[0].split()[-1]}`"
+            return f"`{line}` in `{_unchained(lines[0]).split()[-1]}`"
         return f"`{line}`"
 
     @property
@@ -217,6 +218,10 @@ class Step:
             return False
         long_enough = len(text) > len(before) + len(after)
         return bool(blank) and long_enough and text.startswith(before) and text.endswith(after)
+
+
+def _unchained(line: str) -> str:
+    return line.partition(" && ")[0]
 
 
 def _task_label(source: str) -> str:

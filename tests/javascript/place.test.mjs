@@ -37,6 +37,11 @@ test("a file starts with what its cell gives", () => {
   assert.deepEqual(fileInSight(notebook(LEVELS, 4)), { name: "app/Dockerfile", content: "" });
 });
 
+test("a task names the file that it applies or edits", () => {
+  for (const source of ["%%writefile a.yaml && kubectl apply -f a.yaml\n____", "# Task 16.2a: edit a.yaml, and\n____"])
+    assert.deepEqual(fileInSight(notebook(["## 1", source], 1)), { name: "a.yaml", content: "" });
+});
+
 test("a page without cells has no file", () => {
   assert.equal(fileInSight({ content: { node: box(0, 500) } }), null);
 });

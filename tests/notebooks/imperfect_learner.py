@@ -56,6 +56,8 @@ def as_script(source):
         return None
     if match := re.fullmatch(r"%%((?:docker|kubectl) .*)\n((?s:.*))", code):
         return f"{match[1]} <<'END'\n{match[2]}\nEND"
+    if match := re.fullmatch(r"%%writefile (.*?) && (.*)\n((?s:.*))", code):
+        return f"tee {match[1]} <<'END'\n{match[3]}\nEND\n{match[2]}"
     if all(re.match(r"%(docker|kubectl) ", line) for line in code.splitlines()):
         return re.sub(r"(?m)^%", "", code)
     return None

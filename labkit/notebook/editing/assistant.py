@@ -89,7 +89,7 @@ def _language(name: str, text: str) -> tuple[str, int]:
     header = _MAGIC.match(text)
     if header is None:
         return "", 0
-    magic, words = header[1], header[2].split()
+    magic, words = header[1], header[2].partition(" &&")[0].split()
     language = ""
     if magic == "writefile" and words and not {"-a", "--append"} & set(words):
         language = _file_language(words[-1], text)

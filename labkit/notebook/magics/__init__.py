@@ -163,6 +163,7 @@ def unload_ipython_extension(ipython: Any) -> None:
     if extension is None:
         return
     from labkit.notebook.magics import completion
+    from labkit.notebook.magics.writefile import ipythons_writefile
 
     loaded, matcher = extension
     completion.uninstall(ipython, matcher)
@@ -185,6 +186,7 @@ def unload_ipython_extension(ipython: Any) -> None:
     for kind in ("line", "cell"):
         for name in _NAMES:
             ipython.magics_manager.magics[kind].pop(name, None)
+    ipython.magics_manager.magics["cell"]["writefile"] = ipythons_writefile(ipython)
     setattr(ipython, _ATTRIBUTE, None)
 
 
@@ -370,5 +372,11 @@ def _cell_magics(ipython: Any, notebook: Callable[[], Notebook]) -> dict[str, An
 
         return notebook().show_or_explain(lambda: run_outcome(ipython, cell))
 
-    functions = (docker, compose, kubectl, swarm, host, ask, outcome)
+    def writefile(line: str, cell: str) -> None:
+        """%%writefile [-a] FILE [&& COMMAND]: write or extend a file, and then run a command."""
+        from labkit.notebook.magics.writefile import run_writefile
+
+        run_writefile(ipython, notebook, line, cell)
+
+    functions = (docker, compose, kubectl, swarm, host, writefile, ask, outcome)
     return {function.__name__: function for function in functions}

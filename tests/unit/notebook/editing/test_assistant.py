@@ -13,6 +13,7 @@ POD = "apiVersion: v1\nkind: Pod\nspec:\n  containers:\n  - name: web\n"
 WEB = "services:\n  web:\n    image: nginx\n"
 GATEWAY = "apiVersion: gateway.networking.k8s.io/v1\nkind: Gateway\nspec:\n"
 COMPLETIONS = [
+    ("", "%%writefile a.yaml && kubectl apply -k .\nkind: Dep‸", ["Deployment"]),
     ("", APPLY + "kind: Dep‸", ["Deployment"]),
     ("", APPLY + "apiVersion:‸\nkind: Deployment", [" apps/v1"]),
     ("", APPLY + POD + "    ima‸", ["image: ", "imagePullPolicy: "]),

@@ -37,7 +37,7 @@ export function typeOf(source) {
       : undefined;
   }
   const [, name, args] = magic;
-  if (name === "writefile") return typeOfFile(args.trim());
+  if (name === "writefile") return typeOfFile(args.split(" &&")[0].trim());
   if (["docker", "swarm"].includes(name) && /(^| )(compose|stack) /.test(args)) return "text/x-yaml";
   if (name === "docker") return /\bbuild\b/.test(args) ? "text/x-dockerfile" : "text/x-sh";
   return MAGICS[name];

@@ -60,7 +60,10 @@ export function stageInSight(panel) {
   return stageOf(above.findLast((other) => stageOf(other) || other.model.getMetadata("nbgrader")));
 }
 
-// Returns the file that the task in sight writes, with the text that its cell gives to start from.
+const EDITS_FILE = /^# Task \S+: edit (\w[\w./-]*\w)/;
+const WRITES_FILE = /^%%writefile +(\w[\w./-]*) *(?:&&[^\n]*)?$\n?(.*)/ms;
+
+// Returns the file that the task in sight writes or edits, with the text that its cell gives to start from.
 export function fileInSight(panel) {
   const { widgets, activeCell } = panel.content;
   const cells = cellsInSight(panel);
@@ -68,7 +71,8 @@ export function fileInSight(panel) {
   const isHeading = ({ model }) => model.type === "markdown" && model.sharedModel.source.startsWith("## ");
   const sectionOf = (cell) => widgets.slice(0, widgets.indexOf(cell) + 1).findLast(isHeading);
   for (const cell of cells) {
-    const [, name, body] = cell.model.sharedModel.source.match(/^%%writefile +(\w[\w./-]*) *$\n?(.*)/ms) ?? [];
+    const { source } = cell.model.sharedModel;
+    const [, name, body = ""] = source.match(EDITS_FILE) ?? source.match(WRITES_FILE) ?? [];
     if (!name || name.includes("/.") || sectionOf(cell) !== sectionOf(cells[0])) continue;
     const content = body.replace(/^# Task .*\n/, "").trimEnd();
     return { name, content: ["", "____"].includes(content) ? "" : `${content}\n` };
