@@ -9,6 +9,7 @@ Pure: nothing in here touches a kernel or a disk.
 from __future__ import annotations
 
 import hashlib
+import re
 import textwrap
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -27,6 +28,7 @@ __all__ = [
 
 _COURSE_METADATA = ("labkit", "jupyter", "nbgrader")
 _MAX_TEXT_AROUND_GAP = 1500
+_TASK_LABEL = re.compile(r"^# Task .*\n", re.MULTILINE)
 _Cell = Mapping[str, Any]
 _Cells = Mapping[str, str]
 
@@ -65,6 +67,9 @@ def _refilled(filled: str, original: str, template: str) -> str:
     before, blank, after = template.partition(BLANK)
     if not blank:
         return ""
+    if _TASK_LABEL.fullmatch(before) and not after:
+        # The whole cell is now the answer, so that includes the text around its earlier gap.
+        return before + _TASK_LABEL.sub("", filled)
     for text in dict.fromkeys((filled, filled.rstrip())):
         limit = min(len(text), _MAX_TEXT_AROUND_GAP)
         for suffix_length in range(limit):

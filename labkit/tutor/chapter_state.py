@@ -18,6 +18,7 @@ from labkit.client.ownership.actor import CHAPTER_VARIABLE
 from labkit.client.ownership.removal import describe
 from labkit.targets.selection import selected_engine
 from labkit.tutor.attempt import Attempt
+from labkit.tutor.edited_files import appended_by, remove_appended
 from labkit.tutor.execution import execute, extension_of, hidden
 from labkit.tutor.gaps import judge_gap, undo_gap
 from labkit.tutor.journal import Journal
@@ -207,12 +208,19 @@ class ChapterState:
             self.undo(step)
         self.journal.attempted.add(step.id)
 
+    def note_source(self, step: Step, source: str) -> None:
+        """Note what a step is about to append to a file, so that a second run replaces that."""
+        if appended := appended_by(source):
+            self.journal.appended[step.id] = appended
+
     def undo(self, step: Step) -> None:
         """Remove what a step created, and run its gap's `undo`."""
         self.mark_disturbed()
         self.journal.attempted.discard(step.id)
         if step.gap is not None:
             self.journal.done.discard(step.id)
+        if appended := self.journal.appended.pop(step.id, None):
+            remove_appended(*appended)
         if removed := describe(ownership.remove(self.owner, step.id).removed):
             text = for_terminal(f"removed what this cell's last run created: {removed}")
             show(text, note_html(escape(text)))
@@ -266,6 +274,7 @@ class ChapterState:
     def _rerun(self, step: Step, source: str) -> None:
         if missing_need(extension_of(self.shell).session, step.needs):
             return
+        self.note_source(step, source)
         code = without_task_label(with_waits(source, step))
         with self.acting(step.id), hidden(self.shell) as recording:
             try:

@@ -17,12 +17,10 @@ import re
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
-from pathlib import Path
 from typing import Any
 
 from labkit.base.course_panel import IN_SIGHT, PANEL_CELL
 from labkit.base.errors import CommandError, InvalidParameter, LabkitError
-from labkit.base.text_files import read_text
 from labkit.client import ownership
 from labkit.coursefiles.files import chapter_document
 from labkit.coursefiles.markup import without_marks
@@ -33,6 +31,7 @@ from labkit.tutor.banner import answer_note, finish_text, notice, part_banner
 from labkit.tutor.cells import Cell, CellMatcher
 from labkit.tutor.chapter_checks import load_lesson
 from labkit.tutor.chapter_state import ChapterState, describe_failure
+from labkit.tutor.edited_files import answer_from_file, edits_file
 from labkit.tutor.edition import current_request, has_own_lab
 from labkit.tutor.execution import (
     Recording,
@@ -338,6 +337,7 @@ class Guide:
             self.state.prepare_step(step)
             run.exit_stack.enter_context(self.state.acting(step.id))
             self._run_waits(step, "before")
+            self.state.note_source(step, without_marks(run.source))
             advice = run.advice if step.gap and self.tells else None
             run.recording = run.exit_stack.enter_context(record(self.shell, advice=advice))
 
@@ -515,6 +515,8 @@ class Guide:
         return world
 
     def _complete(self, step: Step) -> None:
+        if edits_file(step):
+            self._keep_edited_file(step)
         self._unsolved.discard(step.id)
         self.state.advance(step)
         has_moved = record_last_part(self.lesson.number, step.part)
@@ -710,9 +712,8 @@ class Guide:
 
     def _keep_edited_file(self, step: Step) -> None:
         """Store a file from the editor as the step's answer, from which later parts are built."""
-        if magic := re.search(r"(?m)^%%writefile (\S+)\n", step.source):
-            with contextlib.suppress(OSError, LabkitError, UnicodeError):
-                self.state.journal.answers[step.id] = magic[0] + read_text(Path(magic[1]))
+        if answer := answer_from_file(step):
+            self.state.journal.answers[step.id] = answer
 
     def _accept_if_solved(self, step: Step) -> bool:
         if step.gap is None or not step.gap.checks:

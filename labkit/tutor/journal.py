@@ -39,6 +39,8 @@ class Journal:
     last_gap: str = ""
     answers: dict[str, str] = field(default_factory=dict)
     """The cells that were answered correctly, as the learner wrote them."""
+    appended: dict[str, list[str]] = field(default_factory=dict)
+    """The file and the text that a step's last run added with `%%writefile -a`."""
     needed: set[str] = field(default_factory=set)
     """The IDs of the objects that `keep` cells created, and that existed at the end of a part."""
     variables: dict[str, Any] = field(default_factory=dict)

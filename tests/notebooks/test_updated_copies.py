@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import subprocess
 import sys
 import sysconfig
@@ -14,6 +15,7 @@ from labkit.client import ownership
 from labkit.coursefiles.answers import answers_for
 from labkit.coursefiles.files import chapter_document, course_files
 from labkit.practice.project.files import catch_up
+from labkit.tutor import progress
 from labkit.tutor.chapter_checks import load_lesson
 from labkit.tutor.learner_copy import copy_course
 from labkit.tutor.lesson import learners_form, read_lesson, source_of
@@ -153,6 +155,14 @@ def code_of(cells):
     return [cell["id"] for cell in cells if cell["cell_type"] == "code"]
 
 
+def updated_cell(step, answer, earlier_cells):
+    """Return an answered cell after an update. A task that gives nothing keeps the earlier cell."""
+    if re.fullmatch(r"# Task .*\n____", step.shown):
+        [earlier] = [source_of(cell) for cell in earlier_cells if cell["id"] == step.id]
+        answer = re.sub(r"# Task .*\n", "", earlier)
+    return step.shown.replace("____", answer)
+
+
 def test_an_update_keeps_every_answer_output_prediction_and_tick(finished, tmp_path, monkeypatch):
     monkeypatch.setenv("LABKIT_HOME", str(tmp_path / "home"))
     folder = tmp_path / "course"
@@ -170,11 +180,12 @@ def test_an_update_keeps_every_answer_output_prediction_and_tick(finished, tmp_p
         assert all(f"{number}/{question}" in predictions for question in ids["%%ask"])
         lesson = read_lesson(number, document)
         sources = {cell["id"]: source_of(cell) for cell in read_cells(folder / path)}
-        gaps = {step.id: step.shown for step in lesson.steps if step.gap}
+        gaps = {step.id: step for step in lesson.steps if step.gap}
         words = " ".join(" ".join(sources.values()).split())
         for cell_id, answer in ids["answers"].items():
             assert " ".join(answer.split()) in words
-            assert cell_id not in gaps or sources[cell_id] == gaps[cell_id].replace("____", answer)
+            if cell_id in gaps:
+                assert sources[cell_id] == updated_cell(gaps[cell_id], answer, before[name])
         for step in lesson.steps:
             if step.question_id in ids["%%ask"] and step.expected and not step.needs:
                 assert lesson.question_key(step) in reviewed
@@ -194,10 +205,11 @@ def test_catching_up_replaces_the_solutions_that_the_last_release_wrote(tmp_path
     assert catch_up(tmp_path / "course", 12)[1] == []
 
 
-@pytest.mark.parametrize(("release", "count"), [("25150eff", 26), ("94ad93c5", 29)])
-def test_own_answers_stay_in_their_gaps_or_become_notes(tmp_path, monkeypatch, release, count):
-    chapters = run_release(release, ANSWER_EVERY_GAP, tmp_path)
+@pytest.mark.parametrize(("commit", "count"), [("25150eff", 26), ("94ad93c5", 29)])
+def test_own_answers_stay_in_their_gaps_or_become_notes(commit, count, tmp_path, monkeypatch):
+    chapters = run_release(commit, ANSWER_EVERY_GAP, tmp_path)
     assert len(chapters) == count
+    before = {name: read_cells(tmp_path / "course/notebooks" / name) for name in chapters}
     monkeypatch.setenv("LABKIT_HOME", str(tmp_path / "home"))
     monkeypatch.chdir(tmp_path / "course")
     assert copy_course(tmp_path / "course").kept == {}
@@ -206,13 +218,15 @@ def test_own_answers_stay_in_their_gaps_or_become_notes(tmp_path, monkeypatch, r
         steps = {step.id: step for step in lesson.steps}
         assert set(steps_done(lesson.number)) == set(step_ids) <= steps.keys() | lesson.retired
         assert parts_done(lesson.number) == set(part_ids) <= {part.id for part in lesson.parts}
+        if commit == "94ad93c5":  # parts were split since, but none was added
+            assert all(progress.finished(lesson, part, step_ids) for part in lesson.parts)
         for step_id, answer in answers.items():
             [cell] = [cell for cell in cells if answer in source_of(cell)]
-            if step_id in lesson.retired:
+            if step_id in lesson.retired or steps[step_id].gap is None:
                 assert cell["cell_type"] == "markdown"
             else:
                 assert cell["id"] == step_id
-                assert source_of(cell) == steps[step_id].shown.replace("____", answer)
+                assert source_of(cell) == updated_cell(steps[step_id], answer, before[name])
 
 
 def test_a_home_and_a_copy_from_before_the_trash_open_whole(tmp_path, monkeypatch):

@@ -10,7 +10,7 @@ from IPython.core.inputtransformer2 import TransformerManager
 
 from labkit.coursefiles.files import chapter_document, course_files
 from labkit.tutor.chapter_checks import load_lesson
-from labkit.tutor.lesson import source_of
+from labkit.tutor.lesson import source_of, without_task_label
 
 NUMBERS = sorted(path.name[:2] for path in (course_files() / "notebooks").glob("[0-9]*.ipynb"))
 
@@ -18,7 +18,8 @@ NUMBERS = sorted(path.name[:2] for path in (course_files() / "notebooks").glob("
 def names_in(source: str) -> tuple[set[str], set[str]]:
     """Return the names that a cell binds, and those that its Python or its `{…}` reads."""
     bound, read = set(), set(re.findall(r"(?<![{$])\{([a-z_]\w*)[}\[.]", source))
-    for node in ast.walk(ast.parse(TransformerManager().transform_cell(source))):
+    code = without_task_label(source)
+    for node in ast.walk(ast.parse(TransformerManager().transform_cell(code))):
         if isinstance(node, ast.Name):
             (read if isinstance(node.ctx, ast.Load) else bound).add(node.id)
         elif isinstance(node, ast.alias):
