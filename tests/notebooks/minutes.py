@@ -38,6 +38,8 @@ WAIT_S = 10
 """For a build, a rollout or the like. Downloads depend on the network, and are not counted."""
 
 PICTURE = re.compile(r"!\[.*?\]\(.*?\)|^%lab view .*", re.MULTILINE)
+NOT_TYPED = re.compile(r"  # .*|^%%writefile -a .*&&", re.MULTILINE)
+"""A model answer's comments, and the commands with which it imitates the editor."""
 SLOW_COMMAND = re.compile(
     r"docker build|compose .*\bup\b|service (?:create|update|scale)|stack deploy|kubectl wait"
     r"|rollout status|helm (?:install|upgrade)|%lab (?:load|measure|cluster)"
@@ -65,7 +67,7 @@ class Estimate:
     def add_code(self, given, typed):
         self.reading_s += CODE_WORD_S * words_in(given) + OUTPUT_S
         self.reading_s += PICTURE_S * len(PICTURE.findall(given))
-        self.typing_s += TYPED_WORD_S * words_in(typed)
+        self.typing_s += TYPED_WORD_S * words_in(NOT_TYPED.sub("", typed))
         self.waiting_s += CELL_S + WAIT_S * len(SLOW_COMMAND.findall(f"{given}\n{typed}"))
 
 
