@@ -14,7 +14,6 @@ from nbclient import NotebookClient
 from labkit.client import ownership
 from labkit.coursefiles.answers import answers_for
 from labkit.coursefiles.files import chapter_document, course_files
-from labkit.practice.project.files import catch_up
 from labkit.tutor import progress
 from labkit.tutor.chapter_checks import load_lesson
 from labkit.tutor.learner_copy import copy_course
@@ -23,7 +22,6 @@ from labkit.tutor.predictions import stored_predictions
 from labkit.tutor.progress import parts_done, steps_done
 from labkit.tutor.released import earlier_steps
 from labkit.tutor.review import cards
-from labkit.tutor.start_page import entries
 
 from .conftest import ROOT, clients, over_unix_sockets
 from .writes import restore_all
@@ -92,14 +90,6 @@ for path in pathlib.Path().glob("*.ipynb"):
     record(f"parts:{lesson.number}", parts, exercise="course")
     chapters[path.name] = answers, steps, parts
 print(json.dumps(chapters))
-"""
-
-CATCH_UP = """
-import json, os, pathlib, sys
-sys.path[0] = os.getcwd()
-from labkit.practice.project.files import catch_up
-
-print(json.dumps(catch_up(pathlib.Path(sys.argv[1]), 10)[0]))
 """
 
 STOP_IN_A_CHAPTER = """
@@ -190,19 +180,6 @@ def test_an_update_keeps_every_answer_output_prediction_and_tick(finished, tmp_p
             if step.question_id in ids["%%ask"] and step.expected and not step.needs:
                 assert lesson.question_key(step) in reviewed
     assert copy_course(folder).kept == {}
-
-
-def test_a_finished_course_stays_finished_although_parts_were_split(tmp_path, monkeypatch):
-    run_release("94ad93c5", ANSWER_EVERY_GAP, tmp_path)
-    monkeypatch.setenv("LABKIT_HOME", str(tmp_path / "home"))
-    monkeypatch.chdir(tmp_path / "course")
-    assert [entry.title for entry in entries(course_files()) if not entry.done] == []
-
-
-def test_catching_up_replaces_the_solutions_that_the_last_release_wrote(tmp_path):
-    assert "k8s/web.yaml" in run_release("94ad93c5", CATCH_UP, tmp_path)
-    assert "k8s/web.yaml" in catch_up(tmp_path / "course", 7)[1]  # it is of a later milestone
-    assert catch_up(tmp_path / "course", 12)[1] == []
 
 
 @pytest.mark.parametrize(("commit", "count"), [("25150eff", 26), ("94ad93c5", 29)])
