@@ -14,6 +14,7 @@ from nbclient import NotebookClient
 from labkit.client import ownership
 from labkit.coursefiles.answers import answers_for
 from labkit.coursefiles.files import chapter_document, course_files
+from labkit.practice.project.files import catch_up
 from labkit.tutor import progress
 from labkit.tutor.chapter_checks import load_lesson
 from labkit.tutor.learner_copy import copy_course
@@ -90,6 +91,14 @@ for path in pathlib.Path().glob("*.ipynb"):
     record(f"parts:{lesson.number}", parts, exercise="course")
     chapters[path.name] = answers, steps, parts
 print(json.dumps(chapters))
+"""
+
+CATCH_UP = """
+import json, os, pathlib, sys
+sys.path[0] = os.getcwd()
+from labkit.practice.project.files import catch_up
+
+print(json.dumps(catch_up(pathlib.Path(sys.argv[1]), 10)[0]))
 """
 
 STOP_IN_A_CHAPTER = """
@@ -204,6 +213,12 @@ def test_own_answers_stay_in_their_gaps_or_become_notes(commit, count, tmp_path,
             else:
                 assert cell["id"] == step_id
                 assert source_of(cell) == updated_cell(steps[step_id], answer, before[name])
+
+
+def test_catching_up_replaces_the_solutions_that_the_last_release_wrote(tmp_path):
+    assert "k8s/web.yaml" in run_release("94ad93c5", CATCH_UP, tmp_path)
+    assert "k8s/web.yaml" in catch_up(tmp_path / "course", 7)[1]  # it is of a later milestone
+    assert catch_up(tmp_path / "course", 12)[1] == []
 
 
 def test_a_home_and_a_copy_from_before_the_trash_open_whole(tmp_path, monkeypatch):
