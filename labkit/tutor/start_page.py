@@ -56,7 +56,7 @@ def entries(course: Path) -> list[Entry]:
     """Return all chapters and their parts. The next one on the learner's route is marked."""
     navigation = Navigation(load_course(course), chosen_route())
     contents = _contents(navigation)
-    upcoming = _upcoming(contents, navigation.numbers)
+    upcoming = _upcoming(navigation.course, _on_route(contents, navigation.numbers))
     return [replace(entry, next=entry is upcoming) for entry in contents]
 
 
@@ -70,15 +70,33 @@ def _on_route(contents: list[Entry], numbers: Sequence[str]) -> list[Entry]:
     return [entry for number in numbers for entry in contents if entry.chapter.number == number]
 
 
-def _upcoming(contents: list[Entry], numbers: Sequence[str]) -> Entry | None:
-    """Return the first entry to be done from the last visited, or else the furthest finished."""
-    route = _on_route(contents, numbers)
-    start = max((index for index, entry in enumerate(route) if entry.done), default=0)
+def _upcoming(course: Course, route: list[Entry]) -> Entry | None:
+    """Return the first entry to be done from the last visited, or else the furthest finished.
+
+    After a chapter that was taken early, the learner returns to where they left the route.
+    """
+    done = [index for index, entry in enumerate(route) if entry.done]
+    start = max(done, default=0)
     names, visited = [f"{entry.chapter.number}.{entry.part}" for entry in route], last_part()
     if visited in names:
         start = names.index(visited)
+    for position in [start, *(index for index in reversed(done) if index < start)]:
+        entry = _first_open(route, position)
+        if not entry or entry.chapter == route[start].chapter or _is_reached(course, route, entry):
+            return entry
+    return _first_open(route, start)
+
+
+def _first_open(route: list[Entry], start: int) -> Entry | None:
     ahead = route[start:] + route
     return next((entry for entry in ahead if not entry.done and not entry.is_optional), None)
+
+
+def _is_reached(course: Course, route: list[Entry], entry: Entry) -> bool:
+    """Return whether the learner has begun the last prerequisite of an entry's chapter."""
+    required = course.prerequisites.get(entry.chapter.number, ())
+    parts = [part for part in route if part.chapter.number in required]
+    return not parts or any(part.done for part in parts if part.chapter == parts[-1].chapter)
 
 
 def _chapter_entries(chapter: Chapter) -> Iterator[Entry]:
@@ -152,7 +170,10 @@ def _upgrade_lines(course: Path) -> list[str]:
 def _continue_lines(navigation: Navigation, contents: list[Entry]) -> list[str]:
     """Return where to go on: one line, or one for each route while they differ."""
     verb = "Continue" if last_part() or any(entry.done for entry in contents) else "Start"
-    upcoming = {route.title: _upcoming(contents, route.chapters) for route in navigation.routes}
+    upcoming = {
+        route.title: _upcoming(navigation.course, _on_route(contents, route.chapters))
+        for route in navigation.routes
+    }
     if len(set(upcoming.values())) == 1:
         upcoming = {"": upcoming.popitem()[1]}
     lines = []

@@ -94,3 +94,13 @@ test("Check finishes an exercise only for someone who studies alone", () => {
   assert.equal(markOf({ check, handin }, { has_instructor: false }), check);
   assert.equal(markOf({ check, handin }, { has_instructor: true }), handin);
 });
+
+test("a lesson is finished without its optional parts or levels", () => {
+  const alone = { has_instructor: false };
+  const parts = [{ is_done: true }, { is_done: false, is_optional: true }];
+  assert.equal(isFinished({ parts }, alone), true);
+  assert.equal(isFinished({ parts: [...parts, { is_done: false }] }, alone), false);
+  const check = { score: 6, max: 10 };
+  assert.equal(isFinished({ check, required: { score: 6, max: 6 } }, alone), true);
+  assert.equal(isFinished({ check, required: { score: 2, max: 6 } }, alone), false);
+});

@@ -230,7 +230,7 @@ WRONG = (
     Answer(7, "indentation", ((_WEB, "  replicas", "\treplicas"),), ("describe",)),
     Answer(8, "untouched", unmet=("after its deletion", "during a rollout", "reach Redis"), base=7),
     Answer(9, "a-second-backend-fails", (
-        (_ROUTE, "- name: web", "- {name: redis, port: 6379}\n        - name: web"),
+        (_ROUTE, "        port: 80", "        port: 80\n        - {name: redis, port: 6379}"),
     ), ("A Gateway",), shows="requests failed"),
     Answer(8, "tcp-probe", (
         (_WEB, "httpGet:\n              path: /healthz", "tcpSocket:"),

@@ -10,7 +10,7 @@ from labkit.practice.drills.choice import finished_chapters
 from labkit.tutor.banner import finish_text
 from labkit.tutor.index import chapters, exercise_minutes, lesson_of
 from labkit.tutor.navigation import Navigation
-from labkit.tutor.progress import complete_step, record_step
+from labkit.tutor.progress import complete_step, record_part, record_route, record_step
 from labkit.tutor.start_page import entries, start_page
 
 SETTINGS = """id = "a"
@@ -76,6 +76,21 @@ def test_unreadable_minutes_count_as_the_default(tmp_path, text):
 def test_a_part_is_finished_if_its_task_was_solved_before_it_was_split_off(course):
     record_step("30", lesson_of(chapters(course)[0]).steps[1].id)
     assert [entry.title for entry in entries(course) if entry.done] == ["A"]
+
+
+@pytest.mark.parametrize(
+    ("taken", "expected"),
+    [("09 10 25", "15"), ("09 25", "10"), ("25 18 26", "19"), ("23 25", "26"), ("00 15", "16")],
+)
+def test_a_chapter_that_was_taken_early_leads_back(tmp_path, monkeypatch, taken, expected):
+    monkeypatch.setenv("LABKIT_HOME", str(tmp_path))
+    monkeypatch.chdir(tmp_path)
+    record_route("short")
+    for chapter in chapters(builtin_course()):
+        if chapter.number in taken.split():
+            for part in lesson_of(chapter).parts:
+                record_part(chapter.number, part.id)
+    assert [entry.chapter.number for entry in entries(builtin_course()) if entry.next] == [expected]
 
 
 @pytest.mark.parametrize("route", ["short", "full"])
