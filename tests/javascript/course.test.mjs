@@ -7,6 +7,7 @@ import {
   isAvailable,
   isFinished,
   markOf,
+  titleWithin,
 } from "../../labkit/notebook/jupyter/labextension/modules/panel_view.js";
 
 const CHAPTER = "notebooks/07-volumes.ipynb";
@@ -103,4 +104,10 @@ test("a lesson is finished without its optional parts or levels", () => {
   const check = { score: 6, max: 10 };
   assert.equal(isFinished({ check, required: { score: 6, max: 6 } }, alone), true);
   assert.equal(isFinished({ check, required: { score: 2, max: 6 } }, alone), false);
+});
+
+test("an exercise's row does not repeat its section's title", () => {
+  const exercise = { title: "Build it yourself: your own Raft" };
+  assert.equal(titleWithin({ title: "Build it yourself" }, exercise), "Your own Raft");
+  assert.equal(titleWithin({ title: "Week 3" }, exercise), exercise.title);
 });
