@@ -96,7 +96,7 @@ def queues(world: World) -> Verdict:
     hint=[
         "There are four cases: the PodSet is gone, or it owns too few, too many or enough Pods.",
         (
-            "For a name, count up from 0 until `view.get(pod_key)` is `None`. It is enough to create "
+            "For a name, count up from 0 until `view.get(pod_key)` is `None`. You may create "
             "one Pod in each call."
         ),
         "To scale down, return `[Write(pod.key, None) for pod in owned[replicas:]]`.",

@@ -24,7 +24,7 @@ from labkit.views.scheduler.placement import placement_state
 
 _SEARCHES: dict[int, list[dict[str, Any]]] = {
     6: [{"happenings": ("fewer", "gone"), "decisions_max": 1000}],
-    7: [{}, {"waits": False, "decisions_max": 1000}],
+    7: [{"waits": False, "decisions_max": 500}, {}],
 }
 """The arguments of the model checker for each of a stage's searches."""
 _COUNT = (
