@@ -11,12 +11,12 @@ from typing import Any, TextIO
 
 from labkit.base.disk_space import WAY_OUT, is_nearly_full
 from labkit.base.drill_records import is_interrupted, read_records
-from labkit.base.errors import InvalidParameter, LabkitError, Unavailable
+from labkit.base.errors import InvalidParameter, LabkitError, SystemFailure, Unavailable
 from labkit.base.lesson_labs import PRACTICE, LessonLab, all_labs, current_lab, exclusive, lab_name
 from labkit.base.paths import LabPaths
 from labkit.client.engine_api import LabApi
 from labkit.client.inherited import update_implicit_values
-from labkit.client.spawn import daemon_environment, ensure_daemon
+from labkit.client.spawn import daemon_environment, ensure_daemon, run_module
 
 _RESUME_TIMEOUT_S = 120.0
 _QUERY_TIMEOUT_S = 2.0
@@ -89,20 +89,11 @@ def _resume(lab: LessonLab, reader: str) -> Any:
 
 def _restore_faults(lab: LessonLab) -> list[str]:
     """Put back the faults of drills. That needs a process in which the lab is selected."""
-    import subprocess
-
-    process = subprocess.run(
-        [sys.executable, "-P", "-m", "labkit.practice.drills.after_stop"],
-        env=daemon_environment(lab.paths),
-        input="",
-        capture_output=True,
-        errors="replace",
-        check=False,
-    )
-    if process.returncode:
-        reason = process.stderr.strip().rpartition("\n")[2]
+    try:
+        return run_module(lab.paths, "labkit.practice.drills.after_stop").splitlines()
+    except SystemFailure as error:
+        reason = error.message
         return [f"The stop may have ended a drill's fault, which cannot be put back: {reason}"]
-    return process.stdout.splitlines()
 
 
 def _put_behind(lab: LessonLab, others: list[LessonLab], output: TextIO) -> None:

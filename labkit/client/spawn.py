@@ -23,7 +23,7 @@ from labkit.client.version_skew import warn_of_version_skew
 if TYPE_CHECKING:
     import subprocess
 
-__all__ = ["daemon_environment", "ensure_daemon", "is_daemon_running"]
+__all__ = ["daemon_environment", "ensure_daemon", "is_daemon_running", "run_module"]
 
 _POLL_S = 0.01
 _LOG_LINES = 12
@@ -133,6 +133,23 @@ def _startup_lock(path: Path, deadline: float) -> Iterator[None]:
         yield
     finally:
         os.close(descriptor)
+
+
+def run_module(paths: LabPaths, module: str, *args: str) -> str:
+    """Run a Python module with a lab selected, and return its output. Raises SystemFailure."""
+    import subprocess
+
+    process = subprocess.run(
+        [sys.executable, "-P", "-m", module, *args],
+        env=daemon_environment(paths),
+        input="",
+        capture_output=True,
+        errors="replace",
+        check=False,
+    )
+    if process.returncode:
+        raise SystemFailure(process.stderr.strip().rpartition("\n")[2])
+    return process.stdout
 
 
 def daemon_environment(paths: LabPaths) -> dict[str, str]:

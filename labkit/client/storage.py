@@ -6,7 +6,6 @@ import fcntl
 import json
 import os
 import shutil
-import subprocess
 import sys
 import time
 from collections import Counter
@@ -37,7 +36,7 @@ from labkit.base.sanitize import for_terminal
 from labkit.base.trash import TrashDirectory, files_in, lab_trash_path
 from labkit.client.lab_trash import LabTrash
 from labkit.client.shutdown import remove_lab, take_down
-from labkit.client.spawn import daemon_environment
+from labkit.client.spawn import run_module
 from labkit.client.trash.files import FileTrash, remove_tree
 
 _ANONYMOUS_NAME_LENGTH = 64
@@ -55,20 +54,12 @@ class Part(NamedTuple):
 
 def run_action(paths: LabPaths, action: str) -> Any:
     """Run an action of `daemon/repair/storage.py`, and return its result. Raises SystemFailure."""
-    process = subprocess.run(
-        [sys.executable, "-P", "-m", "labkit.daemon.repair.storage", action],
-        env=daemon_environment(paths.own),
-        input="",
-        capture_output=True,
-        errors="replace",
-        check=False,
-    )
-    if process.returncode:
-        reason = process.stderr.strip().rpartition("\n")[2]
+    try:
+        return json.loads(run_module(paths.own, "labkit.daemon.repair.storage", action))
+    except SystemFailure as error:
         raise SystemFailure(
-            f"cannot {action} the files in {paths.own.home}: {reason}", hint="labkit doctor"
-        )
-    return json.loads(process.stdout)
+            f"cannot {action} the files in {paths.own.home}: {error.message}", hint="labkit doctor"
+        ) from None
 
 
 def free_bytes(paths: LabPaths) -> int:

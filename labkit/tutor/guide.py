@@ -12,7 +12,6 @@ from __future__ import annotations
 import ast
 import contextlib
 import io
-import os
 import re
 from collections import deque
 from collections.abc import Callable
@@ -20,9 +19,8 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from labkit.base.course_panel import IN_SIGHT, PANEL_CELL
-from labkit.base.errors import CommandError, InvalidParameter, LabkitError
+from labkit.base.errors import CommandError, LabkitError
 from labkit.client import ownership
-from labkit.coursefiles.files import chapter_document
 from labkit.coursefiles.markup import without_marks
 from labkit.judging.card import Card, Remark
 from labkit.judging.checklist import Checklist
@@ -32,14 +30,12 @@ from labkit.tutor.cells import Cell, CellMatcher
 from labkit.tutor.chapter_checks import load_lesson
 from labkit.tutor.chapter_state import ChapterState, describe_failure
 from labkit.tutor.edited_files import answer_from_file, edits_file
-from labkit.tutor.edition import current_request, has_own_lab
+from labkit.tutor.edition import current_request
 from labkit.tutor.execution import (
     Recording,
     evaluate,
-    execute,
     extension_of,
     hidden,
-    omit_traceback,
     record,
 )
 from labkit.tutor.feedback import (
@@ -51,9 +47,9 @@ from labkit.tutor.feedback import (
 from labkit.tutor.gaps import judge_gap
 from labkit.tutor.journal import Journal, journal_path
 from labkit.tutor.learner_copy import refresh_start_page
-from labkit.tutor.lesson import BLANK, Gap, Lesson, Step, Wait, own_lab_chapter, without_task_label
+from labkit.tutor.lesson import BLANK, Gap, Lesson, Step, Wait, without_task_label
 from labkit.tutor.lesson_entry import entry_of
-from labkit.tutor.needs import missing_need, single_id_warning
+from labkit.tutor.needs import missing_need
 from labkit.tutor.obstacles import Obstacle, find_obstacle
 from labkit.tutor.persistent_state import PersistentState
 from labkit.tutor.places import record_last_part
@@ -67,10 +63,8 @@ from labkit.views.common.display import has_frontend
 __all__ = [
     "Guide",
     "UnfilledGap",
-    "enter_chapter",
     "guide_of",
     "load_guide",
-    "start_part",
     "track_progress",
 ]
 
@@ -223,7 +217,7 @@ class Guide:
         self.entry.note_directory()
         self.state.note_kernel_changes(by_chapter=True)
         done = steps_done(self.lesson.number)
-        _show(part_banner(self.lesson, part, done, restored=bool(restored)))
+        show(part_banner(self.lesson, part, done, restored=bool(restored)))
 
     def start_again(self) -> None:
         """Build the current part's starting state again. Raises LabkitError."""
@@ -323,7 +317,7 @@ class Guide:
         if need := missing_need(extension_of(self.shell).session, step.needs):
             run.instead = lambda: self._skip(cell, need)
         elif cell.role == "question":
-            run.instead = lambda: _show(question_of(self.lesson, step))
+            run.instead = lambda: show(question_of(self.lesson, step))
         elif cell.role == "outcome":
             run.instead = lambda: self._run_outcome(step, run.source.partition("\n")[2])
         elif self._is_unfilled(step, run.source) and self._is_solved_already(step):
@@ -369,7 +363,7 @@ class Guide:
         self.state.journal.answers[step.id] = source
         record_attempt(self.lesson.number, step.id, report)
         self._complete(step)
-        _show(report.card("Correct. You already ran this in another cell."))
+        show(report.card("Correct. You already ran this in another cell."))
         self._show_explanation(step)
 
     def visit(self, tree: ast.Module) -> ast.Module:
@@ -432,7 +426,7 @@ class Guide:
             elif run.failure:
                 self._report_broken(run.cell.step, run.failure)
             elif self._is_unfilled(run.cell.step, run.source):
-                _show(Card("unmet", f"Replace {BLANK} with your answer, then run the cell again."))
+                show(Card("unmet", f"Replace {BLANK} with your answer, then run the cell again."))
             elif run.recording is not None:
                 error = result and (result.error_before_exec or result.error_in_exec)
                 self._finish_step(run.cell.step, without_marks(run.source), run.recording, error)
@@ -448,14 +442,14 @@ class Guide:
 
     def _point_out_copy(self, source: str) -> None:
         if self.tells and any(step.is_task(source) for step in self.lesson.steps):
-            _show(notice("This cell is your own. Run `%check` to have its result judged."))
+            show(notice("This cell is your own. Run `%check` to have its result judged."))
 
     def _skip(self, cell: Cell, need: str) -> None:
         if cell.role == "step":
             self.state.advance(cell.step)
         if cell.role != "outcome":
             subject = "question" if cell.role == "question" else "cell"
-            _show(notice(f"Skipped: this {subject} needs {need}."))
+            show(notice(f"Skipped: this {subject} needs {need}."))
 
     def _finish_step(
         self, step: Step, source: str, recording: Recording, error: BaseException | None
@@ -531,7 +525,7 @@ class Guide:
 
         number, self._finished_part = self._finished_part, 0
         if number and self.tells:
-            _show(Markdown(finish_text(self.lesson, number)))  # type: ignore[no-untyped-call]
+            show(Markdown(finish_text(self.lesson, number)))  # type: ignore[no-untyped-call]
 
     def _unsolved_above(self, step: Step) -> Step | None:
         return self.state.journal.unsolved_before(self.lesson, step) if self.tells else None
@@ -549,16 +543,16 @@ class Guide:
         return is_current and step.id in self.ran
 
     def _show_solved_already(self, step: Step) -> None:
-        _show(Card("met", f"You have solved {step.title} already."))
+        show(Card("met", f"You have solved {step.title} already."))
         self._show_explanation(step)
 
     def _report_changed(self, step: Step) -> None:
         self.state.mark_disturbed()
         if self.tells:
-            _show(
+            show(
                 notice("This cell differs from the chapter's, so no result or explanation follows.")
             )
-            _show(answer_note(step.source, title="Show the chapter's cell"))
+            show(answer_note(step.source, title="Show the chapter's cell"))
 
     def _show_card(self, card: Card) -> None:
         """Show the verdict on the running cell, with any advice that is still held back."""
@@ -570,7 +564,7 @@ class Guide:
             card = replace(
                 card, remarks=remarks, output=run.recording.output, has_failed=has_failed
             )
-        _show(card)
+        show(card)
 
     def _report_broken(self, step: Step, reason: str, report: Checklist | None = None) -> None:
         self.state.mark_disturbed()
@@ -649,13 +643,13 @@ class Guide:
         self._show_card(replace(card, remarks=[*card.remarks, Remark(_STAYS)]))
         self._misses[step.id] = self._misses.get(step.id, 0) + 1
         if self._misses[step.id] >= _MISSES:
-            _show(answer_note(step.source))
+            show(answer_note(step.source))
 
     def _run_outcome(self, step: Step, code: str) -> None:
         if step.id in self._evidence:
             self._show_outcome(step, code)
         else:
-            _show(notice("There is no result: the experiment above has not run successfully."))
+            show(notice("There is no result: the experiment above has not run successfully."))
 
     def _show_outcome(self, step: Step, code: str) -> bool:
         """Show the verdict on the prediction; return whether the explanation describes it."""
@@ -678,9 +672,9 @@ class Guide:
             self._report_broken(step, "the lab was not in the state that the question assumes")
             return False
         settle_prediction(question.key)
-        _show(outcome_of(question, str(happened)))
+        show(outcome_of(question, str(happened)))
         if not is_expected:
-            _show(notice(f"The usual result is: {step.expected}. The explanation does not apply."))
+            show(notice(f"The usual result is: {step.expected}. The explanation does not apply."))
         return is_expected
 
     def _show_explanation(self, step: Step) -> None:
@@ -690,7 +684,7 @@ class Guide:
         if step.question and has_outcome and not self._show_outcome(step, step.outcome):
             return
         if step.explanation:
-            _show(Markdown(step.explanation))  # type: ignore[no-untyped-call]
+            show(Markdown(step.explanation))  # type: ignore[no-untyped-call]
 
     # -- on request ------------------------------------------------------------------------------
 
@@ -720,7 +714,7 @@ class Guide:
             return False
         is_met = self._judge_state(step, step.gap, wait=False)[0].outcome == "met"
         if is_met:
-            _show(Card("met", f"You solved {step.title} outside its cell."))
+            show(Card("met", f"You solved {step.title} outside its cell."))
         return is_met
 
     def _gap_in_sight(self) -> Step | None:
@@ -735,13 +729,13 @@ class Guide:
         journal = self.state.journal
         step = self._gap_in_sight() or journal.current_gap(self.lesson, prefers_task=True)
         if step is None or step.gap is None:
-            _show(notice(_NO_GAP))
+            show(notice(_NO_GAP))
         elif self.state.has_started and step.part > journal.part:
             link = Remark("Run its first cell.", cell=self.lesson.parts[step.part - 1].id)
             result = f"There is nothing to check yet: part {step.part} has not started."
-            _show(Card("not checked", result, remarks=[link]))
+            show(Card("not checked", result, remarks=[link]))
         elif need := missing_need(extension_of(self.shell).session, step.needs):
-            _show(Card("not judged", f"Not judged: {step.title} needs {need}."))
+            show(Card("not judged", f"Not judged: {step.title} needs {need}."))
         else:
             self._part = step.part
             self._check_state(step, step.gap)
@@ -751,7 +745,7 @@ class Guide:
         was_solved = step.id in self.ran
         is_earlier = step.part < self.state.journal.part
         if was_solved and is_earlier and step.id not in steps_done(self.lesson.number):
-            _show(obstacle_card(_PREPARED, None))
+            show(obstacle_card(_PREPARED, None))
             return
         report, world = self._judge_state(step, gap, wait=True)
         evidence = _evidence_of(report, world)
@@ -759,46 +753,46 @@ class Guide:
             self.state.journal.last_gap = self.state.journal.last_step = step.id
             card = report.card(f"Correct. You solved {step.title}.")
             if self.tells and not was_solved:
-                _show(card, {"labkit": {"solved": step.id}})  # the panel moves it to that cell
+                show(card, {"labkit": {"solved": step.id}})  # the panel moves it to that cell
                 self._show_explanation(step)
             else:
-                _show(card)
+                show(card)
         elif was_solved:
-            _show(report.card(f"You solved {step.title} earlier, and that still counts. Now:"))
+            show(report.card(f"You solved {step.title} earlier, and that still counts. Now:"))
         elif world.was_output_read and gap.checks:
-            _show(obstacle_card(_NEEDS_OUTPUT, None))
+            show(obstacle_card(_NEEDS_OUTPUT, None))
         elif obstacle := self._obstacle(step, world, evidence):
-            _show(obstacle_card(obstacle, report))
+            show(obstacle_card(obstacle, report))
         elif unmet := report.first_unmet:
             self._unmet_hints[step.id] = unmet.check.hints
             result, skipped = f"Not yet: {step.title}.", self._skipped(step)
-            _show(wrong_answer_card(step, result, report, skipped, evidence=evidence))
+            show(wrong_answer_card(step, result, report, skipped, evidence=evidence))
         else:
             self._show_card(not_judged_card(report, self.state.repair_advice))
 
     def show_hint(self) -> None:
         """Show one more hint for the gap that the learner is at, and after the last a solution."""
         if self.is_persistent and not self.state.journal.part:
-            _show(notice("No task needs a hint yet. Run the cells in order with Shift+Enter."))
+            show(notice("No task needs a hint yet. Run the cells in order with Shift+Enter."))
             return
         step = self._gap_in_sight() or self.state.journal.current_gap(self.lesson)
         if step is None or (gap := step.gap) is None:
-            _show(notice(_NO_GAP))
+            show(notice(_NO_GAP))
             return
         if step.id in self.ran:
-            _show(notice(f"You solved {step.title}. For another, select or run its cell first."))
+            show(notice(f"You solved {step.title}. For another, select or run its cell first."))
             return
         number = self._hints_shown[step.id] = self._hints_shown.get(step.id, 0) + 1
         hints = [gap.nudge] if gap.nudge else []
         hints += self._unmet_hints.get(step.id, ())
         for hint in hints[:number]:
-            _show(notice(f"Hint for {step.title}: {hint}"))
+            show(notice(f"Hint for {step.title}: {hint}"))
         if number < len(hints):
-            _show(notice("For another hint, click Hint or run `%hint` again."))
+            show(notice("For another hint, click Hint or run `%hint` again."))
         elif number == len(hints):
-            _show(notice("For a solution, click Hint or run `%hint` again."))
+            show(notice("For a solution, click Hint or run `%hint` again."))
         else:
-            _show(answer_note(step.source))
+            show(answer_note(step.source))
 
 
 def _request_metadata(shell: Any) -> dict[str, Any]:
@@ -813,84 +807,10 @@ def _evidence_of(report: Checklist, world: Attempt) -> str:
     return "\n".join([*problems, *observed, world.last_error])
 
 
-def _show(displayable: Any, metadata: dict[str, Any] | None = None) -> None:
+def show(displayable: Any, metadata: dict[str, Any] | None = None) -> None:
     from IPython.display import display
 
     display(displayable, metadata=metadata)  # type: ignore[no-untyped-call]
-
-
-def enter_chapter(place: str, *, earlier: bool = False) -> None:
-    """Return to the chapter of `place`. The directory also decides which course that is in."""
-    from IPython import get_ipython
-
-    if (shell := get_ipython()) is None:
-        return
-    number, guide = place.partition(".")[0], guide_of(shell)
-    entry = guide.entry if guide and guide.lesson.number == number else entry_of(shell)
-    try:
-        entry.enter(f"chapter:{number}", own_lab=not earlier and has_own_lab(shell, number))
-    except LabkitError as error:
-        omit_traceback(error)
-        raise
-
-
-def _clear_kubeconfig(lesson: Lesson) -> None:
-    """Do what a copy of an earlier release expects of a Kubernetes chapter's hidden first lines."""
-    uses_cluster = any("%kubectl" in step.source for step in lesson.steps)
-    if uses_cluster and own_lab_chapter(chapter_document(lesson.number)):
-        os.environ.pop("KUBECONFIG", None)
-
-
-def start_part(place: str, *, tells: bool) -> None:
-    """Start the part `place`, such as "01.2", in this kernel."""
-    from IPython import get_ipython
-
-    number, _, part_number = place.partition(".")
-    lesson = load_lesson(number)
-    part = next(
-        (candidate for candidate in lesson.parts if str(candidate.number) == part_number), None
-    )
-    if part is None:
-        available = ", ".join(f"{number}.{candidate.number}" for candidate in lesson.parts)
-        raise InvalidParameter(f"there is no part {place!r}", hint=f"parts: {available or 'none'}")
-    shell = get_ipython()
-    if shell is None:
-        raise InvalidParameter("a part begins in a notebook", hint="labkit lab opens the course")
-    try:
-        guide = load_guide(shell, lesson, tells=tells, is_persistent=has_own_lab(shell, number))
-        if not guide.is_persistent:
-            _clear_kubeconfig(lesson)
-        guide.state.load()
-        is_begun = guide.state.is_begun(part.number)
-        restored = guide.restore(part.number)
-        if tells and not is_begun:  # the learner's cell has only the line that starts the part
-            execute(shell, part.preamble, shell.user_ns)
-        need = missing_need(extension_of(shell).session, part.needs)
-        warning = "" if need else single_id_warning(extension_of(shell).session)
-    except LabkitError as error:
-        omit_traceback(error)
-        raise
-    except KeyboardInterrupt:
-        raise NotRunError("it was interrupted. Run it again before you continue") from None
-    _show(part_banner(lesson, part, steps_done(number), restored=bool(restored)))
-    if warning:
-        _show(notice(f"This lab has {warning}."))
-    if need:
-        _show(notice(f"Skipped: this part needs {need}."))
-    elif is_begun:
-        _show(notice(_where_to_continue(guide)))
-
-
-def _where_to_continue(guide: Guide) -> str:
-    journal = guide.state.journal
-    place = f"in part {journal.part}"
-    for step in guide.lesson.steps:
-        if step.id == journal.last_step and step.part == journal.part:
-            place += f", at {step.title}"
-    return (
-        f"The lab is as you left it {place}. Continue there, or start this part again: run its "
-        "cells from here, or `%lab again`. The present lab then goes to the trash."
-    )
 
 
 def load_guide(shell: Any, lesson: Lesson, *, tells: bool, is_persistent: bool) -> Guide:

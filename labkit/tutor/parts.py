@@ -9,7 +9,7 @@ __all__ = ["learn", "part", "resume"]
 
 def part(place: str) -> None:
     """Start a part of a chapter that includes its answers, restoring the state it needs."""
-    from labkit.tutor.guide import enter_chapter, start_part
+    from labkit.tutor.part_start import enter_chapter, start_part
 
     enter_chapter(place)
     start_part(place, tells=False)
@@ -21,7 +21,7 @@ def learn(place: str, *, earlier: bool = False) -> None:
     `earlier` marks a notebook that an update kept. Its cells run, but nothing checks them.
     """
     from labkit.tutor.earlier_version import start_if_earlier
-    from labkit.tutor.guide import enter_chapter, start_part
+    from labkit.tutor.part_start import enter_chapter, start_part
 
     enter_chapter(place, earlier=earlier)
     if not start_if_earlier(place.partition(".")[0], is_kept=earlier):

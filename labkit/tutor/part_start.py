@@ -1,0 +1,98 @@
+"""The start of a chapter's part: its lab, its guide and its banner."""
+
+from __future__ import annotations
+
+import os
+
+from labkit.base.errors import InvalidParameter, LabkitError
+from labkit.coursefiles.files import chapter_document
+from labkit.tutor.banner import notice, part_banner
+from labkit.tutor.chapter_checks import load_lesson
+from labkit.tutor.edition import has_own_lab
+from labkit.tutor.execution import (
+    execute,
+    extension_of,
+    omit_traceback,
+)
+from labkit.tutor.guide import Guide, guide_of, load_guide, show
+from labkit.tutor.lesson import Lesson, own_lab_chapter
+from labkit.tutor.lesson_entry import entry_of
+from labkit.tutor.needs import missing_need, single_id_warning
+from labkit.tutor.progress import steps_done
+from labkit.tutor.rejection import NotRunError
+
+__all__ = ["enter_chapter", "start_part"]
+
+
+def enter_chapter(place: str, *, earlier: bool = False) -> None:
+    """Return to the chapter of `place`. The directory also decides which course that is in."""
+    from IPython import get_ipython
+
+    if (shell := get_ipython()) is None:
+        return
+    number, guide = place.partition(".")[0], guide_of(shell)
+    entry = guide.entry if guide and guide.lesson.number == number else entry_of(shell)
+    try:
+        entry.enter(f"chapter:{number}", own_lab=not earlier and has_own_lab(shell, number))
+    except LabkitError as error:
+        omit_traceback(error)
+        raise
+
+
+def _clear_kubeconfig(lesson: Lesson) -> None:
+    """Do what a copy of an earlier release expects of a Kubernetes chapter's hidden first lines."""
+    uses_cluster = any("%kubectl" in step.source for step in lesson.steps)
+    if uses_cluster and own_lab_chapter(chapter_document(lesson.number)):
+        os.environ.pop("KUBECONFIG", None)
+
+
+def start_part(place: str, *, tells: bool) -> None:
+    """Start the part `place`, such as "01.2", in this kernel."""
+    from IPython import get_ipython
+
+    number, _, part_number = place.partition(".")
+    lesson = load_lesson(number)
+    part = next(
+        (candidate for candidate in lesson.parts if str(candidate.number) == part_number), None
+    )
+    if part is None:
+        available = ", ".join(f"{number}.{candidate.number}" for candidate in lesson.parts)
+        raise InvalidParameter(f"there is no part {place!r}", hint=f"parts: {available or 'none'}")
+    shell = get_ipython()
+    if shell is None:
+        raise InvalidParameter("a part begins in a notebook", hint="labkit lab opens the course")
+    try:
+        guide = load_guide(shell, lesson, tells=tells, is_persistent=has_own_lab(shell, number))
+        if not guide.is_persistent:
+            _clear_kubeconfig(lesson)
+        guide.state.load()
+        is_begun = guide.state.is_begun(part.number)
+        restored = guide.restore(part.number)
+        if tells and not is_begun:  # the learner's cell has only the line that starts the part
+            execute(shell, part.preamble, shell.user_ns)
+        need = missing_need(extension_of(shell).session, part.needs)
+        warning = "" if need else single_id_warning(extension_of(shell).session)
+    except LabkitError as error:
+        omit_traceback(error)
+        raise
+    except KeyboardInterrupt:
+        raise NotRunError("it was interrupted. Run it again before you continue") from None
+    show(part_banner(lesson, part, steps_done(number), restored=bool(restored)))
+    if warning:
+        show(notice(f"This lab has {warning}."))
+    if need:
+        show(notice(f"Skipped: this part needs {need}."))
+    elif is_begun:
+        show(notice(_where_to_continue(guide)))
+
+
+def _where_to_continue(guide: Guide) -> str:
+    journal = guide.state.journal
+    place = f"in part {journal.part}"
+    for step in guide.lesson.steps:
+        if step.id == journal.last_step and step.part == journal.part:
+            place += f", at {step.title}"
+    return (
+        f"The lab is as you left it {place}. Continue there, or start this part again: run its "
+        "cells from here, or `%lab again`. The present lab then goes to the trash."
+    )
