@@ -106,7 +106,7 @@ def test_an_exercise_is_merged_only_if_the_code_behind_the_work_is_unchanged(
     ("new", "expected"),
     [
         ("#| gap: 1\nz = (1) * 2", ["z = (0 + 1) * 2"]),
-        ("# Task 01.1\n1", ["# Task 01.1\n0 + 1"]),
+        ("# Task 01.1\n1", ["# Task 01.1\nx = [0 + 1]"]),
         ("z = 1", ["z = 1", "    x = [0 + 1]"]),
         ("", ["    x = [0 + 1]"]),
     ],
