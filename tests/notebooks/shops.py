@@ -16,6 +16,7 @@ SERVICE = "com.docker.swarm.service.name"
 ORDER = "the-tests-order"
 
 BROKEN_ON_PURPOSE = {
+    ("Task 18.1a", "shop"): "the next cell shows its outdated variable, which a restart renews",
     ("Task 19.1", "butcher"): "it is the example of a crash",
     ("09-compose", "bakery-kitchen"): "the task asks that it cannot change the orders",
 }
@@ -122,6 +123,9 @@ def workload_of(world, container):
 def use_shop(world, engine, container):
     """Raise ShopError unless the shop works. Its orders are then as the lesson left them."""
     post_order(engine, container)
+    if has_restarted(world, container):  # each further crash would double the kubelet's back-off
+        withdraw_orders(engine, container)
+        return
     # A swarm's new task may get another node's volume.
     must_keep_orders = has_volume(container) and SERVICE not in container.labels
     if not must_keep_orders:
@@ -158,8 +162,18 @@ def restart(world, engine, container):
 def is_ready(world, container):
     if POD not in container.labels:
         return dig(container.details, "State", "Health", "Status", default="healthy") == "healthy"
-    statuses = dig(pod_of(world, container), "status", "containerStatuses", default=[])
-    return any(s["ready"] and s.get("containerID", "").endswith(container.id) for s in statuses)
+    return status_in_pod(world, container).get("ready")
+
+
+def has_restarted(world, container):
+    return POD in container.labels and status_in_pod(world, container).get("restartCount")
+
+
+def status_in_pod(world, container):
+    for status in dig(pod_of(world, container), "status", "containerStatuses", default=[]):
+        if status.get("containerID", "").endswith(container.id):
+            return status
+    return {}
 
 
 def withdraw_orders(engine, container):
