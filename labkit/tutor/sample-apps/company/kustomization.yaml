@@ -1,3 +1,5 @@
 resources: [cluster.yaml]
 configMapGenerator:
-  - {name: code, namespace: storefront, files: [poll.py]}
+  - name: code
+    namespace: storefront
+    files: [poll.py]

@@ -102,6 +102,8 @@ class Handler(BaseHTTPRequestHandler):
         self.send_header("Content-Type", f"{content_type}; charset=utf-8")
         self.send_header("Content-Length", len(body))
         self.send_header("X-Served-By", socket.gethostname())
+        if self.path.endswith("?keep-alive") and not stopping:
+            self.send_header("Connection", "keep-alive")
         self.end_headers()
         self.wfile.write(body)
 

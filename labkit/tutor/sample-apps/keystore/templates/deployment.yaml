@@ -4,7 +4,8 @@ metadata:
   name: {{ .Release.Name }}
 spec:
   # Two servers must never write to one volume.
-  strategy: {type: Recreate}
+  strategy:
+    type: Recreate
   selector:
     matchLabels:
       app.kubernetes.io/name: keystore
@@ -15,7 +16,11 @@ spec:
         app.kubernetes.io/name: keystore
         app.kubernetes.io/instance: {{ .Release.Name }}
     spec:
-      securityContext: {runAsNonRoot: true, runAsUser: 999, runAsGroup: 999, fsGroup: 999}
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 999
+        runAsGroup: 999
+        fsGroup: 999
       containers:
         - name: redis
           image: {{ .Values.image | quote }}
@@ -39,12 +44,17 @@ spec:
                   name: {{ .Values.auth.existingSecret | quote }}
                   key: {{ .Values.auth.existingSecretKey | quote }}
           {{- end }}
-          ports: [{name: redis, containerPort: 6379}]
+          ports:
+            - name: redis
+              containerPort: 6379
           readinessProbe:
-            tcpSocket: {port: redis}
-            periodSeconds: 1
+            tcpSocket:
+              port: redis
+            periodSeconds: 1  # short for the lab; the default is 10
           resources: {{ toJson .Values.resources }}
-          volumeMounts: [{name: data, mountPath: /data}]
+          volumeMounts:
+            - name: data
+              mountPath: /data
       volumes:
         - name: data
           {{- if .Values.persistence.enabled }}

@@ -6,4 +6,6 @@ spec:
   selector:
     app.kubernetes.io/name: keystore
     app.kubernetes.io/instance: {{ .Release.Name }}
-  ports: [{port: 6379, targetPort: redis}]
+  ports:
+    - port: 6379
+      targetPort: redis
