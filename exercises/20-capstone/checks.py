@@ -152,7 +152,7 @@ def expect_recovered(world: World) -> Verdict:
     cell="level-3-return",
     hint=[
         "`kubectl rollout history deployment/vote` lists the revisions. How many have vote:2?",
-        "`kubectl rollout undo --help` shows how to choose a revision.",
+        "A plain undo goes back only one revision. Which file still describes the working version?",
     ],
 )
 def back(world: World) -> Verdict:

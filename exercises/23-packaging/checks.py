@@ -100,7 +100,7 @@ def ingress(world: World) -> Iterator[Verdict]:
 
 
 @check(
-    title="Level 3: the API server validates Banners",
+    title="Level 3 (optional): the API server validates Banners",
     points=2,
     out_of=2,
     cell="level-3-definition",
@@ -133,7 +133,7 @@ def definition(world: World) -> Iterator[Verdict]:
 
 
 @check(
-    title="Level 3: the operator reconciles the Banner",
+    title="Level 3 (optional): the operator reconciles the Banner",
     points=2,
     out_of=2,
     stop=True,

@@ -146,7 +146,7 @@ def backends_of(ingress: Any) -> Iterator[Any]:
         ),
         (
             "Set PORT and MESSAGE. Example of the downward API:\n"
-            "- {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}"
+            "- name: POD\n  valueFrom:\n    fieldRef:\n      fieldPath: metadata.name"
         ),
     ],
 )
@@ -208,7 +208,7 @@ def release(world: World) -> Iterator[Verdict]:
             "The certificate's subjectAltName, the rule's host and `tls.hosts` must agree. "
             "The Secret belongs in the namespace of the Ingress."
         ),
-        "Example, beside `rules`: `tls: [{hosts: [cakes.test], secretName: cakes}]`",
+        "Example, beside `rules`:\ntls:\n  - hosts: [cakes.test]\n    secretName: cakes",
     ],
 )
 def https(world: World) -> Verdict:

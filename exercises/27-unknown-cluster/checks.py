@@ -88,8 +88,8 @@ def configuration(world: World) -> Iterator[Verdict]:
         ),
         (
             "Example of one entry under `from` or `to`:\n"
-            "- namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: bakery}}\n"
-            "  podSelector: {matchLabels: {app: oven}}"
+            "- namespaceSelector:\n    matchLabels:\n      kubernetes.io/metadata.name: bakery\n"
+            "  podSelector:\n    matchLabels:\n      app: oven"
         ),
     ],
 )

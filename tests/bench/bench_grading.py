@@ -38,7 +38,7 @@ ANSWERS = {
     "wrong-port": ("tickets:80,", "tickets:81,"),
     "wrong-name": ("DNS:tickets.test", "DNS:ticket.test"),
     "right-too": ("rsa:2048", "rsa:3072"),
-    "no-limit": (", limits: {memory: 96Mi}", ""),
+    "no-limit": ("memory: 96Mi", "cpu: 1"),
     "one-replica": ("replicas: 2", "replicas: 1"),
 }
 """The text of the solution that each kind of student has replaced, and its replacement."""
