@@ -238,6 +238,21 @@ def _(world: Attempt) -> str | None:
     return None
 
 
+# When does the container `web` start?
+step = chapter.step("init container")
+
+
+@step.outcome
+def _(world: Attempt) -> str | None:
+    times = [
+        parsedate_to_datetime(text)
+        for text in re.findall(r"(?:Started|Finished): +(.+)", world.output)
+    ]
+    if len(times) == 3 and times[1] <= times[2]:
+        return "after fetch has exited"
+    return None
+
+
 RUN_OUTLET = "%kubectl run outlet --image shop:1 --env MESSAGE=Sale"
 DRAFT_OUTLET = f"{RUN_OUTLET} --dry-run=client -o yaml > outlet-pod.yaml"
 APPLY_OUTLET = f"{DRAFT_OUTLET}\n%kubectl apply -f outlet-pod.yaml"
@@ -312,21 +327,6 @@ def outlet_starts(world: Attempt) -> Verdict:
 
 
 # -- Part 15.3 ------------------------------------------------------------------------------------
-
-
-# When does the container `web` start?
-step = chapter.step("init container")
-
-
-@step.outcome
-def _(world: Attempt) -> str | None:
-    times = [
-        parsedate_to_datetime(text)
-        for text in re.findall(r"(?:Started|Finished): +(.+)", world.output)
-    ]
-    if len(times) == 3 and times[1] <= times[2]:
-        return "after fetch has exited"
-    return None
 
 
 # The process runs, but its pages answer with an error. What does Kubernetes report for the Pod?

@@ -238,6 +238,23 @@ def starts_four(world: Attempt) -> Iterator[Verdict]:
     yield expect_equal(f"{ready} ready", "4 ready", look="%kubectl describe pods -l app=shop")
 
 
+step = chapter.step(
+    "Task 16.2a",
+    hint="Change the line with `image`, and save with Ctrl+S. Then run `%kubectl diff -f FILE`.",
+    right=["!sed -i 's/image: .*/image: shop:2/' shop.yaml"],
+)
+
+
+@step.check(
+    title="shop.yaml has the image shop:2",
+    wrong=["%kubectl diff -f shop.yaml", "%kubectl get -f shop.yaml"],
+)
+def file_has_version_2(world: Attempt) -> Iterator[Verdict]:
+    result = world.run("kubectl create --dry-run=client -f shop.yaml -o jsonpath={..image}")
+    yield expect_output(result)
+    yield expect_equal(result.stdout.strip(), "shop:2", hint="Change the file, and save it.")
+
+
 # What does the Deployment controller do with the ReplicaSet?
 step = chapter.step("deployment image")
 
@@ -369,31 +386,54 @@ def _(world: Attempt) -> str | None:
     return "some failed requests" if re.search(r"shop +\d+ +[1-9]", world.output) else None
 
 
-# Gap: httpGet: {path: /ready, port: http}
+APPLY_STABLE = "kubectl apply -f stable.yaml"
+PROBE_AND_HOOK = f"""%%writefile -a stable.yaml && {APPLY_STABLE}
+          readinessProbe:
+            httpGet:
+              path: /ready
+              port: 8080
+            periodSeconds: 1
+          lifecycle:
+            preStop:
+              exec:
+                command: [sleep, "1"]"""
+
 step = chapter.step(
-    "readiness probe",
-    hint="Chapter 15 has a readiness probe. `%kubectl explain "
-    "pod.spec.containers.readinessProbe` lists the kinds of check.",
-    mistakes={r"\b80\b": "80 is the Service's port. A probe connects to the container directly."},
-    right=["httpGet: {path: /ready, port: 8080}"],
+    "Task 16.3a",
+    hint="Chapter 15 has a readiness probe. Align `readinessProbe` and `lifecycle` with `env`, "
+    f"save, and run `%{APPLY_STABLE}`.",
+    right=[PROBE_AND_HOOK],
 )
 
 
 @step.check(
     title="the probe requests /ready at the shop's port",
     wrong=[
-        'exec: {command: ["true"]}',
-        "httpGet: {path: /ready, port: 80}",
-        "httpGet: {path: /, port: http}",
+        f"%{APPLY_STABLE}",
+        PROBE_AND_HOOK.replace("8080", "80"),
+        PROBE_AND_HOOK.replace("/ready", "/"),
     ],
 )
 def probes_the_shop(world: Attempt) -> Iterator[Verdict]:
     request = dig(shop_container(world), "readinessProbe", "httpGet")
-    yield expect(request, expected="a probe with `httpGet`", found="none")
-    yield expect(request["port"] in ("http", 8080), expected="http or 8080", found=request["port"])
+    hint = "Add a `readinessProbe`, save the file, and apply it."
+    yield expect(request, expected="a probe with `httpGet`", found="none", hint=hint)
+    port, hint = request["port"], "A probe connects to the container, and not to the Service."
+    yield expect(port in ("http", 8080), expected="http or 8080", found=port, hint=hint)
     path = f"/{request['path'].lstrip('/')}"
     hint = "That page takes two seconds, and a probe waits for only one." if path == "/" else ""
     yield expect_equal(path, "/ready", hint=hint)
+
+
+@step.check(
+    title="it runs every second, and the container has a preStop hook",
+    wrong=[PROBE_AND_HOOK.replace("preStop", "postStart")],
+)
+def has_hook(world: Attempt) -> Iterator[Verdict]:
+    container = shop_container(world)
+    period = container["readinessProbe"]["periodSeconds"]
+    yield expect_equal(period, 1, hint="`periodSeconds` is 10 by default.")
+    yield expect(dig(container, "lifecycle", "preStop"), expected="a preStop hook", found="none")
 
 
 # %lab open service/shop
@@ -506,25 +546,29 @@ chapter.step(
 )
 
 
+def with_strategy(strategy: str, image: str = "shop:2") -> str:
+    set_image = f"sed -i 's/image: .*/image: {image}/' stable.yaml"
+    return f"%%writefile -a stable.yaml && {set_image} && {APPLY_STABLE}\n  strategy: {strategy}"
+
+
 step = chapter.step(
     "Task 16.3",
-    hint="See `%kubectl explain deployment.spec.strategy.rollingUpdate`. Indent the first line "
-    "by two spaces.",
-    mistakes={"(?m)^ {0,4}max": "Both limits belong under `strategy`, inside `rollingUpdate`."},
+    hint="Align `strategy` with `replicas`, and put both limits inside its `rollingUpdate`. "
+    "`%kubectl diff -f stable.yaml` shows what else would change.",
     undo=[
         (
             'kubectl patch deployment shop --type json -p \'[{"op": "remove", "path": '
             '"/spec/strategy"}]\''
         )
     ],
-    right=["  strategy: {type: RollingUpdate, rollingUpdate: {maxUnavailable: 0%, maxSurge: 25%}}"],
-    failing=["  strategy:\n    maxUnavailable: 0\n    maxSurge: 1"],
+    right=[with_strategy("{rollingUpdate: {maxUnavailable: 0%, maxSurge: 25%}}")],
+    failing=[with_strategy("{maxUnavailable: 0, maxSurge: 1}")],
 )
 
 
 @step.check(
     title="the strategy is a rolling update",
-    wrong=["  strategy: {type: Recreate}"],
+    wrong=[with_strategy("{type: Recreate}")],
 )
 def rolls(world: Attempt) -> Verdict:
     return expect_equal(
@@ -536,7 +580,7 @@ def rolls(world: Attempt) -> Verdict:
 
 @step.check(
     title="no Pod may be unavailable",
-    wrong=["  strategy:\n    rollingUpdate:\n      maxUnavailable: 1\n      maxSurge: 0"],
+    wrong=[with_strategy("{rollingUpdate: {maxUnavailable: 1, maxSurge: 0}}")],
 )
 def keeps_all_available(world: Attempt) -> Verdict:
     return expect_equal(
@@ -548,7 +592,7 @@ def keeps_all_available(world: Attempt) -> Verdict:
 
 @step.check(
     title="one extra Pod may exist",
-    wrong=["  strategy:\n    rollingUpdate:\n      maxUnavailable: 0\n      maxSurge: 5"],
+    wrong=[with_strategy("{rollingUpdate: {maxUnavailable: 0, maxSurge: 5}}")],
 )
 def surges_by_one(world: Attempt) -> Verdict:
     return expect_equal(
@@ -556,6 +600,15 @@ def surges_by_one(world: Attempt) -> Verdict:
         1,
         hint="`maxSurge` is how many Pods may exist beyond `replicas`.",
     )
+
+
+@step.check(
+    title="the shop is still at version 2",
+    wrong=[with_strategy("{rollingUpdate: {maxUnavailable: 0}}", "shop:1")],
+)
+def keeps_version_2(world: Attempt) -> Verdict:
+    hint = "`set image` changed only the cluster. Change the image in the file too."
+    return expect_equal(shop_container(world)["image"], "shop:2", hint=hint)
 
 
 # -- Part 16.4 ------------------------------------------------------------------------------------

@@ -109,89 +109,6 @@ def route_spec(world: Attempt) -> Any:
 # -- Part 17.1 ------------------------------------------------------------------------------------
 
 
-PRICES = """
-apiVersion: apps/v1
-kind: Deployment
-metadata:
-  name: prices
-spec:
-  replicas: 2
-  selector:
-    matchLabels: {app: prices}
-  template:
-    metadata:
-      labels: {app: prices}
-    spec:
-      containers:
-        - name: web
-          image: shop:1
-          ports: [{name: http, containerPort: 8080}]
-          readinessProbe:
-            httpGet: {path: /ready, port: http}
-            periodSeconds: 1
-"""
-
-step = chapter.step(
-    "prices deployment",
-    hint="`%kubectl create deployment` with `--dry-run=client -o yaml` prints a draft. Add "
-    "`ports` and `readinessProbe` to its container.",
-    right=[
-        PRICES.replace("port: http", "port: 8080"),
-        PRICES.replace("app: prices", "app: prices, tier: backend"),
-    ],
-)
-
-
-def prices_container(world: Attempt) -> Any:
-    return world.object("deployments.apps", "prices")["spec"]["template"]["spec"]["containers"][0]
-
-
-@step.check(
-    title="the Deployment prices asks for two Pods of shop:1, labeled app: prices",
-    wrong=[PRICES.replace("app: prices", "app: shop")],
-)
-def asks_for_two(world: Attempt) -> Iterator[Verdict]:
-    spec = world.object("deployments.apps", "prices")["spec"]
-    yield expect_equal(spec["replicas"], 2, hint="Set `replicas`, which is 1 by default.")
-    yield expect_in(
-        "app: prices", [f"{key}: {value}" for key, value in prices_labels(world).items()]
-    )
-    yield expect_equal(prices_container(world)["image"], "shop:1")
-
-
-@step.check(title="their port 8080 is named http", wrong=[PRICES.replace("name: http, ", "")])
-def names_port(world: Attempt) -> Verdict:
-    ports = prices_container(world).get("ports", [])
-    return expect_in(
-        "http: 8080",
-        [f"{port.get('name', 'no name')}: {port['containerPort']}" for port in ports],
-        hint="An item of `ports` has a `name` and a `containerPort`.",
-    )
-
-
-@step.check(
-    title="a readiness probe requests /ready every second",
-    wrong=[PRICES.replace("readiness", "liveness"), PRICES.replace("period", "timeout")],
-)
-def probes_ready(world: Attempt) -> Iterator[Verdict]:
-    probe = prices_container(world).get("readinessProbe", {})
-    yield expect("httpGet" in probe, expected="a `readinessProbe` with `httpGet`", found="none")
-    yield expect_equal(f"/{probe['httpGet']['path'].lstrip('/')}", "/ready")
-    yield expect_equal(probe["periodSeconds"], 1, hint="`periodSeconds` is 10 by default.")
-
-
-@step.check(
-    title="both Pods become ready", wait_s=30, wrong=[PRICES.replace("port: http", "port: 80")]
-)
-def become_ready(world: Attempt) -> Iterator[Verdict]:
-    port = prices_container(world)["readinessProbe"]["httpGet"]["port"]
-    yield expect(
-        port in ("http", 8080), expected="a probe of the port http or 8080", found=port, final=True
-    )
-    ready = dig(world.object("deployments.apps", "prices"), "status", "readyReplicas", default=0)
-    yield expect_equal(f"{ready} ready", "2 ready", look="%kubectl describe pods -l app=prices")
-
-
 # What does the shop find at the old address?
 step = chapter.step("old address")
 
@@ -280,40 +197,35 @@ chapter.step(
 )
 
 
-# Gap: %kubectl patch service prices -p "spec: {____}"
 step = chapter.step(
-    "repair selector",
-    hint="The patch has the structure of the manifest. Change the field that you broke.",
-    mistakes={
-        r"^\W*app\b": "`spec` has no field `app`. The label belongs inside `selector: {…}`.",
-        "matchLabels": "A Service's selector is a plain map of labels, without `matchLabels`.",
-    },
+    "Task 17.1a",
+    hint="The Service's file still has the right selector.",
     undo=[
         (
             'kubectl patch service prices --type json -p \'[{"op": "replace", "path": '
             '"/spec/selector", "value": {"app": "price"}}]\''
         )
     ],
-    failing=["selector: {matchLabels: {app: prices}}"],
+    right=['%kubectl patch service prices -p "spec: {selector: {app: prices}}"'],
+    failing=["%kubectl create -f service.yaml"],
 )
 
 
-@step.check(
-    title="the Service selects the prices Pods", wrong=["selector: {name: prices}", "app: prices"]
-)
+@step.check(title="the Service selects the prices Pods", wrong=["%kubectl apply -f prices.yaml"])
 def selects_prices(world: Attempt) -> Verdict:
     return expect_selects_prices(world, "prices")
 
 
 step = chapter.step(
     "Task 17.1",
-    hint="See `%kubectl expose --help`. You need a name and two ports.",
+    hint="Start from the cell that wrote `service.yaml`, with its first line.",
     mistakes={
         "(?s)^(?!.*--name).*expose": (
             "Without `--name`, the Service gets the Deployment's name, which is already taken."
         )
     },
     right=[
+        "%kubectl expose deployment prices --name quotes --port 9000 --target-port 8080",
         """
         %%kubectl apply -f -
         apiVersion: v1
@@ -322,7 +234,7 @@ step = chapter.step(
         spec:
           selector: {app: prices}
           ports: [{port: 9000, targetPort: 8080}]
-        """
+        """,
     ],
     failing=["%kubectl expose deployment prices --port 9000 --target-port 8080"],
 )
@@ -334,7 +246,7 @@ step = chapter.step(
 )
 def quotes_has_port(world: Attempt) -> Verdict:
     return expect_in(
-        9000, list(ports_of(world, "quotes")), hint="`--port` is the port that clients use."
+        9000, list(ports_of(world, "quotes")), hint="`port` is the port that clients use."
     )
 
 
@@ -347,7 +259,7 @@ def quotes_targets_pods(world: Attempt) -> Verdict:
         world,
         "quotes",
         9000,
-        hint="`--target-port` is the port of the Pods. By default, it equals `--port`.",
+        hint="`targetPort` is the port of the Pods. By default, it equals `port`.",
     )
 
 
@@ -428,7 +340,7 @@ def _(world: Attempt) -> str | None:
     return "the shop's" if owner == "shop" else "the Service's"
 
 
-# Gap: matchLabels: {____}
+# Gap: run: shop
 step = chapter.step(
     "network policy",
     hint="`%kubectl get pod shop --show-labels` shows the label.",
@@ -444,8 +356,8 @@ step = chapter.step(
     title="the policy admits the shop and no other Pod",
     wrong=[
         "app: shop",
-        "run: shop}\n        - namespaceSelector: {",
-        "run: shop}\n          namespaceSelector: {",
+        "run: shop\n        - namespaceSelector: {}",
+        "run: shop\n          namespaceSelector: {}",
     ],
 )
 def admits_only_shop(world: Attempt) -> Iterator[Verdict]:
@@ -736,6 +648,24 @@ chapter.step(
 )
 
 
+# You send 40 requests to the Service over one connection. How many of its two Pods answer?
+step = chapter.step(
+    "keep-alive",
+    waits=[
+        Wait(
+            "the Service to answer",
+            "kubectl exec shop -- timeout 2 wget -qO- http://prices/hostname",
+            until="^prices-",
+        )
+    ],
+)
+
+
+@step.outcome
+def _(world: Attempt) -> str | None:
+    return {1: "one", 2: "both"}.get(len(re.findall(r"'prices-\S+': \d+", world.output)))
+
+
 # %kubectl scale deployment prices --replicas 1
 chapter.step(
     "single replica",
@@ -967,7 +897,7 @@ def _(world: Attempt) -> str | None:
     return "503 Service Unavailable" if "HTTP/1.1 503" in world.output else None
 
 
-# %kubectl create ingress cakes --class nginx --rule "cakes.test/*=cakes:80"
+# %kubectl apply -f ingress.yaml
 chapter.step(
     "ingress",
     waits=[

@@ -38,6 +38,24 @@ def ledger(world: Attempt) -> Any:
 # -- Part 18.1 ------------------------------------------------------------------------------------
 
 
+step = chapter.step(
+    "Task 18.1a",
+    hint="Save the file, and run `%kubectl apply -f settings.yaml`.",
+    right=["!sed -i s/Bonjour/Salut/ settings.yaml\n%kubectl replace -f settings.yaml"],
+)
+
+
+@step.check(
+    title="the file and the ConfigMap have the greeting Salut",
+    wrong=["%kubectl get -f settings.yaml", "!sed -i s/Bonjour/Salut/ settings.yaml"],
+)
+def has_new_greeting(world: Attempt) -> Iterator[Verdict]:
+    line = world.run("grep greeting settings.yaml")
+    yield expect_output(line, "Salut", hint="Change the file, and save it.")
+    greeting = dig(world.object("configmaps", "shop"), "data", "greeting")
+    yield expect_equal(greeting, "Salut", hint="The cluster changes when you apply the file.")
+
+
 # Where does the running container see the new value, after a short delay?
 step = chapter.step(
     "changed configmap",
@@ -264,6 +282,7 @@ chapter.step(
 
 
 BOOK = """
+%%kubectl apply -f -
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -292,7 +311,7 @@ spec:
 """
 
 step = chapter.step(
-    "book deployment",
+    "Task 18.3",
     hint="`strategy` is beside `replicas`. `securityContext` and `volumes` are beside "
     "`containers`. See `%kubectl explain pod.spec.volumes.persistentVolumeClaim`.",
     right=[re.sub(r" +readinessProbe.*\n", "", BOOK)],
@@ -378,6 +397,115 @@ def _(world: Attempt) -> str | None:
     return None
 
 
+# -- Part 18.4 ------------------------------------------------------------------------------------
+
+
+# You delete `db-0`. What replaces it?
+step = chapter.step(
+    "stateful replacement",
+    waits=[
+        Wait("the replacement to start", "kubectl get pod db-0", until="1/1").before_line(
+            "rollout status"
+        )
+    ],
+)
+
+
+@step.outcome
+def _(world: Attempt) -> str | None:
+    return "db-0, with the old volume" if "tea" in world.output.splitlines() else None
+
+
+# Gap: %kubectl exec client -- timeout 5 wget -qO- http://____:8080/hostname
+step = chapter.step(
+    "pod dns name",
+    hint="The form is POD.SERVICE. `%kubectl get pods,services` shows both names.",
+    mistakes={
+        "^db-1$": "The name of a Pod alone is not in DNS. Add the name of the Service.",
+        "db-2": "Ordinals start at 0, so the second replica is `db-1`.",
+    },
+    waits=[
+        Wait(
+            "the cluster DNS",
+            "kubectl exec client -- timeout 2 wget -qO- "
+            "http://db-1.db.default.svc.cluster.local:8080/hostname",
+            until="^db-1",
+        )
+    ],
+    right=["db-1.db.default.svc.cluster.local"],
+    failing=["db-1", "db-2.db"],
+)
+
+
+@step.check(title="the name always leads to the second replica", wrong=["db-0.db", "db"])
+def second_replica_answers(world: Attempt) -> Iterator[Verdict]:
+    name = world.typed.strip()
+    yield expect(
+        name.split(".")[0] != "db",
+        expected="the name of one Pod",
+        found=name,
+        hint="The name of the Service resolves to all its Pods. Put the name of one Pod before it.",
+    )
+    yield expect_in(
+        "db-1",
+        world.output.splitlines(),
+        hint="The form is `POD.SERVICE`, and ordinals start at 0.",
+    )
+
+
+step = chapter.step(
+    "Task 18.4",
+    hint="`%kubectl delete --help` shows how to delete several objects, by name or by label "
+    "selector.",
+    mistakes={
+        r"delete +(pv|persistentvolumes?)\b": (
+            "Delete the claims (pvc), not the volumes. The reclaim policy then removes the volumes."
+        ),
+        r"delete +(sts|statefulsets?|pods?)\b": (
+            "The StatefulSet and its Pods are already deleted. The claims are separate "
+            "objects, of the type pvc."
+        ),
+        r"\sdb-\d": "The name of each claim begins with the name of its template: data-db-0.",
+    },
+    right=["%kubectl delete persistentvolumeclaims data-db-0 data-db-1"],
+    failing=["%kubectl delete statefulset db", "%kubectl delete pvc db-0 db-1"],
+)
+
+
+@step.undo
+def _(world: Attempt) -> None:
+    spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "10Mi"}}}
+    for name in ("data-db-0", "data-db-1"):
+        claim = {
+            "apiVersion": "v1",
+            "kind": "PersistentVolumeClaim",
+            "metadata": {"name": name, "labels": {"app": "db"}},
+            "spec": spec,
+        }
+        world.shell.run_cell_magic("kubectl", "create -f -", json.dumps(claim))
+
+
+@step.check(
+    title="both claims are deleted",
+    wrong=[
+        "%kubectl delete pv -l app=db",
+        "%kubectl delete pvc -l app=data",
+        "%kubectl delete pvc data-db-0",
+    ],
+)
+def deletes_claims(world: Attempt) -> Verdict:
+    claims = [claim["metadata"] for claim in world.objects("persistentvolumeclaims")]
+    remaining = {claim["name"] for claim in claims if "deletionTimestamp" not in claim}
+    return expect_equal(
+        remaining & {"data-db-0", "data-db-1"},
+        set(),
+        hint="Name both claims, or select them by their label with `-l`.",
+    )
+
+
+# -- Part 18.5 ------------------------------------------------------------------------------------
+
+
 # %kubectl get pvc/treasure pod/pirate
 chapter.step(
     "pending claim",
@@ -385,8 +513,14 @@ chapter.step(
 )
 
 
+# %host --node kube-2 chown 1000:1000 /srv/gold-1
+chapter.step(
+    "directory owner", waits=[Wait("the shop to start", "kubectl logs pirate", until="listens")]
+)
+
+
 step = chapter.step(
-    "Task 18.3",
+    "Task 18.5",
     hint="A manifest needs apiVersion, kind, metadata and spec. `%kubectl explain pvc.spec` "
     "lists the fields of the spec.",
     mistakes={
@@ -517,110 +651,4 @@ def is_bound(world: Attempt) -> Verdict:
         "Bound",
         look="%kubectl describe pvc ledger",
         final="volumeName" in world.typed,
-    )
-
-
-# -- Part 18.4 ------------------------------------------------------------------------------------
-
-
-# You delete `db-0`. What replaces it?
-step = chapter.step(
-    "stateful replacement",
-    waits=[
-        Wait("the replacement to start", "kubectl get pod db-0", until="1/1").before_line(
-            "rollout status"
-        )
-    ],
-)
-
-
-@step.outcome
-def _(world: Attempt) -> str | None:
-    return "db-0, with the old volume" if "tea" in world.output.splitlines() else None
-
-
-# Gap: %kubectl exec client -- timeout 5 wget -qO- http://____:8080/hostname
-step = chapter.step(
-    "pod dns name",
-    hint="The form is POD.SERVICE. `%kubectl get pods,services` shows both names.",
-    mistakes={
-        "^db-1$": "The name of a Pod alone is not in DNS. Add the name of the Service.",
-        "db-2": "Ordinals start at 0, so the second replica is `db-1`.",
-    },
-    waits=[
-        Wait(
-            "the cluster DNS",
-            "kubectl exec client -- timeout 2 wget -qO- "
-            "http://db-1.db.default.svc.cluster.local:8080/hostname",
-            until="^db-1",
-        )
-    ],
-    right=["db-1.db.default.svc.cluster.local"],
-    failing=["db-1", "db-2.db"],
-)
-
-
-@step.check(title="the name always leads to the second replica", wrong=["db-0.db", "db"])
-def second_replica_answers(world: Attempt) -> Iterator[Verdict]:
-    name = world.typed.strip()
-    yield expect(
-        name.split(".")[0] != "db",
-        expected="the name of one Pod",
-        found=name,
-        hint="The name of the Service resolves to all its Pods. Put the name of one Pod before it.",
-    )
-    yield expect_in(
-        "db-1",
-        world.output.splitlines(),
-        hint="The form is `POD.SERVICE`, and ordinals start at 0.",
-    )
-
-
-step = chapter.step(
-    "Task 18.4",
-    hint="`%kubectl delete --help` shows how to delete several objects, by name or by label "
-    "selector.",
-    mistakes={
-        r"delete +(pv|persistentvolumes?)\b": (
-            "Delete the claims (pvc), not the volumes. The reclaim policy then removes the volumes."
-        ),
-        r"delete +(sts|statefulsets?|pods?)\b": (
-            "The StatefulSet and its Pods are already deleted. The claims are separate "
-            "objects, of the type pvc."
-        ),
-        r"\sdb-\d": "The name of each claim begins with the name of its template: data-db-0.",
-    },
-    right=["%kubectl delete persistentvolumeclaims data-db-0 data-db-1"],
-    failing=["%kubectl delete statefulset db", "%kubectl delete pvc db-0 db-1"],
-)
-
-
-@step.undo
-def _(world: Attempt) -> None:
-    spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "10Mi"}}}
-    for name in ("data-db-0", "data-db-1"):
-        claim = {
-            "apiVersion": "v1",
-            "kind": "PersistentVolumeClaim",
-            "metadata": {"name": name, "labels": {"app": "db"}},
-            "spec": spec,
-        }
-        world.shell.run_cell_magic("kubectl", "create -f -", json.dumps(claim))
-
-
-@step.check(
-    title="both claims are deleted",
-    wrong=[
-        "%kubectl delete pv -l app=db",
-        "%kubectl delete pvc -l app=data",
-        "%kubectl delete pvc data-db-0",
-    ],
-)
-def deletes_claims(world: Attempt) -> Verdict:
-    claims = [claim["metadata"] for claim in world.objects("persistentvolumeclaims")]
-    remaining = {claim["name"] for claim in claims if "deletionTimestamp" not in claim}
-    return expect_equal(
-        remaining & {"data-db-0", "data-db-1"},
-        set(),
-        hint="Name both claims, or select them by their label with `-l`.",
     )
