@@ -100,20 +100,22 @@ chapter.step(
 
 step = chapter.step(
     "Task 19.1",
-    hint="`%kubectl describe pod baker` shows the container's name and its image. `%kubectl set "
-    "image --help` shows how to change the image.",
+    hint="Read the events in `%kubectl describe pod baker`, and compare it with the other Pods.",
     mistakes={
         "baker=": (
             "The name before the equals sign is the container's, not the Pod's. describe shows "
             "it under Containers."
         ),
         "deploy": "baker is a Pod without a Deployment. Refer to it as pod/baker.",
-        "(?s)^(?!.*(set|patch)).*kubectl +(describe|get|logs)": (
-            "That is the right way to investigate. Now change the image with kubectl set image."
+        "(?s)^(?!.*(set|patch|apply)).*kubectl +(describe|get|logs)": (
+            "That is the right way to investigate. Now repair pods.yaml, and apply it."
         ),
     },
     undo=["kubectl set image pod/baker main=shob:1"],
-    right=['%kubectl patch pod baker -p "spec: {containers: [{name: main, image: shop:1}]}"'],
+    right=[
+        "%kubectl set image pod/baker main=shop:1",
+        '%kubectl patch pod baker -p "spec: {containers: [{name: main, image: shop:1}]}"',
+    ],
     failing=[
         "%kubectl set image pod/baker baker=shop:1",
         "%kubectl set image deployment/baker main=shop:1",
@@ -128,7 +130,7 @@ def has_image(world: Attempt) -> Verdict:
         image.rpartition("/")[2],
         "shop:1",
         hint="`%kubectl describe pod baker` shows the container's name and its image. "
-        "`%kubectl set image --help` shows how to change it.",
+        "Change it in pods.yaml, save, and apply the file.",
     )
 
 

@@ -281,30 +281,24 @@ def _(world: Attempt) -> str | None:
     return None
 
 
-# Gap: %kubectl patch service redis -p "spec: {selector: {____}}"
+PATCH = "%kubectl patch service redis -p 'spec: {selector: {app: redis}}'"
 step = chapter.step(
-    "repair selector",
-    hint="`%kubectl get pods --show-labels` shows the label of the Redis Pod. In YAML, write it "
-    "as `key: value`.",
-    mistakes={
-        "=": "kubectl prints labels as key=value, but YAML needs key: value.",
-        "reddis": "That is the current, misspelled selector. Use the label of the Pod.",
-        r":\S": "YAML needs a space after the colon.",
-    },
+    "Task 20.3a",
+    hint="`%kubectl get pods --show-labels` shows the label that the Service `redis` must select.",
     undo=[
         (
             'kubectl patch service redis --type json -p \'[{"op": "replace", "path": '
             '"/spec/selector", "value": {"app": "reddis"}}]\''
         )
     ],
-    right=['"app": "redis"'],
+    right=[PATCH],
 )
 
 
 @step.check(
     title="The selector matches only the Redis Pod",
     wait_s=20,
-    wrong=["app=redis", "app: reddis", "app:redis", "app: vote"],
+    wrong=["%kubectl apply -f app.yaml", PATCH.replace("app: redis", "app: vote")],
 )
 def selects_only_redis(world: Attempt) -> Iterator[Verdict]:
     selector = world.object("services", "redis")["spec"].get("selector", {})
@@ -315,8 +309,8 @@ def selects_only_redis(world: Attempt) -> Iterator[Verdict]:
         expected="the Redis Pod",
         found=f"{selector} matches {', '.join(names) or 'no Pod'}",
         final=True,
-        hint="`%kubectl get pods --show-labels` shows the label of the Redis Pod. In YAML, "
-        "write it as `key: value`.",
+        hint="`%kubectl get pods --show-labels` shows the label of the Redis Pod. Save the file "
+        "before you apply it.",
     )
     slices = "kubectl get endpointslices -l kubernetes.io/service-name=redis"
     yield expect_output(world.run(slices + " -o jsonpath={..targetRef.name}"), "redis-")

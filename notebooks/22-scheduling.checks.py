@@ -232,6 +232,7 @@ def removes_taint(world: Attempt) -> Verdict:
 
 
 CHECKOUT = """
+%%kubectl apply -f -
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: checkout}
@@ -252,8 +253,9 @@ spec:
 """
 
 step = chapter.step(
-    "checkout deployment",
-    hint="`priorityClassName` and `nodeSelector` belong to the Pod's spec, beside `containers`.",
+    "Task 22.3a",
+    hint="`priorityClassName` belongs to the Pod's spec, beside `containers`.",
+    right=[CHECKOUT],
 )
 
 

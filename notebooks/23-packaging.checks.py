@@ -170,22 +170,20 @@ def sets_greeting(world: Attempt) -> Verdict:
     return expect_equal(greeting, "Hallo", hint=hint)
 
 
-# -- Part 23.3 ------------------------------------------------------------------------------------
+def with_version(version: str) -> str:
+    return f"!sed -i '1c apiVersion: {version}' inventory.yaml\n%kubectl apply -f inventory.yaml"
 
 
-# Gap: !sed -i "s|^apiVersion:.*|apiVersion: ____|" inventory.yaml
 step = chapter.step(
-    "api version",
+    "Task 23.2b",
     hint="Copy the column APIVERSION from the output above.",
-    mistakes={
-        "^v1$": "v1 alone is the core group, which has Pods and Services. Write GROUP/VERSION.",
-        "apps": "The group apps has Deployments. CronJobs are in another group.",
-        "beta": "This cluster serves no beta version of CronJob.",
-    },
+    right=[with_version("batch/v1")],
 )
 
 
-@step.check(title="the CronJob inventory exists", wrong=["v1", "apps/v1", "batch/v1beta2"])
+@step.check(
+    title="the CronJob inventory exists", wrong=[with_version("v1"), with_version("batch/v1beta2")]
+)
 def inventory_exists(world: Attempt) -> Verdict:
     return expect_object(
         world,
@@ -195,7 +193,10 @@ def inventory_exists(world: Attempt) -> Verdict:
     )
 
 
-# %%kubectl apply -f -
+# -- Part 23.3 ------------------------------------------------------------------------------------
+
+
+# %%writefile crd.yaml
 chapter.step(
     "resource definition",
     waits=[
@@ -317,7 +318,7 @@ def _(world: Attempt) -> str | None:
 
 step = chapter.step(
     "Task 23.4",
-    hint="Change the object that the operator reads. Part 3 has a command that patches it.",
+    hint="Change the object that the operator reads. Its manifest is `oslo.yaml`.",
     mistakes={
         "deploy": "The operator would undo that. Change the Shop.",
         "scale": (
@@ -356,7 +357,7 @@ def scales_oslo(world: Attempt) -> Iterator[Verdict]:
         shop_spec(world, "oslo").get("replicas"),
         3,
         final=True,
-        hint="Change the object that the operator reads. Part 3 has a command that patches it.",
+        hint="Change the object that the operator reads. Its manifest is `oslo.yaml`.",
     )
     replicas = world.object("deployments.apps", "oslo")["spec"]["replicas"]
     yield expect(

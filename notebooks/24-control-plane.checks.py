@@ -234,8 +234,7 @@ def _(world: Attempt) -> str | None:
 
 step = chapter.step(
     "Task 24.3",
-    hint="Patch the entry of webhooks that has the name owner.example.com, as the cell with "
-    "`caBundle` did.",
+    hint="`failurePolicy` belongs to the entry of `webhooks`, beside `rules`.",
     mistakes={
         "scale.*replicas[ =][1-9]": (
             "That repairs this outage, but the next one would block all Pods again."
@@ -295,8 +294,7 @@ def ignores_failure(world: Attempt) -> Iterator[Verdict]:
         webhook(world)["failurePolicy"],
         "Ignore",
         final=True,
-        hint="Patch the entry of `webhooks` that has the name `owner.example.com`, as the "
-        "cell with `caBundle` did.",
+        hint="Set `failurePolicy` beside `rules`, save the file, and apply it.",
     )
     yield expect_output(
         world.run("kubectl -n guarded run web --image shop:1 --dry-run=server --labels owner=shop")

@@ -46,17 +46,17 @@ INGRESS = {
 }
 
 
-def cells(magic: str) -> Iterator[str]:
+def manifest_cells() -> Iterator[str]:
     for cell in json.loads(CHAPTER.read_text())["cells"]:
         text = without_marks("".join(cell["source"]))
-        if cell["cell_type"] == "code" and text.startswith(magic):
+        if cell["cell_type"] == "code" and text.startswith("%%writefile") and "apiVersion:" in text:
             yield text
 
 
 def write_manifests(folder: Path) -> None:
     """As the chapter applies them, with the selector that it repairs."""
     objects: dict[str, Any] = {}
-    for text in cells("%%kubectl apply"):
+    for text in manifest_cells():
         for obj in yaml.safe_load_all(text.partition("\n")[2]):
             objects.setdefault(f"{obj['kind']}-{obj['metadata']['name']}".lower(), obj)
     objects["service-redis"]["spec"]["selector"] = {"app": "redis"}
