@@ -132,48 +132,51 @@ def runs_digest(world: Attempt) -> Iterator[Verdict]:
     yield eventually(lambda: expect_version(world, "trial", "2"), 45)
 
 
+step = chapter.step(
+    "Task 26.1b",
+    hint="The script takes two arguments: `{registry}` and the version.",
+    right=["sh ./publish.sh {registry} 1"],
+    failing=["sh publish.sh 1"],
+)
+
+
+def first_release(world: Attempt) -> str:
+    return str(dig(world.image(f"{world.variables['registry']}/shop:1"), "RepoDigests", 0))
+
+
+@step.check(title="the file has the digest of version 1", wrong=["sh publish.sh {registry} 2"])
+def records_digest(world: Attempt) -> Verdict:
+    digest = first_release(world).rpartition("@")[2]
+    return expect_output(world.run("cat deploy/kustomization.yaml"), digest)
+
+
 # -- Part 26.2 ------------------------------------------------------------------------------------
 
 
 ROLLOUT = "kubectl rollout status deployment/shop --watch=false"
-DRY_RUN = "kubectl apply --dry-run=server -f deploy/deployment.yaml"
-DEPLOYMENT = """apiVersion: apps/v1
-kind: Deployment
-metadata: {name: shop}
-spec:
-  replicas: 2
-  selector: {matchLabels: {app: shop}}
-  template:
-    metadata: {labels: {app: shop}}
-    spec:
-      imagePullSecrets: [{name: registry}]
-      securityContext: {runAsNonRoot: true}
-      containers:
-      - name: shop
-        image: shop
-        imagePullPolicy: Always
-        ports: [{name: http, containerPort: 8080}]
-        env:
-        - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
-        - {name: DELAY, value: "2"}
-        resources: {requests: {cpu: 50m, memory: 64Mi}, limits: {memory: 128Mi}}
-        securityContext: {readOnlyRootFilesystem: true}
-        startupProbe: {httpGet: {path: /health, port: 8080}, periodSeconds: 1, failureThreshold: 60}
-        livenessProbe: {httpGet: {path: /health, port: 8080}}
-        readinessProbe: {httpGet: {path: /ready, port: 8080}, periodSeconds: 2}
-        lifecycle: {preStop: {exec: {command: [sleep, "2"]}}}"""
-
-step = chapter.step(
-    "Task 26.2",
-    hint="`%kubectl create deployment shop --image shop --dry-run=client -o yaml` prints a start. "
-    "Add one row of the table at a time.",
-    right=[DEPLOYMENT],
-    undo=["kubectl delete deployment shop --ignore-not-found"],
+EXTEND = "%%writefile -a deploy/deployment.yaml && kubectl apply -k deploy"
+HEALTH = (
+    EXTEND
+    + """
+          resources: {requests: {cpu: 0.05, memory: 128Mi}, limits: {memory: 256Mi}}
+          livenessProbe: {httpGet: {path: /health, port: 8080}, timeoutSeconds: 5}
+          readinessProbe: {httpGet: {path: /ready, port: 8080}}"""
+)
+CONFINEMENT = (
+    EXTEND
+    + """
+          volumeMounts: [{name: orders, mountPath: /data/}]
+          securityContext:
+            readOnlyRootFilesystem: true
+            runAsNonRoot: true
+            allowPrivilegeEscalation: false
+            capabilities: {drop: [ALL]}
+            seccompProfile: {type: RuntimeDefault}"""
 )
 
 
-def manifest(world: Attempt) -> Any:
-    return json.loads(world.read(f"{DRY_RUN} -o json"))
+def shop(world: Attempt) -> Any:
+    return world.object("deployments.apps", "shop")
 
 
 def expect_field(document: Any, path: str, *accepted: object) -> Verdict:
@@ -183,78 +186,80 @@ def expect_field(document: Any, path: str, *accepted: object) -> Verdict:
         value in accepted if accepted else value,
         expected=f"{path}: {json.dumps(accepted[0]) if accepted else 'a value'}",
         found="it is not set" if value is None else json.dumps(value),
+        hint="If it is in your file, save and apply that." if value is None else "",
     )
 
 
-@step.check(
-    title="two replicas of `shop` fit the Service",
-    wrong=[DEPLOYMENT.replace('value: "2"', "value: 2"), DEPLOYMENT.replace("name: http, ", "")],
+step = chapter.step(
+    "Task 26.2a",
+    hint="Align the three fields with `startupProbe`, which shows the form of a probe. Save, and "
+    "run `%kubectl apply -k deploy`.",
+    right=[HEALTH],
 )
-def fits_service(world: Attempt) -> Iterator[Verdict]:
-    result = world.run(DRY_RUN)
-    is_unquoted = "env.value of type string" in result.output
-    hint = "A variable's value is a string, so put the number in quotes." if is_unquoted else ""
-    yield expect_output(result, "deployment.apps/shop ", hint=hint)
-    deployment = manifest(world)
-    yield expect_field(deployment, "spec.replicas", 2)
-    yield expect_field(deployment, "spec.template.metadata.labels.app", "shop")
-    ports = container_of(deployment).get("ports", ())
-    named = [f"{port.get('name', 'no name')}: {port['containerPort']}" for port in ports]
-    yield expect_in("http: 8080", named, hint="The Service's `targetPort` is a port's name.")
 
 
-@step.check(
-    title="it always pulls, with the pull Secret",
-    wrong=[DEPLOYMENT.replace("[{name: registry}]", "[]")],
-)
-def pulls(world: Attempt) -> Iterator[Verdict]:
-    pod = manifest(world)["spec"]["template"]["spec"]
-    secrets = [secret.get("name") for secret in pod.get("imagePullSecrets") or ()]
-    yield expect_in("registry", secrets, hint="`imagePullSecrets` stands beside `containers`.")
-    yield expect_field(pod["containers"][0], "image", "shop")
-    yield expect_field(pod["containers"][0], "imagePullPolicy", "Always")
-
-
-@step.check(
-    title="it has the variables, the resources and the security context",
-    wrong=[DEPLOYMENT.replace("spec.nodeName", "metadata.name")],
-)
-def has_settings(world: Attempt) -> Iterator[Verdict]:
-    pod = manifest(world)["spec"]["template"]["spec"]
-    container = pod["containers"][0]
-    variables = {variable["name"]: variable for variable in container.get("env", ())}
-    yield expect_field(variables, "DELAY.value", "2")
-    yield expect_field(variables, "NODE_NAME.valueFrom.fieldRef.fieldPath", "spec.nodeName")
+@step.check(title="it has requests and a memory limit", wrong=["%kubectl apply -k deploy"])
+def has_resources(world: Attempt) -> Iterator[Verdict]:
     for path in ("requests.cpu", "requests.memory", "limits.memory"):
-        yield expect_field(container, f"resources.{path}")
-    context = pod.get("securityContext", {}) | container.get("securityContext", {})
+        yield expect_field(container_of(shop(world)), f"resources.{path}")
+
+
+@step.check(
+    title="it has both probes",
+    wrong=[HEALTH.replace("8080", "80"), HEALTH.replace(", timeoutSeconds: 5", "")],
+)
+def has_probes(world: Attempt) -> Iterator[Verdict]:
+    container = container_of(shop(world))
+    for probe, path in (("readiness", "/ready"), ("liveness", "/health")):
+        yield expect_field(container, f"{probe}Probe.httpGet.path", path)
+        yield expect_field(container, f"{probe}Probe.httpGet.port", "http", 8080)
+    yield expect_field(container, "livenessProbe.timeoutSeconds", 5)
+
+
+@step.check(
+    title="it runs the published image",
+    wrong=[HEALTH.replace("-k deploy", "-f deploy/deployment.yaml")],
+)
+def has_published_image(world: Attempt) -> Verdict:
+    hint = "Keep `image: shop` in the file, and apply it with `-k deploy`."
+    return expect_in("@sha256:", container_of(shop(world))["image"], hint=hint)
+
+
+step = chapter.step(
+    "Task 26.2",
+    hint="Part 21.3 has all five settings. The Pod already has a volume for the orders, but the "
+    "container does not mount it.",
+    right=[CONFINEMENT],
+)
+
+
+@step.check(
+    title="it has the settings of `restricted`, and a read-only root filesystem",
+    wrong=[CONFINEMENT.replace("[ALL]", "[NET_RAW]")],
+)
+def is_confined(world: Attempt) -> Iterator[Verdict]:
+    pod = shop(world)["spec"]["template"]["spec"]
+    context = pod.get("securityContext", {}) | pod["containers"][0].get("securityContext", {})
     yield expect_field(context, "runAsNonRoot", True)
+    yield expect_field(context, "allowPrivilegeEscalation", False)
+    yield expect_field(context, "capabilities.drop", ["ALL"])
+    yield expect_field(context, "seccompProfile.type", "RuntimeDefault")
     yield expect_field(context, "readOnlyRootFilesystem", True)
 
 
-@step.check(
-    title="it has the three probes and the hook",
-    wrong=[
-        DEPLOYMENT.replace("port: 8080", "port: 80"),
-        DEPLOYMENT.replace("preStop", "postStart"),
-    ],
-)
-def has_probes(world: Attempt) -> Iterator[Verdict]:
-    container = container_of(manifest(world))
-    for probe, path in (("startup", "/health"), ("liveness", "/health"), ("readiness", "/ready")):
-        yield expect_field(container, f"{probe}Probe.httpGet.path", path)
-        yield expect_field(container, f"{probe}Probe.httpGet.port", "http", 8080)
-    yield expect_field(container, "startupProbe.periodSeconds", 1)
-    yield expect_field(container, "startupProbe.failureThreshold", 60)
-    if command := dig(container, "lifecycle", "preStop", "exec", "command"):
-        yield expect_in("sleep 2", " ".join(command))
-    else:
-        yield expect_field(container, "lifecycle.preStop.sleep.seconds", 2)
+def is_crashing(world: Attempt) -> bool:
+    """Return whether a Pod of the newest template, and not of an earlier attempt, has restarted."""
+    container = container_of(shop(world))
+    for pod in world.objects("pods"):
+        is_current = pod["spec"]["containers"][0] == container
+        if is_current and dig(pod, "status", "containerStatuses", 0, "restartCount", default=0) > 1:
+            return True
+    return False
 
 
-@step.check(title="its Pods become ready", wrong=[DEPLOYMENT + '\n        command: ["false"]'])
+@step.check(title="its Pods become ready", wrong=[CONFINEMENT + '\n          command: ["false"]'])
 def becomes_ready(world: Attempt) -> Iterator[Verdict]:
-    yield expect_output(world.run("kubectl apply -k deploy"))
+    yield has_published_image(world)
 
     def is_rolled_out() -> Verdict:
         result = world.run(ROLLOUT)
@@ -264,10 +269,23 @@ def becomes_ready(world: Attempt) -> Iterator[Verdict]:
             expected="two ready Pods",
             found=pods,
             look="kubectl describe pods -l app=shop",
-            final="BackOff" in pods,
+            final=is_crashing(world),
         )
 
     yield eventually(is_rolled_out, 60)
+
+
+@step.check(
+    title="one Pod takes an order, and the other shows it",
+    wrong=[CONFINEMENT.replace("/data/", "/tmp")],
+)
+def takes_orders(world: Attempt) -> Iterator[Verdict]:
+    pods = [pod["metadata"]["name"] for pod in world.ready_pods("shop")]
+    yield expect(len(pods) >= 2, expected="two ready Pods", found=len(pods))
+    order, request = f"tea from {pods[0]}", ["wget", "-qO-", "127.0.0.1:8080/orders"]
+    hint = "The shop writes to `/data`. Mount the volume `orders` there."
+    yield expect_output(world.pod_exec(pods[0], [*request, "--post-data", order]), hint=hint)
+    yield expect_output(world.pod_exec(pods[1], request), order, hint=hint)
 
 
 # -- Part 26.3 ------------------------------------------------------------------------------------
@@ -294,10 +312,6 @@ step = chapter.step(
     right=[f"%kubectl rollout undo deployment/shop\n{RESTORE}"],
     undo=["sh publish.sh {registry} 2", "kubectl apply -k deploy"],
 )
-
-
-def first_release(world: Attempt) -> str:
-    return str(dig(world.image(f"{world.variables['registry']}/shop:1"), "RepoDigests", 0))
 
 
 @step.check(title="the files name version 1", wrong=["%kubectl rollout undo deployment/shop"])
