@@ -31,7 +31,6 @@ from labkit.judging.expectations import (
     expect_tasks,
     expect_template,
 )
-from labkit.judging.own_raft import expect_raft
 from labkit.judging.state.commands import record_command, recording
 from labkit.judging.state.leaks import fields_with, leaks_in_namespace, leaks_in_swarm
 from labkit.judging.state.permissions import Permission, permissions_of
@@ -74,7 +73,6 @@ __all__ = [
     "expect_object",
     "expect_output",
     "expect_pod_running",
-    "expect_raft",
     "expect_running",
     "expect_service",
     "expect_tasks",

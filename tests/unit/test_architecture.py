@@ -38,7 +38,6 @@ CLIENT_SIDE = (
     "labkit.commands",
     "labkit.controller",
     "labkit.diagnosis",
-    "labkit.own_raft",
     "labkit.targets",
 )
 
@@ -99,7 +98,6 @@ ALLOWED: dict[str, tuple[str, ...]] = {
     "labkit.isolation": ("labkit.host.isolation", "labkit.client"),
     # A learner's controller is tested like the built-in ones and connects to a cluster.
     "labkit.controller": ("labkit.cluster", "labkit.client"),
-    "labkit.own_raft": ("labkit.world",),
     "labkit.client": (),
     # Other engines and clusters have no labkitd: their views come from public APIs and pure code.
     "labkit.targets": ("labkit.client", "labkit.cluster", "labkit.load"),
@@ -134,6 +132,8 @@ ALLOWED: dict[str, tuple[str, ...]] = {
         "labkit.host.image.builder.dockerfile",
         "labkit.host.image.builder.plan",
     ),
+    # Its random runs use the generator of the other simulations.
+    "labkit.practice.raft": ("labkit.judging", "labkit.views", "labkit.world.sim.rng"),
     # A learner's placement is judged with the cluster's own reading of Pods and taints.
     "labkit.practice.scheduler": (
         "labkit.cluster.kube",

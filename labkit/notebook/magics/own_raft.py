@@ -8,8 +8,8 @@ from labkit.base.errors import InvalidParameter
 from labkit.base.exam_journal import refuse_during_exam
 from labkit.grading.instant import local_world
 from labkit.judging.checks import Missing
-from labkit.judging.own_raft import show_raft, simulate_raft
-from labkit.own_raft.history import History, PropertyViolation, Stage
+from labkit.practice.raft.check import show_raft, simulate_raft
+from labkit.practice.raft.history import History, PropertyViolation, Stage
 
 
 def view_own_raft(file: str, args: Sequence[str]) -> None:

@@ -10,10 +10,10 @@ from xml.etree import ElementTree
 
 import pytest
 
-from labkit.own_raft.driver import Driver
-from labkit.own_raft.history import SHORT_STEPS, History, Stage
-from labkit.own_raft.search import examine
-from labkit.views.raft.history import RaftHistoryView
+from labkit.practice.raft.driver import Driver
+from labkit.practice.raft.history import SHORT_STEPS, History, Stage
+from labkit.practice.raft.search import examine
+from labkit.practice.raft.view import RaftHistoryView
 
 from .answers import MISTAKES, SOLUTIONS, edited, model
 

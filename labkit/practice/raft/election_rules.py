@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from labkit.own_raft.history import HistoryStep, Mistake, RpcMessage, Stage
-from labkit.own_raft.safety import Ledger
+from labkit.practice.raft.history import HistoryStep, Mistake, RpcMessage, Stage
+from labkit.practice.raft.safety import Ledger
 
 _HIGHER_TERM = (
     "Any request or reply with a higher term makes its receiver a follower of that term, with "

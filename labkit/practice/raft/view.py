@@ -6,8 +6,8 @@ import math
 from collections.abc import Iterator
 from textwrap import wrap
 
-from labkit.own_raft.history import SHORT_STEPS, History, HistoryStep, RpcMessage, ServerState
-from labkit.own_raft.narration import describe_history, details, headline, sentence
+from labkit.practice.raft.history import SHORT_STEPS, History, HistoryStep, RpcMessage, ServerState
+from labkit.practice.raft.narration import describe_history, details, headline, sentence
 from labkit.views.common.diagram import BAD, DATA, PLAIN, WORK, arrow, box
 from labkit.views.common.display import has_frontend, show_static
 from labkit.views.common.frames import WIDTH, Frame, FramesStory, Placed, ShapePool, still

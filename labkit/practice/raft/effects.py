@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from typing import Any
 
-from labkit.own_raft.history import (
+from labkit.practice.raft.history import (
     MESSAGE_FIELDS,
     SENDS_MAX,
     HistoryStep,

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from labkit.own_raft.effects import CallFailed, read_effects
-from labkit.own_raft.election_rules import election_mistakes
-from labkit.own_raft.history import (
+from labkit.practice.raft.effects import CallFailed, read_effects
+from labkit.practice.raft.election_rules import election_mistakes
+from labkit.practice.raft.history import (
     Action,
     ActionKind,
     HistoryStep,
@@ -18,8 +18,8 @@ from labkit.own_raft.history import (
     ServerState,
     Stage,
 )
-from labkit.own_raft.log_rules import log_mistakes
-from labkit.own_raft.safety import Ledger
+from labkit.practice.raft.log_rules import log_mistakes
+from labkit.practice.raft.safety import Ledger
 
 Call = Callable[[dict[str, Any]], Any]
 """Sends a call to the driver, and returns its reply."""

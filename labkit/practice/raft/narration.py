@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from labkit.own_raft.history import (
+from labkit.practice.raft.history import (
     FIELDS,
     MESSAGE_FIELDS,
     PROPERTIES,
@@ -12,7 +12,7 @@ from labkit.own_raft.history import (
     HistoryStep,
     RpcMessage,
 )
-from labkit.own_raft.safety import common_length
+from labkit.practice.raft.safety import common_length
 
 _EVENTS = {"timeout": "times out", "crash": "crashes", "restart": "restarts from its disk"}
 

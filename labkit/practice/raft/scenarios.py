@@ -9,13 +9,13 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import NamedTuple
 
-from labkit.own_raft.history import RpcMessage, Stage
-from labkit.own_raft.liveness import (
+from labkit.practice.raft.history import RpcMessage, Stage
+from labkit.practice.raft.liveness import (
     require_progress,
     require_random_timeouts,
     require_stable_leader,
 )
-from labkit.own_raft.simulation import RaftSimulation
+from labkit.practice.raft.simulation import RaftSimulation
 from labkit.world.sim.rng import seeded
 
 Script = Callable[[RaftSimulation], None]

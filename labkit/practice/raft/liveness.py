@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from labkit.own_raft.effects import TIMEOUT_MS_MAX
-from labkit.own_raft.history import HEARTBEAT_MS, Goal, PropertyViolation, Stage
-from labkit.own_raft.simulation import RaftSimulation
+from labkit.practice.raft.effects import TIMEOUT_MS_MAX
+from labkit.practice.raft.history import HEARTBEAT_MS, Goal, PropertyViolation, Stage
+from labkit.practice.raft.simulation import RaftSimulation
 
 _SPLIT_VOTES = 20
 _SPREAD_MS_MIN = 10

@@ -6,14 +6,13 @@ import time
 from dataclasses import replace
 from functools import partial
 from pathlib import PurePath
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from labkit.judging.checks import CannotJudge, Missing, Verdict, expect
 from labkit.judging.state.program import ProgramTimeout
 from labkit.judging.state.world import World
-
-if TYPE_CHECKING:
-    from labkit.own_raft.history import History
+from labkit.practice.raft.history import PROPERTIES, History, Stage
+from labkit.practice.raft.search import examine
 
 _STAGE_TIMEOUT_S = 90.0
 """The driver fails a call that is stuck much earlier, so reaching this proves nothing."""
@@ -21,11 +20,8 @@ _STAGE_TIMEOUT_S = 90.0
 
 def simulate_raft(world: World, file: str, stage: int) -> History:
     """Run a stage's scenarios on a learner's file. Raises Missing if its process ends."""
-    from labkit.own_raft.history import Stage
-    from labkit.own_raft.search import examine
-
     deadline = time.monotonic() + _STAGE_TIMEOUT_S
-    with world.start(file, "-m", "labkit.own_raft.driver", PurePath(file).name) as program:
+    with world.start(file, "-m", "labkit.practice.raft.driver", PurePath(file).name) as program:
 
         def call(request: dict[str, Any]) -> Any:
             program.send(request)
@@ -45,7 +41,7 @@ def simulate_raft(world: World, file: str, stage: int) -> History:
 
 
 def show_raft(history: History, file: str, stage: int) -> None:
-    from labkit.views.raft.history import show_history
+    from labkit.practice.raft.view import show_history
 
     show_history(history, f"Raft: {file}, stage {stage}")
 
@@ -55,8 +51,6 @@ def expect_raft(world: World, file: str, stage: int) -> Verdict:
 
     After a failure, `%check` opens the Raft view on a short history that breaks a property.
     """
-    from labkit.own_raft.history import PROPERTIES
-
     try:
         history = simulate_raft(world, file, stage)
     except Missing as error:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from labkit.own_raft.history import HistoryStep, LogEntry, Mistake, RpcMessage, Stage
-from labkit.own_raft.safety import Ledger, common_length
+from labkit.practice.raft.history import HistoryStep, LogEntry, Mistake, RpcMessage, Stage
+from labkit.practice.raft.safety import Ledger, common_length
 
 _MATCH_INDEX = (
     "A new leader sets each `matchIndex` to 0. After a success it is `request.prevLogIndex + "

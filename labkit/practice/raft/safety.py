@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from typing import NamedTuple
 
-from labkit.own_raft.history import HistoryStep, Log, LogEntry, PropertyViolation, Stage
+from labkit.practice.raft.history import HistoryStep, Log, LogEntry, PropertyViolation, Stage
 
 
 class _Commit(NamedTuple):

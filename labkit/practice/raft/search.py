@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from functools import partial
 from typing import NamedTuple, get_args
 
-from labkit.own_raft.history import (
+from labkit.practice.raft.history import (
     SHORT_STEPS,
     Action,
     Goal,
@@ -16,9 +16,9 @@ from labkit.own_raft.history import (
     PropertyViolation,
     Stage,
 )
-from labkit.own_raft.liveness import GoalMissed
-from labkit.own_raft.scenarios import DIRECTED, FaultScenario, scenarios_of
-from labkit.own_raft.simulation import BeyondStage, Call, RaftSimulation
+from labkit.practice.raft.liveness import GoalMissed
+from labkit.practice.raft.scenarios import DIRECTED, FaultScenario, scenarios_of
+from labkit.practice.raft.simulation import BeyondStage, Call, RaftSimulation
 
 _SHRINK_STEPS_MAX = 5000
 _RULES = "Rules for Servers"

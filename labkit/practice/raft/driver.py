@@ -1,4 +1,4 @@
-"""The process that runs a learner's Raft: `python -m labkit.own_raft.driver FILE`.
+"""The process that runs a learner's Raft: `python -m labkit.practice.raft.driver FILE`.
 
 Each line of input names a server and a function. The line of output has what that call did: the
 server's fields, its messages and its timer. Nothing is judged here.
@@ -19,8 +19,8 @@ from pathlib import Path
 from types import CodeType, ModuleType
 from typing import Any, NoReturn
 
-from labkit.own_raft.history import FIELDS, MESSAGE_FIELDS, SENDS_MAX
-from labkit.own_raft.watchdog import CallStuck, continue_in_child, time_limit
+from labkit.practice.raft.history import FIELDS, MESSAGE_FIELDS, SENDS_MAX
+from labkit.practice.raft.watchdog import CallStuck, continue_in_child, time_limit
 
 _CALL_S = 1.5
 _START_S = 4.0
