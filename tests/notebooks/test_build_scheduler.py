@@ -11,7 +11,7 @@ import pytest
 from labkit.base.polling import wait_until
 from labkit.coursefiles.notebook_file import read_notebook
 from labkit.grading.instant import local_world, run_checks
-from labkit.practice.scheduler import trial_cluster
+from labkit.practice.scheduler import program, trial_cluster
 from labkit.practice.scheduler.scenarios import SCENARIOS
 from labkit.practice.scheduler.stages import control_cluster, judge_stage
 from labkit.views.common.frames import still
@@ -106,6 +106,12 @@ def test_another_solution_gets_all_points(world, path):
     Path(FILE).write_text(path.read_text(), "utf-8-sig", newline="\r\n")
     report = run_checks(FOLDER, world)
     assert report.score == 10, report.card.text
+
+
+@pytest.mark.slow
+def test_a_run_that_is_only_slow_gets_no_verdict(world, monkeypatch):
+    monkeypatch.setattr(program, "_TOTAL_TIMEOUT_S", 0.01)
+    assert run_checks(FOLDER, world, stage=7).undecided
 
 
 @pytest.mark.slow

@@ -20,16 +20,15 @@ ENDLESS = (
     "labkit calls it again."
 )
 _HINTS = {
-    "_Timeout": ENDLESS,
+    "CallStuck": ENDLESS,
     "KeyError": "The API leaves out a field that is empty. Read an optional one with a default, "
     'as in `spec.get("taints", [])`, and check its spelling and its place in the object.',
     "KubeError": "The API server refused a request. Compare its path and body with stage 1.",
 }
 _ANY_ERROR = "Correct that error. `%lab judge` also shows what your file prints."
 _START_TIMEOUT_S = 30.0
-# The worker has tighter limits, and names the line. These hold if the learner's code defeats them.
-_GRACE_S = 2.0
-_TOTAL_TIMEOUT_S = 80.0
+_TOTAL_TIMEOUT_S = 60.0
+"""The wall time of all calls. A busy machine can use it up, so it gives no verdict."""
 
 Handler = Callable[[str, str, Any], Any]
 """Serves a method, a path and a body. Raises KubeError."""
@@ -87,10 +86,9 @@ class LearnerProgram:
 
     def _call(self, request: JsonDict, handler: Handler | None = None) -> Any:
         subject = f"Loading {self._file}" if request["call"] == "load" else f"`{request['call']}`"
-        limit_s = self._used_s + worker.CALL_TIMEOUT_S + _GRACE_S
         self._program.send(request)
         while True:
-            match self._receive(subject, limit_s - self._used_s):
+            match self._receive(subject):
                 case {"result": result}:
                     return result
                 case {"error": str(text), "type": str(rule)}:
@@ -105,17 +103,17 @@ class LearnerProgram:
                     hint = "Only `schedule` may use `api`; `reconcile` returns Writes."
                     raise Mistake(f"{subject} sent an unexpected message.", hint)
 
-    def _receive(self, subject: str, timeout_s: float) -> Any:
-        if self._used_s > _TOTAL_TIMEOUT_S:
-            raise Mistake(f"The calls took more than {_TOTAL_TIMEOUT_S:g} s in all.", ENDLESS)
+    def _receive(self, subject: str) -> Any:
         start = time.monotonic()
         try:
-            return self._program.receive(timeout_s)
+            return self._program.receive(_TOTAL_TIMEOUT_S - self._used_s)
         except ProgramTimeout:
-            message = f"{subject} did not return within {worker.CALL_TIMEOUT_S:g} s."
-            raise Mistake(message, ENDLESS) from None
+            raise CannotJudge(
+                f"the calls of {self._file} took over {_TOTAL_TIMEOUT_S:g} s",
+                hint="remove any `sleep` from it, or try again when the machine is less busy",
+            ) from None
         except Missing as error:
-            hint = "The process must not exit, or fill the memory in an endless loop."
+            hint = "The process must not exit, and every loop must end."
             raise Mistake(f"{subject} failed: {error.found}", hint) from None
         finally:
             self._used_s += time.monotonic() - start

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-import signal
 import sys
 import traceback
 from pathlib import Path
@@ -12,15 +11,10 @@ from types import ModuleType
 from typing import Any
 
 from labkit.base.types import JsonDict
+from labkit.base.watchdog import CallStuck, continue_in_child, time_limit, time_limit_paused
 from labkit.controller import KubeError, Outcome, View, Write
 
-CALL_TIMEOUT_S = 4.0
-"""The time for one call, without its waits for the API server."""
-_ALL_CALLS_TIMEOUT_S = 7.0
-
-
-class _Timeout(BaseException):
-    """The end of a call's time. A learner's `except Exception` does not catch it."""
+_CALL_S = 3.0
 
 
 class _Channel:
@@ -52,9 +46,8 @@ class Api:
 
     def _request(self, method: str, path: str, body: Any) -> Any:
         line = json.dumps({"method": method, "path": str(path), "body": body})
-        remaining_s, _ = signal.setitimer(signal.ITIMER_REAL, 0)
-        response = self._channel.exchange(line)
-        signal.setitimer(signal.ITIMER_REAL, remaining_s)
+        with time_limit_paused():
+            response = self._channel.exchange(line)
         if "refusal" in response:
             raise KubeError(response["refusal"], response["code"])
         return response["body"]
@@ -79,32 +72,25 @@ def _call(module: ModuleType, file: str, request: JsonDict, api: Api) -> Any:
 
 
 def _describe(error: BaseException, file: str) -> JsonDict:
-    text = str(error) if isinstance(error, _Timeout) else f"{type(error).__name__}: {error}"
+    text = str(error) if isinstance(error, CallStuck) else f"{type(error).__name__}: {error}"
     frames = [f for f in traceback.extract_tb(error.__traceback__) if f.filename == file]
     if frames:
         text += f"\n{file}, line {frames[-1].lineno}: {frames[-1].line}"
     return {"error": text, "type": type(error).__name__}
 
 
-def _raise_timeout(*_: object) -> None:
-    raise _Timeout(f"it did not return within {CALL_TIMEOUT_S:g} s")
-
-
 def main(file: str) -> None:
     """Serve calls until the standard input ends."""
+    continue_in_child()
     channel = _Channel()
     module = sys.modules["learner"] = ModuleType("learner")
-    signal.signal(signal.SIGALRM, _raise_timeout)
-    line, used_s = "{}", 0.0
+    line = "{}"
     while request := channel.exchange(line):
         try:
-            signal.setitimer(signal.ITIMER_REAL, CALL_TIMEOUT_S)
-            if used_s > _ALL_CALLS_TIMEOUT_S:
-                raise _Timeout(f"its calls took more than {_ALL_CALLS_TIMEOUT_S:g} s in all")
-            line = json.dumps({"result": _call(module, file, request, Api(channel))})
+            with time_limit(_CALL_S):
+                line = json.dumps({"result": _call(module, file, request, Api(channel))})
         except BaseException as error:  # noqa: BLE001 - whatever a learner's code raises, exit() too
             line = json.dumps(_describe(error, file))
-        used_s += CALL_TIMEOUT_S - signal.setitimer(signal.ITIMER_REAL, 0)[0]
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""The time limit of one call in the driver. Waiting for a CPU does not count towards it."""
+"""The time limit of a call of a learner's code. Waiting for a CPU does not count towards it."""
 
 from __future__ import annotations
 
@@ -62,3 +62,13 @@ def time_limit(limit_s: float) -> Iterator[None]:
         yield
     finally:
         signal.setitimer(signal.ITIMER_REAL, 0)
+
+
+@contextmanager
+def time_limit_paused() -> Iterator[None]:
+    """Leave a wait for labkit out of the surrounding `time_limit`."""
+    timer = signal.setitimer(signal.ITIMER_REAL, 0)
+    try:
+        yield
+    finally:
+        signal.setitimer(signal.ITIMER_REAL, *timer)
