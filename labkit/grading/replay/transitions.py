@@ -248,7 +248,10 @@ def _pod_transitions(pod: JsonDict, now: float, stretch: float) -> Iterator[Tran
         return
     if not spec.get("nodeName"):
         if not any(c["type"] == "PodScheduled" for c in status.get("conditions") or []):
-            yield Transition(f"{name} is scheduled", 5.0)
+            # Another scheduler than the default one may not be running.
+            is_certain = spec.get("schedulerName") in (None, "default-scheduler")
+            outcome = "is scheduled" if is_certain else "may be scheduled"
+            yield Transition(f"{name} {outcome}", 5.0, is_certain=is_certain)
         return
     if spec.get("restartPolicy", "Always") != "Always":
         yield Transition(f"{name} may complete", 15.0, is_certain=False)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+
 from labkit.base.errors import InvalidParameter
 from labkit.grading.instant import local_world
 from labkit.judging.card import Card, printable
@@ -32,6 +34,9 @@ def judge_file(
             "%lab judge takes one file, and either --hasty or --stage",
             hint="%lab judge myscheduler.py --stage 1",
         )
+    if stage is not None and os.environ.get("LABKIT_GRADING"):
+        surface.out(f"The grader plays stage {stage} once, at %check.\n")
+        return
     notebook.session.ensure()
     if stage is None:
         result = judge_controller(local_world(""), files[0], waits=waits)

@@ -44,6 +44,7 @@ PODS = {
     "deleted": (pod(HEALTHY, metadata=DELETED), ["terminates"]),
     "finished": (pod(status={"phase": "Succeeded"}), []),
     "new": (pod(spec={"nodeName": None}), ["is scheduled"]),
+    "own scheduler": (pod(spec={"nodeName": None, "schedulerName": "a"}), ["may be scheduled"]),
     "fits no node": (pod(spec={"nodeName": None}, status=condition("PodScheduled", "False")), []),
     "bound": (pod(), ["starts"]),
     "creating": (pod(waiting("ContainerCreating")), ["starts"]),
