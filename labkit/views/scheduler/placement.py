@@ -56,7 +56,7 @@ def placement_state(title: str, steps: Sequence[PlacementStep], suffix: str = ""
     return {
         "name": "placement",
         "title": title,
-        "facts": [f"{len(groups[-1][''])} waiting"],
+        "facts": [f"nodes: {len(steps[-1].nodes)}"],
         "parts": pool.parts,
         "frames": frames,
         "start": len(frames) - 1,
