@@ -101,7 +101,7 @@ class Judge:
         if self.has_full_marks:
             return
         latest = self._latest if self.is_up_to_date else None
-        if latest and not latest.undecided and latest.visible().score >= saved_score:
+        if latest and not _may_be_decided_later(latest) and latest.visible().score >= saved_score:
             return
         if self.settler is not None:
             self.settler.settle()
@@ -133,7 +133,7 @@ class Judge:
         start, interval_s = self.settler.clock(), 1.0
         while not report.passed and self.settler.clock() - start < _MAX_LINGER_S:
             is_final = all(loss.final for result in report.results for loss in result.losses)
-            if is_final and not report.undecided:
+            if is_final and not _may_be_decided_later(report):
                 return
             # The student saw more, so the lab may be changing in a way that no transition shows.
             extra_s = _BELOW_SAVED_S if report.visible().score < saved_score else 0.0
@@ -149,6 +149,10 @@ class Judge:
         if self.best is None or _rank(report) >= _rank(self.best):
             self.best = report
         return report
+
+
+def _may_be_decided_later(report: Report) -> bool:
+    return not all(result.is_unavailable_stage for result in report.undecided)
 
 
 def _rank(report: Report) -> tuple[float, bool]:
