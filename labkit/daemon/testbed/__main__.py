@@ -9,6 +9,7 @@ import signal
 import subprocess
 import sys
 import tempfile
+import time
 from collections.abc import Callable
 from pathlib import Path
 
@@ -24,6 +25,8 @@ from labkit.host.network.netlink.sockets import NetlinkError, NetlinkSocket
 _BRIDGE, _GATEWAY = "bridge0", "10.77.0.1/24"
 _COMMANDS = Path("/run/bin")
 _LIFETIME_S = 15 * 60
+_USUAL_IMPORTS_S = 0.5
+"""The CPU time of this module's imports on a machine for which the jobs' limits are meant."""
 
 
 class Supervisor:
@@ -31,6 +34,7 @@ class Supervisor:
 
     def __init__(self, file: Path) -> None:
         self._directory = str(file.parent)
+        self._slowdown = max(1.0, time.process_time() / _USUAL_IMPORTS_S)
         self._jobs: dict[int, Job] = {}
         _install_command(file)
         # As systemd does, so that the learner's code is right on an ordinary machine too.
@@ -52,7 +56,7 @@ class Supervisor:
         sc.drop_bounding(ALL_CAPABILITIES.index("CAP_SYS_PTRACE"))
 
     def start(self, argv: list[str]) -> int:
-        job = inspection.inside([self._mounts], lambda: Job(argv, self._directory))
+        job = inspection.inside([self._mounts], lambda: Job(argv, self._directory, self._slowdown))
         self._jobs[job.pid] = job
         return job.pid
 

@@ -2,6 +2,7 @@
 
 A busy machine must not turn a correct program into a late one. So the limit counts the CPU time of
 the testbed's processes and the time in which all of them sleep, but not their waits for a CPU.
+CPU time itself can be ten times longer, as in User-Mode Linux, so it is divided by a `slowdown`.
 """
 
 from __future__ import annotations
@@ -45,7 +46,8 @@ def sample_activity() -> Activity:
 class Job:
     """A command, started in the namespaces of the calling thread, and the end of its output."""
 
-    def __init__(self, argv: list[str], directory: str) -> None:
+    def __init__(self, argv: list[str], directory: str, slowdown: float) -> None:
+        self._slowdown = slowdown
         self._pipe, writer = os.pipe()
         os.set_blocking(self._pipe, False)
         self._output = b""
@@ -76,7 +78,7 @@ class Job:
                 self._output = (self._output + os.read(self._pipe, 1 << 20))[-_OUTPUT_BYTES_MAX:]
             if activity.is_idle:
                 slept_s += _POLL_S
-            used_s = max(used_s, activity.cpu_s - first.cpu_s + slept_s)
+            used_s = max(used_s, (activity.cpu_s - first.cpu_s) / self._slowdown + slept_s)
             if command in activity.pids and not has_started:
                 # The runtime may still be installing its signal handlers.
                 has_started, limit_s = True, used_s + _SETTLE_S
