@@ -42,7 +42,7 @@ ERRORS = {
     r"HTTP Error 40[04]": "A blob is at /v2/NAME/blobs/DIGEST. NAME has no tag, and DIGEST keeps "
     "its `sha256:`.",
     rf"No such file.*{BLOBS}": "A blob is missing from BLOBS. Finish stage 1 first.",
-    r"manifest\[.*\n.*\n?TypeError: 'NoneType'": "`pull` has to return the manifest.",
+    r"returned no manifest": "Finish stage 1 first: `pull` has to return the manifest.",
     r"mount overlay on .*: (Invalid|No such)": "overlayfs needs `lowerdir`, `upperdir` and "
     "`workdir`. All must exist, and so must the target. Put `:` between layers, `,` between "
     "options, and no spaces.",
@@ -73,6 +73,7 @@ ERRORS = {
     "with `prefixlen=24`, and set it up.",
     r"link_lookup.*\n.*\n?IndexError|NetlinkError: \(19,": "That interface is not in this "
     'IPRoute\'s namespace. Open one before `unshare("net")` for the testbed, and one after it.',
+    r"BlockingIOError": "It has run out of processes. Fork once, and not in a loop.",
     r"Traceback": "Your program raised an exception. Its output names the line.",
 }
 
@@ -503,7 +504,7 @@ def exit_status(testbed: Testbed) -> None:
         ("/app/edition", 126, "Catch the PermissionError of `os.execvpe`, and exit with 126."),
     ):
         job = mydocker(testbed, f"run {IMAGE} {command}")
-        advice = hint if "os.exec" in job.output else explain(job, hint)
+        advice = hint if command in ending(job) else explain(job, hint)
         require(job.status == status, f"exit status {status} for `{command}`", ending(job), advice)
     job = kill(testbed, sleeper)
     hint = "For signal N, `os.waitstatus_to_exitcode` gives -N. Return 128 + N."

@@ -107,6 +107,8 @@ def main():
     manifest = pull(args.image)
     if args.action == "pull":
         print(json.dumps(manifest, indent=2))
+    elif manifest is None:
+        sys.exit("mydocker: pull() has returned no manifest. Finish stage 1 first.")
     elif args.action == "mount":
         os.makedirs(args.target, exist_ok=True)
         mount_image(manifest, args.target)

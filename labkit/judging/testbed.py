@@ -110,7 +110,7 @@ class Testbed:
         return int(self._request("start", argv))
 
     def wait(
-        self, pid: int, *, command: str = "", limit_s: float = _LIMIT_S, idle_s: float = 3.0
+        self, pid: int, *, command: str = "", limit_s: float = _LIMIT_S, idle_s: float = 2.5
     ) -> JobState:
         """Wait until a command exits, a process runs `command`, or all have slept for `idle_s`."""
         return JobState(**self._request("wait", pid, limit_s, idle_s, command))

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import closing
 from pathlib import Path
 
@@ -35,6 +35,15 @@ UMOUNT = 'isolation.umount("/old", detach=True)\n    os.rmdir("/old")'
 PID, UTS = 'isolation.unshare("pid")', 'isolation.unshare("uts", "ipc")'
 JOIN = '(directory / "cgroup.procs").write_text("0")'
 FORWARD = "os.kill(child, received)"
+# The replacements that undo each stage.
+WORK = {
+    2: {"mount_image(manifest, args.target)": "pass"},
+    3: {"    enter_root(manifest)": ""},
+    4: {PID: "", UTS: "", PROC: "", "isolation.sethostname(args.name)": ""},
+    5: {"= create_cgroups(args)": "= set()"},
+    6: {"    enter_network(args)": "", "from pyroute2 import IPRoute": ""},
+    7: {"(signal.SIGTERM, signal.SIGINT)": "()", "os.waitstatus_to_exitcode(status)": "0"},
+}
 # The stage, a part of its hint, and the replacements in the model answer.
 MISTAKES = {
     "no verification": (1, "Hash every blob", {'sys.exit(f"mydocker:': 'print(f"'}),
@@ -50,6 +59,11 @@ MISTAKES = {
     "syntax": (1, "cannot read the file", {"def pull(image):": "def pull(image)"}),
     "endless loop": (1, "endless loop", {PULL: "while True: print('again')"}),
     "calls docker": (3, "no Docker", {PULL: "os.execvp('sh', ['sh', '-c', 'docker run busybox'])"}),
+    "forks in a loop": (
+        3,
+        "Fork once",
+        {PULL: "for _ in range(300): os.fork() or os.execvp('sleep', ['sleep', '9'])"},
+    ),
     "layer order": (2, "begins with the top", {"reversed(layers)": "layers"}),
     "no whiteouts": (2, "character device", {"os.mknod(": "print("}),
     "lstrip": (2, "lstrip", {"removeprefix": "lstrip"}),
@@ -104,6 +118,13 @@ def lab_host(lab: Lab) -> list[object]:
     return [view["contents"][f"{kind}:{inodes[kind]}"]["entries"] for kind in ("uts", "mnt")]
 
 
+def edited(source: str, replacements: dict[str, str]) -> str:
+    for old, new in replacements.items():
+        assert source.count(old) == 1, old
+        source = source.replace(old, new)
+    return source
+
+
 def judge(lab: Lab, directory: Path, source: str, stage: int) -> CheckResult:
     (directory / "mydocker.py").write_text(source)
     result = evaluate(STAGES[stage], world_of(lab, directory))
@@ -147,14 +168,29 @@ def test_the_source_files_that_the_notebook_names_exist() -> None:
     assert [path for path in paths if not (ROOT / path).is_file()] == []
 
 
-@pytest.mark.parametrize("stage", STAGES)
+def without(stages: Iterable[int]) -> str:
+    """Return the model answer without the work of some stages."""
+    source = MODEL
+    for stage in stages:
+        source = edited(source, WORK[stage])
+    return source
+
+
 @pytest.mark.parametrize(
-    "name",
-    [
-        pytest.param(name, marks=[] if name == "model" else pytest.mark.slow)
-        for name in sorted(SOLUTIONS)
-    ],
+    "stage", [3, *(pytest.param(n, marks=pytest.mark.slow) for n in (1, 2, 4, 5, 6))]
 )
+def test_a_stage_needs_no_later_one_and_does_not_solve_the_next(
+    lab: Lab, tmp_path: Path, stage: int
+) -> None:
+    source = without(range(stage + 1, 8))
+    result = judge(lab, tmp_path, source, stage)
+    assert result.state == "passed", result_text(result)
+    assert judge(lab, tmp_path, source, stage + 1).state == "failed"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("stage", STAGES)
+@pytest.mark.parametrize("name", sorted(SOLUTIONS))
 def test_a_solution_passes(lab: Lab, tmp_path: Path, name: str, stage: int) -> None:
     result = judge(lab, tmp_path, SOLUTIONS[name], stage)
     assert result.state == "passed", result_text(result)
@@ -164,10 +200,6 @@ def test_a_solution_passes(lab: Lab, tmp_path: Path, name: str, stage: int) -> N
 @pytest.mark.parametrize("name", MISTAKES)
 def test_a_mistake_fails_with_its_hint(lab: Lab, tmp_path: Path, name: str) -> None:
     stage, hint, replacements = MISTAKES[name]
-    source = MODEL
-    for old, new in replacements.items():
-        assert source.count(old) == 1, old
-        source = source.replace(old, new)
-    result = judge(lab, tmp_path, source, stage)
+    result = judge(lab, tmp_path, edited(MODEL, replacements), stage)
     assert result.state == "failed", result_text(result)
     assert hint in " ".join(result.hints), result_text(result)
