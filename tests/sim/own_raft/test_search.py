@@ -51,7 +51,7 @@ def test_each_stage_repairs_the_failure_that_it_shows(stage: int, broken: str) -
     assert simulate(model(stage), stage).violation is None
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("name", MISTAKES)
 def test_a_mistake_breaks_its_property_in_a_short_history(name: str) -> None:
     mistake = MISTAKES[name]
