@@ -93,7 +93,7 @@ def _run(world: World, file: str, work: Callable[[LearnerProgram], FileResult]) 
 
 
 def _play(api: LabKubeApi, stage: int, program: LearnerProgram) -> FileResult:
-    scenarios = SCENARIOS[stage]
+    scenarios, picture = SCENARIOS[stage], None
     with trial_cluster(api) as cluster:
         for number, scenario in enumerate(scenarios, 1):
             title = f"Scenario {number} of {len(scenarios)}: {scenario.title}"
@@ -102,7 +102,7 @@ def _play(api: LabKubeApi, stage: int, program: LearnerProgram) -> FileResult:
                 trial.run()
             except Mistake as mistake:
                 return _failure(trial, mistake, title, cluster.suffix)
-    picture = placement_state(title, trial.steps, cluster.suffix)
+            picture = placement_state(title, trial.steps, cluster.suffix)
     return FileResult(True, f"It was right in every scenario of stage {stage}.", picture=picture)
 
 

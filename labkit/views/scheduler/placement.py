@@ -100,12 +100,12 @@ def _node(step: PlacementStep, name: str, suffix: str, height: float) -> Shapes:
     requests = [pod_totals(pod["spec"], "requests") for pod in pods if not _has_finished(pod)]
     for y, (resource, label) in zip((59, 88), _RESOURCES.items(), strict=True):
         total = exact(node["status"].get("allocatable", {}).get(resource, 0))
-        used = sum((amounts.get(resource, 0) for amounts in requests), Fraction())
+        used = sum((amounts.get(resource, Fraction()) for amounts in requests), Fraction())
         text = f"{_amount(used, resource)} of {_amount(total, resource)} requested"
         shapes.text(10, y, f"{label}: too much" if used > total else label)
         shapes.text(_NODE_W - 10, y, text, anchor="end")
         shapes.rect(10, y + 5, _POD_W, 7, fill="var(--line)", radius=3)
-        width = _POD_W * float(min(1, used / total)) if total else 0
+        width = _POD_W * min(1.0, float(used / total)) if total else 0
         colour = diagram.BAD if used > total else diagram.WORK
         shapes.rect(10, y + 5, width, 7, fill=colour, radius=3)
     return shapes
