@@ -65,32 +65,24 @@ async def key_for(
         record = Members.found_in(folder)
         assert record is not None
         names = list(record["managers"].values())
-        check = partial(_check, folder / "key")
-        manager, key = await _serve_locked(context, check, names, context.ready, control)
-        on_still_locked([name for name in names if name != manager])
-        return key
+        return await wait_for_key(
+            context, folder, names, context.ready, control, on_still_locked=on_still_locked
+        )
     return ""
 
 
-async def wait_for_key(context: Context, manager: str, expected: str) -> None:
-    """Report a manager as locked until this key is entered on it."""
-
-    def check(key: str) -> None:
-        if not secrets.compare_digest(key.encode(errors="replace"), expected.encode()):
-            raise InvalidParameter(_INVALID_KEY)
-
-    await _serve_locked(context, check, [manager])
-
-
-async def _serve_locked(
+async def wait_for_key(
     context: Context,
-    check: Callable[[str], None],
+    folder: Path,
     managers: Sequence[str],
     on_listening: Callable[[], None] = lambda: None,
     control: str = "",
-) -> tuple[str, str]:
-    """Answer on these managers' sockets until one gets a valid key; return it and the key."""
-    unlocked: asyncio.Future[tuple[str, str]] = asyncio.get_running_loop().create_future()
+    *,
+    expected: str = "",
+    on_still_locked: Callable[[list[str]], None] = lambda _: None,
+) -> str:
+    """Report these managers as locked until one gets the key: `expected`, or else the store's."""
+    unlocked: asyncio.Future[str] = asyncio.get_running_loop().create_future()
 
     async def answer(manager: str, request: web.Request) -> web.StreamResponse:
         if request.path.endswith("/swarm/info"):
@@ -99,9 +91,13 @@ async def _serve_locked(
             raise Locked
         body = parse_json(await request.text())
         key = str(body.get("UnlockKey") or "") if isinstance(body, dict) else ""
-        await asyncio.to_thread(check, key)
+        if not expected:
+            await asyncio.to_thread(_check, folder / "key", key)
+        elif not secrets.compare_digest(key.encode(errors="replace"), expected.encode()):
+            raise InvalidParameter(_INVALID_KEY)
         if not unlocked.done():
-            unlocked.set_result((manager, key))
+            on_still_locked([name for name in managers if name != manager])
+            unlocked.set_result(key)
         return web.Response()
 
     async def ignore(_: web.Request) -> web.Response:

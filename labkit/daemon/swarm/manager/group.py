@@ -166,7 +166,7 @@ class Managers:
 
     async def _start_once_unlocked(self, node: str, key: str) -> None:
         try:
-            await wait_for_key(self._context, node, key)
+            await wait_for_key(self._context, self._members.folder, [node], expected=key)
         finally:
             del self._locked[node]
         try:
