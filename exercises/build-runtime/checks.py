@@ -1,14 +1,23 @@
 """The checks of "your own docker run". Each runs mydocker.py on a testbed, and reads the kernel."""
 
+import hashlib
 import re
 import shlex
 import signal
 from collections.abc import Callable
 from functools import wraps
 
-from labkit.checks import Verdict, World, check, expect, record_command
-from labkit.dockerapi.digests import digest_of
-from labkit.judging.testbed import JobState, Surroundings, Testbed, open_testbed
+from labkit.checks import (
+    JobState,
+    Surroundings,
+    Testbed,
+    Verdict,
+    World,
+    check,
+    expect,
+    open_testbed,
+    record_command,
+)
 
 IMAGE = "team/library:1.4"
 BLOBS = "/var/lib/mydocker/blobs"
@@ -102,6 +111,10 @@ def on_testbed(stage: Callable[[Testbed], None]) -> Callable[[World], Verdict | 
         return True
 
     return judge
+
+
+def digest_of(content: bytes) -> str:
+    return f"sha256:{hashlib.sha256(content).hexdigest()}"
 
 
 def listed(names: set[str]) -> str:

@@ -18,7 +18,7 @@ from labkit import isolation
 if "LABKIT_TESTBED" not in os.environ:  # anywhere else, a mistake could change your machine
     sys.exit('Run this from the notebook: testbed("mydocker run shop:2 ls")')
 
-REGISTRY = "http://localhost:5000"
+REGISTRY = "http://registry:5000"
 MANIFEST_TYPE = "application/vnd.oci.image.manifest.v1+json"
 BLOBS = Path("/var/lib/mydocker/blobs")
 CGROUPS = Path("/sys/fs/cgroup")

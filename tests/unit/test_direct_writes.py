@@ -44,6 +44,7 @@ ALLOWED = {
         move._choose_kernel practice.set_unsolved_drill tools.install_package unexpected._append
     """,
     "it has compared the file with what it wrote": "runner._broken_files",
+    "it writes an archive in memory": "testbed_images.layer_of",
     "the file is one of labkit's records": """
         supervised.start
         chapter.leave journal.write open_notebook.keep_deleted persistent_state._build

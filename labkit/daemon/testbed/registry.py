@@ -17,10 +17,12 @@ _ROOT = Path("/var/lib/registry")
 
 
 class LocalRegistry:
-    """A registry at localhost:5000, which a thread serves until the process exits."""
+    """A registry at registry:5000, which a thread serves until the process exits."""
 
     def __init__(self) -> None:
         self._storage = Storage(_ROOT)
+        with open("/etc/hosts", "a", encoding="ascii") as hosts:  # the testbed's own
+            hosts.write("127.0.0.1\tregistry\n")
         loop = asyncio.new_event_loop()
         loop.run_until_complete(self._listen())
         threading.Thread(target=loop.run_forever, daemon=True).start()
