@@ -93,7 +93,7 @@ def test_take_screenshot_of_the_workspace(browser: Any) -> None:
         type_in_editor(student, WRONG_PORT)
         student.click("Check")
         student.see_result("Not yet")
-        student.type_in_terminal("docker compose up -d; touch ../../started")
+        student.type_in_terminal(f"docker compose up -d; touch {lab.folder}/started")
         assert wait_until((lab.folder / "started").exists, 120, every_s=0.2)
         student.type_in_terminal("clear")
         student.type_in_terminal("curl -sS localhost:$port/visits")
