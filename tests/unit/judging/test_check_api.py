@@ -157,6 +157,9 @@ def test_a_check_whose_name_is_used_again_is_reported(tmp_path, rest, lost):
 def test_our_checks_files_import_only_public_names(pattern):
     """Instructors get copies of them from `labkit course edit`."""
     public = {f"{module}.{name}" for module in PUBLIC for name in import_module(module).__all__}
+    # Each of these judges one exercise, so the manual has no use for it. Copies still import it.
+    public.add("labkit.practice.raft.check.expect_raft")
+    public.add("labkit.practice.scheduler.stages.expect_stage")
     paths = sorted(course_files().glob(pattern))
     assert paths
     for path in paths:
