@@ -162,7 +162,9 @@ def start(
     hint = "The child has to execute the command, and the parent has to wait for the child."
     if "--memory" in options and not job.output:
         hint = "The limit may have killed it: `args.memory` is in MiB, and the file takes bytes."
-    require(job.state == "started", "the command keeps running", ending(job), explain(job, hint))
+    # Before stage 7, mydocker's exit status says nothing about the container.
+    observed = "\n".join(["it has exited", *job.output.strip().splitlines()[-1:]])
+    require(job.state == "started", "the command keeps running", observed, explain(job, hint))
     return job
 
 
@@ -274,7 +276,8 @@ def layers(testbed: Testbed) -> None:
         not deleted,
         "nothing in /app that a whiteout has deleted",
         listed(deleted),
-        "Replace each `.wh.NAME`, at any depth, with a character device 0:0 named NAME. "
+        "Replace each `.wh.NAME`, at any depth, with a character device 0:0 named NAME, "
+        "in the marker's directory. "
         "`removeprefix` gives that name; `lstrip` removes too much.",
     )
     covered = names & {"shelf/old", "shelf/diary"}
@@ -436,7 +439,10 @@ def require_limits(
         elif testbed.cgroups() == earlier_cgroups:
             hint = "Create a directory for the container's cgroup, for each limit that was given."
         else:
-            hint = "Write the limit's file, and let the child join each directory: `cgroup.procs`."
+            hint = (
+                "Write the limit's file, and let the child join each directory: `cgroup.procs`. "
+                "Both limits may be given at once."
+            )
         expected = f"the container's {controller} limit is {limits[controller] or 'not set'}"
         require(actual == limits[controller], expected, actual or "no limit", hint)
 
