@@ -3,6 +3,7 @@
 A check judges what its task asks for, but learners copy the whole answer.
 """
 
+from contextlib import suppress
 from functools import partial
 
 from labkit.base.errors import LabkitError
@@ -12,7 +13,7 @@ from labkit.judging.state.bounded_http import BoundedHttpClient, connect_unix
 
 TIMEOUT_S = 45
 POD, NAMESPACE = "io.kubernetes.pod.name", "io.kubernetes.pod.namespace"
-SERVICE = "com.docker.swarm.service.name"
+SERVICE, TASK = "com.docker.swarm.service.name", "com.docker.swarm.task.id"
 ORDER = "the-tests-order"
 
 BROKEN_ON_PURPOSE = {
@@ -109,10 +110,21 @@ def pod_of(world, container):
     return next((pod for pod in pods if pod["metadata"]["name"] == container.labels[POD]), None)
 
 
+def desired_tasks(world, service):
+    """Return the IDs of the tasks that should run, according to any manager."""
+    for machine in world.machines():
+        with suppress(Missing, LabkitError):  # it is down, or no manager
+            tasks = world.on(machine["name"]).tasks(service)
+            return {task.id for task in tasks if task.details["DesiredState"] == "running"}
+    return set()
+
+
 def workload_of(world, container):
     """Return the name that a container shares with its replicas, or "" if it is being deleted."""
+    if service := container.labels.get(SERVICE):
+        return service if container.labels[TASK] in desired_tasks(world, service) else ""
     if POD not in container.labels:
-        return container.labels.get(SERVICE, container.name)
+        return container.name
     pod = pod_of(world, container)
     if pod is None or "deletionTimestamp" in pod["metadata"]:
         return ""
