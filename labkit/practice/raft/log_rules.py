@@ -159,8 +159,9 @@ def _append(step: HistoryStep, request: RpcMessage, ledger: Ledger) -> Iterator[
         yield Mistake(
             Stage.REPLICATION,
             f"deletes entry {unchanged + 1}, which agrees with the leader's log",
-            "Delete entries only at a conflict: the same index with another term. A late request "
-            "may be shorter than what the follower has acknowledged since.",
+            "Delete entries only at a conflict: the log's entry and the new entry for that index "
+            "differ in their terms. A late request may be shorter than what the follower has "
+            "acknowledged since.",
         )
 
 

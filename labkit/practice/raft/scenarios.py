@@ -155,6 +155,16 @@ def _late_entries(cluster: RaftSimulation) -> None:
     cluster.deliver(cluster.deliver(request))
 
 
+def _late_entries_of_earlier_term(cluster: RaftSimulation) -> None:
+    """Repeat a request whose entry is older than the request's own term."""
+    _leader_crash(cluster)
+    cluster.campaign(2, 3)
+    _replicate(cluster, 2, 3)
+    request = cluster.latest(2, 3, "AppendEntries")
+    _write(cluster, 2, 3)
+    cluster.deliver(request)
+
+
 def _late_acknowledgement(cluster: RaftSimulation) -> None:
     cluster.campaign(1, 2)
     reply = cluster.deliver(_held_write(cluster, 1, 2))
@@ -273,6 +283,7 @@ DIRECTED = (
     FaultScenario(Stage.REPLICATION, 3, _conflicting_logs, require_progress),
     FaultScenario(Stage.REPLICATION, 3, _conflict_under_new_leader, require_progress),
     FaultScenario(Stage.REPLICATION, 3, _late_entries, require_progress),
+    FaultScenario(Stage.REPLICATION, 3, _late_entries_of_earlier_term),
     FaultScenario(Stage.REPLICATION, 3, _late_acknowledgement, require_progress),
     FaultScenario(Stage.REPLICATION, 3, _repeated_refusal, require_progress),
     FaultScenario(Stage.REPLICATION, 3, _acknowledgement_of_earlier_term),

@@ -198,6 +198,13 @@ class RaftSimulation:
 def _error_advice(step: HistoryStep, error: str) -> str:
     state = step.before
     if "IndexError" in error:
+        for peer, index in state.next_index.items():
+            if step.action.kind == "heartbeat" and index > len(state.log) + 1:
+                return (
+                    f"`nextIndex[{peer}]` was {index}, but the last index of S{step.server}'s log "
+                    f"was {len(state.log)}. Set it to at most the last index plus 1, which is "
+                    "`len(server.log)`."
+                )
         return (
             f"The last index of S{step.server}'s log was {len(state.log)}. Compare an index with "
             "the log's length before you read that entry."

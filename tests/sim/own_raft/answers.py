@@ -102,6 +102,10 @@ MISTAKES = {
     "always truncates": Planted(
         6, " and server.log[index].term != entry.term", "",
         "State Machine Safety", "only at a conflict"),
+    "compares with the request's term": Planted(
+        5, "!= entry.term", "!= request.term", RULES, "the new entry"),
+    "nextIndex beyond the log": Planted(
+        5, "last_index(server) + 1", "len(server.log) + 1", "Valid Calls", "at most the last"),
     "never steps back": Planted(
         5, BACK_OFF, "server.nextIndex[peer]", "Replication Liveness", "lower `nextIndex"),
     "steps back too far": Planted(
