@@ -71,6 +71,12 @@ class LearnerProgram:
             match item:
                 case [str(), dict() | None, int() | None]:
                     writes.append(Write(*item))
+                case [str(), dict() | None, str()]:
+                    raise Mistake(
+                        "`reconcile` returned a Write whose third argument is text.",
+                        "Pass `NEW` without quotes, or `view.get(key).revision`, which is the "
+                        "`resourceVersion` as a number.",
+                    )
                 case _:
                     raise Mistake(
                         "`reconcile` did not return a list of valid Writes.",

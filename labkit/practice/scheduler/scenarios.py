@@ -143,11 +143,13 @@ _LABELS_AND_TAINTS = (
             _pod("payroll", tolerations=[_PAYROLL]),
             _pod("backup", tolerations=[{"key": "team", "operator": "Exists"}]),
             _pod("agent", tolerations=[{"operator": "Exists"}]),
+            _pod("guest", tolerations=[{"key": "team"}]),
             _pod("sales", tolerations=[{**_PAYROLL, "value": "sales"}]),
             _pod("audit", tolerations=[{**_PAYROLL, "effect": "NoExecute"}]),
         ],
         {
-            "taint": "Compare a toleration's value and effect too, not only its key.",
+            "taint": "Compare a toleration's value and effect too, not only its key. Only "
+            "`Exists` matches any value; an absent `operator` or `value` does not.",
             "waiting": "A toleration lets a Pod onto a tainted node. Without a `key` or an "
             "`effect` it matches any, and with `Exists` any value. `operator` may be absent.",
         },
