@@ -99,7 +99,7 @@ def check(
         points = {definition.name: definition.points for definition in _visible_checks(folder)}
         record_checks(Path(), folder.name, scores, points)
         results = tuple(result for result in report.results if OPTIONAL not in result.check.title)
-        if stage is None:
+        if all(result.check.stage is None for result in report.results):
             required = replace(report, results=results or report.results)
             record_mark(Path(), folder.name, "required", required.score, required.max_score)
     return replace(
