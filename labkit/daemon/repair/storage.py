@@ -30,6 +30,8 @@ def _shrink_grader(own: LabPaths) -> None:
     It cannot share unpacked layers, because a sandbox may have other user IDs than the labs.
     """
     root = grader_store(own)
+    if not (root / "image.db").exists():  # no exercise has needed an image yet
+        return
     for name in layers_with_blobs(root):
         with suppress(FileNotFoundError):  # renamed first, so that a kill leaves no half of it
             (root / "overlay2" / name).rename(root / "overlay2" / f".tmp-{new_id()}")

@@ -589,7 +589,8 @@ class ImageIndex:
 def _open_readonly(path: Path) -> sqlite3.Connection:
     """Open another store's index; as immutable on a read-only mount, where WAL cannot work."""
     last_error: sqlite3.Error | None = None
-    for option in ("mode=ro", "immutable=1"):
+    # Without `mode`, SQLite would create a missing file.
+    for option in ("mode=ro", "mode=ro&immutable=1"):
         try:
             database = sqlite3.connect(
                 f"{path.absolute().as_uri()}?{option}",
