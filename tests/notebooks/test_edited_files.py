@@ -26,7 +26,8 @@ def test_an_edit_outlasts_wrong_attempts_a_new_kernel_and_a_new_start(tmp_path):
         edited = path.read_text().replace("          env:", f"{fields}\n          env:")
         path.write_text(edited, encoding="utf-8-sig", newline="\r\n")
         assert "Correct." in notebook.run(task.id, typed=apply)
-        assert "built again" in notebook.run(parts[2].id)
+        notebook.run(parts[2].id)
+        assert "Part 3 of" in notebook.add("%lab again")
         manifest = notebook.add("%kubectl get deployment shop -o yaml")
         assert "cpu: 60m" in manifest
         assert "readOnlyRootFilesystem: true" in manifest
