@@ -145,8 +145,7 @@ class PythonIndex:
             if _version_of(file.name) != version:
                 continue
             if not file.sha256 and (path := self.find(project, file.name)) is not None:
-                with open(path, "rb") as data:
-                    file = replace(file, sha256=hashlib.file_digest(data, "sha256").hexdigest())
+                file = replace(file, sha256=_sha256(path, path.stat().st_size))
             files.append(file)
         if not files:
             raise NotFound(f"{project} has no version {version} here")
@@ -184,10 +183,21 @@ class PythonIndex:
         kind, data = self._fetcher.read(address, cert=cert, accept=_ACCEPT)
         return _read_page(address, kind, data)
 
+    def _cached(self, name: str, file: str) -> Path | None:
+        """Return a cached file, unless the index has announced other content under its name.
+
+        A wheel that was built here without a network has the name of the published one.
+        """
+        path = self._cache.find(name, file)
+        entry = self._pages.get(name, (0, {}))[1].get(file)
+        if path is None or entry is None or not entry.sha256:
+            return path
+        return path if _sha256(path, path.stat().st_size) == entry.sha256 else None
+
     def find(self, project: str, file: str) -> Path | None:
         """Return a cached file, or a wheel built from the installed distribution, or None."""
         name = _validate_name(project)
-        path = self._cache.find(name, file)
+        path = self._cached(name, file)
         if path is not None:
             return path
         installed = find_installed(name)
@@ -218,7 +228,7 @@ class PythonIndex:
         """
         paths = {}
         for file in self.files(project).values():
-            path = self._cache.find(_validate_name(project), file.name)
+            path = self._cached(_validate_name(project), file.name)
             digest = _digest_in_url(file.url) or (
                 "" if path is None else _hash(path, path.stat().st_size)
             )
@@ -232,7 +242,7 @@ class PythonIndex:
         Raises NotFound if the file of that name is unavailable or has another hash.
         """
         name = _validate_name(_project_name(file))
-        path = self._cache.find(name, file)
+        path = self._cached(name, file)
         entry = None if path is not None else self.files(name).get(file)
         actual_digest = (
             _hash(path, path.stat().st_size) if path else _digest_in_url(entry.url if entry else "")
@@ -267,6 +277,12 @@ def _hash(path: Path, _size: int) -> str:
     with open(path, "rb") as file:
         # The paths on PyPI's file server are made of the file's BLAKE2b-256, not of its SHA-256.
         return hashlib.file_digest(file, lambda: hashlib.blake2b(digest_size=32)).hexdigest()
+
+
+@lru_cache(maxsize=1024)
+def _sha256(path: Path, _size: int) -> str:
+    with open(path, "rb") as file:
+        return hashlib.file_digest(file, "sha256").hexdigest()
 
 
 def _project_name(file: str) -> str:

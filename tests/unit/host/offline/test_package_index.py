@@ -313,3 +313,19 @@ def test_markupsafe_is_packed_for_any_python_version(tmp_path):
         f"import sys; sys.path.append({str(wheel)!r}); import markupsafe as m; print(m.escape('<'))"
     )
     assert subprocess.check_output([sys.executable, "-S", "-c", code]) == b"&lt;\n"
+
+
+def test_the_published_wheel_replaces_one_that_was_built_offline(tmp_path):
+    cache, name = PackageCache("pypi", tmp_path / "cache"), find_installed("blinker").filename
+    assert PythonIndex(PipSources(()), cache).find("blinker", name)
+    project = tmp_path / "simple/blinker"
+    project.mkdir(parents=True)
+    (project / name).write_bytes(b"published")
+    digest = hashlib.sha256(b"published").hexdigest()
+    (project / "index.html").write_text(f'<a href="{name}#sha256={digest}">{name}</a>')
+
+    index = PythonIndex(PipSources((project.parent.as_uri(),)), cache)
+    assert index.files("blinker")[name].sha256 == digest
+    assert index.find("blinker", name) is None
+    assert b"".join(index.fetch("blinker", name).pieces) == b"published"
+    assert index.find("blinker", name).read_bytes() == b"published"
