@@ -6,6 +6,7 @@ Its other end is `daemon/testbed/`, which reports what the kernel shows and judg
 from __future__ import annotations
 
 import base64
+import shlex
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -67,7 +68,8 @@ def open_testbed(world: World) -> Iterator[Testbed]:
             base = LayeredImage.from_archive(world.saved_image(_BASE_IMAGE))
         except Missing:
             raise CannotJudge(
-                f"the lab lacks the image {_BASE_IMAGE}", hint=f"docker pull {_BASE_IMAGE}"
+                f"the lab lacks the image {_BASE_IMAGE}",
+                hint=f"docker pull {shlex.quote(_BASE_IMAGE)}",
             ) from None
         yield Testbed(program, base)
 

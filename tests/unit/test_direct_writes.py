@@ -45,6 +45,7 @@ ALLOWED = {
     """,
     "it has compared the file with what it wrote": "runner._broken_files",
     "it writes an archive in memory": "testbed_images.layer_of",
+    "it opens its own standard output": "driver.main worker.__init__",
     "the file is one of labkit's records": """
         supervised.start
         chapter.leave journal.write open_notebook.keep_deleted persistent_state._build

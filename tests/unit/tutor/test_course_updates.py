@@ -6,7 +6,7 @@ import nbformat
 import pytest
 
 import labkit
-from labkit.tutor import earlier_version, guide, learner_copy
+from labkit.tutor import earlier_version, learner_copy, part_start
 from labkit.tutor.learner_copy import copy_course
 
 CHAPTER = "notebooks/01-small.ipynb"
@@ -177,7 +177,7 @@ def test_the_tutor_judges_only_the_current_version(course, monkeypatch):
     shown, tutored = [], []
     monkeypatch.setattr("IPython.get_ipython", lambda: None)
     monkeypatch.setattr(earlier_version, "show", lambda text, html: shown.append(text))
-    monkeypatch.setattr(guide, "start_part", lambda place, **_: tutored.append(place))
+    monkeypatch.setattr(part_start, "start_part", lambda place, **_: tutored.append(place))
     monkeypatch.chdir(course.copy / "notebooks")
     labkit.learn("01.1", earlier=True)
     assert "earlier version of chapter 01" in shown.pop()
