@@ -5,12 +5,14 @@ All three work on units. A unit is usually a file, because its tests share their
 
 from __future__ import annotations
 
+import contextlib
 import zlib
 from collections import Counter
 from pathlib import Path
 
 import pytest
 from xdist.scheduler import LoadFileScheduling
+from xdist.workermanage import WorkerController
 
 from tests.durations import read_table
 from tests.tiers import keep_only
@@ -30,6 +32,7 @@ GROUPS = {
     "tests/wire/test_project.py": 8,
 }
 """The number of units in each file whose independent tests would take one worker too long."""
+TEARDOWN_TIMEOUT_S = 120
 
 
 def unit_of(nodeid: str) -> str:
@@ -59,8 +62,27 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 def pytest_configure(config: pytest.Config) -> None:
     config.option.loadscopereorder = False  # xdist would order the units by their number of tests
+    config.pluginmanager.register(GracefulInterrupt())
     if config.getoption("journal") and not hasattr(config, "workerinput"):
         config.pluginmanager.register(Journal(config.getoption("journal")))
+
+
+class GracefulInterrupt:
+    """After Ctrl-C, waits until the workers have stopped their labs. xdist allows them only 5 s."""
+
+    def __init__(self) -> None:
+        self.workers = []
+
+    @pytest.hookimpl(optionalhook=True)
+    def pytest_testnodeready(self, node: WorkerController) -> None:
+        self.workers.append(node)
+
+    def pytest_keyboard_interrupt(self) -> None:
+        for worker in self.workers:
+            worker.shutdown()
+        for worker in self.workers:
+            with contextlib.suppress(OSError, EOFError, worker.channel.RemoteError):
+                worker.channel.waitclose(TEARDOWN_TIMEOUT_S)
 
 
 def read_journal(path: Path) -> dict[str, str]:

@@ -42,6 +42,17 @@ def test_daemon():
     daemon = "import os, time\\nif not os.fork():\\n  while time.process_time() < 0.5: pass"
     subprocess.run([sys.executable, "-c", daemon], capture_output=True)
 """
+INTERRUPTING = """
+import os, pathlib, signal, time, pytest
+@pytest.fixture(scope="module")
+def lab():
+    yield
+    time.sleep(7)  # execnet interrupts a worker 5 s after its controller has finished
+    pathlib.Path("stopped").touch()
+def test_ctrl_c(lab):
+    os.kill(os.getppid(), signal.SIGINT)
+    os.kill(os.getpid(), signal.SIGINT)
+"""
 FILES = {
     "pytest.ini": "[pytest]\nmarkers =\n quick\n long\n slow\n",
     "tests/tiers.toml": 'quick = ["unit"]\nslow = ["unit/test_costly.py"]',
@@ -61,7 +72,7 @@ def project(tmp_path: Path) -> Path:
     return tmp_path
 
 
-def run_pytest(project: Path, *args: str) -> list[str]:
+def run_pytest(project: Path, *args: str, statuses: tuple[int, ...] = (0, 1)) -> list[str]:
     command = [sys.executable, "-m", "pytest", "-q", "-rpfE", *args]
     environment = {
         "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1",
@@ -71,7 +82,7 @@ def run_pytest(project: Path, *args: str) -> list[str]:
     process = subprocess.run(
         command, cwd=project, env=environment, capture_output=True, text=True, check=False
     )
-    assert process.returncode in (0, 1), process.stdout + process.stderr
+    assert process.returncode in statuses, process.stdout + process.stderr
     return process.stdout.splitlines()
 
 
@@ -144,3 +155,10 @@ def test_skips_are_summarized_by_reason() -> None:
         "    2 in tests/escape, tests/wire: needs root",
         "    1 in tests/unit: no node",
     ]
+
+
+@pytest.mark.long
+def test_ctrl_c_gives_the_workers_time_to_stop_their_labs(project):
+    (project / "tests/test_interrupting.py").write_text(INTERRUPTING)
+    run_pytest(project, "-n1", "tests/test_interrupting.py", statuses=(2,))
+    assert (project / "stopped").exists()
