@@ -27,11 +27,13 @@ warnings.simplefilter("ignore")
 import papermill
 from labkit.grading.papermill_engine import register
 register()
-papermill.execute_notebook(
+notebook = papermill.execute_notebook(
     sys.argv[1], "/tmp/out.ipynb", parameters={"seed": 7}, engine_name="labkit",
     own_lab=False,
     progress_bar=False, cwd=sys.argv[2], execution_timeout=300,
 )
+for cell in notebook.cells:
+    assert "did not go as planned" not in str(cell.get("outputs")), cell
 """
 NO_CONTAINERS_NO_PTRACE = {
     "defaultAction": "SCMP_ACT_ALLOW",
