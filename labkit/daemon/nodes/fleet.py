@@ -93,7 +93,7 @@ class Fleet:
         if self.nodes.underlay is not None:
             await self._remove_stand_ins()
         if self.link_faults.bad() or self._paused_nodes():
-            await self.apply_link_faults([])
+            await self._reapply_link_faults()
 
     def _load_faults(self) -> list[str]:
         """Restore the link faults that a lesson's lab stopped with, and return its dead nodes."""
@@ -306,7 +306,7 @@ class Fleet:
         await swarm.remove()
         await self.nodes.remove([name for name in swarm.nodes if name in self.nodes.all])
         self.link_faults.heal()
-        await self.apply_link_faults([])
+        await self._reapply_link_faults()
 
     # -- nodes and their managers ------------------------------------------------------------------
 
@@ -335,7 +335,7 @@ class Fleet:
             await swarm.mark_node_down(name)
         await self._apply_to_manager(name, after)
         if action in ("start", "pause", "unpause"):
-            await self.apply_link_faults([])
+            await self._reapply_link_faults()
         return node
 
     async def _apply_to_manager(self, name: str, action: str) -> None:
@@ -405,7 +405,7 @@ class Fleet:
     async def _forget_faults(self, names: Sequence[str]) -> None:
         for name in names:
             self.link_faults.forget(name)
-        await self.apply_link_faults([])
+        await self._reapply_link_faults()
 
     async def _remove_empty_swarms(self) -> None:
         """Remove swarms that have no nodes left; they would run forever and be unreachable."""
@@ -461,6 +461,13 @@ class Fleet:
                     await operation
                 except LabkitError as error:
                     notes.append(f"{node.name}: {error.message}")
+
+    async def _reapply_link_faults(self) -> None:
+        """Apply the link faults after the nodes have changed, and log those that fail."""
+        notes: list[str] = []
+        await self.apply_link_faults(notes)
+        for note in notes:
+            _LOG.warning("cannot apply the injected link faults on %s", note)
 
     async def _restore_losses(self, name: str, namespace: int) -> None:
         """Keep a starting node behind its partition: brief contact would settle an election."""
