@@ -95,7 +95,7 @@ def is_rolling_out(world):
 def running_shops(world):
     shops = []
     for machine in world.machines():
-        if machine["status"] != "running":
+        if machine["status"] != "running" or not machine["docker_socket"]:  # a hollow node has none
             continue
         engine = world.on(machine["name"])
         for container in engine.containers(all=False):
