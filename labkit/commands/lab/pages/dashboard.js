@@ -84,12 +84,14 @@ function appendElement(tag, text, parent) {
   return element;
 }
 const namespacePath = () => `${KINDS[kind][0]}/namespaces/${encodeURIComponent($("namespace").value)}`;
+// The periodic refresh has a line of its own, so that it does not erase the error of a button.
 async function reportErrors(work) {
-  $("error").textContent = "";
+  const line = $(work === draw ? "list-error" : "error");
+  line.textContent = "";
   try {
     await work();
   } catch (error) {
-    $("error").textContent = error.message;
+    line.textContent = error.message;
   }
 }
 async function draw() {
@@ -128,7 +130,8 @@ async function showLogs(pod) {
 }
 async function scale(name, currentReplicas) {
   const replicas = prompt(`How many pods should ${name} have?`, currentReplicas);
-  if (replicas === null || !/^\d+$/.test(replicas)) return;
+  if (replicas === null) return;
+  if (!/^\d+$/.test(replicas.trim())) throw new Error(`Cannot scale ${name}: enter a whole number, such as 2.`);
   await request(`${namespacePath()}/${kind}/${encodeURIComponent(name)}/scale`, {
     method: "PATCH",
     headers: { "Content-Type": "application/merge-patch+json" },
@@ -141,6 +144,7 @@ function selectKind(name) {
   for (const button of document.querySelectorAll("nav button"))
     button.setAttribute("aria-current", String(button.textContent === name));
   $("logs").replaceChildren();
+  $("error").textContent = "";
   return reportErrors(draw);
 }
 for (const name of Object.keys(KINDS))
