@@ -118,7 +118,7 @@ def milestone(number, _paths, directory):
 
 def rehearse(folder):
     report = json.loads(run(*LABKIT, "rehearse", "--json", cwd=folder))
-    if report["score"] is None and report["reason"].startswith("this machine cannot enforce"):
+    if report["score"] is None and re.search("cannot enforce|has no cgroups", report["reason"]):
         return summary([f"the mark: {report['reason']}"])
     assert report["score"] == report["max"], json.dumps(report, indent=1)
     return f"{report['score']:g} of {report['max']:g}", []
