@@ -33,7 +33,9 @@ notebook = papermill.execute_notebook(
     progress_bar=False, cwd=sys.argv[2], execution_timeout=300,
 )
 for cell in notebook.cells:
-    assert "did not go as planned" not in str(cell.get("outputs")), cell
+    outputs = cell.get("outputs", [])
+    texts = [output.get("text") or output.get("data", {}).get("text/plain") for output in outputs]
+    assert "did not go as planned" not in str(outputs), (cell.source, texts)
 """
 NO_CONTAINERS_NO_PTRACE = {
     "defaultAction": "SCMP_ACT_ALLOW",
