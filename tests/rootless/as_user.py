@@ -19,6 +19,7 @@ import hashlib
 import os
 import re
 import shutil
+import signal
 import subprocess
 import sys
 import tempfile
@@ -175,6 +176,8 @@ def main():
         unshare = ["unshare", *namespaces, "sh", "-ec", script + 'exec "$@"', directory]
         setpriv = ["setpriv", f"--reuid={USER}", f"--regid={USER}", "--clear-groups"]
         argv = [*machine, *env, *unshare, *setpriv, *command]
+        # The command receives Ctrl-C too, and needs the time to stop its labs.
+        signal.signal(signal.SIGINT, lambda *_: None)
         return subprocess.run(argv, cwd=tree, check=False).returncode
 
 
