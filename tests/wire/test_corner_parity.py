@@ -88,6 +88,7 @@ def _ours(engine: Engine, args: list[str]) -> Answer:
 
 def _normalized(answer: Answer) -> tuple[int, str, str]:
     errors = LEGACY_BUILDER.sub("", answer.err).replace("SRun ", "Run ")  # a typo of Docker 28
+    errors = errors.replace("Error: no such service", "no such service")  # 28.3 has it, 29 not
     return answer.code, plain(answer.out), plain(errors)
 
 
