@@ -80,6 +80,7 @@ def test_an_answer_gets_its_mark(number, answer, factory, tmp_path):  # noqa: F8
     path.write_text(json.dumps(notebook_of(number, answer)))
     result = Grader(exercise, factory, exercise.limits).run_notebook(read_notebook(path))
     losses = [loss for check in result.report["checks"] for loss in check["losses"]]
-    assert result.score == pytest.approx(answer["score"], abs=0.01), (losses, result.troubles)
+    causes = (losses, result.troubles, result.reason)
+    assert result.score == pytest.approx(answer["score"], abs=0.01), causes
     unmet = [check["name"] for check in result.report["checks"] if check["losses"]]
     assert unmet == answer.get("unmet", []), losses
