@@ -20,7 +20,7 @@ from pathlib import Path
 
 from labkit.base.version import DOCKER_API_VERSION
 from tests.differential.compare import plain, shape
-from tests.differential.engines import Engine, engines, missing
+from tests.differential.engines import Answer, Engine, engines, missing
 from tests.differential.scenarios import API, SCENARIOS, SENTENCES
 
 REASONS = Path(__file__).with_name("reasons.json")
@@ -51,13 +51,17 @@ def _tidy(engine: Engine) -> None:
     engine.docker("network", "prune", "-f")
 
 
+def _run_scenario(name: str, engine: Engine) -> list[Answer]:
+    _tidy(engine)
+    return [engine.docker(*command_words(engine, line)) for line in SCENARIOS[name]]
+
+
 def compare_commands(name: str, theirs: Engine, ours: Engine) -> tuple[int, list[Difference]]:
     """Run one scenario on both; how much was compared and what differs."""
     differences, compared = [], 0
-    for engine in (theirs, ours):
-        _tidy(engine)
-    for line in SCENARIOS[name]:
-        expected, other = (engine.docker(*command_words(engine, line)) for engine in (theirs, ours))
+    # If the engines took turns, one's containers could exit while `logs -f` waits on the other.
+    their_answers, our_answers = _run_scenario(name, theirs), _run_scenario(name, ours)
+    for line, expected, other in zip(SCENARIOS[name], their_answers, our_answers, strict=True):
         for aspect, left, right in (
             ("exit code", str(expected.code), str(other.code)),
             ("stdout", plain(expected.out), plain(other.out)),

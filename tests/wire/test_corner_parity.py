@@ -28,8 +28,8 @@ pytestmark = [
 OTHERWISE = (
     *("plugin ", "stack "),
     # History is longer the second time, removals are reported in the order in which they end,
-    # an archive has its files' dates, and each swarm has its own certificate.
-    *("events ", "rm -f c1 c2", "cp c1:/d/one -", "node inspect --pretty"),
+    # and each swarm has its own certificate.
+    *("events ", "rm -f c1 c2", "node inspect --pretty"),
     # `wait` returns at a container's first exit, while it is still being restarted.
     "inspect -f {{.RestartCount}}",
     # Our client accepts `self` wherever a node is named.
