@@ -207,9 +207,10 @@ events --until 1 --filter frob=1
 """,
     "restart and health": r"""
 run --name c1 --restart on-failure:2 busybox false
+run -d --name c2 --health-cmd true --health-interval 100ms busybox sleep 1d
+exec c2 sleep 5
 wait c1
 inspect -f {{.RestartCount}} c1
-run -d --name c2 --health-cmd true --health-interval 100ms busybox sleep 1d
 inspect -f '{{len .State.Health.Log}}' c1
 update --restart no c2
 rm -f c1 c2

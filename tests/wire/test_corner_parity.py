@@ -30,8 +30,6 @@ OTHERWISE = (
     # History is longer the second time, removals are reported in the order in which they end,
     # and each swarm has its own certificate.
     *("events ", "rm -f c1 c2", "node inspect --pretty"),
-    # `wait` returns at a container's first exit, while it is still being restarted.
-    "inspect -f {{.RestartCount}}",
     # Our client accepts `self` wherever a node is named.
     *("node update ", "node demote self", "node inspect --format '{{.Spec.Labels}}"),
     # It refuses a malformed address itself.
