@@ -205,6 +205,7 @@ run --rm --runtime frob busybox true
 run --rm --health-cmd x --health-interval 1ns busybox true
 events --until 1 --filter frob=1
 """,
+    # `wait` returns at the first exit. During the pause, c1's restarts and c2's health log settle.
     "restart and health": r"""
 run --name c1 --restart on-failure:2 busybox false
 run -d --name c2 --health-cmd true --health-interval 100ms busybox sleep 1d
