@@ -165,12 +165,14 @@ def test_memory_is_taken_as_needed_and_given_back(lab):
         files = Path(f"/proc/{kernel_of(lab)}/fd").iterdir()
         return max(file.stat().st_blocks for file in files if "deleted" in os.readlink(file)) >> 11
 
-    lab.ok("run", "-d", "--name=hungry", "--tmpfs=/m", "busybox", "sleep", "600")
-    lab.ok("exec", "hungry", "dd", "if=/dev/zero", "of=/m/file", "bs=1M", "count=400")
-    full = held_mib()
-    assert 400 < full < 800
-    lab.ok("rm", "-f", "hungry")
-    assert wait_until(lambda: held_mib() < full - 300, 120, every_s=1), held_mib()
+    # The second time, the kernel's free pages begin with those that it has already returned.
+    for _ in range(2):
+        lab.ok("run", "-d", "--name=hungry", "--tmpfs=/m", "busybox", "sleep", "600")
+        lab.ok("exec", "hungry", "dd", "if=/dev/zero", "of=/m/file", "bs=1M", "count=600")
+        full = held_mib()
+        assert 600 < full < 1000
+        lab.ok("rm", "-f", "hungry")
+        assert wait_until(lambda full=full: held_mib() < full - 450, 120, every_s=1), held_mib()
 
 
 @pytest.mark.slow

@@ -3,7 +3,8 @@
 The kernel's memory is a file that grows with each page used and never shrinks by itself. labkit's
 kernel punches out all free pages when its management console receives `config mem=trim`. Other
 kernels punch out the pages that they unplug (`config mem=-SIZE`), so their free pages are
-periodically unplugged and plugged in again.
+periodically unplugged and plugged in again. Such a kernel gives up the pages of earlier rounds
+first, which frees nothing on the host, so a round goes on until the file has shrunk.
 """
 
 from __future__ import annotations
@@ -28,6 +29,10 @@ _STEP_MIB = 32
 _MIN_RECLAIM_MIB = 32
 _RESERVE_MIB = 64
 """The free memory that always stays available to containers."""
+_START_MIB = 192
+"""The spare memory at which a round starts. A round may go through all free memory, and leaves the
+reserve, the kernel's code and its page metadata in the file.
+"""
 
 
 class Console:
@@ -55,12 +60,17 @@ class Console:
         return response
 
 
+def _parse_meminfo(meminfo: str) -> dict[str, int]:
+    """Return the fields of /proc/meminfo, in KiB."""
+    lines = (line.partition(":") for line in meminfo.splitlines())
+    return {name: int(rest.split()[0]) for name, _, rest in lines if rest.strip()}
+
+
 def spare_mib(meminfo: str, held_bytes: int) -> int:
     """Return the reclaimable MiB, given the kernel's /proc/meminfo and its memory use on
     the host.
     """
-    lines = (line.partition(":") for line in meminfo.splitlines())
-    kib = {name: int(rest.split()[0]) for name, _, rest in lines if rest.strip()}
+    kib = _parse_meminfo(meminfo)
     free = kib["MemFree"] >> 10
     spare = (held_bytes >> 20) - (kib["MemTotal"] >> 10) + free
     return max(0, min(spare, free - _RESERVE_MIB)) if spare >= _MIN_RECLAIM_MIB else 0
@@ -99,25 +109,39 @@ class MemoryBalloon:
             return False
         return True
 
-    def _reclaim(self) -> None:
-        try:
-            spare = (
-                0
-                if self._trim()
-                else spare_mib(self._console.request("proc meminfo"), self._allocated_bytes())
-            )
-        except (OSError, ValueError, KeyError):
-            spare = 0  # the kernel is not responding, or a file was closed meanwhile
-        self._unplug(spare // _STEP_MIB)
+    def _measure(self) -> tuple[int, int]:
+        """Return the spare MiB, and the MiB that would be free if none were unplugged."""
+        meminfo = self._console.request("proc meminfo")
+        # The kernel counts unplugged memory as used, although the host does not hold it.
+        held_bytes = self._allocated_bytes() + (self._unplugged_mib << 20)
+        free = (_parse_meminfo(meminfo)["MemFree"] >> 10) + self._unplugged_mib
+        return spare_mib(meminfo, held_bytes), free
 
-    def _unplug(self, steps: int) -> None:
-        """Unplug memory one step at a time, then plug all of it in again, now unallocated."""
-        if steps:
-            with contextlib.suppress(OSError):  # no more free memory
+    def _reclaim(self) -> None:
+        # The kernel may not respond, or a file may be closed meanwhile.
+        with contextlib.suppress(OSError, ValueError, KeyError):
+            if not self._trim():
+                spare, free = self._measure()
+                if spare >= _START_MIB:
+                    self._unplug(free)
+                    return
+        self._end_round()
+
+    def _unplug(self, free_at_start: int) -> None:
+        """Unplug one step of memory and schedule the next, or end the round."""
+        with contextlib.suppress(OSError, ValueError, KeyError):
+            spare, free = self._measure()
+            # A container that is allocating could use up the reserve and be killed.
+            is_allocating = free < free_at_start - _STEP_MIB
+            if spare >= _STEP_MIB and not is_allocating:
                 self._console.request(f"config mem=-{_STEP_MIB}M")
                 self._unplugged_mib += _STEP_MIB
-                self._after(0, lambda: self._unplug(steps - 1))
+                self._after(0, lambda: self._unplug(free_at_start))
                 return
+        self._end_round()
+
+    def _end_round(self) -> None:
+        """Plug all memory in again, now unallocated, and schedule the next round."""
         if self._unplugged_mib:
             with contextlib.suppress(OSError):  # the next round tries again
                 self._console.request(f"config mem=+{self._unplugged_mib}M")
