@@ -195,6 +195,12 @@ def test_a_full_disk_loses_nothing(filler):
         shell = (*LABKIT, "docker", "run", "--rm", "-v", "kept:/v", "busybox", "sh", "-c")
         visitor.ok(*shell, "echo here > /v/file")
         if filler == "somebody else":
+            # The console is a file on the same disk, so its buffer fills up too.
+            noisy = ("run", "-d", "--privileged", "--pid=host", "busybox", "sh", "-c")
+            noise = "while sleep 0.2; do seq 2000; done > /proc/1/fd/2"
+            visitor.ok(*LABKIT, "docker", *noisy, noise)
+            find_noise = ("grep", "-q", "^2000", ".local/share/labkit/kernel.log")
+            assert wait_until(lambda: visitor.run(*find_noise).returncode == 0, 60, every_s=1)
             visitor.run("sh", "-c", "cat /dev/zero > filler")
         # Where the lab ends over it, it is the next command that says why.
         fill = (*shell, "dd if=/dev/zero of=/filler bs=1M")

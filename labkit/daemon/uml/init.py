@@ -60,6 +60,9 @@ def main() -> None:
     """Run as PID 1 of the UML kernel, then power it off."""
     _require_pid_one()
     try:
+        # On a full host disk the console stops draining, and a blocking write would never return.
+        # labkitd inherits this descriptor.
+        os.set_blocking(sys.stderr.fileno(), False)
         _boot_and_run()
     except BaseException as error:  # noqa: BLE001  # PID 1 has no parent to report to
         # The kernel's console is written to a file on the host.
