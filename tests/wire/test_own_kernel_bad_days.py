@@ -172,7 +172,7 @@ def test_memory_is_taken_as_needed_and_given_back(lab):
         full = held_mib()
         assert 600 < full < 1000
         lab.ok("rm", "-f", "hungry")
-        assert wait_until(lambda full=full: held_mib() < full - 450, 120, every_s=1), held_mib()
+        assert wait_until(lambda full=full: held_mib() < full - 500, 120, every_s=1), held_mib()
 
 
 @pytest.mark.slow
