@@ -72,6 +72,7 @@ PARTS = [
     *shards(2, Part("lessons", f"{BEHIND_MOCK_HUB} {pytest('notebooks', workers=4)} -m online")),
     *shards(10, Part("notebooks", f"{pytest('notebooks', workers=4)} -m 'not online'")),
     *shards(4, Part("browser", pytest("browser", without=HUB, workers=2), targets=BROWSER)),
+    Part("site", "make site CHAPTERS=01", programs=()),
     Part("hub", pytest(HUB, workers=0), programs=("hub",), targets=("packages-browser",)),
     *shards(2, Part("real-tools", pytest(REAL_TOOLS), programs=REAL_PROGRAMS)),
     *shards(5, Part("rootless", course("--online", "chapter rehearsal milestone"))),

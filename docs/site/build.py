@@ -49,6 +49,7 @@ ASSETS = (
     "docs/samples/*.png",
     "docs/site/*.css",
     "docs/site/*.js",
+    "exercises/build-*/my*.py",  # the starter files, which the exercises link to
     "notebooks/diagrams/*",
 )
 NOT_EXECUTED = '!!! note "This chapter was not executed for this site, so it has no outputs."'
@@ -179,11 +180,13 @@ def write_chapter(chapter: Chapter, environment: dict[str, str] | None, director
     blocks = list(chapter_blocks(chapter.number, notebook))
     if not environment:
         blocks.insert(1, NOT_EXECUTED)
-    if chapter.exercise:
-        path = chapter.exercise / chapter.notebook.name
-        exercise = nbformat.read(path, as_version=4)
-        write_page(path, "\n\n".join(exercise_blocks(exercise)), directory)
     return write_page(chapter.notebook, "\n\n".join(blocks), directory)
+
+
+def write_exercise(folder: Path, directory: Path) -> None:
+    path = folder / f"{folder.name}.ipynb"
+    blocks = exercise_blocks(nbformat.read(path, as_version=4))
+    write_page(path, "\n\n".join(blocks), directory)
 
 
 def can_run(chapter: Chapter) -> bool:
@@ -212,6 +215,8 @@ def main() -> None:
         target = directory / path.relative_to(ROOT)
         target.parent.mkdir(parents=True, exist_ok=True)
         shutil.copyfile(path, target)
+    for folder in load_course(ROOT).exercises.values():
+        write_exercise(folder, directory)
     with temporary_lab() as environment:
         # The chapters must not run on an engine or a cluster that the caller has selected.
         environment.pop("KUBECONFIG", None)
