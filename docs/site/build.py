@@ -167,18 +167,27 @@ def write_page(source: Path, text: str, directory: Path) -> str:
     return page.as_posix()
 
 
-def write_chapter(chapter: Chapter, environment: dict[str, str] | None, directory: Path) -> str:
-    """Write a chapter and its exercise. The chapter runs in the lab of `environment`, if given."""
-    document = read_marks(nbformat.read(chapter.notebook, as_version=4))
-    notebook = nbformat.from_dict(NAVIGATION.add_to(chapter.number, document))
-    if environment:
-        print(f"Running {chapter.notebook.name}", flush=True)
+def run_chapter(chapter: Chapter, notebook: NotebookNode, directory: Path) -> None:
+    """Execute a chapter in a lab of its own, as a student does."""
+    print(f"Running {chapter.notebook.name}", flush=True)
+    with temporary_lab() as environment:
+        # The chapter must not run on an engine or a cluster that the caller has selected.
+        environment.pop("KUBECONFIG", None)
+        environment.pop("DOCKER_CONTEXT", None)
+        environment["DOCKER_CONFIG"] = str(Path(environment["LABKIT_HOME"]).with_name("docker"))
         try:
             execute(notebook, environment, directory / "notebooks/views" / chapter.number)
         except CellExecutionError as error:
             sys.exit(f"{chapter.notebook.name} failed: {strip_ansi(str(error))}")
+
+
+def write_chapter(chapter: Chapter, directory: Path, *, is_executed: bool) -> str:
+    document = read_marks(nbformat.read(chapter.notebook, as_version=4))
+    notebook = nbformat.from_dict(NAVIGATION.add_to(chapter.number, document))
+    if is_executed:
+        run_chapter(chapter, notebook, directory)
     blocks = list(chapter_blocks(chapter.number, notebook))
-    if not environment:
+    if not is_executed:
         blocks.insert(1, NOT_EXECUTED)
     return write_page(chapter.notebook, "\n\n".join(blocks), directory)
 
@@ -217,15 +226,10 @@ def main() -> None:
         shutil.copyfile(path, target)
     for folder in load_course(ROOT).exercises.values():
         write_exercise(folder, directory)
-    with temporary_lab() as environment:
-        # The chapters must not run on an engine or a cluster that the caller has selected.
-        environment.pop("KUBECONFIG", None)
-        environment.pop("DOCKER_CONTEXT", None)
-        environment["DOCKER_CONFIG"] = str(Path(environment["LABKIT_HOME"]).with_name("docker"))
-        pages = [
-            write_chapter(chapter, environment if chapter.number in selected else None, directory)
-            for chapter in course
-        ]
+    pages = [
+        write_chapter(chapter, directory, is_executed=chapter.number in selected)
+        for chapter in course
+    ]
 
     logging.basicConfig()  # without a handler, MkDocs counts its warnings but does not show them
     config = load_config(str(Path(__file__).with_name("mkdocs.yml")))
