@@ -406,7 +406,20 @@ def _system_binds() -> tuple[list[list[Any]], list[list[str]]]:
         inside = any(path != other and path.is_relative_to(other) for other in prefixes)
         if not path.is_relative_to("/usr") and not inside:
             binds.append([str(path), str(path), True])
+    for path in sorted(_python_paths()):
+        if not any(path.is_relative_to(entry[1]) for entry in (*binds, *links)):
+            links.append([str(path.resolve()), str(path)])
     return binds, links
+
+
+def _python_paths() -> set[Path]:
+    """Return the paths by which this Python is reached, such as /opt/labkit/current."""
+    python = Path(sys.executable)
+    paths = {Path(sys.prefix), Path(sys.base_prefix), python}
+    while python.is_symlink():  # it may lead through a directory such as ~/.local/bin
+        python = Path(os.path.normpath(python.parent / python.readlink()))
+        paths.add(python)
+    return paths
 
 
 def _package_folders() -> list[str]:

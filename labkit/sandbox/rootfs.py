@@ -31,9 +31,10 @@ def build_root(plan: Plan) -> None:
     os.symlink("fd/1", f"{root}/dev/stdout")
     os.symlink("fd/2", f"{root}/dev/stderr")
     os.symlink("/run", f"{root}/var/run")
-    for target, name in plan.links:
-        os.symlink(target, root + name)
     _private_folders(plan, root)
+    for target, name in plan.links:
+        os.makedirs(os.path.dirname(root + name), exist_ok=True)
+        os.symlink(target, root + name)
     for source, target, readonly in plan.binds:
         _bind(source, root + target, readonly=readonly)
     os.makedirs(root + plan.cwd, exist_ok=True)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import csv
 import json
 import shutil
 import subprocess
@@ -71,6 +72,26 @@ def test_a_saved_notebook_is_rehearsed_and_does_not_rehearse_itself(
     ).stdout
     assert f"rehearsal of {tiny.NAME}: 5 of 5" in output
     assert "≠ the sum is right: 2 of 2, but 0 of 2 in your lab" in output
+
+
+def test_an_installation_behind_a_symbolic_link_gives_the_mark(
+    answers_exercise: Exercise, short_tmp: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("LABKIT_HOME", str(short_tmp / "home"))
+    monkeypatch.setenv("LABKIT_RUN", str(short_tmp / "run"))
+    (short_tmp / "current").symlink_to(sys.prefix)
+    words = """words = !python -c 'import orjson; print("cat\\ndog")'\nrecord("words", [*words])"""
+    folder = answers_exercise.folder
+    (folder / "mine.ipynb").write_text(json.dumps(tiny.notebook(tiny.SUM, words)))
+    labkit = [short_tmp / "current/bin/python", "-m", "labkit.cli"]
+    assert b"5 of 5" in subprocess.check_output([*labkit, "rehearse", "mine.ipynb"], cwd=folder)
+    (short_tmp / "in").mkdir()
+    shutil.move(folder / "mine.ipynb", short_tmp / "in/ann.ipynb")
+    subprocess.check_call(
+        [*labkit, "grade", folder, "--submissions=in", "--out=out"], cwd=short_tmp
+    )
+    (row,) = csv.DictReader((short_tmp / "out/grades.csv").read_text().splitlines())
+    assert row["score"] == "5"
 
 
 @pytest.mark.parametrize("has_original", [True, False])
