@@ -16,12 +16,13 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import IO, TYPE_CHECKING
 
+from labkit.base.directories import open_directory
+
 if TYPE_CHECKING:
     from tarfile import TarFile, TarInfo
 
 __all__ = ["Extractor", "extracting_to"]
 
-_DIRECTORY = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW
 _NEW_FILE = os.O_WRONLY | os.O_CREAT | os.O_EXCL
 _SAFE_MODE = 0o755  # neither set-ID nor writable by others
 
@@ -130,7 +131,7 @@ def _open_or_create(parent: int, name: str) -> int:
     with suppress(FileExistsError):
         os.mkdir(name, 0o755, dir_fd=parent)
     try:
-        return os.open(name, _DIRECTORY, dir_fd=parent)
+        return open_directory(name, dir_fd=parent)
     except OSError:
         # Linux and macOS report a link with different errors.
         if stat.S_ISLNK(os.lstat(name, dir_fd=parent).st_mode):

@@ -21,6 +21,8 @@ from functools import cache
 from pathlib import Path
 from typing import IO
 
+from labkit.base.directories import open_directory
+
 __all__ = [
     "O_DIRECTORY_FLAGS",
     "ConfinedRoot",
@@ -33,6 +35,7 @@ __all__ = [
 ]
 
 O_DIRECTORY_FLAGS = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
+"""For `open_in_root`. With os.open they are not enough: use `open_directory`."""
 _SYS_OPENAT2 = 437  # the same number on every architecture
 # From linux/openat2.h and linux/fs.h.
 _RESOLVE_NO_XDEV = 0x01
@@ -119,12 +122,9 @@ def open_in_root(
         for part in parts[:-1]:
             current = os.open(part, os.O_PATH | O_DIRECTORY_FLAGS, dir_fd=current)
             stack.callback(os.close, current)
+        if flags & os.O_DIRECTORY and not flags & os.O_PATH:
+            return open_directory(parts[-1], dir_fd=current)
         return os.open(parts[-1], flags | os.O_NOFOLLOW, mode, dir_fd=current)
-
-
-def open_directory(name: str | os.PathLike[str], *, dir_fd: int | None = None) -> int:
-    """Open a directory without following a symbolic link in the last component."""
-    return os.open(name, O_DIRECTORY_FLAGS, dir_fd=dir_fd)
 
 
 def proc_path(dir_fd: int, name: str) -> str:

@@ -26,7 +26,7 @@ from labkit.host.engine.model.timestamps import format_time
 from labkit.host.engine.process.userns_remap import IdMapping, ids_of_process
 from labkit.host.engine.process.users import resolve_user
 from labkit.host.engine.storage.root_files import RootFiles
-from labkit.host.image.confined_fs import open_in_root, resolve_in_root
+from labkit.host.image.confined_fs import open_directory, open_in_root, resolve_in_root
 from labkit.host.image.layers.diff import TreeArchiver
 from labkit.host.image.layers.walk import walk
 from labkit.host.image.tar.decompress import decompressor
@@ -297,8 +297,7 @@ def _write_tar(
     with resolve_path(root, path) as resolved:
         members.add(base, resolved.stat, resolved.folder, resolved.name)
         if stat.S_ISDIR(resolved.stat.st_mode):
-            flags = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
-            directory_fd = os.open(resolved.name, flags, dir_fd=resolved.folder)
+            directory_fd = open_directory(resolved.name, dir_fd=resolved.folder)
             try:
                 # The client replaces `base`, including the slash, with its own name.
                 name_prefix, prefix = ("/", "") if base == "/" else ("", base)

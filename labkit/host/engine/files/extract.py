@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from labkit.base.errors import InvalidParameter, SystemFailure
-from labkit.host.image.confined_fs import O_DIRECTORY_FLAGS, open_in_root, proc_path, remove_tree
+from labkit.host.image.confined_fs import open_directory, open_in_root, proc_path, remove_tree
 from labkit.host.image.tar.entry import Entry
 from labkit.host.image.tar.reader import ByteSource, TarReader
 
@@ -149,7 +149,7 @@ def _extract_member(
         if entry.kind == "dir":
             if not exists:
                 os.mkdir(name, 0o700, dir_fd=parent)
-            child_fd = os.open(name, O_DIRECTORY_FLAGS, dir_fd=parent)
+            child_fd = open_directory(name, dir_fd=parent)
             try:
                 _set_metadata(child_fd, entry, options)
             finally:

@@ -15,6 +15,7 @@ import stat
 from collections.abc import Iterator
 from pathlib import Path
 
+from labkit.base.directories import open_directory
 from labkit.base.errors import InvalidParameter, SystemFailure
 from labkit.base.syscalls import copy_file_range
 from labkit.host.image.layers.union import UnionEntry, UnionView
@@ -24,7 +25,6 @@ __all__ = ["RootFiles"]
 
 # The image is untrusted: a huge /etc/passwd must not fill the daemon's memory.
 _MAX_READ_BYTES = 4 << 20
-_DIRECTORY = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
 
 
 @functools.lru_cache(maxsize=1024)
@@ -89,7 +89,7 @@ class RootFiles:
             return
         with UnionView(self._layers) as union:
             plan = list(_resolve_components(union, path))
-        directory_fd = os.open(self._upper, _DIRECTORY)
+        directory_fd = open_directory(self._upper)
         try:
             for name, lower_stat in plan:
                 directory_fd = self._descend(directory_fd, name, lower_stat, uid, gid)
@@ -115,7 +115,7 @@ class RootFiles:
                 os.chown(name, uid, gid, dir_fd=parent_fd, follow_symlinks=False)
             if lower_stat is not None:
                 os.chmod(name, stat.S_IMODE(lower_stat.st_mode), dir_fd=parent_fd)
-        child_fd = os.open(name, _DIRECTORY, dir_fd=parent_fd)
+        child_fd = open_directory(name, dir_fd=parent_fd)
         os.close(parent_fd)
         return child_fd
 
@@ -128,7 +128,7 @@ class RootFiles:
             entry = _lookup(union, path)
             if entry is None or not entry.is_dir:
                 return
-            target_fd = os.open(target, _DIRECTORY)
+            target_fd = open_directory(target)
             try:
                 _set_metadata(target_fd, entry.stat)
                 _copy_children(union, entry, target_fd)
@@ -198,7 +198,7 @@ def _copy_children(union: UnionView, directory: UnionEntry, target_fd: int) -> N
         mode = child.stat.st_mode
         if child.is_dir:
             os.mkdir(name, 0o700, dir_fd=target_fd)
-            child_fd = os.open(name, _DIRECTORY, dir_fd=target_fd)
+            child_fd = open_directory(name, dir_fd=target_fd)
             try:
                 _copy_children(union, child, child_fd)
                 _set_metadata(child_fd, child.stat)

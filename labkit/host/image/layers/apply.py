@@ -20,7 +20,7 @@ from collections.abc import Iterable, Iterator
 from typing import Literal, Self
 
 from labkit.base.errors import InvalidParameter, SystemFailure
-from labkit.host.image.confined_fs import O_DIRECTORY_FLAGS, open_in_root, remove_tree
+from labkit.host.image.confined_fs import open_directory, open_in_root, remove_tree
 from labkit.host.image.layers.metadata import ApplyResult, MetadataWriter, clear_xattrs
 from labkit.host.image.layers.whiteouts import is_whiteout, make_whiteout, set_opaque
 from labkit.host.image.tar.entry import OPAQUE_MARK, WHITEOUT_PREFIX, Entry, clean_name
@@ -359,7 +359,7 @@ def _write_all(fd: int, data: bytes) -> None:
 
 @contextlib.contextmanager
 def _directory(parent: int, name: str) -> Iterator[int]:
-    fd = os.open(name, O_DIRECTORY_FLAGS, dir_fd=parent)
+    fd = open_directory(name, dir_fd=parent)
     try:
         yield fd
     finally:

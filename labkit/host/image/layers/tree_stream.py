@@ -68,6 +68,8 @@ def send_tree(names: Iterable[TreeEntry], out: IO[bytes], owners: Owners | None 
         out.write(json.dumps([marker, line]).encode() + b"\n")
         if entry.kind == "file":
             for offset, data in read_file(dir_fd, name, entry.size):
+                if data == bytes(len(data)):
+                    continue  # gVisor and NFS 3 do not report holes
                 out.write(_CHUNK_HEADER.pack(offset, len(data)))
                 out.write(data)
             out.write(_CHUNK_HEADER.pack(0, 0))

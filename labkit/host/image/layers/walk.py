@@ -8,7 +8,7 @@ import os
 import stat
 from collections.abc import Callable, Collection, Iterator
 
-from labkit.host.image.confined_fs import O_DIRECTORY_FLAGS, proc_path
+from labkit.host.image.confined_fs import open_directory, proc_path
 from labkit.host.image.tar.entry import Entry, Kind
 
 __all__ = ["TreeEntry", "entry_of", "is_layer_xattr", "read_file", "read_layer_xattrs", "walk"]
@@ -42,7 +42,7 @@ def walk(
     skipped.
     """
     # Use one descriptor at any depth: go up through `..`, and verify the parent's inode.
-    current = os.open(".", O_DIRECTORY_FLAGS, dir_fd=root_fd)
+    current = open_directory(".", dir_fd=root_fd)
     stack = [_Level(current, prefix)]
     try:
         while stack:
@@ -86,7 +86,7 @@ class _Level:
 
 def _enter(current: int, name: str) -> int:
     """Open a directory relative to `current`, and close `current` on success."""
-    opened = os.open(name, O_DIRECTORY_FLAGS, dir_fd=current)
+    opened = open_directory(name, dir_fd=current)
     os.close(current)
     return opened
 

@@ -39,6 +39,14 @@ def streamed(fd, owners=None):
     return out.getvalue()
 
 
+def reports_holes(empty_file):
+    empty_file.truncate(1 << 20)
+    try:
+        return empty_file.seek(0, os.SEEK_HOLE) == 0
+    except OSError:
+        return False
+
+
 def member(name, **fields):
     return json.dumps(["", asdict(Entry(name, **{**ME, **fields}))]).encode() + b"\n"
 
@@ -53,8 +61,9 @@ def test_a_streamed_tree_keeps_contents_metadata_links_and_holes(opened):
     os.symlink("/nowhere", source / "link")
     os.mkfifo(source / "pipe")
     with open(source / "holes", "wb") as file:
-        file.seek(1 << 35)
+        file.seek(1 << 35 if reports_holes(file) else 1 << 24)  # or every zero must be read
         file.write(b"far")
+    (source / "zeros").write_bytes(bytes(1 << 20))
     stream = streamed(source_root)
     receive_tree(io.BytesIO(stream), other)
     assert len(stream) < 800_000
