@@ -27,6 +27,7 @@ pytest_plugins = [
     "tests.skips",
     "tests.uplink",
     "tests.used_home",
+    "tests.watchdog",
 ]
 
 # Every tier makes the same random choices on every run. To look for new failures, set
