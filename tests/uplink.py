@@ -53,6 +53,10 @@ def registries() -> dict[str, list[int]]:
     return {name: sorted(numbers) for name, numbers in ports.items()}
 
 
+def has_proxy() -> bool:
+    return any(os.environ[name] for name in os.environ if re.fullmatch(r"(?i)https?_proxy", name))
+
+
 def obstacle(config: pytest.Config) -> str:
     """Return why the tests stay on the network that they were started on, or an empty text."""
     if config.getoption("machine_network"):
@@ -63,7 +67,7 @@ def obstacle(config: pytest.Config) -> str:
         return "the platform tests download from many servers"
     if not is_administrator() or not shutil.which("ip"):
         return "one of their own needs root with CAP_SYS_ADMIN, and iproute2"
-    if any(value for name, value in os.environ.items() if re.fullmatch(r"(?i)https?_proxy", name)):
+    if has_proxy():
         return "packages come through a proxy"
     return ""
 

@@ -1,7 +1,9 @@
 """A pytest plugin that runs lessons on a computer whose owner has an engine and a cluster.
 
 KUBECONFIG, Helm's variables and the current Docker context lead to a listener, and a connection to
-it fails the test. That is the default in LESSON_TESTS. Plain notebooks and commands are meant to
+it fails the test. So does a request for the lab that reaches the proxy of campus.py.
+
+That is the default in LESSON_TESTS. Plain notebooks and commands are meant to
 follow such settings, so their tests in those places have the mark `clean_home`.
 """
 
@@ -18,7 +20,8 @@ from pathlib import Path
 
 import pytest
 
-from labkit.client import inherited
+from labkit.client import inherited, proxy_bypass
+from tests import campus
 
 LESSON_TESTS = (
     "browser/test_course_panel.py",
@@ -56,7 +59,9 @@ class UsedHome(socketserver.TCPServer):
             "KUBECONFIG": str(directory / ".kube/config"),
             "HELM_KUBEAPISERVER": f"http://{self.address}",
             "DOCKER_CONFIG": str(directory / ".docker"),
+            **campus.proxy_variables(lambda request: self.requests.append(request)),
         }
+        proxies = {"httpProxy": self.variables.get("http_proxy"), "noProxy": "localhost"}
         files = {
             ".kube/config": {
                 "current-context": CONTEXT,
@@ -64,7 +69,7 @@ class UsedHome(socketserver.TCPServer):
                 "clusters": [{"name": CONTEXT, "cluster": {"server": f"http://{self.address}"}}],
                 "users": [{"name": CONTEXT, "user": {}}],
             },
-            ".docker/config.json": {"currentContext": CONTEXT},
+            ".docker/config.json": {"currentContext": CONTEXT, "proxies": {"default": proxies}},
             f".docker/contexts/meta/{hashlib.sha256(CONTEXT.encode()).hexdigest()}/meta.json": {
                 "Name": CONTEXT,
                 "Metadata": {},
@@ -84,6 +89,7 @@ class UsedHome(socketserver.TCPServer):
 
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "clean_home: follows the user's engine, as no lesson does")
+    campus.enter_mount_namespace()  # before any lab starts
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -99,14 +105,17 @@ def used_home(
     with UsedHome(tmp_path_factory.mktemp("used")) as home, pytest.MonkeyPatch.context() as patch:
         for name, value in home.variables.items():
             patch.setenv(name, value)
-        yield home
+        campus.link_installation(home.directory, patch)
+        with campus.search_domain(home.directory):
+            yield home
         home.shutdown()
 
 
 @pytest.fixture(autouse=True)
 def _owner_left_alone(request: pytest.FixtureRequest, used_home: UsedHome | None) -> Iterator[None]:
     """Check the listener, and end a lesson that the test has begun in this process."""
-    before = {name: os.environ.get(name) for name in (*inherited.VARIABLES, "DOCKER_CONFIG")}
+    names = [*inherited.VARIABLES, *proxy_bypass.VARIABLES, "DOCKER_CONFIG"]
+    before = {name: os.environ.get(name) for name in (*names, "http_proxy", "https_proxy")}
     if used_home and request.node.get_closest_marker("clean_home"):
         for name in used_home.variables:
             del os.environ[name]
@@ -117,4 +126,6 @@ def _owner_left_alone(request: pytest.FixtureRequest, used_home: UsedHome | None
             if value is not None:
                 os.environ[name] = value
     if used_home and (requests := used_home.take_requests()):
-        pytest.fail(f"the owner's engine or cluster was contacted: {requests}", pytrace=False)
+        pytest.fail(
+            f"the owner's engine, cluster or proxy was contacted: {requests}", pytrace=False
+        )

@@ -23,6 +23,8 @@ from labkit.base.stored_file import locked, replace_file
 
 PRACTICE = "practice"
 """The owner and the name of the lab that all drills share."""
+CHAPTER_LABEL = "labkit.chapter"
+"""The label of what a chapter has created, also in a lab that is not its own."""
 SETTING = "LABKIT_LESSON_LABS"
 
 

@@ -29,6 +29,7 @@ from labkit.client.endpoint import (
 from labkit.client.engine_api import LabApi
 from labkit.client.kubeconfig import IMPLICIT_KUBECONFIG_VARIABLE
 from labkit.client.node_contexts import node_contexts
+from labkit.client.proxy_bypass import bypass_proxy_for_lab, is_extended, undo_bypass
 from labkit.client.spawn import ensure_daemon, is_daemon_running
 
 SETTING = "LABKIT_LESSON_ENGINE"
@@ -49,7 +50,7 @@ _IMPLICIT = {"DOCKER_HOST": IMPLICIT_HOST_VARIABLE, "KUBECONFIG": IMPLICIT_KUBEC
 # One may hold a token, and `labkit report` prints the variables that start with LABKIT_.
 _SAVED = {name: f"SET_ASIDE_{name}" for name in TARGET_VARIABLES}
 VARIABLES = (*TARGET_VARIABLES, *_SAVED.values(), *_IMPLICIT.values(), LAB_ENGINE_VARIABLE)
-"""Every variable that this module changes."""
+"""Every variable that this module changes, apart from those of `proxy_bypass`."""
 
 
 def is_in_lesson() -> bool:
@@ -59,7 +60,11 @@ def is_in_lesson() -> bool:
 
 def chosen_environment() -> dict[str, str]:
     """Return the environment without implicit values, which must never be stored."""
-    return {name: value for name, value in os.environ.items() if not _is_implicit(name)}
+    return {
+        name: value
+        for name, value in os.environ.items()
+        if not (_is_implicit(name) or is_extended(name))
+    }
 
 
 def set_aside(*, keep: Collection[str] = (), needs_lab: bool = False) -> str:
@@ -104,6 +109,7 @@ def put_back() -> None:
     """Undo `set_aside`. A variable that the learner has set since then stays."""
     if not is_in_lesson():
         return
+    undo_bypass()
     for name, repetition in _IMPLICIT.items():
         if _is_implicit(name):
             del os.environ[name]
@@ -119,6 +125,7 @@ def update_implicit_values() -> None:
     paths = LabPaths.from_environment()
     if is_in_lesson():
         _set_implicit("KUBECONFIG", str(paths.kubeconfig))
+        bypass_proxy_for_lab()
     if defaults_to_lab():
         endpoint = None
         with suppress(LabkitError):  # the next command explains a missing context

@@ -12,12 +12,12 @@ from labkit.base.errors import NotFound
 from labkit.base.lesson_labs import PRACTICE, LessonLab, all_labs, current_lab, is_enabled, lab_of
 from labkit.base.paths import LabPaths
 from labkit.base.stored_file import replace_file
-from labkit.client import inherited
+from labkit.client import inherited, proxy_bypass
 from labkit.client.lesson_labs import select
 
 OWN = "own"
 """The name of the learner's lab."""
-_VARIABLES = ("LABKIT_HOME", "LABKIT_RUN", *inherited.VARIABLES)
+_VARIABLES = ("LABKIT_HOME", "LABKIT_RUN", *inherited.VARIABLES, *proxy_bypass.VARIABLES)
 
 
 def current_name() -> str:

@@ -124,3 +124,24 @@ def test_a_drill_and_a_milestone_ignore_their_shell(tmp_path):
         command = [sys.executable, "-m", "labkit.cli", *line.split()]
         result = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
         assert expected in result.stdout + result.stderr
+
+
+@pytest.mark.root
+def test_only_the_personal_lab_follows_the_machines_network_settings(open_exercise, used_home):
+    if "http_proxy" not in used_home.variables:
+        pytest.skip("this machine has a proxy of its own")
+    settings = "%docker run --rm busybox sh -c 'cat /etc/resolv.conf; env'"
+    request = f"!curl -s http://{used_home.address}/page"
+    with closing(Kernel(used_home.directory, os.environ | {"DOCKER_CONTEXT": "default"})) as kernel:
+        text = kernel.run(f"%load_ext labkit\n{settings}\n{request}", "added").text
+        assert "search " in text
+        assert "http_proxy=" in text
+        assert used_home.take_requests() == [f"GET http://{used_home.address}/page, at the proxy"]
+    with open_exercise() as kernel:
+        kernel.run(BEGIN, "added")
+        text = kernel.run(f"{settings}\n{request}", "added").text
+        assert "nameserver" in text
+        assert "search " not in text
+        assert "_proxy=" not in text
+        assert used_home.take_requests() == ["GET /page HTTP/1.1"]
+        assert "the proxy's page" in kernel.run("!curl -s http://far.example", "added").text

@@ -118,7 +118,9 @@ class MockInternet:
 
     def connect(self):
         """Give the machine a default route and a resolver, as joining a wireless network does."""
-        (self.directory / "resolv.conf").write_text(f"nameserver {self.resolver}\n")
+        (self.directory / "resolv.conf").write_text(
+            f"nameserver {self.resolver}\nsearch home.example\n"
+        )
         self.run("sh", "-ec", f"ip link set wifi up; ip route replace default via {GATEWAY}")
 
     def publish_debian(self, age_days=0, version=1):

@@ -10,6 +10,7 @@ from __future__ import annotations
 import base64
 import binascii
 import json
+import os
 import re
 import subprocess
 from collections.abc import Iterator, Mapping
@@ -20,7 +21,7 @@ from typing import Any
 
 from labkit.base.errors import CommandError, LabkitError
 from labkit.base.stored_file import locked, replace_file
-from labkit.client.endpoint import docker_config_dir, load_config, read_config
+from labkit.client.endpoint import defaults_to_lab, docker_config_dir, load_config, read_config
 
 __all__ = [
     "INDEX_SERVER",
@@ -235,6 +236,8 @@ def header_fields() -> dict[str, str]:
 
 def proxy_arguments(address: str) -> dict[str, str]:
     """Return the build arguments from `proxies`, each name in upper and lower case."""
+    if defaults_to_lab() and (os.environ.get("https_proxy") or os.environ.get("HTTPS_PROXY")):
+        return {}  # a lesson's packages come through the lab's index, which uses the shell's proxy
     proxies = load_config().get("proxies")
     if not isinstance(proxies, dict):
         return {}
@@ -254,8 +257,15 @@ def add_proxy_variables(config: dict[str, Any], address: str) -> None:
     """Add the variables from `proxies` to a container's configuration, unless it sets them."""
     own_names = {entry.partition("=")[0] for entry in config.get("Env") or ()}
     for name, value in proxy_arguments(address).items():
-        if name not in own_names:
+        if name not in own_names and not _is_set_aside(name):
             config["Env"] = [*(config.get("Env") or ()), f"{name}={value}"]
+
+
+def _is_set_aside(name: str) -> bool:
+    """A lesson's containers call each other over HTTP, and BusyBox's wget ignores `no_proxy`."""
+    from labkit.client.inherited import is_in_lesson
+
+    return name.lower() in ("http_proxy", "all_proxy") and is_in_lesson()
 
 
 # -- storing credentials -------------------------------------------------------------------

@@ -51,6 +51,9 @@ class NetworkView:
     """True if the embedded DNS server listens on 127.0.0.11 in the container."""
     resolvers: tuple[str, ...] = ()
     """Name servers to use instead of the machine's, if those are unreachable."""
+    is_lesson: bool = False
+    """True to leave out the machine's search domains and options, which would change a lesson's
+    results: with a search domain, BusyBox's nslookup never tries the bare name."""
 
 
 def write_host_files(
@@ -108,6 +111,8 @@ def _resolv_conf(host: HostConfig, view: NetworkView) -> str:
     servers = list(host.dns or ()) or list(view.resolvers) or [
         fields[1] for fields in directives if len(fields) > 1 and fields[0] == "nameserver"
     ]  # fmt: skip
+    if view.is_lesson:
+        directives = []
     search = list(host.dns_search or ()) or _last_directive(directives, "search")
     options = list(host.dns_options or ()) or _last_directive(directives, "options")
     text = "# Written by labkit for this container's networks.\n\n"

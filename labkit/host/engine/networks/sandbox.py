@@ -17,6 +17,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.errors import Conflict, LabkitError, SystemFailure
+from labkit.base.lesson_labs import CHAPTER_LABEL
 from labkit.host.engine.networks import host_files
 from labkit.host.engine.networks import port_bindings as networking_ports
 from labkit.host.engine.networks.dns import (
@@ -264,12 +265,14 @@ class NetworkSandboxes:
                 has_names = has_names or network.has_dns
         default_bridge = self._networks.get("bridge")
         gateway = default_bridge.gateway(4) if default_bridge is not None else None
+        lab = self._paths.lab
         view = host_files.NetworkView(
             addresses=tuple(addresses),
             links=tuple(self._links(container)),
             host_gateway=str(gateway or ""),
             has_resolver=has_names,
             resolvers=self._uplink.resolvers if has_names else self._uplink.update_resolvers(),
+            is_lesson=lab.own != lab or CHAPTER_LABEL in (container.config.labels or ()),
         )
         host_files.write_host_files(
             self._paths.container_dir(container.id), container.config, container.host, view
