@@ -11,6 +11,7 @@ from http import HTTPStatus
 from pathlib import Path
 
 from labkit.base.errors import Unavailable
+from labkit.base.trust import open_url
 
 __all__ = ["download"]
 
@@ -28,7 +29,7 @@ def download(url: str, path: Path, max_bytes: int, progress: Callable[[int], Non
     with _transfer_errors():
         request = urllib.request.Request(url, headers=headers)  # noqa: S310
         try:
-            response = urllib.request.urlopen(request, timeout=_TIMEOUT_S)  # noqa: S310
+            response = open_url(request, timeout_s=_TIMEOUT_S)
         except urllib.error.HTTPError as error:
             error.close()
             if offset and error.code == HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE:

@@ -78,16 +78,19 @@ class ConnectionPool:
         port = port or 2376
         if duplex:
             return DialedConnection(partial(self._dial_tls, host, port), host, port, timeout_s)
-        return http.client.HTTPSConnection(host, port, timeout=timeout_s, context=self._tls)
+        return http.client.HTTPSConnection(host, port, timeout=timeout_s, context=self._context())
+
+    def _context(self) -> ssl.SSLContext:
+        from labkit.base.trust import client_context
+
+        return self._tls or client_context()
 
     def _dial_tls(self, host: str, port: int, timeout_s: float | None) -> socket.socket:
-        import ssl
-
         from labkit.client.tls_tunnel import open_tls_tunnel
 
         sock = socket.create_connection((host, port), timeout_s)
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        return open_tls_tunnel(sock, self._tls or ssl.create_default_context(), host)
+        return open_tls_tunnel(sock, self._context(), host)
 
     def idle(self, timeout_s: float | None) -> http.client.HTTPConnection | None:
         """Take an idle connection that is still open from the pool, or return None."""

@@ -80,12 +80,14 @@ class Endpoint:
             return None
         import ssl
 
+        from labkit.base.trust import client_context
+
         ca_file = self.ca_file or self._existing("ca.pem")
         cert_file = self.cert_file or self._existing("cert.pem")
         key_file = self.key_file or self._existing("key.pem")
         loading = f"the CA certificate {ca_file}"
         try:
-            tls = ssl.create_default_context(cafile=ca_file)
+            tls = client_context(cafile=ca_file)
             if cert_file or self.key_file:
                 loading = f"the certificate {cert_file or 'cert.pem'} with {key_file or 'key.pem'}"
                 tls.load_cert_chain(cert_file or "", key_file, password="")

@@ -97,8 +97,10 @@ class KubeContext:
         """
         import ssl
 
+        from labkit.base.trust import client_context
+
         try:
-            tls = ssl.create_default_context(cadata=self.authority.decode() or None)
+            tls = client_context(cadata=self.authority.decode() or None)
         except (ssl.SSLError, ValueError, TypeError):
             raise CommandError(
                 f'error: unable to load root certificates of context "{self.name}": '

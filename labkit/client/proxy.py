@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import base64
 import socket
-import ssl
 from urllib.parse import SplitResult, unquote, urlsplit
 
+from labkit.base.trust import client_context
 from labkit.client.tls_tunnel import open_tls_tunnel
 
 __all__ = ["connect_through"]
@@ -25,7 +25,7 @@ def connect_through(proxy_url: str, host: str, port: int, timeout_s: float | Non
     try:
         sock = socket.create_connection(address, timeout_s)
         if proxy.scheme == "https":
-            sock = open_tls_tunnel(sock, ssl.create_default_context(), address[0])
+            sock = open_tls_tunnel(sock, client_context(), address[0])
         handshake = _socks_handshake if proxy.scheme == "socks5" else _http_handshake
         handshake(sock, proxy, host, port)
     except (OSError, ValueError) as error:

@@ -96,10 +96,11 @@ def _read_sources(call: Call, name: str) -> Iterator[tuple[str, bytes]]:
         return
     if name.startswith(("http://", "https://")):
         from urllib.error import URLError
-        from urllib.request import urlopen
+
+        from labkit.base.trust import open_url
 
         try:
-            with urlopen(name, timeout=30) as response:  # noqa: S310  http and https only
+            with open_url(name, timeout_s=30) as response:
                 yield name, response.read()
         except URLError as error:
             raise CommandError(f'error: unable to read URL "{name}": {error.reason}') from None

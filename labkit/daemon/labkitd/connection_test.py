@@ -13,12 +13,12 @@ import http.client
 import os
 import secrets
 import socket
-import ssl
 from collections.abc import AsyncIterator
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import LabkitError, NotFound, Unavailable
 from labkit.base.package_index import ADDRESS, PYPI_SERVERS
+from labkit.base.trust import client_context
 from labkit.daemon.api.packages.server import authority_certificate
 from labkit.daemon.http.call import run_shielded
 from labkit.host.engine.process.package_access import machine_certificates
@@ -123,7 +123,7 @@ async def _request_from(engine: Engine, namespace: int) -> str:
 
 def _page_status(sock: socket.socket, address: str) -> int:
     trusted = machine_certificates() + authority_certificate()
-    context = ssl.create_default_context(cadata=trusted.decode("ascii", "ignore"))
+    context = client_context(cadata=trusted.decode("ascii", "ignore"))
     sock.settimeout(_TIMEOUT_S)
     sock.connect((address, 443))
     with contextlib.closing(http.client.HTTPSConnection(_SERVER, context=context)) as connection:

@@ -281,13 +281,13 @@ def _from_reader(chunks: Iterable[bytes], dockerfile: str, count: Count) -> _Upl
 def _download(call: Call, url: str, stack: ExitStack) -> Iterator[bytes]:
     """Yield the body of `url` and report the download's progress."""
     import urllib.error
-    import urllib.request
 
     from labkit.base.http_body import iter_body
+    from labkit.base.trust import open_url
 
     failure = f"unable to prepare context: unable to download remote context {url}: "
     try:
-        response = stack.enter_context(urllib.request.urlopen(url, timeout=60))  # noqa: S310 - http and https only
+        response = stack.enter_context(open_url(url, timeout_s=60))
     except urllib.error.HTTPError as error:
         error.close()
         raise CommandError(

@@ -100,13 +100,13 @@ async def import_tar(call: Call[Host]) -> web.StreamResponse:
 def _fetch(url: str) -> IO[bytes]:
     """Download `url` into an anonymous temporary file."""
     import tempfile
-    import urllib.request
 
     from labkit.base.http_body import iter_body
+    from labkit.base.trust import open_url
 
     file = tempfile.TemporaryFile()  # noqa: SIM115 - the import reads it to its end
     try:
-        with urllib.request.urlopen(url, timeout=60) as response:  # noqa: S310 - checked above
+        with open_url(url, timeout_s=60) as response:
             file.writelines(iter_body(response))
     except (OSError, ValueError) as error:
         file.close()

@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING
 
 from labkit.base.package_index import ADDRESS, CACHE_PACKAGES_LABEL, PUBLIC_SERVERS
 from labkit.base.stored_file import replace_file
+from labkit.base.trust import machine_ca_files
 from labkit.host.isolation.spec import ContainerSpec, Mount, ProcessSpec
 from labkit.host.offline.package_index import INDEX, pypi_redirect
 
@@ -46,10 +47,10 @@ _PACKAGE_MANAGERS = (
     "/usr/bin/npm",
     "/usr/local/bin/uv",
 )
-_SYSTEM_BUNDLES = ("/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt")
 _ADDED_CA_DIRECTORIES = (
     "/usr/local/share/ca-certificates",
     "/etc/pki/ca-trust/source/anchors",
+    "/etc/pki/trust/anchors",
     "/etc/ca-certificates/trust-source/anchors",
 )
 _CERTIFICATE = re.compile(rb"-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----")
@@ -59,7 +60,7 @@ _IMAGES_MAX = 1024
 def machine_certificates() -> bytes:
     """Return the CA certificates that this machine trusts, without any key stored beside them."""
     certificates: list[bytes] = []
-    for path in (*_SYSTEM_BUNDLES, *filter(None, map(os.environ.get, _VARIABLES))):
+    for path in (*machine_ca_files(), *filter(None, map(os.environ.get, _VARIABLES))):
         with contextlib.suppress(OSError):
             certificates += _CERTIFICATE.findall(Path(path).read_bytes())
     return b"".join(certificate + b"\n" for certificate in dict.fromkeys(certificates))

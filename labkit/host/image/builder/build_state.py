@@ -293,12 +293,13 @@ def download(url: str, folder: Path) -> Any:
     import urllib.request
 
     from labkit.base.http_body import iter_body
+    from labkit.base.trust import open_url
     from labkit.host.image.builder.ports import Fetched
 
     target = folder / "download"
     try:
         request = urllib.request.Request(url, headers={"User-Agent": "labkit"})  # noqa: S310
-        with urllib.request.urlopen(request, timeout=60) as response, open(target, "wb") as file:  # noqa: S310 - ADD takes http and https only
+        with open_url(request, timeout_s=60) as response, open(target, "wb") as file:
             file.writelines(iter_body(response))
             last_modified = response.headers.get("Last-Modified")
     except urllib.error.HTTPError as error:

@@ -14,14 +14,9 @@ from functools import cache
 from pathlib import Path
 
 from labkit.base.errors import InvalidParameter
+from labkit.base.trust import client_context
 
 __all__ = ["context_for", "describe_verify_error"]
-
-_MACHINE_CA_FILES = (
-    "/etc/ssl/certs/ca-certificates.crt",  # Debian, Ubuntu, Arch, Alpine
-    "/etc/pki/tls/certs/ca-bundle.crt",  # Fedora, RHEL
-    "/etc/ssl/ca-bundle.pem",  # openSUSE
-)
 
 
 def context_for(
@@ -39,7 +34,7 @@ def context_for(
         paths += sorted(host_dir.iterdir()) if host_dir else ()
     if not paths:
         return _system_context() if verify else False
-    context = _new_context()
+    context = client_context()
     if not verify:
         context.check_hostname = False
         context.verify_mode = ssl.CERT_NONE
@@ -62,25 +57,7 @@ def _system_context() -> ssl.SSLContext:
 
     aiohttp's own is unusable: the lab's processes import it without authorities, to start faster.
     """
-    return _new_context()
-
-
-def _new_context() -> ssl.SSLContext:
-    """Return a context that trusts SSL_CERT_FILE, or Python's CA file, and the machine's.
-
-    conda's Python has a CA file of its own, which lacks what an administrator has installed.
-    """
-    context = ssl.create_default_context()
-    # Python 3.13 and later reject a home-made CA without keyUsage, which Docker accepts.
-    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
-    machine_file = next(filter(os.path.isfile, _MACHINE_CA_FILES), None)
-    default_file = ssl.get_default_verify_paths().cafile
-    if machine_file and not (default_file and os.path.samefile(machine_file, default_file)):
-        try:
-            context.load_verify_locations(machine_file)
-        except OSError as error:
-            raise InvalidParameter(f"cannot use certificate {machine_file}: {error}") from error
-    return context
+    return client_context()
 
 
 def _require_pair_file(path: Path, suffix: str) -> Path:

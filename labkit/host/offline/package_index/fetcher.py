@@ -14,6 +14,7 @@ from typing import IO, Any
 from urllib.parse import unquote, urlsplit, urlunsplit
 
 from labkit.base.errors import NotFound, Unavailable
+from labkit.base.trust import client_context
 from labkit.host.image.registry.availability import is_fully_offline
 from labkit.host.offline.package_index.address_policy import (
     ForbiddenAddress,
@@ -32,7 +33,7 @@ _PAGE_MAX = 32 << 20
 @cache
 def _context(cert: str) -> ssl.SSLContext:
     """Return a cached TLS context; loading the CA certificates takes longer than most requests."""
-    return ssl.create_default_context(cafile=cert or None)
+    return client_context(cafile=cert or None)
 
 
 class _RedirectHandler(urllib.request.HTTPRedirectHandler):

@@ -395,8 +395,10 @@ async def test_a_token_server_is_verified(
     server = TestServer(FakeRegistry().application(), scheme="https")
     await server.start_server(ssl=context)
     host = f"127.0.0.1:{server.port}"
-    monkeypatch.setattr(tls, "_system_context", tls._new_context)  # not cached
-    monkeypatch.setattr(tls, "_MACHINE_CA_FILES", (str(authority.file),) * (trust == "machine"))
+    monkeypatch.setattr(tls, "_system_context", tls.client_context)  # not cached
+    monkeypatch.setattr(
+        "labkit.base.trust._SYSTEM_BUNDLES", (str(authority.file),) * (trust == "machine")
+    )
     monkeypatch.setenv("SSL_CERT_FILE", str(authority.file) if trust == "variable" else os.devnull)
     if name := {"registry": "registry.test", "token server": host}.get(trust):
         (certs / name).mkdir()
