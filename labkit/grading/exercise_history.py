@@ -1,4 +1,4 @@
-"""The hooks that record what each cell of an exercise does, and which IDs were pasted into it."""
+"""The stage that records what each cell of an exercise does, and which IDs were pasted into it."""
 
 from __future__ import annotations
 
@@ -20,6 +20,7 @@ from labkit.coursefiles.notebook_file import parse_document
 from labkit.grading.replay.recorded_ids import describe_pasted
 from labkit.judging.state.bounded_http import BoundedHttpClient, connect_unix
 from labkit.judging.state.inventory import Inventory, Item, take_inventory
+from labkit.tutor.pipeline import CellRun, Slot, Stage, pipeline_of
 from labkit.tutor.statuses import running_magic
 from labkit.views.common.output import VS_CODE_FILE
 
@@ -56,8 +57,10 @@ def _stamps(directory: Path) -> dict[str, str]:
     return stamps
 
 
-class ExerciseHistory:
-    """The hooks of one shell, whose notebook belongs to `exercise`."""
+class ExerciseHistory(Stage):
+    """The stage of one shell, whose notebook belongs to `exercise`."""
+
+    slot = Slot.HISTORY
 
     def __init__(self, shell: Any, exercise: str, path: Path | None = None) -> None:
         self.exercise = exercise
@@ -79,14 +82,11 @@ class ExerciseHistory:
         return self._edition or folder
 
     def install(self) -> None:
-        """Register the hooks, and begin with the cell that loads labkit."""
+        """Add the stage, and begin with the cell that loads labkit."""
         record.forget(self._owner, record.entries(self._owner)[:-_MAX_ENTRIES])
         history.set_command(self._command)
-        self._shell.events.register("pre_run_cell", self._before_cell)
-        self._shell.events.register("post_run_cell", self._after_cell)
-        self._begin(
-            self._request("content").get("code", ""), self._request("metadata").get("cellId")
-        )
+        pipeline_of(self._shell).add(self)
+        self._begin(CellRun.of(self._shell))
 
     def begin_in(self, directory: Path) -> None:
         """Continue in a newly selected lab, with the notebook in `directory`."""
@@ -95,10 +95,9 @@ class ExerciseHistory:
         self._stamps = _stamps(directory)
 
     def uninstall(self) -> None:
-        """Unregister the hooks."""
-        self._shell.events.unregister("pre_run_cell", self._before_cell)
-        self._shell.events.unregister("post_run_cell", self._after_cell)
-        self._after_cell()
+        """Remove the stage."""
+        pipeline_of(self._shell).remove(self.slot)
+        self.finish_cell(CellRun.of(self._shell))
 
     def _saved(self) -> SavedNotebook:
         from labkit.grading.unsaved_work import SavedNotebook
@@ -149,27 +148,22 @@ class ExerciseHistory:
             return None
         return f"%{line}" if (line := running_magic()) else ""
 
-    def _request(self, part: str) -> dict[str, Any]:
-        return dict((getattr(self._shell, "parent_header", None) or {}).get(part) or {})
+    def start_cell(self, cell: CellRun) -> None:
+        if cell.is_in_history and not self._run:  # `install` may have begun it
+            self._begin(cell)
 
-    def _before_cell(self, info: Any) -> None:
-        if self._request("content").get("store_history") is False:
-            return  # no cell: VS Code runs code of its own for widgets and its variables view
-        if not self._run:  # else the cell runs this code itself, as `%%capture` does
-            self._begin(info.raw_cell or "", getattr(info, "cell_id", None))
-
-    def _begin(self, source: str, cell_id: str | None) -> None:
+    def _begin(self, cell: CellRun) -> None:
         self._record_effect(os.urandom(6).hex())
         self._run = os.urandom(6).hex()
-        deleted = self._request("metadata").get("deletedCells") or []
-        detail = {"source": source, "at": time.time(), "deleted": deleted}
-        self._add(self._run, "run", cell_id or "", self.path.name, detail)
+        deleted = cell.metadata.get("deletedCells") or []
+        detail = {"source": cell.source, "at": time.time(), "deleted": deleted}
+        self._add(self._run, "run", cell.id or "", self.path.name, detail)
         os.environ[history.RUN_VARIABLE] = f"{self._owner}/{self._run}"
-        if pasted := self._pasted(source):
+        if pasted := self._pasted(cell.source):
             metadata = {"labkit": {"pasted": pasted}}
             self._shell.display_pub.publish({"text/plain": ""}, metadata=metadata)
 
-    def _after_cell(self, _result: Any = None) -> None:
+    def finish_cell(self, _cell: CellRun) -> None:
         run, self._run = self._run, ""
         os.environ.pop(history.RUN_VARIABLE, None)
         if run:

@@ -37,6 +37,7 @@ from labkit.judging.state.images import image_ids
 from labkit.judging.state.selected_api import SelectedApi
 from labkit.judging.state.world import World
 from labkit.targets.selection import selected_engine
+from labkit.tutor.execution import extension_of, has_extension
 from labkit.tutor.marks import record_checks, record_mark
 from labkit.views.common.style import as_code, with_style
 
@@ -158,8 +159,7 @@ def _shell() -> Any:
 
 def _notebook_directory() -> Path:
     """Return the directory of the calling lesson's files, which `%cd` does not change."""
-    extension = getattr(_shell(), "_labkit_notebook", None)
-    return extension[0].exercise_setup.directory() if extension else Path()
+    return extension_of(_shell()).exercise_directory() if has_extension(_shell()) else Path()
 
 
 def _notebook_seed() -> int:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from html import escape
+from typing import Any
 
 from labkit.base.course_directory import course_files
 from labkit.coursefiles.course_config import load_course
@@ -27,6 +28,13 @@ class Note:
 
     def _repr_html_(self) -> str:
         return with_style(self._html)
+
+
+def show(displayable: object, metadata: dict[str, Any] | None = None) -> None:
+    """Display a note, a card or a question below the running cell."""
+    from IPython.display import display
+
+    display(displayable, metadata=metadata)  # type: ignore[no-untyped-call]
 
 
 def notice(text: str) -> Note:

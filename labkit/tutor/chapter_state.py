@@ -23,6 +23,7 @@ from labkit.tutor.execution import execute, extension_of, hidden
 from labkit.tutor.gaps import judge_gap, undo_gap
 from labkit.tutor.journal import Journal
 from labkit.tutor.lesson import Lesson, Part, Step, without_task_label
+from labkit.tutor.lesson_entry import entry_of
 from labkit.tutor.needs import missing_need
 from labkit.tutor.waits import WaitTimeoutError, run_waits, with_waits
 from labkit.views.common.jobs import Job
@@ -60,6 +61,7 @@ class ChapterState:
     Chapters without `#| lab: own` rely on that; the others use `PersistentState`.
     """
 
+    is_persistent = False
     repair_advice = (
         "To repair the lab, run the first cell of this part again and continue from there."
     )
@@ -68,6 +70,9 @@ class ChapterState:
         self.shell = shell
         self.lesson = lesson
         self.owner = f"chapter:{lesson.number}"
+        self.entry = entry_of(shell)
+        self.current_part = 0
+        """The part of the chapter's cell that ran last in this kernel."""
         self.is_restoring = False
         self.journal = Journal()
         self._next: int | None = None
@@ -145,6 +150,16 @@ class ChapterState:
     def acting(self, step_id: str) -> contextlib.AbstractContextManager[None]:
         """Record the objects that the block creates as the chapter's."""
         return ownership.acting_for(self.owner, step_id)
+
+    def act_for_learner(self) -> None:
+        """Record the objects that are created from now on as the learner's."""
+        if self.has_started:
+            ownership.act_for(None)
+
+    def is_solved_already(self, step: Step) -> bool:
+        """Return whether a gap of the current part was solved, in its cell or elsewhere."""
+        is_current = self.is_persistent and step.part == self.journal.part
+        return is_current and step.id in self.journal.done
 
     @contextlib.contextmanager
     def watching_own_cell(self) -> Iterator[None]:

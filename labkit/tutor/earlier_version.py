@@ -20,6 +20,7 @@ from labkit.coursefiles.files import chapter_document
 from labkit.tutor.chapter_checks import load_lesson
 from labkit.tutor.learner_copy import outdated_copy
 from labkit.tutor.lesson_entry import entry_of
+from labkit.tutor.pipeline import CellRun, Slot, Stage, pipeline_of
 from labkit.tutor.released import earlier_steps
 from labkit.views.common.display import has_frontend
 from labkit.views.common.output import show
@@ -27,16 +28,13 @@ from labkit.views.common.style import note_html
 
 __all__ = ["start_if_earlier"]
 
-_hooks: list[tuple[Any, str, Any]] = []
-
 
 def start_if_earlier(number: str, *, is_kept: bool) -> bool:
     """Return whether the notebook is of an earlier version. If so, load the magics and say so."""
     from IPython import get_ipython
 
-    while _hooks:  # this kernel may go on to run the current version
-        events, name, hook = _hooks.pop()
-        events.unregister(name, hook)
+    if (shell := get_ipython()) is not None:  # this kernel may go on to run the current version
+        pipeline_of(shell).remove(Slot.EARLIER_CHAPTER)
     if is_kept:
         advice = "The start page links to the current version."
     elif folder := outdated_copy(Path.cwd(), number):
@@ -44,10 +42,11 @@ def start_if_earlier(number: str, *, is_kept: bool) -> bool:
         advice = f"To get the current version, close this notebook and run: {command}"
     else:
         return False
-    if (shell := get_ipython()) is not None:
+    if shell is not None:
         with contextlib.redirect_stdout(io.StringIO()):
             shell.extension_manager.load_extension("labkit")
-        _act_for_chapter(shell, number)
+        pipeline_of(shell).add(_EarlierChapter(shell, number))
+        os.environ[CHAPTER_VARIABLE] = number
     text = (
         f"This notebook is an earlier version of chapter {number}. Its cells still run, in order "
         "from the first, but answers are not checked or explained. "
@@ -57,27 +56,23 @@ def start_if_earlier(number: str, *, is_kept: bool) -> bool:
     return True
 
 
-def _act_for_chapter(shell: Any, number: str) -> None:
-    """Let the chapter's own cells act for it. Without a front end, all cells do."""
-    document = chapter_document(number)
-    known = {cell["id"] for cell in document["cells"]} | earlier_steps(number)
-    known |= load_lesson(number).retired
-    entry, is_chapters = entry_of(shell), True
+class _EarlierChapter(Stage):
+    """The stage that lets the chapter's own cells act for it. Without a front end, all cells do."""
 
-    def before(info: Any) -> None:
-        nonlocal is_chapters
-        cell_id = getattr(info, "cell_id", None)
-        is_chapters = cell_id in known if cell_id else not has_frontend()
-        if is_chapters:
-            entry.enter(f"chapter:{number}")
-        act_for(f"chapter:{number}" if is_chapters else None)
+    slot = Slot.EARLIER_CHAPTER
 
-    def after(_result: object) -> None:
-        if is_chapters:
-            entry.note_directory()
+    def __init__(self, shell: Any, number: str) -> None:
+        self._known = {cell["id"] for cell in chapter_document(number)["cells"]}
+        self._known |= earlier_steps(number) | load_lesson(number).retired
+        self._owner, self._entry, self._is_chapters = f"chapter:{number}", entry_of(shell), True
+
+    def start_cell(self, cell: CellRun) -> None:
+        self._is_chapters = cell.id in self._known if cell.id else not has_frontend()
+        if self._is_chapters:
+            self._entry.enter(self._owner)
+        act_for(self._owner if self._is_chapters else None)
+
+    def finish_cell(self, _cell: CellRun) -> None:
+        if self._is_chapters:
+            self._entry.note_directory()
         act_for(None)
-
-    os.environ[CHAPTER_VARIABLE] = number
-    for name, hook in (("pre_run_cell", before), ("post_run_cell", after)):
-        shell.events.register(name, hook)
-        _hooks.append((shell.events, name, hook))

@@ -15,19 +15,14 @@ from labkit.base.errors import LabkitError
 from labkit.coursefiles.notebook_file import read_document
 from labkit.tutor.lesson import own_lab_chapter
 from labkit.tutor.lesson_entry import entry_of
+from labkit.tutor.pipeline import request_part
 
-__all__ = ["chapter_of_cell", "current_request", "has_own_lab"]
-
-
-def current_request(shell: Any) -> dict[str, Any]:
-    """Return the message that the kernel is handling."""
-    kernel: Any = getattr(shell, "kernel", None)
-    return kernel.get_parent() if hasattr(kernel, "get_parent") else {}
+__all__ = ["chapter_of_cell", "has_own_lab"]
 
 
 def has_own_lab(shell: Any, number: str) -> bool:
     """Return whether the running cell, which starts a part, or its notebook has the mark."""
-    source = current_request(shell).get("content", {}).get("code", "")
+    source = request_part(shell, "content").get("code", "")
     if re.search(r"(?m)^#\| *lab: *own\b", source):  # papermill may run it in any directory
         return True
     named = _named_notebook(shell)

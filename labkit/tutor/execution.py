@@ -8,6 +8,7 @@ import sys
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
 
 from labkit.base.errors import InvalidParameter, LabkitError
@@ -29,7 +30,7 @@ __all__ = [
     "record",
 ]
 
-_EXTENSION = "_labkit_notebook"
+EXTENSION_ATTRIBUTE = "_labkit_notebook"
 _COLOUR = re.compile(r"\x1b\[[0-9;?]*[A-Za-z]")
 
 
@@ -67,6 +68,8 @@ class Extension(Protocol):
 
     @property
     def output_type(self) -> Callable[[str], Any]: ...
+
+    def exercise_directory(self) -> Path: ...
 
     def end_activities(self, reason: str) -> None: ...
 
@@ -195,11 +198,15 @@ def _as_python(shell: Any, code: str) -> str:
 
 
 def _shell_escapes(shell: Any, code: str) -> AbstractContextManager[None]:
-    is_loaded = getattr(shell, _EXTENSION, None)
-    return extension_of(shell).escapes_for(code) if is_loaded else nullcontext()
+    return extension_of(shell).escapes_for(code) if has_extension(shell) else nullcontext()
+
+
+def has_extension(shell: Any) -> bool:
+    """Return whether a shell has loaded the extension."""
+    return hasattr(shell, EXTENSION_ATTRIBUTE)
 
 
 def extension_of(shell: Any) -> Extension:
     """Return the extension of a shell that has loaded it."""
-    extension: Extension = getattr(shell, _EXTENSION)[0]
+    extension: Extension = getattr(shell, EXTENSION_ATTRIBUTE)
     return extension

@@ -1,6 +1,6 @@
 """Entering a lesson: what a kernel does before it runs a cell of a chapter or of an exercise.
 
-The guide, an exercise's hooks and the hooks of a new kernel each recognize such cells. All of them
+The stages of a chapter, an exercise and a new kernel each recognize such cells. All of them
 then call `LessonEntry.enter`.
 """
 
@@ -22,6 +22,7 @@ from labkit.client.resume_notice import record_cell
 from labkit.client.trash import notice
 from labkit.tutor import unattended
 from labkit.tutor.lesson_targets import begin_lesson
+from labkit.tutor.pipeline import CellRun, Slot, Stage, pipeline_of
 
 __all__ = ["LessonEntry", "current_directory", "entry_of", "is_unfinished_in_shared_lab"]
 
@@ -111,20 +112,10 @@ class LessonEntry:
         self._owner = owner
         if is_new:
             lesson_labs.select(self.lab)
-            self._follow_cells()
+            if (shell := get_ipython()) is not None:
+                self.attach(shell)
+                pipeline_of(shell).add(_LabHolder())
             _use_selected_lab()
-
-    def _follow_cells(self) -> None:
-        from IPython import get_ipython
-
-        if (shell := get_ipython()) is not None:
-            self.attach(shell)
-            hooks = shell.events.callbacks["pre_run_cell"]
-            if _use_selected_lab not in hooks:
-                # The other hooks need a running lab. IPython may be iterating over the old list.
-                shell.events.callbacks["pre_run_cell"] = [_use_selected_lab, *hooks]
-                shell.events.register("pre_run_cell", lambda _info: _release_after_hooks(shell))
-                _release_after_hooks(shell)
 
     def start_again(self, owner: str) -> None:
         """Move the lesson's lab and its work directory's files to the trash. Raises LabkitError.
@@ -185,7 +176,7 @@ def is_unfinished_in_shared_lab(lab: LessonLab) -> bool:
     return any(not entry.detail.get("is_cache") for entry in recorded)
 
 
-def _use_selected_lab(_info: object = None) -> None:
+def _use_selected_lab() -> None:
     """Resume the lab for a cell. The cell runs even if that fails: it may be `%lab repair`."""
     from labkit.targets.selection import selected_engine
 
@@ -199,10 +190,16 @@ def _use_selected_lab(_info: object = None) -> None:
                 print(f"{error.message}\ntry next: {hint}", file=sys.stderr)
 
 
-def _release_after_hooks(shell: Any) -> None:
-    """Hold the lab until the cell's other hooks have run, because they run its checks."""
-    others = [hook for hook in shell.events.callbacks["post_run_cell"] if hook is not _release_lab]
-    shell.events.callbacks["post_run_cell"] = [*others, _release_lab]
+class _LabHolder(Stage):
+    """The stage that keeps a lesson's lab running for a cell, and for the checks after it."""
+
+    slot = Slot.LESSON_LAB
+
+    def start_cell(self, _cell: CellRun) -> None:
+        _use_selected_lab()
+
+    def finish_cell(self, cell: CellRun) -> None:
+        cell.cleanup.callback(_release_lab, cell.result)
 
 
 def _release_lab(result: Any) -> None:

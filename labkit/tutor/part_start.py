@@ -6,11 +6,11 @@ import os
 
 from labkit.base.errors import InvalidParameter, LabkitError
 from labkit.coursefiles.files import chapter_document
-from labkit.tutor.banner import notice, part_banner
+from labkit.tutor.banner import notice, part_banner, show
 from labkit.tutor.chapter_checks import load_lesson
 from labkit.tutor.edition import has_own_lab
 from labkit.tutor.execution import execute, extension_of, omit_traceback
-from labkit.tutor.guide import Guide, guide_of, load_guide, show
+from labkit.tutor.guide import Guide, guide_of, load_guide
 from labkit.tutor.lesson import Lesson, own_lab_chapter
 from labkit.tutor.lesson_entry import entry_of
 from labkit.tutor.needs import missing_need, single_id_warning
@@ -59,7 +59,7 @@ def start_part(place: str, *, tells: bool) -> None:
         raise InvalidParameter("a part begins in a notebook", hint="labkit lab opens the course")
     try:
         guide = load_guide(shell, lesson, tells=tells, is_persistent=has_own_lab(shell, number))
-        if not guide.is_persistent:
+        if not guide.state.is_persistent:
             _clear_kubeconfig(lesson)
         guide.state.load()
         is_begun = guide.state.is_begun(part.number)

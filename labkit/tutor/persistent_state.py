@@ -20,7 +20,6 @@ from labkit.tutor.chapter_state import ChapterState
 from labkit.tutor.execution import execute, extension_of, hidden
 from labkit.tutor.journal import Journal, journal_path
 from labkit.tutor.lesson import Lesson, Step, without_task_label
-from labkit.tutor.lesson_entry import LessonEntry
 from labkit.tutor.needs import missing_need
 from labkit.tutor.progress import parts_done, steps_done
 from labkit.tutor.shared_ports import lend_ports, return_ports
@@ -39,11 +38,11 @@ _INHERITED = (
 class PersistentState(ChapterState):
     """A state that is built only on request, or if a part needs what the lab does not have."""
 
+    is_persistent = True
     repair_advice = "To start this part again, click Start again or run `%lab again`."
 
-    def __init__(self, shell: Any, lesson: Lesson, entry: LessonEntry) -> None:
+    def __init__(self, shell: Any, lesson: Lesson) -> None:
         super().__init__(shell, lesson)
-        self.entry = entry
         self.reopened = 0
         """A part that was already begun when its first cell ran, until the next step runs."""
         self._journal_stamp: str | None = None

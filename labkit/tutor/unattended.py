@@ -14,18 +14,15 @@ from labkit.base.course_directory import course_files
 from labkit.base.errors import InvalidParameter
 from labkit.client.lesson_labs import select, temporary_lab
 from labkit.client.ownership.files import is_in_workdir
+from labkit.tutor.pipeline import request_part
 
 _MAX_MIB = 64
 _BLOCK_BYTES = 4096
 
 
-def _request(shell: Any, part: str) -> dict[str, Any]:
-    return dict((getattr(shell, "parent_header", None) or {}).get(part) or {})
-
-
 def _is_cell(shell: Any) -> bool:
-    is_execution = _request(shell, "header").get("msg_type") == "execute_request"
-    content = _request(shell, "content")
+    is_execution = request_part(shell, "header").get("msg_type") == "execute_request"
+    content = request_part(shell, "content")
     # In Jupyter's protocol, `silent` overrides `store_history`.
     return is_execution and not content.get("silent") and content.get("store_history") is not False
 
@@ -41,8 +38,12 @@ def is_unattended(shell: Any) -> bool:
     nbclient, which papermill and nbconvert use, allows no input and sends no cell ID. JupyterLab
     and VS Code send both with a cell, and keep their own code out of the history.
     """
-    has_id = "cellId" in _request(shell, "metadata")
-    return _is_cell(shell) and _request(shell, "content").get("allow_stdin") is False and not has_id
+    has_id = "cellId" in request_part(shell, "metadata")
+    return (
+        _is_cell(shell)
+        and request_part(shell, "content").get("allow_stdin") is False
+        and not has_id
+    )
 
 
 def isolate(owner: str, notebook_directory: Path) -> Path:

@@ -91,7 +91,7 @@ def test_an_exercises_placeholder_seed_and_missing_image_are_no_mistakes(tmp_pat
     with closing(Tab(path)) as notebook:
         notebook.add("# YOUR CODE HERE\n\n%%writefile a.yaml\n# mine\na: b")
         assert notebook.add("print(seed)").strip() == "0"
-        notebook.add("get_ipython()._labkit_notebook[0].exercise_setup.missing_images = ['a:1']")
+        notebook.add("get_ipython()._labkit_notebook.exercise_setup.missing_images = ['a:1']")
         output = notebook.add("%check")
         assert "not your fault: the lab could not get `a:1`" in output
         assert "✗" not in output

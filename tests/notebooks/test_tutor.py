@@ -93,7 +93,7 @@ class Notebook(Kernel):
 @pytest.fixture
 def notebook(lab, tmp_path):
     notebook = Notebook(tmp_path)
-    notebook.run("from labkit.tutor import chapter_checks, guide")
+    notebook.run("from labkit.tutor import chapter_checks, verdicts")
     (tmp_path / "notebooks").mkdir()
     (tmp_path / "notebooks/99-test.ipynb").write_text(json.dumps(CHAPTER))
     (tmp_path / "notebooks/99-test.checks.py").write_text(CHECKS)
@@ -212,7 +212,7 @@ def test_a_task_without_d_is_explained_and_can_be_corrected(notebook):
 def test_a_cell_that_was_interrupted_shows_no_verdict(notebook):
     notebook.cells("p1", "data")
     notebook.run(
-        "def interrupted(*_):\n    raise KeyboardInterrupt\nguide.complete_step = interrupted",
+        "def interrupted(*_):\n    raise KeyboardInterrupt\nverdicts.complete_step = interrupted",
         "own",
     )
     shown = notebook.cell("list")

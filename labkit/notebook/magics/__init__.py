@@ -11,21 +11,23 @@ import shlex
 import sys
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
-from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
+
+from labkit.tutor.execution import EXTENSION_ATTRIBUTE, has_extension
+from labkit.tutor.pipeline import CellRun, Slot, Stage, pipeline_of
 
 if TYPE_CHECKING:
     import re
+    from pathlib import Path
 
     from labkit.notebook.magics.line import Notebook
 
-__all__ = ["documented", "load_ipython_extension", "show_cell_advice", "unload_ipython_extension"]
+__all__ = ["documented", "load_ipython_extension", "unload_ipython_extension"]
 
 _NAMES = (
     "docker", "compose", "kubectl", "host", "lab", "swarm", "explain", "check", "hint",
     "handin", "rehearse", "ask", "outcome", "minikube", "docker-compose", "docker-machine",
 )  # fmt: skip
-_ATTRIBUTE = "_labkit_notebook"
 
 
 class _Loaded:
@@ -42,11 +44,12 @@ class _Loaded:
 
         self.session = Session()
         self.shell_escapes = ShellEscapes()
-        self.exam_cells = ExamCells(shell)
+        self.exam_cells = ExamCells()
         self.bare_lines = BareLines(shell)
         self.exercise_setup = ExerciseSetup(shell)
         self.kernel_lab = KernelLab(shell)
         self.update_watcher = UpdateWatcher(shell)
+        self.matcher: Any = None
         self._shell = shell
         self._notebook: Notebook | None = None
 
@@ -91,6 +94,10 @@ class _Loaded:
 
         return Lines
 
+    def exercise_directory(self) -> Path:
+        """Return the directory with the exercise's files, or else the working directory."""
+        return self.exercise_setup.directory()
+
     def end_activities(self, reason: str) -> None:
         """End the live views and the controller, whose lab is about to be replaced."""
         if views := sys.modules.get("labkit.views.common.base"):
@@ -103,16 +110,16 @@ class _Loaded:
     def escapes_for(self, code: str) -> Iterator[None]:
         """Point `!docker` at the lab while `code` runs outside a cell."""
         escapes = type(self.shell_escapes)()
-        escapes.before_cell(SimpleNamespace(raw_cell=code))
+        escapes.start_cell(cell := CellRun(code))
         try:
             yield
         finally:
-            escapes.after_cell()
+            escapes.finish_cell(cell)
 
 
 def load_ipython_extension(ipython: Any) -> None:
     """Register the magics and tab completion, and start the daemon. Idempotent."""
-    if getattr(ipython, _ATTRIBUTE, None) is not None:
+    if has_extension(ipython):
         return
     from labkit.notebook.magics import completion
     from labkit.tutor.unattended import is_unattended
@@ -132,19 +139,14 @@ def load_ipython_extension(ipython: Any) -> None:
         # An alias, because earlier copies of the course redefine it with `%alias`.
         helm = shlex.join([sys.executable, "-m", "labkit.client.ownership.helm"])
         ipython.alias_manager.define_alias("helm", helm.replace("%", "%%"))
-    # An exam selects the lab before any other hook uses it.
-    ipython.events.register("pre_run_cell", loaded.exam_cells.before_cell)
-    ipython.events.register("pre_run_cell", loaded.shell_escapes.before_cell)
-    ipython.events.register("post_run_cell", loaded.shell_escapes.after_cell)
-    ipython.events.register("post_run_cell", show_cell_advice)
-    ipython.events.register("post_run_cell", loaded.exam_cells.after_cell)
-    loaded.exam_cells.begin_loading_cell()
+    for stage in (loaded.exam_cells, loaded.bare_lines, loaded.shell_escapes, CellAdvice()):
+        pipeline_of(ipython).add(stage)
+    loaded.exam_cells.start_cell(CellRun.of(ipython))  # the cell that loads labkit counts too
     loaded.shell_escapes.install(ipython)
-    ipython.input_transformers_cleanup.append(loaded.bare_lines)
     loaded.update_watcher.install()
     loaded.kernel_lab.install()
-    matcher = completion.install(ipython, loaded.notebook)
-    setattr(ipython, _ATTRIBUTE, (loaded, matcher))
+    loaded.matcher = completion.install(ipython, loaded.notebook)
+    setattr(ipython, EXTENSION_ATTRIBUTE, loaded)
     # A grader that starts thousands of kernels needs a daemon only if a cell uses one.
     # A lesson that is about to get a lab of its own must not start the learner's.
     may_change_lab = is_unattended(ipython) or loaded.exercise_setup.asks_for_lab()
@@ -159,26 +161,21 @@ def load_ipython_extension(ipython: Any) -> None:
 
 def unload_ipython_extension(ipython: Any) -> None:
     """Unregister the magics and stop background jobs. Containers and the daemon keep running."""
-    extension = getattr(ipython, _ATTRIBUTE, None)
-    if extension is None:
+    if not has_extension(ipython):
         return
     from labkit.notebook.magics import completion
     from labkit.notebook.magics.writefile import ipythons_writefile
 
-    loaded, matcher = extension
-    completion.uninstall(ipython, matcher)
-    ipython.events.unregister("pre_run_cell", loaded.shell_escapes.before_cell)
-    ipython.events.unregister("post_run_cell", loaded.shell_escapes.after_cell)
-    ipython.events.unregister("post_run_cell", show_cell_advice)
-    ipython.events.unregister("pre_run_cell", loaded.exam_cells.before_cell)
-    ipython.events.unregister("post_run_cell", loaded.exam_cells.after_cell)
-    loaded.exam_cells.after_cell()
+    loaded: _Loaded = getattr(ipython, EXTENSION_ATTRIBUTE)
+    completion.uninstall(ipython, loaded.matcher)
+    pipeline, cell = pipeline_of(ipython), CellRun.of(ipython)
+    pipeline.remove(Slot.EXAM, Slot.BARE_LINES, Slot.SHELL_ESCAPES, Slot.ADVICE, Slot.VISIT)
+    loaded.exam_cells.finish_cell(cell)
     loaded.shell_escapes.uninstall(ipython)
-    ipython.input_transformers_cleanup.remove(loaded.bare_lines)
     loaded.update_watcher.uninstall()
-    loaded.kernel_lab.uninstall()
+    loaded.kernel_lab.end_visit()
     loaded.exercise_setup.uninstall()
-    loaded.shell_escapes.after_cell()
+    loaded.shell_escapes.finish_cell(cell)
     if loaded.session.has_jobs:
         loaded.session.jobs.stop_all()
     if loaded.session.controller is not None:
@@ -187,18 +184,22 @@ def unload_ipython_extension(ipython: Any) -> None:
         for name in _NAMES:
             ipython.magics_manager.magics[kind].pop(name, None)
     ipython.magics_manager.magics["cell"]["writefile"] = ipythons_writefile(ipython)
-    setattr(ipython, _ATTRIBUTE, None)
+    delattr(ipython, EXTENSION_ATTRIBUTE)
 
 
-def show_cell_advice(result: Any) -> None:
-    """Show the advice for a cell that has just run. This is a `post_run_cell` hook."""
-    if result is not None and (not result.success or "%%" in (result.info.raw_cell or "")):
-        from labkit.commands.advice.cells import advise_on_cell
-        from labkit.notebook.magics.surface import NotebookSurface
+class CellAdvice(Stage):
+    """The stage that explains a mistake in a cell's syntax."""
 
-        source = getattr(result.info, "raw_cell", None) or ""
-        if advice := advise_on_cell(source, result.error_before_exec or result.error_in_exec):
-            NotebookSurface().hint(advice)
+    slot = Slot.ADVICE
+    sees_nested_cells = True
+
+    def finish_cell(self, cell: CellRun) -> None:
+        if cell.error or "%%" in cell.source:
+            from labkit.commands.advice.cells import advise_on_cell
+            from labkit.notebook.magics.surface import NotebookSurface
+
+            if advice := advise_on_cell(cell.source, cell.error):
+                NotebookSurface().hint(advice)
 
 
 def documented() -> list[Callable[..., Any]]:

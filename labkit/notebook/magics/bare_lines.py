@@ -9,6 +9,8 @@ import tokenize
 from collections.abc import Sequence
 from typing import Any
 
+from labkit.tutor.pipeline import Slot, Stage
+
 __all__ = ["BareLines"]
 
 _COMMAND = re.compile(
@@ -24,13 +26,15 @@ _SHELL_LOOP = re.compile(
 _ESCAPED = re.compile(r"\s*([\w, ]+=\s*)?[%!]")
 
 
-class BareLines:
-    """An input transformer that adds the `%` to command lines, and leaves valid Python alone."""
+class BareLines(Stage):
+    """The stage that adds the `%` to command lines, and leaves valid Python alone."""
+
+    slot = Slot.BARE_LINES
 
     def __init__(self, shell: Any) -> None:
         self._shell = shell
 
-    def __call__(self, lines: list[str]) -> list[str]:
+    def transform(self, lines: list[str]) -> list[str]:
         # IPython accepts a cell magic only in the first line, where `# YOUR CODE HERE` stands.
         comments = _ABOVE_CELL_MAGIC.match("".join(lines))
         if comments and not self._is_for_tutor(comments[0]):
@@ -52,6 +56,8 @@ class BareLines:
                 result.append(line)
                 python.append(line)
         return result
+
+    __call__ = transform  # it was released as an input transformer
 
     def _is_for_tutor(self, comments: str) -> bool:
         """Return whether a tutor will read a task's label or a `#|` mark, and then remove it."""

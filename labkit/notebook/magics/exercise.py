@@ -19,7 +19,6 @@ from typing import Any
 
 from labkit.base.course_panel import PANEL_CELL
 from labkit.base.errors import CommandError, InvalidParameter
-from labkit.base.exam_journal import running_exam
 from labkit.base.lesson_labs import current_lab, is_enabled
 from labkit.base.polling import wait_until
 from labkit.coursefiles.course_location import has_exercise
@@ -28,10 +27,11 @@ from labkit.coursefiles.notebook_file import parse_document
 from labkit.grading.nbgrader import is_running
 from labkit.grading.progress import PREFIX
 from labkit.notebook.jupyter import SERVER_VARIABLE
-from labkit.notebook.magics.kernel_lab import kernel_lab_of, run_practice
+from labkit.notebook.magics.exercise_setup import ExerciseSetup
+from labkit.notebook.magics.kernel_lab import KernelLab, run_practice
 from labkit.notebook.magics.line import Notebook
 from labkit.notebook.magics.surface import NotebookSurface
-from labkit.tutor.edition import current_request
+from labkit.tutor.pipeline import CellRun
 from labkit.tutor.unattended import is_unattended
 from labkit.views.common.output import in_vs_code, show
 
@@ -53,15 +53,15 @@ def run_check(notebook: Notebook, text: str, *, keep: bool) -> Any:
         stage, args = split_stage(notebook.parse(text).words)
         names = [arg for arg in args if arg != "--add"]
         _start_lab_if_selected(notebook)
-        if names or _history() is None:
+        if names or _setup(notebook).history is None:
             report = instant.check(names[0] if names else None, stage=stage)
         else:
-            failed_pulls = notebook.shell._labkit_notebook[0].exercise_setup.missing_images
-            report = instant.check(_own_exercise(), failed_pulls=failed_pulls, stage=stage)
-        reports.append(_with_history(report))
+            failed_pulls = _setup(notebook).missing_images
+            report = instant.check(_own_exercise(notebook), failed_pulls=failed_pulls, stage=stage)
+        reports.append(_with_history(notebook, report))
         if is_unattended(notebook.shell) and is_enabled() and current_lab() is None:
             surface.err("This lab may hold earlier work. For a mark: papermill --engine labkit\n")
-        if "--add" in args and not os.environ.get("LABKIT_GRADING"):
+        if "--add" in args and notebook.pipeline.mode != "grader":
             _add_missing_cell(notebook, reports[0], surface)
         return 0
 
@@ -99,17 +99,19 @@ def split_stage(args: Sequence[str]) -> tuple[int | None, list[str]]:
 
 def _outside_exercise(notebook: Notebook, action: str) -> Callable[[NotebookSurface], int] | None:
     """Return what `check`, `hint` or `again` does in a drill, an exam or a chapter."""
-    if os.environ.get("LABKIT_GRADING"):
+    if notebook.pipeline.mode == "grader":
         return None
-    if running_exam():
+    if notebook.pipeline.mode == "exam":
         return partial(_refuse_in_supervised_exam, action)
     from labkit.tutor.guide import guide_of
 
-    hooks, guide = kernel_lab_of(notebook), guide_of(notebook.shell)
-    if hooks.is_visiting or not (guide or _history() or _finds_exercise()):
+    visits, guide = notebook.pipeline.stage(KernelLab), guide_of(notebook.shell)
+    if visits.is_visiting or not (
+        guide or notebook.pipeline.mode == "exercise" or _finds_exercise()
+    ):
         from labkit.practice.drills.location import stored_lab
 
-        activity = next(filter(stored_lab, (hooks.activity, "drill", "exam")), None)
+        activity = next(filter(stored_lab, (visits.activity, "drill", "exam")), None)
         if activity == "exam":
             return _refuse_in_exam
         if activity:
@@ -119,9 +121,9 @@ def _outside_exercise(notebook: Notebook, action: str) -> Callable[[NotebookSurf
 
     def work(_: NotebookSurface) -> int:
         if action == "check":
-            guide.check()
+            guide.checker.check()
         elif action == "hint":
-            guide.show_hint()
+            guide.checker.show_hint()
         else:
             guide.start_again()
         return 0
@@ -156,8 +158,8 @@ def run_begin(notebook: Notebook, words: list[str], _surface: NotebookSurface) -
     """Run `%lab begin EXERCISE`."""
     if len(words) != 1:
         raise InvalidParameter("%lab begin needs an exercise's name", hint="%lab begin 07-volumes")
-    if not running_exam():  # there, the exercise is a task, which has its lab already
-        notebook.shell._labkit_notebook[0].exercise_setup.begin(words[0])
+    if notebook.pipeline.mode != "exam":  # there, it is a task, which has its lab already
+        _setup(notebook).begin(words[0])
     return 0
 
 
@@ -165,43 +167,39 @@ def run_again(notebook: Notebook, words: list[str], surface: NotebookSurface) ->
     """Run `%lab again`: start this notebook's drill, part or exercise again."""
     if words:
         raise InvalidParameter("%lab again takes no arguments", hint="run it in the lesson")
-    if os.environ.get("LABKIT_GRADING") or is_unattended(notebook.shell):
+    if notebook.pipeline.mode == "grader" or is_unattended(notebook.shell):
         return 0  # a cell that was left in the notebook must not cost its marks
     if work := _outside_exercise(notebook, "again"):
         return work(surface)
-    if _history() is None:
+    if _setup(notebook).history is None:
         raise InvalidParameter(
             "cannot start again: this notebook has no chapter, exercise or drill",
             hint="run it in a lesson; `labkit reset` empties all labs",
         )
-    outcome = notebook.shell._labkit_notebook[0].exercise_setup.start_again()
-    is_button = current_request(notebook.shell).get("metadata", {}).get("cellId") == PANEL_CELL
+    outcome = _setup(notebook).start_again()
+    is_button = CellRun.of(notebook.shell).id == PANEL_CELL
     next_step = "Run the cells" if is_button else "Delete this cell, and run the others"
     surface.out(f"{outcome} {next_step} from the top.\n")
     return 0
 
 
-def _history() -> Any:
-    """Return this kernel's ExerciseHistory, or None outside an exercise's directory."""
-    from IPython.core.getipython import get_ipython
-
-    extension = getattr(get_ipython(), "_labkit_notebook", None)
-    return extension[0].exercise_setup.history if extension else None
+def _setup(notebook: Notebook) -> ExerciseSetup:
+    return notebook.pipeline.stage(ExerciseSetup)
 
 
-def _own_exercise() -> str | None:
+def _own_exercise(notebook: Notebook) -> str | None:
     """Return the directory of this notebook's exercise, which `%cd` does not change."""
     from labkit.grading import instant
 
-    history = _history()
+    history = _setup(notebook).history
     if history is None:
         return None
     return str(history.edition(instant.find_exercise(None, history.path.parent)))
 
 
-def _with_history(report: Any) -> Any:
+def _with_history(notebook: Notebook, report: Any) -> Any:
     """Return a report with the work that the grader will not see, and the pasted IDs."""
-    history = _history()
+    history = _setup(notebook).history
     if history is None or history.exercise != report.exercise or report.target:
         return report
     unsaved, pasted = history.compare()
@@ -227,7 +225,7 @@ def _start_lab_if_selected(notebook: Notebook) -> None:
     from labkit.targets.selection import selected_engine
 
     # The grader starts the lab itself, and none for an exercise with `lab = false`.
-    if selected_engine().node and not os.environ.get("LABKIT_GRADING"):
+    if selected_engine().node and notebook.pipeline.mode != "grader":
         notebook.session.ensure()
 
 
@@ -252,7 +250,7 @@ def run_hint(notebook: Notebook, text: str, *, keep: bool) -> Any:
         _start_lab_if_selected(notebook)
         exercise = words[0] if words and _is_exercise(words[0]) else None
         check = " ".join(words[1:] if exercise else words) or None
-        hint = instant.next_hint(exercise or _own_exercise(), check, stage=stage)
+        hint = instant.next_hint(exercise or _own_exercise(notebook), check, stage=stage)
         if hint is None:
             surface.out("There are no more hints: every check passes, or has no hint.\n")
         else:
@@ -265,7 +263,7 @@ def run_hint(notebook: Notebook, text: str, *, keep: bool) -> Any:
 
 def run_handin(notebook: Notebook, text: str) -> None:
     """Save the notebook, pack and grade it, and show the result. Unattended, it does nothing."""
-    if os.environ.get("LABKIT_GRADING") or is_running() or not notebook.can_ask():
+    if notebook.pipeline.mode == "grader" or is_running() or not notebook.can_ask():
         return
 
     def work(_: NotebookSurface) -> int:
@@ -279,8 +277,8 @@ def run_handin(notebook: Notebook, text: str) -> None:
                 "%handin takes at most an exercise's name or number",
                 hint="for more options: !labkit handin --help",
             )
-        kernel_lab_of(notebook).end_visit()
-        history = _history()
+        notebook.pipeline.stage(KernelLab).end_visit()
+        history = _setup(notebook).history
         # The history has the notebook's directory also after `%cd`.
         directory = history.path.parent if history else Path.cwd()
         folder = instant.find_exercise(args[0] if args else None, directory)
@@ -333,7 +331,7 @@ def run_rehearse(notebook: Notebook, text: str) -> None:
 
     It does nothing in an unattended run: papermill and nbclient allow no input.
     """
-    if os.environ.get("LABKIT_GRADING") or is_running() or not notebook.can_ask():
+    if notebook.pipeline.mode == "grader" or is_running() or not notebook.can_ask():
         return
 
     def work(surface: NotebookSurface) -> int:

@@ -1,4 +1,4 @@
-"""The hooks that run an exercise's cells in its lab and its directory.
+"""The stage that runs an exercise's cells in its lab and its directory.
 
 A notebook without `%lab begin` shares the learner's lab. There its setup cells act under the
 ownership rule, and its other given cells run only while the exercise's `names` are its own.
@@ -6,7 +6,6 @@ ownership rule, and its other given cells run only while the exercise's `names` 
 
 from __future__ import annotations
 
-import ast
 import os
 import tomllib
 from contextlib import ExitStack, suppress
@@ -22,6 +21,7 @@ from labkit.coursefiles.editions import HANDOUT
 from labkit.coursefiles.exercise_mark import BEGIN_LINE, has_begin_line
 from labkit.notebook.magics.exercise_names import SavedNames
 from labkit.tutor.lesson_targets import begin_lesson
+from labkit.tutor.pipeline import CellRun, Slot, Stage, pipeline_of
 from labkit.tutor.rejection import CellRejectedError
 from labkit.tutor.statuses import collect_advice
 from labkit.tutor.unattended import is_attended, is_unattended
@@ -56,25 +56,27 @@ def _exercise_here() -> Path | None:
         return None
 
 
-class ExerciseSetup:
-    """The hooks of one shell. The grader needs none: its lab holds nobody's work."""
+class ExerciseSetup(Stage):
+    """The stage of one shell. It does nothing for the grader, whose lab holds nobody's work."""
+
+    slot = Slot.EXERCISE
 
     def __init__(self, shell: Any) -> None:
         self._shell = shell
+        self._pipeline = pipeline_of(shell)
         self._acting = ExitStack()
         self._number = ""
         self._settings: dict[str, Any] = {}
         self._steps: dict[str, str] = {}
         """The grade ID of each given cell, by its cell ID and by its text."""
         self._answer_ids: set[str] = set()
-        self._refusal = ""
         self._has_images = False
         self.missing_images: list[str] = []
         self.history: ExerciseHistory | None = None
         self._wants_lab = self._has_begun = False
         self._running: tuple[str, dict[str, str], bool] | None = None
         """The running cell's source, the environment before it, and whether it is given."""
-        if not os.environ.get("LABKIT_GRADING") and (folder := _exercise_here()):
+        if self._pipeline.mode != "grader" and (folder := _exercise_here()):
             self._read(folder)
 
     def _read(self, folder: Path) -> None:
@@ -103,12 +105,9 @@ class ExerciseSetup:
         """Return the directory with the exercise's files, or else the working directory."""
         return self._entry.notebook_directory() if self.history else Path()
 
-    def _request(self, part: str) -> dict[str, Any]:
-        return dict((getattr(self._shell, "parent_header", None) or {}).get(part) or {})
-
     def asks_for_lab(self) -> bool:
         """Return whether the running cell has `%lab begin`, or the notebook that is open."""
-        if BEGIN_LINE.search(self._request("content").get("code", "")):
+        if BEGIN_LINE.search(CellRun.of(self._shell).source):
             return True
         return bool(self.history and is_attended(self._shell) and has_begin_line(self.history.path))
 
@@ -167,7 +166,8 @@ class ExerciseSetup:
         return "The exercise's lab is empty. Your cells, answers and files are unchanged."
 
     def install(self) -> None:
-        """Register the hooks. The cell that loads labkit is a given one, and may end here."""
+        """Add the stage. The cell that loads labkit is a given one, and may end here."""
+        self._pipeline.add(self)
         if self.history:
             self._wants_lab = self.asks_for_lab()
             if self._wants_lab:
@@ -180,13 +180,10 @@ class ExerciseSetup:
         # Chapters had this comment too, and keep their engine.
         elif self._has_run(_FIRST_RELEASED_SEED) and (settings := inherited.set_aside_cluster()):
             print(inherited.notice(settings))
-        if self._steps:
-            self._shell.events.register("pre_run_cell", self._before_cell)
-            self._shell.events.register("post_run_cell", self._after_cell)
-            self._shell.ast_transformers.append(self)
-            source = self._request("content").get("code", "")
-            self._prepare_cell(source, self._request("metadata").get("cellId"))
-            self._raise_refusal()
+        cell = CellRun.of(self._shell)
+        self.start_cell(cell)
+        if cell.rejection:
+            raise cell.rejection
 
     def _supply_seed(self, notebook: Path) -> None:
         """Define `seed` for a learner who has skipped its cell, which says to leave it alone."""
@@ -200,7 +197,7 @@ class ExerciseSetup:
 
     def _is_exercise_notebook(self) -> bool:
         """Return whether a notebook without `%lab begin` may be an exercise's earlier edition."""
-        if os.environ.get("LABKIT_GRADING") or os.environ.get("NBGRADER_EXECUTION"):
+        if self._pipeline.mode == "grader" or os.environ.get("NBGRADER_EXECUTION"):
             return True
         name = Path(os.environ.get("JPY_SESSION_NAME", "")).name
         if self.history and (not name or self.history.exercise in name):
@@ -211,35 +208,24 @@ class ExerciseSetup:
         return any(text in source for source in self._shell.user_ns.get("_ih", ()))
 
     def uninstall(self) -> None:
-        """Unregister the hooks."""
+        """Remove the stage."""
         if self.history:
             self.history.uninstall()
-        if self._steps:
-            self._shell.events.unregister("pre_run_cell", self._before_cell)
-            self._shell.events.unregister("post_run_cell", self._after_cell)
-            self._shell.ast_transformers.remove(self)
-            self._acting.close()
+        self._pipeline.remove(self.slot)
+        self._acting.close()
 
-    def visit(self, tree: ast.Module) -> ast.Module:
-        """Hold back a refused cell. An error in `pre_run_cell` would not stop it."""
-        self._raise_refusal()
-        return tree
-
-    def _raise_refusal(self) -> None:
-        refusal, self._refusal = self._refusal, ""
-        if refusal:
-            raise CellRejectedError(refusal)
-
-    def _prepare_cell(self, source: str, cell_id: str | None) -> None:
-        step = self._steps.get(cell_id or "") or self._steps.get(source.strip())
+    def start_cell(self, cell: CellRun) -> None:
+        if not self._steps:
+            return
+        step = self._steps.get(cell.id or "") or self._steps.get(cell.source.strip())
         try:
             if self._wants_lab:  # no cell may fall back on the learner's lab
                 self.begin("")
-            self._enter(cell_id, is_given=bool(step))
+            self._enter(cell, is_given=bool(step))
         except LabkitError as error:
-            self._refusal = f"{error.message}\ntry next: {error.hint}"
+            cell.rejection = CellRejectedError.of(error)
             return
-        self._running = self._running or (source, dict(os.environ), bool(step))
+        self._running = self._running or (cell.source, dict(os.environ), bool(step))
         if step:
             from labkit.notebook.magics.chapter import require_names
             from labkit.notebook.magics.course_images import fetch_images
@@ -251,14 +237,17 @@ class ExerciseSetup:
                     self.missing_images = fetch_images(self._settings.get("images", ()))
                     self._has_images = True
             except LabkitError as error:
-                self._refusal = error.message + (f"\ntry next: {error.hint}" if error.hint else "")
+                cell.rejection = CellRejectedError.of(error)
         if step in self._settings.get("setup", ()):
             self._acting.enter_context(ownership.acting_for(f"exercise:{self._number}", step))
             self._acting.enter_context(collect_advice([]))  # it would explain the planted faults
 
-    def _enter(self, cell_id: str | None, *, is_given: bool) -> None:
+    def _enter(self, cell: CellRun, *, is_given: bool) -> None:
         """Enter the exercise for one of its cells. Answers may use a subdirectory, as if graded."""
-        is_answer = cell_id in self._answer_ids or self._is_answer_in_vs_code()
+        is_answer = cell.id in self._answer_ids
+        match cell.metadata:  # VS Code sends the cell's metadata instead of its ID
+            case {"nbgrader": {"solution": True}}:
+                is_answer = True
         if is_answer:
             self._note_subdirectory()
         if is_given or is_answer:
@@ -266,29 +255,18 @@ class ExerciseSetup:
             begin_lesson(self._shell)
         if is_given:
             self._acting.callback(self._entry.note_directory)
-        elif is_answer or not cell_id:
+        elif is_answer or not cell.id:
             self._acting.callback(self._note_subdirectory)
-
-    def _is_answer_in_vs_code(self) -> bool:
-        """VS Code sends the cell's metadata instead of its ID."""
-        match getattr(self._shell, "parent_header", None):
-            case {"metadata": {"nbgrader": {"solution": True}}}:
-                return True
-        return False
 
     def _note_subdirectory(self) -> None:
         if self._entry.is_inside():
             self._entry.note_directory()
 
-    def _before_cell(self, info: Any) -> None:
-        self._prepare_cell(info.raw_cell or "", getattr(info, "cell_id", None))
-
-    def _after_cell(self, result: Any = None) -> None:
-        self._refusal = ""
+    def finish_cell(self, cell: CellRun) -> None:
         self._acting.close()
         running, self._running = self._running, None
         if running and self._entry.lab and is_attended(self._shell):
             source, environment, is_given = running
-            if is_given or getattr(result, "success", False):
+            if is_given or cell.has_succeeded:
                 names = SavedNames(self._shell, self._entry.lab.paths.home)
                 names.record(source, environment, is_given=is_given)

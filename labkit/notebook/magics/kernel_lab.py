@@ -17,6 +17,7 @@ from labkit.client.lesson_labs import hold, release, select, use
 from labkit.commands.subcommands import load_handler
 from labkit.tutor.lesson_entry import current_directory
 from labkit.tutor.lesson_targets import begin_lesson
+from labkit.tutor.pipeline import CellRun, Slot, Stage, pipeline_of
 from labkit.tutor.unattended import is_attended
 
 if TYPE_CHECKING:
@@ -24,8 +25,10 @@ if TYPE_CHECKING:
     from labkit.notebook.magics.surface import NotebookSurface
 
 
-class KernelLab:
-    """The hooks that say which lab a shell's cells reach, while that is not the notebook's."""
+class KernelLab(Stage):
+    """The stage that says which lab a shell's cells reach, while that is not the notebook's."""
+
+    slot = Slot.VISIT
 
     def __init__(self, shell: Any) -> None:
         self._shell = shell
@@ -36,18 +39,11 @@ class KernelLab:
         """What the learner last worked on here: `drill` or `exam`."""
 
     def install(self) -> None:
-        """Register the hooks."""
-        self._shell.events.register("pre_run_cell", self._before_cell)
-        self._shell.events.register("post_run_cell", self._after_cell)
+        """Add the stage."""
+        pipeline_of(self._shell).add(self)
         was_practicing = lab_selection.last_cell() == (PRACTICE, current_directory())
         if was_practicing and current_lab() is None and is_attended(self._shell):
             _show_note("This notebook uses your own lab. To resume practice: %lab env practice")
-
-    def uninstall(self) -> None:
-        """Unregister the hooks, and end a visit."""
-        self._shell.events.unregister("pre_run_cell", self._before_cell)
-        self._shell.events.unregister("post_run_cell", self._after_cell)
-        self.end_visit()
 
     @property
     def is_visiting(self) -> bool:
@@ -76,14 +72,14 @@ class KernelLab:
             lab_selection.restore(self._origin_variables)
         self._visited = ""
 
-    def _before_cell(self, _info: Any) -> None:
+    def start_cell(self, _cell: CellRun) -> None:
         if self.is_visiting and is_attended(self._shell) and (lab := current_lab()):
             try:
                 hold(lab)
             except LabkitError as error:
                 _show_note(f"cannot resume {title_of(lab.name)}: {error.message}")
 
-    def _after_cell(self, _result: Any = None) -> None:
+    def finish_cell(self, _cell: CellRun) -> None:
         release()
         if not is_attended(self._shell):
             return
@@ -103,18 +99,12 @@ def _show_note(text: str) -> None:
     show(text, with_style(f"<span class='lk-note'>{escape(text)}</span>"))
 
 
-def kernel_lab_of(notebook: Notebook) -> KernelLab:
-    """Return the hooks that the extension has installed in a notebook's shell."""
-    hooks: KernelLab = notebook.shell._labkit_notebook[0].kernel_lab
-    return hooks
-
-
 def run_env(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
     """Run `%lab env [LAB]`."""
     if len(words) > 1:
         raise InvalidParameter("%lab env takes at most the name of a lab", hint="%lab env own")
     if words:
-        kernel_lab_of(notebook).visit(words[0])
+        notebook.pipeline.stage(KernelLab).visit(words[0])
     name = current_name()
     surface.out(f'Commands reach {title_of(name)}. In a terminal: eval "$(labkit env {name})"\n')
     return 0
@@ -135,12 +125,12 @@ def run_practice(notebook: Notebook, words: list[str], surface: NotebookSurface)
     is_supervised = command == "exam" and (running_exam() or is_exam(Path()))
     if is_supervised or first in ("list", "assign") or {"-h", "--help"} & {first, *args}:
         return run(args, LabClient(), surface, prog="%lab")
-    hooks, lab = kernel_lab_of(notebook), current_lab()
+    visits, lab = notebook.pipeline.stage(KernelLab), current_lab()
     is_starting = first in ("start", *TOPICS) or first.startswith("-")
     if not is_starting:
-        hooks.visit(stored_lab(command) or current_name())
+        visits.visit(stored_lab(command) or current_name())
     elif is_enabled() and "--assigned" not in args and not (lab and lab.is_temporary):
-        hooks.visit(PRACTICE)  # an assigned drill belongs to its exercise
+        visits.visit(PRACTICE)  # an assigned drill belongs to its exercise
     try:
         if is_starting or stored_lab(command):
             begin_lesson(notebook.shell)
@@ -150,7 +140,7 @@ def run_practice(notebook: Notebook, words: list[str], surface: NotebookSurface)
             name for name in (command, "exam", "drill") if stored_lab(name) == current_name()
         ]
         if remaining:
-            hooks.activity = remaining[0]
-        elif hooks.is_visiting:
-            hooks.end_visit()
+            visits.activity = remaining[0]
+        elif visits.is_visiting:
+            visits.end_visit()
             surface.out(f"This notebook is back in {title_of(current_name())}.\n")

@@ -27,6 +27,7 @@ from labkit.notebook.magics.results import Lines, Rows
 from labkit.notebook.magics.session import Session
 from labkit.notebook.magics.surface import NotebookSurface, show
 from labkit.tutor.lesson_targets import follow_choice
+from labkit.tutor.pipeline import Pipeline, pipeline_of
 from labkit.tutor.statuses import report_status, running_magic
 from labkit.views.common.style import note_html
 
@@ -78,6 +79,11 @@ class Notebook:
     def namespace(self) -> Mapping[str, object]:
         """The notebook's variables, with those of the function that calls the magic on top."""
         return {**self.shell.user_ns, **caller_locals()} if self.shell is not None else {}
+
+    @property
+    def pipeline(self) -> Pipeline:
+        """The stages that run this notebook's cells."""
+        return pipeline_of(self.shell)
 
     def can_ask(self) -> bool:
         """Return whether this cell can read input, which it cannot under papermill."""

@@ -1,12 +1,11 @@
-"""The hooks that recognize a lesson's cell before any cell has loaded labkit, as after a restart.
+"""The stage that recognizes a lesson's cell before any cell has loaded labkit, as after a restart.
 
-IPython installs them through magics/_ipython_startup.py. A lesson with its own lab is resumed
-(resume_chapter.py, resume_exercise.py). For any other, they only change into its directory.
+IPython adds it through magics/_ipython_startup.py. A lesson with its own lab is resumed. For any
+other, the stage only changes into its directory.
 """
 
 from __future__ import annotations
 
-import ast
 import os
 from contextlib import ExitStack, chdir, suppress
 from pathlib import Path
@@ -15,71 +14,89 @@ from typing import Any
 from labkit.base.errors import LabkitError
 from labkit.client.ownership import files
 from labkit.client.ownership.actor import CHAPTER_VARIABLE
+from labkit.coursefiles.exercise_mark import has_begin_line
 from labkit.coursefiles.files import chapter_document
 from labkit.coursefiles.notebook_file import read_document
+from labkit.notebook.magics import load_ipython_extension
 from labkit.notebook.magics.completion import install_for_files
-from labkit.notebook.magics.resume_chapter import ChapterResumer
-from labkit.notebook.magics.resume_exercise import load_before_first_cell
+from labkit.tutor.edition import chapter_of_cell
+from labkit.tutor.execution import has_extension
 from labkit.tutor.lesson import Lesson, read_lesson, source_of
 from labkit.tutor.lesson_entry import LessonEntry, current_directory
-from labkit.tutor.rejection import NotRunError
+from labkit.tutor.parts import resume
+from labkit.tutor.pipeline import CellRun, Slot, Stage, pipeline_of, request_part
+from labkit.tutor.rejection import CellRejectedError, NotRunError
+from labkit.tutor.unattended import is_attended
 
 __all__ = ["watch_first_cells"]
 
 
 def watch_first_cells(shell: Any) -> None:
-    """Install the hooks in a kernel that starts in a course or in a copy of one."""
-    if not os.environ.get("LABKIT_GRADING"):
-        hooks = _FirstCells(shell, Path.cwd())
-        shell.events.register("pre_run_cell", hooks.before_cell)
-        shell.events.register("post_run_cell", hooks.after_cell)
-        shell.ast_transformers.append(hooks)
+    """Add the stage to a kernel that starts in a course or in a copy of one."""
+    if (pipeline := pipeline_of(shell)).mode != "grader":
+        pipeline.add(_FirstCells(shell, Path.cwd()))
         install_for_files(shell)
-        if Path.cwd().name != "notebooks":
-            load_before_first_cell(shell, Path.cwd())
 
 
-class _FirstCells:
-    """The hooks of one kernel. They do nothing once the lesson's own have taken over."""
+class _FirstCells(Stage):
+    """The stage of one kernel. It does nothing once the lesson's own has taken over."""
+
+    slot = Slot.NEW_KERNEL
 
     def __init__(self, shell: Any, directory: Path) -> None:
         self._shell = shell
         self._entry = LessonEntry(directory)
         self._entry.attach(shell)
         self._kind = "chapter" if directory.name == "notebooks" else "exercise"
-        self._resumer = ChapterResumer(shell) if self._kind == "chapter" else None
+        self._name = directory.name
+        self._may_resume = True
         self._has_lesson_started = False
-        self._failure = ""
+        self._rejection: CellRejectedError | None = None
         self._cell = ExitStack()
 
-    def before_cell(self, info: Any) -> None:
-        cell_id = getattr(info, "cell_id", None)
+    def transform(self, lines: list[str]) -> list[str]:
+        """Resume the lesson. By `start_cell`, IPython has translated the cell without labkit."""
+        self._rejection = None
+        if self._may_resume and self._kind == "chapter":
+            self._resume_chapter(CellRun.of(self._shell))
+        elif self._may_resume and is_attended(self._shell):
+            from labkit.grading.exercise_history import notebook_file
+
+            self._may_resume = False
+            if has_begin_line(Path(notebook_file(self._name, self._shell))):
+                load_ipython_extension(self._shell)
+        return lines
+
+    def _resume_chapter(self, cell: CellRun) -> None:
+        ours = cell.metadata.get("labkit")  # VS Code sends the cell's metadata, and a URI as its ID
+        cell_id = ours.get("id") if isinstance(ours, dict) else cell.id
+        if cell.id and (number := chapter_of_cell(self._shell, str(cell_id))):
+            try:
+                resume(self._shell, number)
+                self._may_resume, self._has_lesson_started = False, True
+            except LabkitError as error:  # the cell would run in the learner's own lab
+                self._rejection = CellRejectedError.of(error, "labkit doctor")
+
+    def start_cell(self, cell: CellRun) -> None:
+        cell.rejection = self._rejection
         if self._kind == "exercise":
-            self._has_lesson_started = bool(getattr(self._shell, "_labkit_notebook", None))
-        self._has_lesson_started |= bool(self._resumer and self._resumer.has_resumed)
-        if self._has_lesson_started or not cell_id:  # papermill begins with the first cell
+            self._has_lesson_started = has_extension(self._shell)
+        if self._has_lesson_started or not cell.id:  # papermill begins with the first cell
             return
         try:
-            if match := self._find_cell(cell_id, info.raw_cell.strip()):
+            if match := self._find_cell(cell.id, cell.source.strip()):
                 self._enter(*match)
         except LabkitError as error:
-            self._failure = error.message
+            cell.rejection = cell.rejection or NotRunError(error.message)
 
-    def visit(self, tree: ast.Module) -> ast.Module:
-        """Hold back a cell that has no directory. An error in `pre_run_cell` would not stop it."""
-        if self._failure:
-            raise NotRunError(self._failure)
-        return tree
-
-    def after_cell(self, _result: Any = None) -> None:
-        self._failure = ""
+    def finish_cell(self, _cell: CellRun) -> None:
         self._cell.close()
         if self._kind == "chapter":
             self._has_lesson_started |= CHAPTER_VARIABLE in os.environ
 
     def _find_cell(self, sent_id: str, source: str) -> tuple[str, dict[str, Any]] | None:
         """Return the number of the lesson whose notebook has this cell, and the cell as saved."""
-        sent = self._shell.kernel.get_parent().get("metadata") or {}
+        sent = request_part(self._shell, "metadata")
         is_uri = sent_id.startswith("vscode-notebook-cell:")
         if is_uri and isinstance(sent.get("labkit"), dict) and "id" in sent["labkit"]:
             sent_id, is_uri = sent["labkit"]["id"], False

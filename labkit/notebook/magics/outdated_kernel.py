@@ -5,7 +5,6 @@ Modules are imported on first use, so the kernel would then mix old modules with
 
 from __future__ import annotations
 
-import os
 import sys
 import threading
 import time
@@ -13,6 +12,7 @@ import traceback
 from typing import Any
 
 from labkit.base.source_identity import source_identity
+from labkit.tutor.pipeline import CellRun, Slot, Stage, pipeline_of
 
 __all__ = ["RESTART_ADVICE", "UpdateWatcher", "is_outdated"]
 
@@ -29,30 +29,32 @@ def is_outdated() -> bool:
     return bool(_loaded_identity) and source_identity() != _loaded_identity[0]
 
 
-class UpdateWatcher:
-    """The hooks that ask for a restart: before a cell, and in place of an ImportError."""
+class UpdateWatcher(Stage):
+    """The stage that asks for a restart: before a cell, and in place of an ImportError."""
+
+    slot = Slot.UPDATE
 
     def __init__(self, shell: Any) -> None:
         self._shell = shell
         self._next_check = time.monotonic() + _INTERVAL_S
 
     def install(self) -> None:
-        """Register the hooks. An exception handler of the user's is left in place."""
+        """Add the stage. An exception handler of the user's is left in place."""
         # Nobody can restart a grader's shell, and the check reads every file's status.
-        if not _loaded_identity and not os.environ.get("LABKIT_GRADING"):
+        if not _loaded_identity and pipeline_of(self._shell).mode != "grader":
             threading.Thread(
                 target=lambda: _loaded_identity.append(source_identity()), name="labkit-source"
             ).start()
-        self._shell.events.register("pre_run_cell", self._before_cell)
+        pipeline_of(self._shell).add(self)
         if not self._shell.custom_exceptions:
             # An editable install raises FileNotFoundError for a module that has moved.
             self._shell.set_custom_exc((ImportError, FileNotFoundError), _show_import_error)
 
     def uninstall(self) -> None:
-        """Unregister the hook that runs before each cell."""
-        self._shell.events.unregister("pre_run_cell", self._before_cell)
+        """Remove the stage."""
+        pipeline_of(self._shell).remove(self.slot)
 
-    def _before_cell(self, _info: object) -> None:
+    def start_cell(self, _cell: CellRun) -> None:
         if time.monotonic() >= self._next_check:
             self._next_check = time.monotonic() + _INTERVAL_S
             if is_outdated():

@@ -12,12 +12,14 @@ from labkit.client.lab_selection import find_lab
 from labkit.client.lesson_labs import select
 from labkit.coursefiles.notebook_file import read_notebook
 from labkit.grading.submissions.given_cells import notebook_seed
+from labkit.notebook.magics.exercise_setup import ExerciseSetup
 from labkit.tutor.guide import read_along
+from labkit.tutor.pipeline import pipeline_of
 
 
 def publish_terminal_cells(shell: Any, notebook_name: str) -> None:
     """Send the cells that would repeat an exercise's work in a terminal."""
-    history = shell._labkit_notebook[0].exercise_setup.history
+    history = pipeline_of(shell).stage(ExerciseSetup).history
     cells = {}
     if history:
         history.path = history.path.with_name(notebook_name)  # it may have been renamed

@@ -21,6 +21,7 @@ from labkit.client import inherited
 from labkit.client.kubeconfig import chosen_kubeconfig
 from labkit.notebook.magics.engine_switch import env_command, switch_engine
 from labkit.tutor.lesson_targets import follow_choice
+from labkit.tutor.pipeline import CellRun, Slot, Stage
 
 __all__ = ["ShellEscapes"]
 
@@ -37,8 +38,11 @@ _UNMASK = str.maketrans("\ue000\ue001\ue002", "{}$")
 _SCRIPT = re.compile(r"\s*(sh|bash|\S+\.sh)(\s|$)")
 
 
-class ShellEscapes:
-    """The hooks that run before and after each cell of one IPython shell."""
+class ShellEscapes(Stage):
+    """The stage that sets the environment of a cell's shell commands."""
+
+    slot = Slot.SHELL_ESCAPES
+    sees_nested_cells = True
 
     def __init__(self) -> None:
         self._shell: Any = None
@@ -98,10 +102,10 @@ class ShellEscapes:
         """Undo `install`."""
         shell.var_expand, shell.system = self._replaced
 
-    def before_cell(self, info: Any) -> None:
+    def start_cell(self, cell: CellRun) -> None:
         """Put the lab's clients on PATH if the cell runs shell commands."""
         follow_choice(self._shell)
-        source = info.raw_cell or ""
+        source = cell.source
         if self._path_prefix or not _ESCAPE.search(source):
             return
         from labkit.commands.lab.shell import wrappers_without
@@ -122,8 +126,8 @@ class ShellEscapes:
                 self._explained.add(notice)
                 print(notice, file=sys.stderr)
 
-    def after_cell(self, _result: Any = None) -> None:
-        """Undo `before_cell`, keeping what the cell itself has changed."""
+    def finish_cell(self, _cell: CellRun) -> None:
+        """Undo `start_cell`, keeping what the cell itself has changed."""
         if self._path_prefix and "PATH" in os.environ:
             os.environ["PATH"] = os.environ["PATH"].replace(self._path_prefix, "", 1)
         for name, value in self._added.items():

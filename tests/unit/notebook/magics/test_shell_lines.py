@@ -189,7 +189,7 @@ def test_without_a_browser_the_panel_is_a_drawing_renewed_after_cells(
     assert set(captured.outputs[0].data) >= {"image/svg+xml", "text/plain"}
     assert captured.outputs[0].data["text/plain"].endswith("running: docker logs -f web\none")
     Path("go").touch()
-    assert shell._labkit_notebook[0].session.jobs.get("1").wait(10) == 0
+    assert shell._labkit_notebook.session.jobs.get("1").wait(10) == 0
     captured = run(shell, "1")
     renewed = [output for output in captured.outputs if "image/svg+xml" in output.data]
     assert len(renewed) == 1

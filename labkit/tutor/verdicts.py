@@ -1,0 +1,296 @@
+"""The verdict on a step whose cell has run, and what follows it: outcome and explanation."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+from collections import deque
+from collections.abc import Callable
+from dataclasses import dataclass, field, replace
+
+from labkit.base.errors import LabkitError
+from labkit.judging.card import Card, Remark
+from labkit.judging.checklist import Checklist
+from labkit.tutor.attempt import Attempt
+from labkit.tutor.banner import answer_note, finish_text, notice, show
+from labkit.tutor.cells import Cell
+from labkit.tutor.chapter_state import ChapterState
+from labkit.tutor.edited_files import answer_from_file, edits_file
+from labkit.tutor.execution import (
+    Recording,
+    evaluate,
+    hidden,
+)
+from labkit.tutor.feedback import (
+    broken_step_card,
+    not_judged_card,
+    obstacle_card,
+    wrong_answer_card,
+)
+from labkit.tutor.gaps import judge_gap
+from labkit.tutor.learner_copy import refresh_start_page
+from labkit.tutor.lesson import BLANK, Gap, Step
+from labkit.tutor.obstacles import Obstacle, find_obstacle
+from labkit.tutor.places import record_last_part
+from labkit.tutor.predictions import settle_prediction
+from labkit.tutor.progress import complete_step, record_attempt
+from labkit.tutor.questions import outcome_of, question_of
+from labkit.tutor.waits import run_waits
+
+_MISSES = 3
+_ADDED_CELLS = 10
+_STAYS = "Your attempt stays until you run this cell again. For help, click Hint or run `%hint`."
+_CONFLICT = re.compile(r"already ?(exists|in use)", re.IGNORECASE)
+_TAKEN = (
+    "A name is already in use. If you tried this outside the cell, correct that object and run "
+    "`%check`, or remove it and run this cell again."
+)
+
+
+@dataclass
+class StepRun:
+    """One execution of a cell. It has a `recording` unless the cell is held back."""
+
+    source: str
+    cell: Cell | None
+    exit_stack: contextlib.ExitStack = field(default_factory=contextlib.ExitStack)
+    recording: Recording | None = None
+    starts_part: bool = False
+    failure: str = ""
+    timeout: str = ""
+    """A wait that ran out without stopping the cell."""
+    instead: Callable[[], None] | None = None
+    """What happens in place of the cell's code."""
+    advice: list[str] = field(default_factory=list)
+    """The commands' advice on an answer, until a card has taken it."""
+
+
+class Verdicts:
+    """The judge of one chapter's cells. It explains only with `tells`, in a learner's copy."""
+
+    def __init__(self, state: ChapterState, *, tells: bool) -> None:
+        self.state, self.shell, self.lesson = state, state.shell, state.lesson
+        self.tells = tells
+        self.run: StepRun | None = None
+        self.unmet_hints: dict[str, tuple[str, ...]] = {}
+        self.evidence: dict[str, Attempt] = {}
+        self.added_cells: deque[tuple[str, Recording]] = deque(maxlen=_ADDED_CELLS)
+        """The learner's own cells since the last step. One of them may hold an answer."""
+        self._misses: dict[str, int] = {}
+        self._finished_part = 0
+        """A part that was just finished, until that has been shown."""
+
+    def judge_trial(self, step: Step, source: str) -> Checklist | None:
+        """Return the report on an added cell with the same code, if that has solved the gap.
+
+        A second run would fail, or even reverse the first, as `rollout undo` does.
+        """
+        if step.gap is None or not self.tells:
+            return None
+        answered = replace(step, source=source)
+        for age, (tried, recording) in enumerate(reversed(self.added_cells)):
+            if answered.is_changed(tried) or step.unexpected(recording.statuses):
+                continue
+            world = self.attempt(step, source, recording)
+            with self.state.acting(f"{step.id}/check"):
+                report = judge_gap(
+                    step.gap, world, wait=age == 0
+                )  # a later cell may have undone it
+                if report.outcome != "met":
+                    return None
+                run_waits(self.shell, step, "after")
+            self.evidence[step.id] = world
+            return report
+        return None
+
+    def accept_trial(self, step: Step, source: str, report: Checklist) -> None:
+        self.added_cells.clear()
+        self.state.journal.answers[step.id] = source
+        record_attempt(self.lesson.number, step.id, report)
+        self.complete(step)
+        show(report.card("Correct. You already ran this in another cell."))
+        self.show_explanation(step)
+
+    def attempt(self, step: Step, source: str, recording: Recording) -> Attempt:
+        world = Attempt(self.shell, output=recording.output, statuses=recording.statuses)
+        if step.gap is not None:
+            world.typed = step.gap.text if BLANK in source else step.typed_in(source)
+        return world
+
+    def complete(self, step: Step) -> None:
+        if edits_file(step):
+            self.keep_edited_file(step)
+        self.state.journal.wrong.discard(step.id)
+        self.state.advance(step)
+        has_moved = record_last_part(self.lesson.number, step.part)
+        has_finished = complete_step(self.lesson, step)
+        if has_finished:
+            self._finished_part = step.part
+        if has_finished or has_moved:
+            refresh_start_page(self.state.entry.notebook_directory().parent)
+
+    def keep_edited_file(self, step: Step) -> None:
+        """Store a file from the editor as the step's answer, from which later parts are built."""
+        if answer := answer_from_file(step):
+            self.state.journal.answers[step.id] = answer
+
+    def show_finish(self) -> None:
+        from IPython.display import Markdown
+
+        number, self._finished_part = self._finished_part, 0
+        if number and self.tells:
+            show(Markdown(finish_text(self.lesson, number)))  # type: ignore[no-untyped-call]
+
+    def unsolved_above(self, step: Step) -> Step | None:
+        return self.state.journal.unsolved_before(self.lesson, step) if self.tells else None
+
+    def show_solved_already(self, step: Step) -> None:
+        show(Card("met", f"You have solved {step.title} already."))
+        self.show_explanation(step)
+
+    def report_changed(self, step: Step) -> None:
+        self.state.mark_disturbed()
+        if self.tells:
+            show(
+                notice("This cell differs from the chapter's, so no result or explanation follows.")
+            )
+            show(answer_note(step.source, title="Show the chapter's cell"))
+
+    def show_card(self, card: Card) -> None:
+        """Show the verdict on the running cell, with any advice that is still held back."""
+        if (run := self.run) and run.recording:
+            remarks = [*card.remarks, *(Remark(f"try next: {text}") for text in run.advice)]
+            run.advice.clear()
+            failed = run.cell.step.unexpected(run.recording.statuses) if run.cell else []
+            has_failed = card.outcome != "met" and any(status for _, status in failed)
+            card = replace(
+                card, remarks=remarks, output=run.recording.output, has_failed=has_failed
+            )
+        show(card)
+
+    def report_broken(self, step: Step, reason: str, report: Checklist | None = None) -> None:
+        self.state.mark_disturbed()
+        repair, unsolved = self.state.repair_advice, self.unsolved_above(step)
+        output = self.run.recording.output if self.run and self.run.recording else ""
+        with contextlib.suppress(LabkitError):  # such as a context that no longer exists
+            if obstacle := self.obstacle(step, Attempt(self.shell), f"{reason}\n{output}"):
+                reason, repair = f"{obstacle.reason}\n{reason}", obstacle.remedy
+        self.show_card(
+            broken_step_card(
+                step, reason, report, skipped=self.skipped(step), repair=repair, unsolved=unsolved
+            )
+        )
+
+    def obstacle(self, step: Step, world: Attempt, evidence: str) -> Obstacle | None:
+        return find_obstacle(world, self.lesson, step, self.state.journal, evidence)
+
+    def skipped(self, step: Step) -> list[Step]:
+        skipped = self.state.journal.skipped_before(self.lesson, step)
+        return skipped if self.state.has_started else []
+
+    def check_gap(self, step: Step, gap: Gap, world: Attempt, failure: str) -> bool:
+        """Show whether the gap is filled correctly, and return it.
+
+        What a wrong answer did stays until the cell runs again, so that it can be examined.
+        """
+        self.state.journal.wrong.discard(step.id)
+        self.state.journal.done.discard(step.id)
+        report = None if failure else judge_gap(gap, world)
+        is_taken = self.state.is_persistent and bool(failure and _CONFLICT.search(world.output))
+        if is_taken or (self.state.is_persistent and failure and step.task):
+            # A right command fails if its work is already done. A typo is not worth a wait.
+            by_state = judge_gap(gap, world, wait=is_taken)
+            report = by_state if by_state.outcome == "met" else None
+        if report is not None and report.outcome == "met":
+            record_attempt(self.lesson.number, step.id, report)
+            remark = " The cell failed, but the lab is already as required." if failure else ""
+            self.show_card(report.card(f"Correct.{remark}"))
+            return True
+        self.state.mark_disturbed()
+        evidence = evidence_of(report, world) if report else world.output
+        if obstacle := self.obstacle(step, world, evidence):
+            self.show_card(obstacle_card(obstacle, report, gap.explain(world.typed)))
+        elif report is not None and report.outcome != "unmet":
+            self.show_card(not_judged_card(report, self.state.repair_advice))
+        elif world.typed.strip() == gap.text.strip() and not is_taken:
+            # The chapter's own answer fails, so the fault is in the lab.
+            reason = failure or "your answer is right, but the lab is not as the cell assumes"
+            self.report_broken(step, reason, report)
+        else:
+            world.require_engine()
+            mistake = gap.explain(world.typed) or (_TAKEN if is_taken else "")
+            self._report_wrong(step, mistake, failure, report, evidence)
+        return False
+
+    def _report_wrong(
+        self, step: Step, mistake: str, failure: str, report: Checklist | None, evidence: str
+    ) -> None:
+        record_attempt(self.lesson.number, step.id, report)
+        self.state.journal.wrong.add(step.id)
+        unmet = report.first_unmet if report else None
+        self.unmet_hints[step.id] = unmet.check.hints if unmet else ()
+        advice = self.run.advice if self.run else []
+        result = "Not yet." if unmet else f"Not yet: {failure}."
+        card = wrong_answer_card(
+            step,
+            result,
+            report,
+            self.skipped(step),
+            mistake,
+            advice,
+            evidence=evidence,
+            unsolved=self.unsolved_above(step),
+        )
+        advice.clear()
+        self.show_card(replace(card, remarks=[*card.remarks, Remark(_STAYS)]))
+        self._misses[step.id] = self._misses.get(step.id, 0) + 1
+        if self._misses[step.id] >= _MISSES:
+            show(answer_note(step.source))
+
+    def run_outcome(self, step: Step, code: str) -> None:
+        if step.id in self.evidence:
+            self.show_outcome(step, code)
+        else:
+            show(notice("There is no result: the experiment above has not run successfully."))
+
+    def show_outcome(self, step: Step, code: str) -> bool:
+        """Show the verdict on the prediction; return whether the explanation describes it."""
+        question = question_of(self.lesson, step)
+        world = self.evidence[step.id]
+        try:
+            if step.read_outcome is not None:
+                happened = step.read_outcome(world)
+            else:
+                names = {**world.variables, "output": world.output, "statuses": world.statuses}
+                with hidden(self.shell):
+                    happened = evaluate(self.shell, code, names)
+        except Exception:  # noqa: BLE001 - the output is not what the code was written for
+            happened = None
+        if happened is None or str(happened) not in question.choices:
+            self.report_broken(step, "its output shows none of the possible results")
+            return False
+        is_expected = step.expected in ("", str(happened))
+        if not is_expected and self.state.is_disturbed:
+            self.report_broken(step, "the lab was not in the state that the question assumes")
+            return False
+        settle_prediction(question.key)
+        show(outcome_of(question, str(happened)))
+        if not is_expected:
+            show(notice(f"The usual result is: {step.expected}. The explanation does not apply."))
+        return is_expected
+
+    def show_explanation(self, step: Step) -> None:
+        from IPython.display import Markdown
+
+        has_outcome = (step.read_outcome or step.outcome) and step.id in self.evidence
+        if step.question and has_outcome and not self.show_outcome(step, step.outcome):
+            return
+        if step.explanation:
+            show(Markdown(step.explanation))  # type: ignore[no-untyped-call]
+
+
+def evidence_of(report: Checklist, world: Attempt) -> str:
+    """Return the errors behind a report. What it expected is no evidence of their cause."""
+    problems = [result.problem for result in report.results]
+    observed = [loss.found for result in report.results for loss in result.losses]
+    return "\n".join([*problems, *observed, world.last_error])
