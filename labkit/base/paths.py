@@ -146,6 +146,7 @@ class LabPaths:
         socket paths beneath `run` would not fit into a socket address. Raises Conflict if the lab
         would overwrite a file that is there.
         """
+        from labkit.base.host_socket import HOST_SOCKET_ENV
         from labkit.base.lab_files import HOME, RUN  # most commands find the lab running
 
         if not _has_room_for_sockets(self.run):
@@ -154,7 +155,8 @@ class LabPaths:
                 hint="set LABKIT_RUN to a shorter path, for example /tmp/lab",
             )
         own = self.own
-        if own != self:
+        # In the lab's own kernel this process has ID 0, and the host's side has checked the owner.
+        if own != self and HOST_SOCKET_ENV not in os.environ:
             own.prepare_for_lessons()
         for directory, layout in ((self.home, HOME), (self.run, RUN)):
             try:

@@ -79,7 +79,7 @@ def ensure_daemon(
         exited = threading.Event()
         # Reap in a thread, so a daemon that exits before this process leaves no zombie.
         threading.Thread(
-            target=_reap, args=(daemon, paths, exited), name="labkit-reaper", daemon=True
+            target=_reap, args=(daemon, exited), name="labkit-reaper", daemon=True
         ).start()
         notice_printed = False
         while True:
@@ -198,9 +198,9 @@ def _startup_log(paths: LabPaths) -> Path:
     return paths.daemon_log.with_suffix(".start")
 
 
-def _reap(daemon: subprocess.Popen[bytes], paths: LabPaths, exited: threading.Event) -> None:
+def _reap(daemon: subprocess.Popen[bytes], exited: threading.Event) -> None:
     """Set `exited` when the daemon fails; status 0 means that another daemon serves this lab."""
-    if daemon.wait() or (paths.run / REFUSAL).exists():  # a lab's own kernel hides the status
+    if daemon.wait():
         exited.set()
 
 

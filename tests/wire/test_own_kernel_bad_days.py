@@ -10,6 +10,7 @@ import signal
 import socket
 import subprocess
 import sys
+import tempfile
 import threading
 import time
 from pathlib import Path
@@ -214,3 +215,18 @@ def test_a_full_disk_loses_nothing(filler):
         visitor.ok(*LABKIT, "down")
         visitor.run("/sbin/e2fsck", "-p", "-Ejournal_only", ".local/share/labkit/disk")
         visitor.ok("/sbin/e2fsck", "-fn", ".local/share/labkit/disk")
+
+
+def test_a_daemon_that_fails_inside_the_kernel_is_reported_with_its_reason():
+    with tempfile.TemporaryDirectory(prefix="lkw", dir="/tmp") as directory:
+        broken = Lab(Path(directory))
+        broken.paths.prepare()
+        broken.paths.daemon_log.mkdir()  # only the daemon inside opens it
+        process = subprocess.run(
+            [*LABKIT, "up", "--kernel=own"],
+            env={**broken.env, "LABKIT_LINUX": str(need_kernel())},
+            capture_output=True,
+            text=True,
+        )
+    assert "the daemon ended while starting" in process.stderr
+    assert "Is a directory" in process.stderr

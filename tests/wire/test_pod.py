@@ -78,6 +78,19 @@ def test_a_container_in_the_pod_gets_its_memory_limit(visitor):
     assert visitor.ok(*LABKIT, "docker", *args).strip() == str(64 << 20)
 
 
+def test_a_lesson_gets_a_lab_of_its_own(visitor):
+    """Its daemon has ID 0, below a home that belongs to the visitor."""
+    lesson = """if True:
+        from labkit.base.paths import LabPaths
+        from labkit.client import ensure_daemon
+        from labkit.client.shutdown import take_down
+        paths = ensure_daemon(LabPaths.from_environment().lesson("00"))
+        print((paths.run / "kernel/pid").exists())
+        take_down(paths)
+    """
+    assert visitor.ok("python", "-P", "-c", lesson) == "True\n"
+
+
 def test_the_kernel_takes_less_memory_than_the_pod_may_have(lab, visitor):
     if not json.loads(lab.ok("info", "--format={{json .MemoryLimit}}")):
         pytest.skip("no limits of memory here")

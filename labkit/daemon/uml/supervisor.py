@@ -67,6 +67,8 @@ class Guest:
         self._open_outputs = 0
         self._is_lab = False
         self._forwards_signal = False
+        self._was_signalled = False
+        self._host_sockets: dict[str, Path] = {}
         self._stream: socket.socket | None = None
         self._outputs = {"output 1": 1, "output 2": 2}
         self._relay = Relay(wire, self._connect, first=True)
@@ -75,9 +77,22 @@ class Guest:
         """Relay the clients of the lab's sockets to the UML kernel until the lab stops."""
         self._is_lab = True
         names = {"docker": self._paths.docker_socket.name, "lab": self._paths.lab_socket.name}
-        for key, listener in listeners.items():
-            accept(self._relay, listener, f"unix {names[key]}")
-        return self.run_until_exit()
+        self.share_sockets({names[key]: listener for key, listener in listeners.items()})
+        self.run_until_exit()
+        if self._code != 0 and not self._was_signalled:
+            raise SystemFailure(
+                f"the daemon failed in the lab's own kernel: {_log_tail(self._paths)}",
+                hint=f"see {_log(self._paths)} and {self._paths.daemon_log}",
+            )
+        return 0
+
+    def share_sockets(
+        self, listeners: Mapping[str, socket.socket], host_sockets: Sequence[Path] = ()
+    ) -> None:
+        """Relay clients to the kernel's sockets of these names; let it reach `host_sockets`."""
+        for name, listener in listeners.items():
+            accept(self._relay, listener, f"unix {name}")
+        self._host_sockets = {f"unix {path.name}": path for path in host_sockets}
 
     def finish(self, *, stream: socket.socket | None = None, errors: int = 2) -> int:
         """Relay until the command exits, and return its exit code. The first signal is forwarded.
@@ -101,6 +116,7 @@ class Guest:
             self._forwards_signal = False
             self._relay.dial("terminate").close()
         else:
+            self._was_signalled = True
             self._relay.stop()
 
     def run_until_exit(self) -> int:
@@ -142,6 +158,10 @@ class Guest:
         tokens = target.split(" ")
         if target in self._outputs:
             return self._open_output(self._outputs[target])
+        if target in self._host_sockets:
+            with socket.socket(socket.AF_UNIX) as connection:
+                connection.connect(str(self._host_sockets[target]))
+                return connection.dup()
         if target == "stream" and self._stream is not None:
             stream, self._stream = self._stream, None
             return stream

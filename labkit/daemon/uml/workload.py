@@ -40,6 +40,7 @@ class Daemon:
         self._arguments = arguments
         self._home = home
         self._starts = 0
+        self._relay: Relay | None = None
         self.pid = 0
         self._start()
 
@@ -67,17 +68,18 @@ class Daemon:
             os._exit(code)
 
     def attach(self, carrier: Relay) -> None:
-        """Do nothing: labkitd's sockets are found by name."""
+        """Keep the relay, to report labkitd's exit."""
+        self._relay = carrier
 
     def ended(self, status: int) -> bool:
-        """Restart labkitd if containers are still running; return whether the kernel may stop."""
-        del status
+        """Restart labkitd if containers are still running, or else tell the host that it ended."""
         is_lab_running = any(self._home.glob("hosts/*/anchor.json"))
         if is_lab_running and self._starts <= _RESTARTS_MAX:
             self._arguments = [word for word in self._arguments if word != "--repair"]
             self._start()
-            return False
-        return True
+        else:
+            _report_exit(self._relay, status)
+        return False
 
 
 class Command:
@@ -114,7 +116,11 @@ class Command:
 
     def ended(self, status: int) -> bool:
         """Send the exit code to the host, which disconnects after reading the remaining output."""
-        assert self._relay is not None
-        code = os.waitstatus_to_exitcode(status)
-        self._relay.dial(f"exit {code if code >= 0 else 128 - code}").detach()
+        _report_exit(self._relay, status)
         return False
+
+
+def _report_exit(relay: Relay | None, status: int) -> None:
+    assert relay is not None
+    code = os.waitstatus_to_exitcode(status)
+    relay.dial(f"exit {code if code >= 0 else 128 - code}").detach()
