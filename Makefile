@@ -44,8 +44,8 @@ SETUP := $(PYTHON) -B -m labkit.cli setup
 IS_CONFINED := $(PYTHON) -B -c 'import sys; from labkit.base.uml_installation import is_confined; sys.exit(not is_confined())' 2>/dev/null
 
 .DEFAULT_GOAL := help
-.PHONY: coverage setup test-online test-rootless test-rootless-uml dist site screenshots test-platforms packages-platforms
-.PHONY: help lab test test-long test-full test-all diff-docker test-unit test-host test-browser test-vm sim check format bench lock packages packages-test packages-long packages-browser packages-vm packages-kernel kernel kernel-wheel clean
+.PHONY: coverage setup test-online test-readme test-rootless test-rootless-uml dist site screenshots test-platforms packages-platforms
+.PHONY: help lab test test-long test-full test-all diff-docker test-unit test-host test-browser test-vm sim check format bench lock packages packages-test packages-long packages-browser packages-vm packages-kernel modules kernel kernel-wheel clean
 
 help: # list the main targets, whose comments start with two number signs
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-9s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -109,7 +109,10 @@ lab: $(if $(filter 0,$(shell id -u)),packages,build/.setup-offered) ## set up ev
 # Beside the environment that labkit is installed in, where labkit looks for it.
 KERNEL ?= $(VENV)/lib/labkit/linux
 
-kernel: packages-kernel ## a kernel of the lab's own, for machines that allow no containers
+modules: packages $(VENV)/.lab ## Debian's User-Mode Linux with its network modules, as make lab sets it up in a container
+	@$(BIN)/python binder/own_kernel.py --wait
+
+kernel: packages-kernel ## a faster kernel of the lab's own, for machines that allow no containers
 	@UNPACKED="$(abspath $(VENV))/lib/labkit/packages" native/kernel/build build/kernel $(KERNEL)
 	@echo 'labkit: a running lab changes to it with `labkit down && labkit up`, and keeps its data.'
 
@@ -148,6 +151,9 @@ test-rootless: packages-long # chapters, solutions, rehearsals and drills as an 
 
 test-online: packages-long # as root: the course as an ordinary user behind a mock Docker Hub, with pulls and bytes; ITEMS selects
 	$(PYTHON) tests/rootless/as_user.py --online --path "$(PROGRAMS)" python -m tests.rootless.course $(or $(ITEMS),chapter rehearsal milestone)
+
+test-readme: packages-long $(VENV)/.dev # as root: README's commands in a new clone, on four machines; ARGS='-k container-user' selects
+	$(PYTEST) -q tests/readme $(ARGS)
 
 test-rootless-uml: packages-long # test-rootless on cgroup v2, in User-Mode Linux, as root; items with DNS or a cluster need `make kernel`
 	$(if $(wildcard $(KERNEL)),LABKIT_LINUX=$(abspath $(KERNEL))) $(PYTHON) tests/rootless/as_user.py --cgroup-v2 --downloads python -m tests.rootless.course $(ITEMS)

@@ -1,7 +1,8 @@
 """Give the lab a kernel of its own, if this machine allows no containers.
 
 `make lab` runs this in labkit's environment, in the repository's root. Debian's kernel is installed
-at once. labkit's is built in the background, if the user agrees.
+at once, and its network modules are built in the background, unless --wait is given. Where
+that kernel or its source cannot be had, labkit's kernel is built instead, if the user agrees.
 """
 
 import os
@@ -12,13 +13,16 @@ from pathlib import Path
 
 from packages import provide
 
+from labkit.base import uml_modules
 from labkit.base.errors import LabkitError
 from labkit.base.uml_installation import (
     BUILD_PROGRESS,
     BUILT_KERNEL,
     KERNEL_PACKAGES,
     installed_kernel,
+    lacks_modules,
 )
+from labkit.daemon.uml import module_build
 from labkit.daemon.uml.needed import selection_reason
 
 ANSWER = Path("build/kernel-answer")
@@ -44,21 +48,37 @@ def has_consent():
     return ANSWER.read_bytes().strip().lower() in (b"y", b"yes")
 
 
+def install_packages():
+    provide([*KERNEL_PACKAGES, *module_build.TOOLS.values(), "busybox-static"], unpack=True)
+
+
 def main():
+    if "--wait" in sys.argv:
+        install_packages()
+        print("labkit: building the kernel's network modules, for about two minutes", flush=True)
+        return module_build.main()
     if os.environ.get("LABKIT_LINUX") or BUILT_KERNEL.exists():
-        return
+        return 0
     reason = selection_reason()
     if not reason:
-        return
+        return 0
     print(f"labkit: containers need a kernel of the lab's own here ({reason})", flush=True)
-    provide([*KERNEL_PACKAGES, "busybox-static"], unpack=True)
-    if installed_kernel():
-        print(
-            "labkit: Debian's kernel runs the first chapters. "
-            "Networks, Swarm and Kubernetes need labkit's kernel."
-        )
-    else:
+    install_packages()
+    if not installed_kernel():
         print("labkit: no packaged kernel could be installed, so containers need labkit's kernel.")
+        offer_kernel()
+    elif lacks_modules():
+        if failure := uml_modules.build_failure():
+            print(f"labkit: the last build of the kernel's network modules failed: {failure}")
+            print("labkit: labkit's own kernel needs no modules.")
+            offer_kernel()
+        print("labkit: building the kernel's network modules meanwhile, for about two minutes.")
+        uml_modules.report_progress(0)  # the lab may start before the build does
+        subprocess.Popen([sys.executable, "-m", module_build.__name__], stdin=subprocess.DEVNULL)
+    return 0
+
+
+def offer_kernel():
     if has_consent():
         print("labkit: building it meanwhile. Ctrl+C stops the build, and `make lab` continues it.")
         # The start page is written while the source is still being downloaded.
@@ -71,8 +91,8 @@ def main():
 
 if __name__ == "__main__":
     try:
-        main()
-    except LabkitError as error:
+        sys.exit(main())
+    except (LabkitError, OSError) as error:
         sys.exit(f"labkit: {error}")
     except KeyboardInterrupt:
         sys.exit(130)

@@ -25,6 +25,7 @@ from labkit.client.connection_pool import ConnectionPool
 from labkit.client.encoding import encode_body, encode_query, escape_path, is_stream
 from labkit.client.errors import ConnectFailed, error_from
 from labkit.client.streams import HijackedStream, Response, StreamResponse
+from labkit.dockerapi.firewall_routes import needs_firewall
 
 if TYPE_CHECKING:
     import socket
@@ -256,6 +257,10 @@ class EngineApi:
     def _path(self, path: str, query: Mapping[str, Any] | None) -> str:
         return f"/v{self.api_version}{escape_path(path)}{encode_query(query)}"
 
+    def _is_in_own_kernel(self) -> bool:
+        scheme, _, path = self.address.partition("://")
+        return scheme == "unix" and os.path.exists(Path(path).parent / "kernel" / "mconsole")
+
     def _send(
         self,
         method: str,
@@ -267,6 +272,10 @@ class EngineApi:
         timeout_s: float | None = None,
         read: bool,
     ) -> Response | StreamResponse:
+        if needs_firewall(method, target.partition("?")[0]) and self._is_in_own_kernel():
+            from labkit.client.module_wait import wait_for_modules
+
+            wait_for_modules()
         data, merged = encode_body(json_body, body, headers)
         effective_timeout_s = self._timeout_for(method, target) if timeout_s is None else timeout_s
         connection = self._connections.idle(effective_timeout_s) if read else None

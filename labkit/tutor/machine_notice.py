@@ -6,6 +6,8 @@ import textwrap
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from labkit.base.uml_installation import WITHOUT_CONTAINERS
+
 __all__ = ["machine_notice", "start_failure_notice"]
 
 # The doctor's findings that make cells fail, not skip, in the learner's terms.
@@ -30,6 +32,7 @@ def machine_notice(status: Mapping[str, Any], findings: Sequence[Mapping[str, An
         title = "The lab cannot run containers here"
         causes = failed[:1] + [f for f in failed[1:] if f["name"] == "kernel of its own"]
         items = [_item(f"{cause['name']}: {cause['found']}", cause) for cause in causes]
+        items.append(f"\n{WITHOUT_CONTAINERS}")
     else:
         title = "Some chapters need one more setup step"
         items = [_item(_EFFECTS[f["name"]], f) for f in failed if f["name"] in _EFFECTS]

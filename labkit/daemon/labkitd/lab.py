@@ -27,6 +27,7 @@ from labkit.daemon.docker_host.host import Host, open_host
 from labkit.daemon.labkitd.anchor_watch import AnchorWatch
 from labkit.daemon.labkitd.boxes import BoxRegistry
 from labkit.daemon.labkitd.lesson import Lesson, ask_lessons_for_ports
+from labkit.daemon.labkitd.missing_features import MissingFeatures
 from labkit.daemon.labkitd.trash import DataTrash
 from labkit.daemon.swarm.agent.membership import Membership
 from labkit.daemon.swarm.agent.shared_state import SharedAgentState
@@ -84,6 +85,30 @@ class Lab:
         self.membership = Membership(self.commons, opened, str(GATEWAY))
         """The default host's swarm membership."""
         self.lesson = Lesson(self) if paths.own != paths else None
+        self.missing_features = MissingFeatures(self.engine, self._restart_for_clusters)
+
+    @property
+    def _has_cluster(self) -> bool:
+        return bool(self.controls.all) or len(self.nodes) > 1
+
+    def _restart_for_clusters(self) -> None:
+        """End this daemon if clusters were set up without nftables; the next sets them up again."""
+        if self._has_cluster:
+            self._stop()
+
+    async def obstacle(self) -> JsonDict:
+        """Return the body of GET /v1/obstacle; `client/obstacle.py` describes its fields."""
+        from labkit.daemon.labkitd.status import obstacle
+
+        plumbing = self.engine.plumbing
+        was_needed = self.missing_features.were_needed or self._has_cluster
+        if plumbing is None:
+            was_needed = was_needed or bool(await self.engine.containers.list(all=True))
+            nothing_runs = not self._has_cluster  # hollow nodes report their workloads as running
+        else:
+            nothing_runs = "kube" in self.controls.all
+        message = obstacle(self.machine, plumbing.rules_error if plumbing else "")
+        return {"message": message, "nothing_runs": nothing_runs} if message and was_needed else {}
 
     @property
     def is_stopping(self) -> bool:
@@ -220,6 +245,7 @@ class Lab:
 
     async def close(self) -> None:
         """Release the daemon's resources and remove the boxes. Containers keep running."""
+        self.missing_features.close()
         if self._loads is not None:
             await self._loads.close()
         await self.boxes.close()

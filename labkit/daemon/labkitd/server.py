@@ -83,6 +83,7 @@ async def _run(
         early_connections = early_ping.hand_over()
         for name, app in apps.items():
             count_usage(app, lab.engine)
+            lab.missing_features.attach(app)
             runner = make_runner(app, farewell_s=_SHUTDOWN_TIMEOUT_S)
             runners.append(runner)
             await runner.setup()

@@ -8,7 +8,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.privileges import has_no_new_privs
-from labkit.base.uml_installation import build_advice
+from labkit.base.uml_installation import WITHOUT_CONTAINERS, firewall_advice
+from labkit.base.uml_modules import build_percent
 from labkit.daemon.common.sockets import is_listening
 from labkit.daemon.uml import report
 from labkit.daemon.uml.kernel_selection import inside
@@ -60,7 +61,13 @@ def limits(groups: CgroupDriver) -> list[dict[str, Any]]:
 def obstacle(machine: Machine, rules_error: str) -> str:
     """Return what keeps whole chapters from working, with the cause and the next step, or ""."""
     if machine.mode == "hollow":
-        return f"The lab cannot run containers here. {explain_hollow_mode(machine.probe)}"
+        cause = explain_hollow_mode(machine.probe)
+        return f"The lab cannot run containers here. {cause} {WITHOUT_CONTAINERS}"
+    if rules_error and _is_firewall_coming():
+        return (
+            "Containers run. The kernel's network modules are still being built, for about two "
+            "minutes; a cell that needs them waits."
+        )
     if rules_error:
         return (
             "Containers run, but each reaches only its own network, because this kernel lacks "
@@ -69,9 +76,13 @@ def obstacle(machine: Machine, rules_error: str) -> str:
     return ""
 
 
+def _is_firewall_coming() -> bool:
+    return inside() is not None and build_percent() is not None
+
+
 def _firewall_fix() -> str:
     if inside():
-        return build_advice()
+        return firewall_advice()
     return (
         "update the kernel (`wsl --update`, or a newer Docker Desktop) and restart; "
         "docs/machines.md lists the options that it needs"
@@ -168,6 +179,8 @@ def _examine_firewall(rules_error: str) -> Finding:
     """Return whether the kernel accepts the lab's rules. `rules_error` is from the lab's start."""
     from labkit.host.network.firewall.probe import refused_rules
 
+    if rules_error and _is_firewall_coming():
+        return Finding("network modules", False, "being built", "what needs them waits")
     try:
         refused = refused_rules()
     except OSError as error:
@@ -203,7 +216,7 @@ async def doctor(
         if outbound is not None:
             findings = [outbound if old.name == outbound.name else old for old in findings]
         firewall = await asyncio.to_thread(_examine_firewall, engine.plumbing.rules_error)
-        findings = [old for old in findings if old.name != firewall.name]
+        findings = [old for old in findings if old.name != "nftables"]
         findings += [firewall, connection, *examine_addresses(engine)]
     lines = [_finding_json(finding) for finding in (*report.findings(), *findings)]
     lines += [_finding_json(finding) for finding in report.offer(machine.mode)]

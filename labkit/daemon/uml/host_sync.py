@@ -18,6 +18,7 @@ import time
 from pathlib import Path
 
 from labkit.base.errors import SystemFailure
+from labkit.base.lab_state import DISK
 from labkit.daemon.uml.relay import Relay
 
 __all__ = [
@@ -30,7 +31,9 @@ __all__ = [
 ]
 
 STATUS_TARGET = "machine"
-"""The first word of a status report's relay target; the time and the free bytes follow."""
+"""The first word of a status report's relay target; the time and the free bytes follow, and
+then the offset of a part of the disk to trim, if any.
+"""
 _INTERVAL_S, _LOW_SPACE_INTERVAL_S = 10.0, 1.0
 _LOW_SPACE_BYTES = 4 << 30
 """The free space below which a writer could fill the host's disk between two reports."""
@@ -38,6 +41,10 @@ _HOST_RESERVE_BYTES = 256 << 20
 """The space that is always left free on the host."""
 _STEP = 64 << 20
 _BEHIND_S, _AHEAD_S = 0.5, 120.0
+_RESERVED_BLOCKS = Path("/sys/fs/ext4/ubda/reserved_clusters")
+"""The number of blocks that ext4 gives to no file. Changing it costs no I/O."""
+_EXT4_RESERVE_BYTES = 4 << 20
+"""What ext4 keeps at least, for its own metadata."""
 _FITRIM = 0xC0185879
 """The ioctl(2) request that discards unused blocks."""
 
@@ -48,11 +55,19 @@ class HostStatusReporter:
     def __init__(self, carrier: Relay, home: Path) -> None:
         self._relay = carrier
         self._home = home
+        self._trimmed_bytes = 0
         carrier.after(0, self._send_status)
 
     def _send_status(self) -> None:
         free = shutil.disk_usage(self._home).free
-        self._relay.dial(f"{STATUS_TARGET} {time.time()} {free}").close()
+        report = f"{STATUS_TARGET} {time.time()} {free}"
+        # Files removed just before a kernel exited still occupy space on the host. Debian's kernel
+        # stands still while it trims, for a second per GB, so it gets one occupied part at a time.
+        with contextlib.suppress(OSError), open(self._home / DISK, "rb") as disk:
+            offset = os.lseek(disk.fileno(), self._trimmed_bytes, os.SEEK_DATA)
+            self._trimmed_bytes = offset + _STEP
+            report += f" {offset}"
+        self._relay.dial(report).close()
         self._relay.after(
             _LOW_SPACE_INTERVAL_S if free < _LOW_SPACE_BYTES else _INTERVAL_S, self._send_status
         )
@@ -90,18 +105,19 @@ def apply_host_status(told: list[str], home: Path, errors_before: int = 0) -> No
         raise SystemFailure(
             "the kernel's disk has failed; check whether the machine's disk is full"
         )
-    file = os.open(home / "kept-back", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+    disk = os.statvfs(home)
+    reserved = int(_RESERVED_BLOCKS.read_text()) * disk.f_frsize
+    desired = bytes_to_reserve(reserved, disk.f_bavail * disk.f_frsize, free_outside)
+    _RESERVED_BLOCKS.write_text(str(max(desired, _EXT4_RESERVE_BYTES) // disk.f_frsize))
+    for offset in told[2:]:
+        _trim(home, int(offset))
+
+
+def _trim(home: Path, offset: int) -> None:
+    directory = os.open(home, os.O_RDONLY | os.O_CLOEXEC)
     try:
-        reserved = os.fstat(file).st_size
-        disk = os.fstatvfs(file)
-        desired = bytes_to_reserve(reserved, disk.f_bavail * disk.f_frsize, free_outside)
-        if desired < reserved:
-            os.truncate(file, desired)
-        elif desired > reserved:
-            with contextlib.suppress(OSError):  # another writer has taken the space
-                # Files removed just before a kernel exited still occupy space on the host.
-                # The argument is a struct fstrim_range (start, length, minimum) for the whole disk.
-                fcntl.ioctl(file, _FITRIM, struct.pack("QQQ", 0, (1 << 64) - 1, 0))
-                os.posix_fallocate(file, reserved, desired - reserved)
+        with contextlib.suppress(OSError):  # not every file system of a host has holes
+            # The argument is a struct fstrim_range: start, length and minimum.
+            fcntl.ioctl(directory, _FITRIM, struct.pack("QQQ", offset, _STEP, 0))
     finally:
-        os.close(file)
+        os.close(directory)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import mmap
 import os
-import platform
 import shutil
 import subprocess
 import sys
@@ -14,7 +13,12 @@ from pathlib import Path
 
 from labkit.base.errors import SystemFailure, Unsupported
 from labkit.base.syscalls import memfd_create
-from labkit.base.uml_installation import installation_advice, installed_kernel
+from labkit.base.uml_installation import (
+    OTHER_MACHINE,
+    installation_advice,
+    installed_kernel,
+    why_impossible,
+)
 from labkit.base.unpacked_packages import find_system_program
 
 __all__ = [
@@ -44,13 +48,10 @@ _SYSTEM_PATH = "/usr/sbin:/sbin:/usr/bin:/bin"
 def find_kernel() -> Path:
     """Return the kernel named by LABKIT_LINUX, or else the one from `make kernel`, or Debian's.
 
-    Raises Unsupported if there is none, or if the CPU architecture is not supported.
+    Raises Unsupported if there is none, or if none can boot on this machine.
     """
-    if platform.machine() != "x86_64":
-        raise Unsupported(
-            f"no kernel of its own on {platform.machine()}: User-Mode Linux runs on x86_64 only",
-            hint="run labkit outside of any container, or in one started with --privileged",
-        )
+    if reason := why_impossible():
+        raise Unsupported(reason, hint=OTHER_MACHINE)
     if program := installed_kernel():
         return program
     if configured := os.environ.get("LABKIT_LINUX"):

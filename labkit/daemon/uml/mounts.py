@@ -8,6 +8,7 @@ import shlex
 import shutil
 from pathlib import Path
 
+from labkit.base import uml_modules
 from labkit.base.hostfs import mount_hostfs
 from labkit.base.package_index import KINDS
 from labkit.base.paths import LESSON_RECORD, LabPaths
@@ -23,8 +24,7 @@ from labkit.base.syscalls import (
     mount,
     umount,
 )
-from labkit.base.unpacked_packages import UNPACKED, find_system_program
-from labkit.daemon.uml.kernel import MODULES
+from labkit.base.unpacked_packages import find_system_program
 from labkit.daemon.uml.kernel_selection import MACHINE, OWN_HOME
 
 __all__ = [
@@ -75,6 +75,7 @@ def mount_lab(home: Path, run: Path) -> Path:
     mount("run", str(run), "tmpfs", MS_NOSUID | MS_NODEV, "mode=700")
     mount("/dev/ubda", str(home), "ext4", 0, _DISK_OPTIONS)
     home.chmod(0o700)
+    _remove_old_reserve(home)
     for directory in (home, run):
         (directory / MACHINE).mkdir(exist_ok=True)
         # Separate mounts, because / is read-only if root started the lab.
@@ -84,6 +85,15 @@ def mount_lab(home: Path, run: Path) -> Path:
         (home / name).mkdir(exist_ok=True)
         mount(str(home / MACHINE / name), str(home / name), flags=MS_BIND)
     return run / MACHINE
+
+
+def _remove_old_reserve(home: Path) -> None:
+    """Remove the file in which releases up to 0.6 reserved space; discarding it takes minutes."""
+    if (home / "kept-back").exists():
+        mount("", str(home), "", MS_REMOUNT, "nodiscard")
+        (home / "kept-back").unlink()
+        os.sync()
+        mount("", str(home), "", MS_REMOUNT, "discard")
 
 
 def mount_caches(paths: LabPaths) -> None:
@@ -159,17 +169,26 @@ def make_temporary(home: Path) -> str:
 
 
 def find_modules(run: Path) -> None:
-    """Point modprobe at this kernel's modules, if it has any (Debian's does)."""
-    modules = MODULES if MODULES.is_dir() else UNPACKED / MODULES.relative_to("/")
+    """Point modprobe at Debian's modules, and at their completed tree as soon as that is built."""
+    modules = uml_modules.packaged_modules()
     modprobe = find_system_program("modprobe")
     if modprobe is None or not (modules / os.uname().release).is_dir():
         return
-    directory = run / "modules" / "lib"
-    directory.mkdir(parents=True)
-    (directory / "modules").symlink_to(modules)
-    wrapper = run / "modules" / "modprobe"
-    command = shlex.join((modprobe, "-d", str(directory.parent)))
-    wrapper.write_text(f'#!/bin/sh\nexec {command} "$@"\n')
+    packaged = run / "modules"
+    (packaged / "lib").mkdir(parents=True)
+    (packaged / "lib" / "modules").symlink_to(modules)
+    settings = packaged / "modprobe.conf"
+    # The incomplete module is of no use to the lab, and would be in its replacement's way.
+    settings.write_text("blacklist nf_tables\n" if uml_modules.are_missing() else "")
+    built = str(uml_modules.module_tree())
+    with_built = shlex.join((modprobe, "-d", built))
+    with_packaged = shlex.join((modprobe, "-d", str(packaged), "-C", str(settings)))
+    wrapper = packaged / "modprobe"
+    wrapper.write_text(
+        "#!/bin/sh\n"
+        f'[ -d {shlex.quote(built)} ] && exec {with_built} "$@"\n'
+        f'exec {with_packaged} "$@"\n'
+    )
     wrapper.chmod(0o700)
     Path("/proc/sys/kernel/modprobe").write_text(str(wrapper))
 

@@ -6,10 +6,9 @@ kernel is installed.
 
 from __future__ import annotations
 
-import platform
 import sys
 
-from labkit.base.uml_installation import installation_advice, installed_kernel
+from labkit.base.uml_installation import installation_advice, installed_kernel, why_impossible
 from labkit.daemon.uml.kernel_selection import is_chosen, requested_kernel
 
 __all__ = ["main", "reason", "selection_reason"]
@@ -22,7 +21,7 @@ def reason() -> str:
 
 def selection_reason() -> str:
     """Return why the lab would start in a UML kernel, installed or not, or "" if it would not."""
-    if not sys.platform.startswith("linux") or platform.machine() != "x86_64":
+    if not sys.platform.startswith("linux") or why_impossible():
         return ""
     from labkit.host.isolation.probe import probe
 

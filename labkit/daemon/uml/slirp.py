@@ -29,7 +29,8 @@ _GATEWAY, _RESOLVER, _GUEST = 2, 3, 100
 _SUBNET = userspace_subnet()
 RESOLVER = str(_SUBNET[_RESOLVER])
 """The name server in the default subnet."""
-_READY_S = 10.0
+_READY_S = 60.0
+"""Sized for a busy host; a program that cannot start exits at once."""
 
 
 def start(door: Path, subnet: ipaddress.IPv4Network = _SUBNET) -> bool:

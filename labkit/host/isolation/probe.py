@@ -14,10 +14,10 @@ import sys
 from pathlib import Path
 from typing import Literal
 
-from labkit.base.errors import Unsupported
+from labkit.base.errors import Unavailable, Unsupported
 from labkit.base.paths import LabPaths
 from labkit.base.privileges import effective_capabilities, is_administrator
-from labkit.base.uml_installation import is_confined
+from labkit.base.uml_installation import OTHER_MACHINE, is_confined, why_impossible
 from labkit.host.isolation.apparmor import restricts_user_namespaces
 from labkit.host.isolation.cgroups.driver import usable_unified_base
 from labkit.host.isolation.cgroups.layout import Layout, find_layout
@@ -26,6 +26,8 @@ from labkit.host.isolation.idmap import UserNamespaceRefused, unmapped_user_name
 from labkit.host.isolation.shim_file import shim_path
 
 __all__ = ["Finding", "Mode", "Probe", "effective_capabilities", "probe"]
+
+_TIMEOUT_S = 60
 
 
 def _nearest_existing(directory: Path) -> Path:
@@ -52,7 +54,7 @@ def _run_probe_helper(kind: Literal["user", "machine"], home: Path | None) -> di
             stdin=subprocess.DEVNULL,
             capture_output=True,
             check=False,
-            timeout=10,
+            timeout=_TIMEOUT_S,
             env={},
             pass_fds=userns,
         )
@@ -76,6 +78,7 @@ def probe(paths: LabPaths | None = None) -> Probe:
     """Detect the lab's mode and features. Takes a few milliseconds and has no side effects.
 
     Overlay mounts are tested on the file system of the home in `paths`, or on a tmpfs without it.
+    Raises Unavailable if the machine is too slow to tell.
     """
     home = None if paths is None else _nearest_existing(paths.home)
     layout = find_layout()
@@ -89,6 +92,11 @@ def probe(paths: LabPaths | None = None) -> Probe:
     except Unsupported as error:
         missing = Finding("native core", False, error.message, "no containers", error.hint or "")
         return _hollow_probe([missing], kind, controllers, seccomp=seccomp)
+    except subprocess.TimeoutExpired:
+        raise Unavailable(
+            f"cannot tell what this machine allows: the test did not end within {_TIMEOUT_S} s",
+            hint="try again when the machine and its disk are less busy",
+        ) from None
     except (OSError, subprocess.SubprocessError) as error:
         broken = Finding("native core", False, str(error), "no containers", "reinstall labkit")
         return _hollow_probe([broken], kind, controllers, seccomp=seccomp)
@@ -192,8 +200,8 @@ def _sysctl_fixes_for_user_namespaces() -> list[str]:
 
 
 def _failure_finding(name: str, code: int, attempts: dict[str, int]) -> Finding:
-    reason = os.strerror(code) if code > 0 else "not tried"
-    fix = OWN_KERNEL_FIX
+    reason = os.strerror(code) if code > 0 else "the test ended without a result"
+    fix = OTHER_MACHINE if why_impossible() else OWN_KERNEL_FIX
     if is_confined():  # no setting of the machine changes that
         reason = "forbidden by a seccomp filter, as in an ordinary container"
     # EPERM or EACCES. AppArmor may allow the namespace and then deny every capability in it.
@@ -203,7 +211,7 @@ def _failure_finding(name: str, code: int, attempts: dict[str, int]) -> Finding:
             fix = f"as root: sysctl -w {' '.join(settings)}"
         elif restricts_user_namespaces():
             reason += " (AppArmor restricts user namespaces)"
-            fix = "run `labkit setup`, which asks for sudo. Without sudo: `make kernel`"
+            fix = "run `labkit setup`, which asks for sudo. Without sudo: `make lab`"
         elif name == "user" and code == errno.EPERM:
             reason += " (the sysctl settings allow them, but a chroot or a sandbox does not)"
     return Finding(

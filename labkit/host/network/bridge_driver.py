@@ -11,7 +11,7 @@ import errno
 import re
 import secrets
 import socket
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from ipaddress import IPv4Address
 
 from labkit.base.errors import InvalidParameter, SystemFailure
@@ -24,7 +24,7 @@ from labkit.host.network.attachments import (
     write_sysctl,
 )
 from labkit.host.network.dns.server import DnsSockets, make_redirected_sockets, make_sockets
-from labkit.host.network.firewall.rules import PortRule, Rules
+from labkit.host.network.firewall.rules import BridgeRules, DeferredRules, PortRule, Rules
 from labkit.host.network.namespaces import NamespaceWorker, entered
 from labkit.host.network.netlink import rtnetlink
 from labkit.host.network.netlink.sockets import (
@@ -57,7 +57,7 @@ class BridgeDriver:
         self.namespace = namespace
         self.worker = worker
         self._route: NetlinkSocket | None = None
-        self._rules: Rules | None = None
+        self._rules: Rules | DeferredRules = DeferredRules()
         self.rules_error = ""
         """The reason why nftables is unavailable, if it is."""
 
@@ -89,31 +89,45 @@ class BridgeDriver:
                     self._route.send([rtnetlink.delete_link(link.index)])
             for spec in bridges:
                 self._ensure_bridge(spec)
-            try:
-                self._rules = Rules()
-                self._rules.reset([spec.rules for spec in bridges], ports)
-            except (NetlinkError, OSError) as error:
-                if self._rules is not None:
-                    self._rules.close()
-                self._rules, self.rules_error = None, str(error)
-            # Without the rules, only a host that routes nothing keeps its networks apart.
-            forwarding = "1" if self.has_rules else "0"
-            write_sysctl("net/ipv4/ip_forward", forwarding)
-            write_sysctl("net/ipv6/conf/all/forwarding", forwarding)
+            self._load_rules([spec.rules for spec in bridges], ports)
 
         await self.worker.run(self.namespace, work)
+
+    async def retry_rules(self) -> bool:
+        """Load the rules that the kernel has refused so far; return whether it has them now."""
+
+        def work() -> None:
+            if isinstance(self._rules, DeferredRules):
+                self._load_rules(self._rules.networks, self._rules.ports)
+
+        await self.worker.run(self.namespace, work)
+        return self.has_rules
+
+    def _load_rules(self, networks: Collection[BridgeRules], ports: Collection[PortRule]) -> None:
+        try:
+            self._rules = Rules()
+            self._rules.reset(networks, ports)
+            self.rules_error = ""
+        except (NetlinkError, OSError) as error:
+            if not isinstance(self._rules, DeferredRules):
+                self._rules.close()
+            self._rules, self.rules_error = DeferredRules(networks, ports), str(error)
+        # Without the rules, only a host that routes nothing keeps its networks apart.
+        forwarding = "1" if self.has_rules else "0"
+        write_sysctl("net/ipv4/ip_forward", forwarding)
+        write_sysctl("net/ipv6/conf/all/forwarding", forwarding)
 
     def close(self) -> None:
         """Close the sockets. Links and rules remain."""
         if self._route is not None:
             self._route.close()
-        if self._rules is not None:
+        if not isinstance(self._rules, DeferredRules):
             self._rules.close()
 
     @property
     def has_rules(self) -> bool:
         """Return whether nftables is available."""
-        return self._rules is not None
+        return not isinstance(self._rules, DeferredRules)
 
     async def link_names(self) -> dict[str, Link]:
         """Return every interface of the host, by name."""
@@ -156,8 +170,7 @@ class BridgeDriver:
         def work() -> None:
             try:
                 self._ensure_bridge(spec)
-                if self._rules is not None:
-                    self._rules.add_bridge(spec.rules)
+                self._rules.add_bridge(spec.rules)
             except BaseException:
                 self._drop_bridge(spec)
                 raise
@@ -165,9 +178,8 @@ class BridgeDriver:
         await self.worker.run(self.namespace, work)
 
     def _drop_bridge(self, spec: BridgeSpec) -> None:
-        if self._rules is not None:
-            with contextlib.suppress(NetlinkError):
-                self._rules.remove_bridge(spec.rules)
+        with contextlib.suppress(NetlinkError):
+            self._rules.remove_bridge(spec.rules)
         index = rtnetlink.index_of(spec.name)
         if index and not spec.is_adopted:
             self._handle.send([rtnetlink.delete_link(index)])
@@ -208,8 +220,7 @@ class BridgeDriver:
                     if with_dns:
                         with contextlib.suppress(OSError, NetlinkError):
                             sockets = make_redirected_sockets() if dns_aside else make_sockets()
-                if self._rules is not None:
-                    self._rules.add_ports(hosts_ports)
+                self._rules.add_ports(hosts_ports)
             except BaseException:
                 if sockets is not None:
                     sockets.close()
@@ -320,8 +331,7 @@ class BridgeDriver:
         veth_names = tuple(names)
 
         def work() -> None:
-            if self._rules is not None:
-                self._rules.remove_ports(ports)
+            self._rules.remove_ports(ports)
             for name in veth_names:
                 index = rtnetlink.index_of(name) if name else 0
                 if index:
@@ -346,8 +356,7 @@ class BridgeDriver:
         veth_names = tuple(names)
 
         def work() -> None:
-            if self._rules is not None:
-                self._rules.remove_ports(ports)
+            self._rules.remove_ports(ports)
             self._delete_links(veth_names)
 
         await self.worker.run(self.namespace, work)
@@ -385,13 +394,11 @@ class BridgeDriver:
 
     async def add_ports(self, ports: Sequence[PortRule]) -> None:
         """Add the firewall rules for published ports."""
-        if self._rules is not None:
-            rules = self._rules
-            await self.worker.run(None, lambda: rules.add_ports(ports))
+        await self.worker.run(None, lambda: self._rules.add_ports(ports))
 
     async def forward_to_machine(self, address: IPv4Address, port: int | None = None) -> None:
         """Let containers reach the machine at the lab host's address (Rules.forward_to_machine)."""
-        if self._rules is not None:
+        if not isinstance(self._rules, DeferredRules):
             rules = self._rules
             await self.worker.run(self.namespace, lambda: rules.forward_to_machine(address, port))
 

@@ -22,6 +22,11 @@ async def status(call: Call[Lab]) -> web.Response:
     return json_response(await call.state.status())
 
 
+async def obstacle(call: Call[Lab]) -> web.Response:
+    """GET /v1/obstacle: return what the work in this lab has needed and the machine lacks."""
+    return json_response(await call.state.obstacle())
+
+
 async def doctor(call: Call[Lab]) -> web.Response:
     """GET /v1/doctor: run the diagnostic checks and return each finding, meaning and remedy."""
     return json_response(await call.state.doctor())
@@ -60,6 +65,7 @@ ROUTES: tuple[Route, ...] = (
     Route("HEAD", "/_ping", ping),
     get("/_ping", ping),
     get("/v1/status", status),
+    get("/v1/obstacle", obstacle),
     get("/v1/doctor", doctor),
     get("/v1/catalog", catalog),
     post("/v1/shutdown", shutdown),

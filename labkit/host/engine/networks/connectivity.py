@@ -117,6 +117,16 @@ class ExternalConnectivity:
         await self._start_relay()
         self._watcher = supervise("watch the machine's connection", self._watch)
 
+    async def reconnect(self) -> None:
+        """Set up what needs nftables, which the kernel has just gained."""
+        async with self._lock:
+            self.machine_problem = ""
+            if self.outside is None:
+                await self._connect(offline=False)
+            else:
+                await self._route_to_machine()
+            await self._start_relay()
+
     async def follow(self, lab: ExternalConnectivity) -> None:
         """Make this the connection of a node, which reaches the outside through the lab host."""
         self._lab = lab

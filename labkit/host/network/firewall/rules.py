@@ -347,3 +347,25 @@ class Rules:
             # One missing element fails the whole transaction, so retry the entries one by one.
             for entry in entries if len(entries) > 1 else []:
                 self._remove([entry])
+
+
+class DeferredRules:
+    """The networks and ports of a host without nftables, for a kernel that gains it later."""
+
+    def __init__(
+        self, networks: Iterable[BridgeRules] = (), ports: Iterable[PortRule] = ()
+    ) -> None:
+        self.networks = set(networks)
+        self.ports = set(ports)
+
+    def add_bridge(self, network: BridgeRules) -> None:
+        self.networks.add(network)
+
+    def remove_bridge(self, network: BridgeRules) -> None:
+        self.networks.discard(network)
+
+    def add_ports(self, ports: Iterable[PortRule]) -> None:
+        self.ports.update(ports)
+
+    def remove_ports(self, ports: Iterable[PortRule]) -> None:
+        self.ports.difference_update(ports)
