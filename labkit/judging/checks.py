@@ -33,6 +33,7 @@ from typing import Any, Literal, TypedDict, TypeVar
 from labkit.base.errors import InvalidParameter, Unavailable
 from labkit.judging.state.commands import RecordedCommand, record_command, recording
 from labkit.judging.state.errors import UNANSWERED, CannotJudge, Missing, NotGradableHere
+from labkit.judging.state.lab_view import obstacle_of
 from labkit.judging.state.waiting import Wait
 
 __all__ = [
@@ -373,8 +374,15 @@ def evaluate(one: Check, world: object, *, wait: bool = True) -> CheckResult:
         with recording() as commands:
             result = _evaluate_once(one, world)
         result.commands = tuple(commands)
-        if not result.may_become_met or not waiting.pause():
-            return result
+        obstacle = obstacle_of(world) if result.outcome == "unmet" else None
+        is_hopeless = obstacle is not None and obstacle.nothing_runs
+        if is_hopeless or not result.may_become_met or not waiting.pause():
+            break
+    if obstacle is None:
+        return result
+    loss = result.losses[0]
+    problem = f"{obstacle.message}\nexpected: {loss.expected}\nobserved: {loss.found}"
+    return replace(result, state="ungradable", score=0.0, problem=problem)
 
 
 def verdicts_of(one: Check, world: object) -> Iterator[Verdict]:

@@ -8,6 +8,7 @@ from typing import Any
 
 from labkit.base.sanitize import for_terminal
 from labkit.judging.checks import Verdict, eventually, expect
+from labkit.judging.state.lab_view import obstacle_of
 from labkit.tutor.attempt import Attempt
 from labkit.tutor.lesson import Step, Wait
 from labkit.views.common.output import show
@@ -78,6 +79,10 @@ def run_wait(shell: Any, wait: Wait) -> None:
 
     if is_over().passed:
         return
+    obstacle = obstacle_of(world)
+    cause = f". {obstacle.message.rstrip('.')}" if obstacle else ""
+    if obstacle and obstacle.nothing_runs:
+        raise WaitTimeoutError(f"it cannot wait for {wait.subject}{cause}")
     name, text = f"labkit-{uuid.uuid4().hex}", f"Waiting for {wait.subject}…"
     show(text, note_html(as_code(text)), name=name)
     try:
@@ -86,7 +91,7 @@ def run_wait(shell: Any, wait: Wait) -> None:
         show("", "", name=name, update=True)
     if not verdict.passed:
         _show_tail(f"The last output of `{wait.command}`", verdict.found)
-        raise WaitTimeoutError(f"it waited {wait.timeout_s:g} s for {wait.subject}")
+        raise WaitTimeoutError(f"it waited {wait.timeout_s:g} s for {wait.subject}{cause}")
 
 
 def _show_tail(title: str, text: str) -> None:

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from contextlib import closing
 from dataclasses import dataclass, field
 from email.message import Message
-from functools import cached_property
+from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -14,6 +15,7 @@ from labkit.base.quantities import parse_duration_ns
 from labkit.base.sanitize import for_terminal
 from labkit.client.kube import DEFAULT_TIMEOUT_S, KubeClient
 from labkit.client.kubeconfig import read_context
+from labkit.client.obstacle import Obstacle, read_obstacle
 from labkit.commands.kubectl.discovery import Kind, ResourceRef, RestMapper
 from labkit.commands.kubectl.dry_run import DryRun
 from labkit.kubeapi.merge_patch import merge_patched
@@ -77,6 +79,21 @@ class Call:
         client: KubeClient = self.known[key]
         client.on_read = self._print_warnings
         return client
+
+    def require_runnable_pods(self) -> None:
+        """Raise CommandError, before a wait for Pods, if the lab's machine cannot run any."""
+        if self._obstacle and self._obstacle.nothing_runs:
+            raise CommandError(f"error: Pods cannot start in this lab. {self._obstacle.message}")
+
+    @cached_property
+    def _obstacle(self) -> Obstacle | None:
+        from labkit.client.engine_api import LabApi
+        from labkit.targets.selection import is_lab_server
+
+        if not is_lab_server(self.paths, self.client.context.server):
+            return None
+        with closing(LabApi(f"unix://{self.paths.lab_socket}")) as lab:
+            return read_obstacle(partial(lab.json, "GET"))
 
     def _overrides(self) -> dict[str, Any]:
         """Return the kubeconfig settings that flags replace, with absolute file names."""

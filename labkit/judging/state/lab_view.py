@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from labkit.base.errors import Conflict, NotFound, Unsupported
+from labkit.client.obstacle import Obstacle, read_obstacle
 from labkit.judging.state.bounded_http import BoundedHttpClient
 from labkit.judging.state.commands import record_command
 from labkit.judging.state.engine_view import EngineView
@@ -143,6 +144,9 @@ class LabView(EngineView):
         """Return the daemon's status: mode, nodes, limits and warnings."""
         return dict(self._lab().get("/v1/status"))
 
+    def _obstacle(self) -> Obstacle | None:
+        return read_obstacle(self._lab_api.get) if self._lab_api and not self.target else None
+
     def require_user_ids(self) -> None:
         """End the check as not gradable here if the lab can run containers only as root."""
         if any(text.startswith("one user id only") for text in self.status()["warnings"]):
@@ -249,3 +253,8 @@ class LabView(EngineView):
         raise Missing(
             f"{name} among the {plural}", found="not there", look=f"%kubectl get {plural}"
         )
+
+
+def obstacle_of(world: object) -> Obstacle | None:
+    """Return what the machine lacks for the work that a check's world shows."""
+    return world._obstacle() if isinstance(world, LabView) else None

@@ -178,6 +178,7 @@ def status(call: Call) -> int:
                 last_printed = text
             if done or not call.flags["watch"]:
                 break
+            call.require_runnable_pods()
             if deadline is not None and time.monotonic() > deadline:
                 raise CommandError("error: timed out waiting for the condition")
             time.sleep(0.2)

@@ -180,6 +180,7 @@ def _wait_pod_started(call: Call, path: str) -> JsonDict:
         pod: JsonDict = call.client.get(path)
         if pod["status"].get("phase") in ("Running", "Succeeded", "Failed"):
             return pod
+        call.require_runnable_pods()
         if time.monotonic() > deadline:
             raise CommandError("error: timed out waiting for the condition")
         time.sleep(0.1)

@@ -36,6 +36,7 @@ COMMANDS = (
 )
 
 _DEFAULT_TIMEOUT_S = 30.0
+_WORKLOADS = ("pods", "deployments", "replicasets", "statefulsets", "daemonsets", "jobs")
 _POLL_INTERVAL_S = 0.2
 
 
@@ -104,6 +105,8 @@ def wait(call: Call) -> int:
                     raise
             if _is_condition_met(condition, value):
                 break
+            if kind.plural in _WORKLOADS and condition not in ("create", "delete"):
+                call.require_runnable_pods()
             if time.monotonic() > deadline:
                 raise CommandError(
                     f"error: timed out waiting for the condition on {kind.plural}/{name}"
