@@ -14,6 +14,11 @@ __all__ = ["link_shared_packages", "share_packages"]
 _DIRECTORY = "packages"
 
 
+def shared_package_directory(store: Path) -> Path:
+    """Return the directory with a store's packages."""
+    return store / _DIRECTORY
+
+
 def share_packages(catalog: Path, store: Path, *, served_since_ns: int) -> None:
     """Copy the packages that a lab has served since then into a shared store. Raises OSError."""
     for relative in _package_files(catalog):

@@ -7,7 +7,6 @@ import os
 import queue
 import re
 import signal
-import subprocess
 import sys
 import tempfile
 import threading
@@ -19,6 +18,7 @@ from contextlib import closing, nullcontext, suppress
 from dataclasses import asdict, dataclass, replace
 from datetime import datetime
 from functools import partial
+from importlib.util import find_spec
 from pathlib import Path
 from shlex import quote
 from types import FrameType
@@ -28,7 +28,6 @@ from labkit.base.errors import InvalidParameter, LabkitError, SystemFailure
 from labkit.base.listing import abbreviate
 from labkit.base.paths import LabPaths
 from labkit.base.sanitize import for_terminal
-from labkit.base.syscalls import die_with_parent
 from labkit.commands.grammar.dispatch import (
     CommandLineError,
     one_of,
@@ -53,12 +52,14 @@ from labkit.grading.reports.marks import read_marks
 from labkit.grading.reports.merging import ABSENT
 from labkit.grading.reports.output_files import OutputFiles
 from labkit.grading.reports.result import Result
+from labkit.grading.reports.term import GradedExercise
 from labkit.grading.reports.written_marks import WrittenMarks
 from labkit.grading.runner import Cancelled, Grader, open_grader
 from labkit.grading.seeds import with_seed_doubts
 from labkit.grading.self_check import format_duration, run_self_check
 from labkit.grading.submissions.discovery import Submission, find_submissions
 from labkit.judging.exercise import Exercise
+from labkit.sandbox.factory import offers_user_ids
 
 __all__ = ["TABLE", "Options", "main", "open_grader", "read_options"]
 
@@ -81,7 +82,7 @@ same command resumes where it stopped. To try it without students: labkit grade 
 --due string         | The deadline, such as "2026-11-03 23:59", for git clones and platforms that record only the time of a submission
 --force              | Grade even if the self-check finds problems
 --jobs int           | The number of notebooks to run in parallel; by default, one per CPU, and more while they wait
---kernel string      | The Linux kernel to grade in: machine (the host's) or own (a separate one) (default "machine")
+--kernel string      | The Linux kernel to grade in: machine (the host's) or own (User-Mode Linux); by default, own only where the host's allows no sandbox
 !--no-resume         | The same as --resume=false
 --out string         | The directory for grades and reports
 --resume             | Keep results of an earlier run whose files have not changed (default true)
@@ -138,6 +139,7 @@ class Options:
     adapts_jobs: bool = False
     """Whether more than `jobs` notebooks may run while the machine has room."""
     is_sample: bool = False
+    kernel: str = ""
 
 
 def main(argv: Sequence[str]) -> int:
@@ -149,7 +151,7 @@ def main(argv: Sequence[str]) -> int:
         try:
             if options.is_sample:
                 return _grade_sample(options)
-            return _in_own_kernel(argv, options.out) if options.in_own_kernel else _grade(options)
+            return _grade(options)
         except OSError as error:
             raise SystemFailure(
                 f"cannot write the results: {error.filename or options.out}: {error.strerror}",
@@ -194,6 +196,7 @@ def read_options(argv: Sequence[str]) -> Options | None:
         due=flags["due"],
         scheduler=flags["scheduler"],
         is_sample=flags["sample"],
+        kernel=flags["kernel"],
         adapts_jobs=not flags.given("jobs") and not flags["scheduler"],
     )
 
@@ -201,9 +204,9 @@ def read_options(argv: Sequence[str]) -> Options | None:
 def _read_paths(flags: Flags, operands: Sequence[str]) -> tuple[Path, Path, Path]:
     """Return the exercise, the submissions and the directory for the results."""
     if flags["sample"]:
-        if operands or flags["submissions"] or flags["kernel"] == "own":
+        if operands or flags["submissions"]:
             raise CommandLineError(
-                "--sample takes no exercise, --submissions or --kernel own",
+                "--sample takes no exercise or --submissions",
                 hint="it grades samples of its own: labkit grade --sample",
             )
         root = Path(flags["out"] or "sample-class")
@@ -219,33 +222,12 @@ def _read_paths(flags: Flags, operands: Sequence[str]) -> tuple[Path, Path, Path
 
 
 def _grade_sample(options: Options) -> int:
-    sample_class.write_submissions(options.submissions)
-    status = _grade(replace(options, due=options.due or sample_class.DUE))
+    exercise = sample_class.sample_exercise(has_user_ids=offers_user_ids(options.kernel))
+    sample_class.write_submissions(options.submissions, exercise)
+    status = _grade(replace(options, exercise=exercise, due=options.due or sample_class.DUE))
     if status == 0:
         sample_class.show_results(options.out)
     return status
-
-
-def _in_own_kernel(argv: Sequence[str], out: Path) -> int:
-    """Rerun the command under User-Mode Linux, so hostile code cannot reach the host kernel."""
-    out.mkdir(parents=True, exist_ok=True)
-    python = [sys.executable, "-P", "-m"]
-    guest_command = [*python, "labkit.cli", "grade", *argv, "--kernel", "machine"]
-    command = [*python, "labkit.daemon.uml.run", "--writable", str(out), *guest_command]
-    cancel = threading.Event()
-    # In its own session, the child receives an interrupt only once, from this process.
-    set_parent_death_signal = partial(die_with_parent, signal.SIGTERM)
-    with (
-        _signals(cancel),
-        subprocess.Popen(
-            command, start_new_session=True, preexec_fn=set_parent_death_signal
-        ) as process,
-    ):
-        while process.poll() is None:
-            if cancel.wait(0.1):
-                process.terminate()
-                break
-    return process.returncode
 
 
 def _load_exam(options: Options) -> Exam | None:
@@ -296,9 +278,13 @@ def _grade(options: Options) -> int:
         directory.locked() as products,
         _signals(cancel),
         closing(DaskCluster(address, force=options.force)) if address else nullcontext() as cluster,
-        open_grader(exercise) as grader,
+        open_grader(exercise, options.kernel) as grader,
     ):
-        options = replace(options, jobs=cluster.threads) if cluster else options
+        if cluster:
+            options = replace(options, jobs=cluster.threads)
+        elif grader.factory.in_own_kernel:
+            print("grading in User-Mode Linux, which runs one notebook at a time", flush=True)
+            options = replace(options, jobs=1, adapts_jobs=False)
         grader = replace(
             ExamGrader.of(grader) if exam else grader,
             limits=limits,
@@ -618,6 +604,13 @@ class _GradingRun:
             text += f", about {format_duration(seconds_left)} left"
         self._line.show(text)
 
+    def _write_class_report(self, publication: Publication) -> Path:
+        from labkit.grading.reports.class_report import render_class_report
+
+        title, progress = self._grader.exercise.title, self._directory.progress()
+        page = render_class_report([GradedExercise(title, publication.grades, progress=progress)])
+        return self._products.write(self._directory.path / "class-report.html", page)
+
     def _summary(self, total: int, seconds: float, publication: Publication) -> int:
         counts = Counter(result.status for result in self._results.values())
         breakdown = ", ".join(f"{count} {status}" for status, count in sorted(counts.items()))
@@ -637,6 +630,8 @@ class _GradingRun:
             print(f"{unmarked} written answers to mark: labkit gradebook review {out}")
         print(f"grades: {publication.table}")
         print(f"spreadsheet with reasons and points per check: {publication.spreadsheet}")
+        if publication.grades and not self._options.is_sample and find_spec("matplotlib"):
+            print(f"class report: {self._write_class_report(publication)}")
         if self._products.changed:
             names = ", ".join(sorted(self._products.changed))
             print(f"edited by hand and not overwritten: {names}; the new versions are next to them")

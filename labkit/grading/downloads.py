@@ -6,7 +6,7 @@ import contextlib
 import hashlib
 import os
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 
 from labkit.base.errors import LabkitError, SystemFailure
@@ -17,7 +17,7 @@ from labkit.client.shutdown import take_down
 from labkit.client.spawn import ensure_daemon, is_daemon_running
 from labkit.commands.lab.locked_images import fetch_image
 from labkit.commands.surface import BufferSurface
-from labkit.sandbox.lab import Lab
+from labkit.sandbox.interface import BaseLab
 
 __all__ = ["download_images", "download_packages", "has_registry"]
 
@@ -33,29 +33,39 @@ def download_images(names: Sequence[str], own: Client, say: Callable[[str], None
     """Fetch images into the user's own lab; a sandbox has no network. Return error messages."""
     if not names:
         return []
-    paths = LabPaths.from_environment()
-    was_running = is_daemon_running(paths)
-    ensure_daemon(paths)
-    try:
+    with running_own_lab():
         for name in names:
             say(f"fetching the image {name}")
             try:
                 fetch_image(own, name, BufferSurface())
             except LabkitError as error:
                 return [f"the image {name} is not available: {error.message}"]
-        return []
+    return []
+
+
+@contextlib.contextmanager
+def running_own_lab() -> Iterator[None]:
+    """Run the user's own lab for the block; stop it again unless it has come into use."""
+    paths = LabPaths.from_environment()
+    was_running = is_daemon_running(paths)
+    ensure_daemon(paths)
+    try:
+        yield
     finally:
-        if not was_running and not _is_in_use(own, paths):
+        if not was_running and not _is_in_use(paths):
             take_down(paths)
 
 
-def _is_in_use(own: Client, paths: LabPaths) -> bool:
-    with contextlib.closing(LabClient(f"unix://{paths.lab_socket}")) as lab:
+def _is_in_use(paths: LabPaths) -> bool:
+    with (
+        contextlib.closing(Client(f"unix://{paths.docker_socket}")) as own,
+        contextlib.closing(LabClient(f"unix://{paths.lab_socket}")) as lab,
+    ):
         return bool(own.json("GET", "/containers/json")) or len(lab.json("GET", "/v1/nodes")) > 1
 
 
 def download_packages(
-    commands: Mapping[str, str], lab: Lab, store: Path, say: Callable[[str], None]
+    commands: Mapping[str, str], lab: BaseLab, store: Path, say: Callable[[str], None]
 ) -> None:
     """Run each image's install command, and keep its downloads in the store. Raises LabkitError.
 
@@ -84,7 +94,7 @@ def download_packages(
             ) from error
 
 
-def _follow_new_lists(lab: Lab, store: Path, say: Callable[[str], None]) -> None:
+def _follow_new_lists(lab: BaseLab, store: Path, say: Callable[[str], None]) -> None:
     """Repeat earlier exercises' commands: new lists may name versions that the store lacks."""
     for receipt in sorted(store.glob("packages-" + "?" * 16)):
         image_id, _, command = receipt.read_text(encoding="utf-8").partition(" ")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from labkit.judging.exercise import Exercise
 from labkit.kubeapi.programs import UPSTREAM_NEED, installed_programs
-from labkit.sandbox.lab import LabFactory
+from labkit.sandbox.interface import BaseLabFactory
 from labkit.sandbox.outer_index import PACKAGES_NEED
 
 __all__ = ["KNOWN_NEEDS", "LIMIT_NEEDS", "USER_IDS_NEED", "unmet_needs"]
@@ -15,7 +15,7 @@ USER_IDS_NEED = "user-ids"
 KNOWN_NEEDS = LIMIT_NEEDS | {USER_IDS_NEED, PACKAGES_NEED, UPSTREAM_NEED, "box"}
 
 
-def unmet_needs(exercise: Exercise, factory: LabFactory) -> tuple[str, ...]:
+def unmet_needs(exercise: Exercise, factory: BaseLabFactory) -> tuple[str, ...]:
     """Return the exercise's needs that this host cannot meet."""
     limits = [need for need in exercise.needs if need in LIMIT_NEEDS]
     unmet = [need for need in limits if need not in factory.controllers]

@@ -17,7 +17,7 @@ from typing import Any
 import nbformat
 from papermill.exceptions import PapermillExecutionError
 
-from labkit.base.errors import InvalidParameter, LabkitError
+from labkit.base.errors import InvalidParameter
 from labkit.coursefiles.notebook_file import Cell, Notebook, parse_notebook
 from labkit.grading.cell_runner import CellRunner, Journal
 from labkit.grading.instant import exercise_folders, find_exercise
@@ -31,7 +31,7 @@ from labkit.grading.submissions.discovery import Submission, submission_of
 from labkit.grading.submissions.original import original_exercise
 from labkit.grading.submissions.uploads import Upload, list_folder
 from labkit.judging.exercise import HANDOUT, Exercise
-from labkit.sandbox.lab import refuse_without_namespaces
+from labkit.sandbox.factory import NoSandbox
 
 __all__ = ["grade_notebook"]
 
@@ -55,8 +55,8 @@ def grade_notebook(manager: Any, saved: str, directory: Path, options: Mapping[s
             return False
         exercise = exercise.for_notebook(notebook)
         try:
-            refuse_without_namespaces()
-        except LabkitError as error:
+            grader = stack.enter_context(open_grader(exercise))
+        except NoSandbox as error:
             if os.environ.get("LABKIT_EXERCISE"):  # the caller asked for a mark
                 raise
             _LOG.warning("The notebook runs, but gets no mark: %s", error.message)
@@ -66,7 +66,6 @@ def grade_notebook(manager: Any, saved: str, directory: Path, options: Mapping[s
             raise InvalidParameter(f"cannot grade the notebook: {submission.unreadable}")
         if options["kernel_name"] != "python3":
             _LOG.warning("The sandbox has labkit's kernel, not %r.", options["kernel_name"])
-        grader = stack.enter_context(open_grader(exercise))
         prepare_grader(grader, _LOG.info)
         if seconds := options["execution_timeout"]:
             grader.limits = replace(grader.limits, cell_s=seconds)

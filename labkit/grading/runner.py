@@ -18,7 +18,6 @@ from pathlib import Path
 from typing import Any
 
 from labkit.base.errors import InvalidParameter, LabkitError
-from labkit.base.paths import LabPaths
 from labkit.coursefiles.notebook_file import Attachment, Notebook
 from labkit.grading.cell_runner import Journal, session_engine
 from labkit.grading.needs import unmet_needs
@@ -63,8 +62,8 @@ from labkit.judging.checks import Check
 from labkit.judging.exercise import Exercise, Limits
 from labkit.judging.state.images import image_ids
 from labkit.judging.state.inventory import take_inventory
-from labkit.sandbox.lab import Lab, LabFactory, refuse_without_namespaces
-from labkit.sandbox.launcher import Zygote
+from labkit.sandbox.factory import open_factory
+from labkit.sandbox.interface import BaseLab, BaseLabFactory
 from labkit.sandbox.plan import STUDENT_HOME
 
 __all__ = ["Cancelled", "Grader", "default_seed", "open_grader"]
@@ -93,7 +92,7 @@ class Grader:
     """
 
     exercise: Exercise
-    factory: LabFactory
+    factory: BaseLabFactory
     limits: Limits
     seed: int | None = None
     seeds_differ: bool = False
@@ -357,7 +356,7 @@ class Grader:
 
     def _in_lab(
         self,
-        lab: Lab,
+        lab: BaseLab,
         notebook: Notebook,
         evidence: Evidence,
         result: Result,
@@ -419,7 +418,7 @@ class Grader:
                 return f"the lab's daemon had an internal error in cell {number}"
         return setup_problem(failures, self.intended_failures.get(folder))
 
-    def _judge(self, lab: Lab, notebook: Notebook, seed: int) -> Judge:
+    def _judge(self, lab: BaseLab, notebook: Notebook, seed: int) -> Judge:
         exercise = self.exercise
         images = image_ids(lab.world(), exercise.images)
 
@@ -431,6 +430,7 @@ class Grader:
         if exercise.lab:
             slowdown = SlowdownMeter(lab.daemon_pid()).factor
             settler = Settler(observer, self.limits.total_s, self.cancelled, slowdown=slowdown)
+            settler.min_stretch = lab.time_factor
             observer.stretch = settler.stretch
         scores = [check.score for check in saved_checks(notebook, exercise.name)]
         return Judge(exercise.checks, evaluate, settler, scores)
@@ -485,19 +485,14 @@ def _record_cells(journal: Journal, notebook: Notebook, result: Result) -> None:
 
 
 @contextlib.contextmanager
-def open_grader(exercise: Exercise) -> Iterator[Grader]:
+def open_grader(exercise: Exercise, kernel: str = "") -> Iterator[Grader]:
     """Provide a grader with the exercise's own limits. Raises LabkitError if none can run here."""
-    refuse_without_namespaces()
     if importlib.util.find_spec("papermill") is None:
         raise InvalidParameter(
             "grading runs notebooks with papermill, which is not installed",
             hint="in labkit's source directory: pip install '.[grading]'",
         )
-    images = LabPaths.from_environment().own.home / "grading" / "images"
-    with (
-        Zygote(labs=True) as zygote,
-        contextlib.closing(LabFactory(zygote, images=images)) as factory,
-    ):
+    with open_factory(kernel) as factory:
         yield Grader(exercise, factory, exercise.limits)
 
 

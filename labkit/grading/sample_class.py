@@ -1,4 +1,4 @@
-"""The sample class of `labkit grade --sample`: six generated submissions for exercise 07."""
+"""The sample class of `labkit grade --sample`: six generated submissions."""
 
 from __future__ import annotations
 
@@ -70,37 +70,75 @@ RUN mkdir /var/ledger; chown 2000:2000 /var/ledger
 USER 2000:2000
 ENTRYPOINT ["/bin/sh", "/usr/local/ledger.sh"]""",
 }
-_STUDENTS: dict[str, tuple[dict[str, str], str]] = {
-    "sample-right": (_RIGHT, _ON_TIME),
-    "sample-partly-right": (_PARTLY_RIGHT, _ON_TIME),
-    "sample-blank": ({}, _ON_TIME),
-    "sample-late": (_FIRST_LEVEL, _LATE),
-    "sample-copied-1": (_IMAGE_ONLY, _ON_TIME),
-    "sample-copied-2": (_IMAGE_ONLY, _ON_TIME),
+_BILLING = {
+    "level-1-billing": """\
+live = %docker ps -q --filter label=stage=live
+%docker rename {live} billing
+line = %docker logs billing | grep rejected
+answer("invoice", str(line).split()[1])"""
+}
+_REPAIRS = {
+    "level-2-mailer": """\
+log = %docker logs mailer
+name = str(log).split()[3]
+%docker kill -s {name} mailer
+%docker stop mailer""",
+    "level-3-importer": """\
+%docker cp importer:/var/crash-report report.txt
+path = open("report.txt").read().split("'")[-2]
+answer("missing", path)
+!echo bread,2.50 > prices.csv
+%docker cp prices.csv importer:{path}
+%docker start --attach importer""",
+}
+_CLEANUP = {
+    "level-3-cleanup": """\
+failed = %docker container ls --all --quiet --filter exited=3 --filter label=stage=test
+for container in str(failed).split():
+    %docker container rm {container}"""
+}
+_WITH_IDS, _WITHOUT_IDS = "07-volumes", "02-running-containers"
+_ANSWERS = {
+    _WITH_IDS: (_RIGHT, _PARTLY_RIGHT, _FIRST_LEVEL, _IMAGE_ONLY),
+    _WITHOUT_IDS: (_BILLING | _REPAIRS | _CLEANUP, _BILLING | _REPAIRS, _BILLING, _CLEANUP),
 }
 
 
-def sample_exercise() -> Path:
-    """Return the directory of the exercise that the samples answer."""
-    return builtin_course() / "exercises" / "07-volumes"
+def _students(exercise: str) -> dict[str, tuple[dict[str, str], str]]:
+    right, partly_right, late, copied = _ANSWERS[exercise]
+    return {
+        "sample-right": (right, _ON_TIME),
+        "sample-partly-right": (partly_right, _ON_TIME),
+        "sample-blank": ({}, _ON_TIME),
+        "sample-late": (late, _LATE),
+        "sample-copied-1": (copied, _ON_TIME),
+        "sample-copied-2": (copied, _ON_TIME),
+    }
 
 
-def write_submissions(directory: Path) -> None:
+def sample_exercise(*, has_user_ids: bool = True) -> Path:
+    """Return the directory of the exercise that the samples answer. 07 needs a range of IDs."""
+    return builtin_course() / "exercises" / (_WITH_IDS if has_user_ids else _WITHOUT_IDS)
+
+
+def write_submissions(directory: Path, folder: Path | None = None) -> None:
     """Write the samples in nbgrader's layout, but keep an edited one. Raises Conflict."""
+    exercise = Exercise.load(folder or sample_exercise())
+    has_other = any(path.name != exercise.name for path in directory.glob("sample-right/[0-9]*/"))
     root = directory.parent
-    if root.is_dir() and any(root.iterdir()) and not (root / _LEDGER).exists():
+    if has_other or (root.is_dir() and any(root.iterdir()) and not (root / _LEDGER).exists()):
         raise Conflict(
             f"cannot write the sample class: {root} holds other files",
             hint="give --out a new directory",
         )
     root.mkdir(parents=True, exist_ok=True)
-    files, exercise = WrittenFiles(root, ledger=root / _LEDGER), Exercise.load(sample_exercise())
-    for student, (answers, submitted) in _STUDENTS.items():
-        folder = f"{directory.name}/{student}/{exercise.name}"
-        files.write(f"{folder}/{exercise.name}.ipynb", _notebook(exercise, answers).encode())
-        files.write(f"{folder}/timestamp.txt", submitted.encode())
+    files, students = WrittenFiles(root, ledger=root / _LEDGER), _students(exercise.name)
+    for student, (answers, submitted) in students.items():
+        prefix = f"{directory.name}/{student}/{exercise.name}"
+        files.write(f"{prefix}/{exercise.name}.ipynb", _notebook(exercise, answers).encode())
+        files.write(f"{prefix}/timestamp.txt", submitted.encode())
     print(
-        f"{len(_STUDENTS)} sample submissions for {exercise.name}, by no real student: {directory}"
+        f"{len(students)} sample submissions for {exercise.name}, by no real student: {directory}"
     )
 
 

@@ -8,18 +8,25 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import nullcontext
 from dataclasses import dataclass, field
 
 from labkit.base.errors import LabkitError, SystemFailure, Unavailable
 from labkit.base.image_reference import parse
+from labkit.base.lab_state import DISK
 from labkit.base.lesson_labs import current_lab
 from labkit.base.paths import LabPaths
 from labkit.base.stored_file import replace_file
 from labkit.client import Client
 from labkit.coursefiles.notebook_file import read_notebook
-from labkit.grading.downloads import download_images, download_packages, has_registry
+from labkit.grading.downloads import (
+    download_images,
+    download_packages,
+    has_registry,
+    running_own_lab,
+)
 from labkit.grading.needs import KNOWN_NEEDS, LIMIT_NEEDS, USER_IDS_NEED, unmet_needs
 from labkit.grading.reports.report import format_points
 from labkit.grading.reports.result import Result
@@ -31,7 +38,7 @@ from labkit.kubeapi.programs import (
     PROGRAMS,
     UPSTREAM_NEED,
 )
-from labkit.sandbox.lab import Lab, LabFactory
+from labkit.sandbox.interface import BaseLab, BaseLabFactory
 
 __all__ = ["SelfCheck", "describe_losses", "format_duration", "prepare_images", "run_self_check"]
 
@@ -52,7 +59,7 @@ class SelfCheck:
 
 
 def prepare_images(
-    exercise: Exercise, factory: LabFactory, say: Callable[[str], None]
+    exercise: Exercise, factory: BaseLabFactory, say: Callable[[str], None]
 ) -> list[str]:
     """Put the exercise's images and packages into the shared store; return any error messages.
 
@@ -68,10 +75,15 @@ def prepare_images(
         except BlockingIOError:
             say("waiting for another grader to prepare its images")
             fcntl.flock(lock, fcntl.LOCK_EX)
-        return _fill_store(exercise, factory, say)
+        # Images on the disk of a lab's own kernel can be read only while that lab runs.
+        has_disk = (LabPaths.from_environment().home / DISK).exists()
+        with running_own_lab() if has_disk or factory.in_own_kernel else nullcontext():
+            return _fill_store(exercise, factory, say)
 
 
-def _fill_store(exercise: Exercise, factory: LabFactory, say: Callable[[str], None]) -> list[str]:
+def _fill_store(
+    exercise: Exercise, factory: BaseLabFactory, say: Callable[[str], None]
+) -> list[str]:
     own = Client(f"unix://{LabPaths.from_environment().docker_socket}")
     lab = factory.open(exercise, prepare_images=True)
     try:
@@ -113,12 +125,12 @@ def _fill_store(exercise: Exercise, factory: LabFactory, say: Callable[[str], No
     return []
 
 
-def _build_stand_in(lab: Lab, name: str, say: Callable[[str], None]) -> bool:
+def _build_stand_in(lab: BaseLab, name: str, say: Callable[[str], None]) -> bool:
     say(f"preparing the image {name}")
     return not lab.pull(name, deadline_s=_PULL_S)
 
 
-def _read_taken(factory: LabFactory) -> dict[str, str]:
+def _read_taken(factory: BaseLabFactory) -> dict[str, str]:
     try:
         taken = json.loads(factory.taken.read_text())
     except (OSError, ValueError):
@@ -126,7 +138,7 @@ def _read_taken(factory: LabFactory) -> dict[str, str]:
     return taken if isinstance(taken, dict) else {}
 
 
-def _stored_id(lab: Lab, name: str) -> str | None:
+def _stored_id(lab: BaseLab, name: str) -> str | None:
     return image_ids(lab.world(), [name]).get(name)
 
 
@@ -143,7 +155,7 @@ def _id_of(own: Client, name: str) -> str | None:
         return None
 
 
-def _take(lab: Lab, name: str, own: Client) -> bool:
+def _take(lab: BaseLab, name: str, own: Client) -> bool:
     """Copy an image from the user's own lab, running or not. Raises LabkitError."""
     try:
         return lab.take(name, own)
@@ -160,13 +172,6 @@ def run_self_check(
     """Run the reference solution (must reach 100 %) and the untouched exercise (must get 0 %)."""
     exercise, self_check = grader.exercise, SelfCheck()
     factory = grader.factory
-    ids = "this user's subordinate ids" if factory.has_user_ids else "one id, this user's"
-    if factory.id_base is not None:
-        ids = f"ids from {factory.id_base}"
-    limits = ", ".join(sorted(factory.controllers & LIMIT_NEEDS)) or "none enforced by the kernel"
-    self_check.lines.append(f"sandbox: a user namespace with {ids}; limits: {limits}")
-    if not factory.has_user_ids:
-        self_check.lines.append("a container's non-root user runs as ID 0, and owns every file")
     if unknown := sorted(set(exercise.needs) - KNOWN_NEEDS):
         self_check.lines.append(
             f"warning: exercise.toml needs {', '.join(map(repr, unknown))}, which labkit cannot "
@@ -195,7 +200,6 @@ def run_self_check(
     self_check.problems += prepare_images(exercise, factory, say)
     if self_check.problems:
         return self_check
-    self_check.lines.append(f"images: {', '.join(exercise.images) or 'none needed'}")
     grader.warm_up()  # excluded from the time per submission
     say("running the reference solution")
     with ThreadPoolExecutor(2 if jobs > 1 else 1, "self-check") as pool:
@@ -204,12 +208,25 @@ def run_self_check(
         reference.result()
         say("running the untouched exercise")
         _untouched(untouched.result(), self_check)
+    # Only now, because a notebook has run there.
+    images = f"images: {', '.join(exercise.images) or 'none needed'}"
+    self_check.lines[:0] = [*_describe_sandbox(factory), images]
     total = self_check.seconds * count / max(jobs, 1)
     self_check.lines.append(
         f"estimated time: {self_check.seconds:.1f} s each, {count} submissions, {jobs} at a time: "
         f"about {format_duration(total)}"
     )
     return self_check
+
+
+def _describe_sandbox(factory: BaseLabFactory) -> Iterator[str]:
+    ids = "this user's subordinate ids" if factory.has_user_ids else "one id, this user's"
+    if factory.id_base is not None:
+        ids = f"ids from {factory.id_base}"
+    limits = ", ".join(sorted(factory.controllers & LIMIT_NEEDS)) or "none enforced by the kernel"
+    yield f"sandbox: a user namespace with {ids}; limits: {limits}"
+    if not factory.has_user_ids:
+        yield "a container's non-root user runs as ID 0, and owns every file"
 
 
 def _reference(grader: Grader, self_check: SelfCheck) -> None:

@@ -11,20 +11,16 @@ import socket
 import struct
 import sys
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 from typing import Any
 
-from labkit.base.errors import LabkitError, SystemFailure, Unavailable
+from labkit.base.errors import SystemFailure, Unavailable
 from labkit.base.extraction import extracting_to
-from labkit.base.image_reference import parse
 from labkit.base.package_index import RELAY_VARIABLE
 from labkit.base.polling import wait_until
-from labkit.client import Client
-from labkit.client.engine_api import EngineApi
-from labkit.client.packages import cache_packages
 from labkit.client.storage import hold_grader_store
 from labkit.coursefiles.answers import parse_answers
 from labkit.coursefiles.notebook_file import Attachment
@@ -32,8 +28,6 @@ from labkit.host.isolation.idmap import has_subordinate_ids
 from labkit.host.isolation.probe import probe
 from labkit.judging.exercise import Exercise, Limits
 from labkit.judging.state.bounded_http import BoundedHttpClient, connect_unix
-from labkit.judging.state.controller_proxy import remote_controller
-from labkit.judging.state.world import World
 from labkit.kubeapi.programs import (
     DIRECTORY_VARIABLE,
     UPSTREAM_NEED,
@@ -41,8 +35,9 @@ from labkit.kubeapi.programs import (
     installed_programs,
 )
 from labkit.sandbox.cgroups import CgroupHierarchies, SubmissionCgroup
+from labkit.sandbox.interface import BaseLab, BaseLabFactory
 from labkit.sandbox.launcher import Child, Zygote
-from labkit.sandbox.outer_index import PACKAGES_NEED, OuterIndex
+from labkit.sandbox.outer_index import OuterIndex, uses_index
 from labkit.sandbox.plan import LAB_HOME, LAB_RUN, STUDENT_HOME, Plan
 from labkit.sandbox.session import ShellSession
 from labkit.sandbox.work_directory import WorkFolder
@@ -75,8 +70,8 @@ _ETC = (
 
 
 @dataclass
-class Lab:
-    """A running sandbox. `session` runs cells, `world` inspects it and `close` destroys it."""
+class Lab(BaseLab):
+    """A sandbox in the kernel of this process."""
 
     session: ShellSession
     limits: Limits
@@ -111,87 +106,20 @@ class Lab:
                 raise Unavailable(f"the lab of this submission did not start: {reason}")
             time.sleep(0.01)
 
-    def clients(self, timeout_s: float = 20.0) -> tuple[BoundedHttpClient, BoundedHttpClient]:
-        """Return clients of the lab host's Docker API and of the lab's own API."""
-        docker, lab = ("/proc/self/fd/-1",) * 2  # an invalid path, so that a check's request fails
-        if self._pinned:
-            docker, lab = (f"/proc/self/fd/{descriptor}" for descriptor in self._pinned)
-        elif self.has_daemon:
-            raise Unavailable("the lab of this submission is not running")
-        return (
-            BoundedHttpClient(partial(connect_unix, docker), timeout_s=timeout_s),
-            BoundedHttpClient(partial(connect_unix, lab), timeout_s=timeout_s),
-        )
+    @property
+    def sockets(self) -> Sequence[str]:
+        return [f"/proc/self/fd/{descriptor}" for descriptor in self._pinned]
 
     def daemon_pid(self) -> int:
         """Return the PID of a ready lab's daemon, outside the sandbox. Raises Unavailable."""
         ucred = struct.Struct("3i")
-        with connect_unix(f"/proc/self/fd/{self._pinned[0]}") as connection:
+        with connect_unix(self.sockets[0]) as connection:
             credentials = connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, ucred.size)
         return int(ucred.unpack(credentials)[0])
 
-    def world(self, *, seed: int = 0) -> World:
-        """Return the lab as checks see it, with the student's recorded answers."""
-        return World(
-            *self.clients(),
-            answers=self.answers(),
-            seed=seed,
-            controller=lambda name: remote_controller(
-                name, self.session.decide, self.limits.cell_s
-            ),
-            directory=self.directory,
-        )
-
-    def pull(self, reference: str, *, deadline_s: float) -> str:
-        """Pull an image into this lab. Return the error message, or "" on success."""
-        parsed = parse(reference).with_default_tag()
-        name, tag = parsed.familiar_name, parsed.digest or parsed.tag
-        api = BoundedHttpClient(
-            partial(connect_unix, f"/proc/self/fd/{self._pinned[0]}"),
-            timeout_s=deadline_s,
-            deadline_s=deadline_s,
-        )
-        try:
-            raw = api.read("POST", "/images/create", query={"fromImage": name, "tag": tag})
-        except LabkitError as error:
-            return error.message
-        for line in raw.decode("utf-8", "replace").splitlines():
-            try:
-                message = json.loads(line)
-            except ValueError:
-                continue
-            if isinstance(message, dict) and message.get("error"):
-                return str(message["error"])
-        return ""
-
-    def take(self, reference: str, own: Client) -> bool:
-        """Copy an image from the instructor's own lab. Raises LabkitError."""
-        with own.open("GET", f"/images/{reference}/get") as saved:
-            return self.load(saved.chunks())
-
-    def load(self, archive: Iterator[bytes]) -> bool:
-        """Load the output of `docker save` and return whether that worked. Raises LabkitError."""
-        here = Client(f"unix:///proc/self/fd/{self._pinned[0]}")
-        try:
-            messages = list(here.stream("POST", "/images/load", body=archive))
-        finally:
-            here.close()
-        return not any(message.get("error") for message in messages)
-
-    def unpack(self, references: Sequence[str], *, deadline_s: float) -> None:
-        """Unpack images of which the store has kept only the archives. Raises LabkitError."""
-        connect = partial(connect_unix, f"/proc/self/fd/{self._pinned[1]}")
-        api = BoundedHttpClient(connect, timeout_s=deadline_s, deadline_s=deadline_s)
-        api.post("/v1/images/unpack", {"images": references})
-
-    def install(self, image: str, command: str) -> None:
-        """Run a command that installs packages, to have them cached. Raises LabkitError."""
-        with contextlib.closing(EngineApi(f"unix:///proc/self/fd/{self._pinned[0]}")) as engine:
-            cache_packages(engine, image, command)
-
     def shut_down(self, timeout_s: float = 15.0) -> None:
         """Shut the daemon down gracefully, so that its data on disk is consistent."""
-        api = BoundedHttpClient(partial(connect_unix, f"/proc/self/fd/{self._pinned[1]}"))
+        api = BoundedHttpClient(partial(connect_unix, self.sockets[1]))
         api.post("/v1/shutdown", {"stop_containers": True})
 
         def has_exited() -> bool:
@@ -249,19 +177,20 @@ class Lab:
         return json.loads(data), descriptors
 
 
-class LabFactory:
+class LabFactory(BaseLabFactory):
     """A factory for labs that share a zygote, an image store and a set of cgroups.
 
     `images` is the directory of the persistent image store. It belongs to the sandboxes' IDs and is
-    read-only to submissions.
+    read-only to submissions. `index` is the socket of a package index that runs elsewhere.
     """
 
-    def __init__(self, zygote: Zygote, *, images: Path) -> None:
+    def __init__(self, zygote: Zygote, *, images: Path, index: Path | None = None) -> None:
         self._zygote = zygote
         self._images = images
         self._groups = CgroupHierarchies.find(zygote.pid)
         self._work = WorkFolder()
         self._outer_index = OuterIndex(self._work.path)
+        self._index = index
         self._numbers = itertools.count(1)
         self.id_base = ID_BASE if os.geteuid() == 0 and _may_map_ranges() else None
         images.mkdir(parents=True, exist_ok=True, mode=0o711)
@@ -270,16 +199,9 @@ class LabFactory:
         self._store_lock = hold_grader_store(images)
 
     @property
-    def taken(self) -> Path:
-        """Return the file that records the IDs of images copied from the instructor's lab."""
-        return self._images / "taken.json"
-
-    @property
     def has_user_ids(self) -> bool:
         """Return whether a sandbox has a range of IDs, so that containers can change their user."""
-        if os.geteuid() != 0:
-            return has_subordinate_ids()
-        return self.id_base is not None
+        return can_map_id_range()
 
     @property
     def controllers(self) -> frozenset[str]:
@@ -348,8 +270,8 @@ class LabFactory:
         if helm := find_program("helm"):
             binds.append([helm, f"{_KUBE_PROGRAMS}/helm", True])
             shell_env["PATH"] += f":{_KUBE_PROGRAMS}"
-        if PACKAGES_NEED in exercise.needs or (prepare_images and exercise.packages):
-            binds.append([str(self._outer_index.socket_path()), _INDEX_SOCKET, True])
+        if uses_index(exercise, prepare_images=prepare_images):
+            binds.append([str(self._index or self._outer_index.socket_path()), _INDEX_SOCKET, True])
             lab_env[RELAY_VARIABLE] = _INDEX_SOCKET
         shell_limits = {"core": 0, "fsize": limits.disk_bytes}
         if group is None:
@@ -480,6 +402,11 @@ def _files() -> list[list[str]]:
     ]
 
 
+def can_map_id_range() -> bool:
+    """Return whether this user can give a sandbox a range of IDs."""
+    return _may_map_ranges() if os.geteuid() == 0 else has_subordinate_ids()
+
+
 def _may_map_ranges() -> bool:
     """Return whether this process is root on the host rather than in a user namespace."""
     try:
@@ -502,9 +429,9 @@ def refuse_without_namespaces() -> None:
             "not be kept apart",
             hint="run labkit doctor for details",
         )
-    if os.geteuid() != 0 and (features := probe()).mode == "hollow":
+    if (features := probe()).mode == "hollow":
         cause = features.reasons[0]
         raise SystemFailure(
             f"cannot grade here: the sandbox needs {cause.name}: {cause.found}",
-            hint="run `labkit setup`; `%check` works without a sandbox",
+            hint="`labkit doctor` shows what this machine allows",
         )

@@ -19,7 +19,8 @@ from labkit.sandbox.session import ShellSession
 
 __all__ = ["Child", "Zygote"]
 
-_START_S = 60.0
+_START_S = 300.0
+"""Sized for User-Mode Linux on a busy machine; a process that cannot start ends at once."""
 _LAB_PACKAGES = (
     "labkit.daemon",
     "labkit.client",

@@ -9,17 +9,25 @@ import sys
 import threading
 from pathlib import Path
 
+from labkit.judging.exercise import Exercise
+
 __all__ = ["PACKAGES_NEED", "OuterIndex"]
 
 PACKAGES_NEED = "packages"
 """The entry of `needs` in exercise.toml that lets a submission install any public package."""
+INDEX_SOCKET = "packages.sock"
+
+
+def uses_index(exercise: Exercise, *, prepare_images: bool) -> bool:
+    """Return whether a lab of the exercise may download packages."""
+    return PACKAGES_NEED in exercise.needs or (prepare_images and bool(exercise.packages))
 
 
 class OuterIndex:
     """An index with the user's package cache and sources. It starts on first use."""
 
     def __init__(self, private_directory: Path) -> None:
-        self._path = private_directory / "packages.sock"
+        self._path = private_directory / INDEX_SOCKET
         self._process: subprocess.Popen[bytes] | None = None
         self._lock = threading.Lock()
 

@@ -19,6 +19,7 @@ import sys
 import termios
 import time
 import tty
+from collections.abc import Sequence
 from ipaddress import IPv4Network
 from pathlib import Path
 from typing import Any
@@ -26,7 +27,9 @@ from typing import Any
 from labkit.base.host_socket import HOST_SOCKET_ENV
 from labkit.base.hostfs import mount_hostfs
 from labkit.base.paths import LabPaths
+from labkit.daemon.common.sockets import listen_unix
 from labkit.daemon.uml import host_sync, kernel_selection, mounts, slirp
+from labkit.daemon.uml.listeners import accept
 from labkit.daemon.uml.multiplexer import FRAME_BYTES_MAX
 from labkit.daemon.uml.relay import Relay
 from labkit.daemon.uml.ring_buffer import MEMORY_BYTES, RingTransport, read_boot_config
@@ -119,11 +122,16 @@ def _boot_and_run() -> None:
             kernel_selection.add_missing(_STALE_FILES)
         log = home / mounts.MACHINE / "labkitd.log"
         work = Daemon([*boot_config["arguments"], f"--log-file={log}"], home)
-    _run_relay(wire, work, home, host_run, listener)
+    _run_relay(wire, work, home, host_run, listener, boot_config.get("host_sockets", ()))
 
 
 def _run_relay(
-    wire: RingTransport, work: Workload, home: Path, host_run: Path, listener: socket.socket
+    wire: RingTransport,
+    work: Workload,
+    home: Path,
+    host_run: Path,
+    listener: socket.socket,
+    host_sockets: Sequence[str],
 ) -> None:
     """Relay connections in both directions until the workload ends or the host disconnects."""
     run = host_run.parent
@@ -162,6 +170,9 @@ def _run_relay(
 
     relay.watch_signals((signal.SIGCHLD,), reap)
     relay.watch(listener.fileno(), forward_request)
+    for name in host_sockets:
+        accept(relay, listen_unix(run / name), f"unix {name}")
+        (run / name).chmod(0o666)  # the command may pass it to processes with other IDs
     work.attach(relay)
     reap()
     relay.run()

@@ -10,7 +10,8 @@ from labkit.grading.replay.judge import Judge
 from labkit.grading.replay.pasted_ids import PastedIds
 from labkit.grading.replay.recorded_ids import RecordedIds
 from labkit.grading.replay.saved_outputs import output_text
-from labkit.sandbox.session import CellOutcome, ShellSession
+from labkit.sandbox.interface import Shell
+from labkit.sandbox.session import CellOutcome
 
 __all__ = ["ReplaySession"]
 
@@ -24,7 +25,7 @@ class ReplaySession:
     `remaining_s` is the notebook's time limit. Settling and judging do not count against it.
     """
 
-    shell: ShellSession
+    shell: Shell
     judge: Judge
     pasted_ids: PastedIds | RecordedIds
     remaining_s: float

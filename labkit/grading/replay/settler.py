@@ -48,10 +48,11 @@ class Settler:
     slowdown: Callable[[], float] = lambda: 1.0
     abandoned: str = ""
     """The first certain transition that the replay did not see to its end."""
+    min_stretch: float = 1.0
 
     def stretch(self) -> float:
-        """Return the factor by which waits are longer because the machine is busy."""
-        return min(max(self.slowdown() / _USUAL_SLOWDOWN, 1.0), _MAX_STRETCH)
+        """Return the factor by which waits are longer because the machine is busy or slow."""
+        return min(max(self.slowdown() / _USUAL_SLOWDOWN, self.min_stretch), _MAX_STRETCH)
 
     def settle(self) -> None:
         """Wait until no certain transition is left."""

@@ -55,7 +55,8 @@ class Classroom:
         self._capsys = capsys
 
     @contextmanager
-    def open_grader(self, exercise):
+    def open_grader(self, exercise, kernel=""):
+        self.labs.in_own_kernel = kernel == "own"
         yield InProcessGrader(exercise, self.labs, exercise.limits)
 
     def write(self, path, total=tiny.SUM, words=tiny.WORDS, seed=3):

@@ -19,6 +19,8 @@ SOLVED = f"{tiny.SUM}\n{tiny.WORDS}"
 class FakeLab:
     """A lab and its shell. A cell can call `record` and `check`, and change `lab` and `outcome`."""
 
+    time_factor = 1.0
+
     def __init__(self, labs, attachments):
         self.labs, self.attachments = labs, attachments
         self.session, self.trips, self.answers = self, [], {}
@@ -56,6 +58,7 @@ class FakeLabs:
     """A factory of labs, which it keeps in `opened`."""
 
     id_base, has_user_ids, controllers = None, True, frozenset({"memory", "pids"})
+    in_own_kernel = False
 
     def __init__(self):
         self.opened, self.stuck_cgroups, self.graders = [], [], []
@@ -66,7 +69,7 @@ class FakeLabs:
         return self.opened[-1]
 
     @contextmanager
-    def open_grader(self, exercise):
+    def open_grader(self, exercise, _kernel=""):
         """Stand in for `runner.open_grader`. `graders` has those that are open."""
         self.graders.append(Grader(exercise, self, exercise.limits))
         try:

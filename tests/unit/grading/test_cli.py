@@ -396,43 +396,15 @@ def test_a_scheduler_runs_the_notebooks_on_its_workers(classroom, monkeypatch):
     assert "8 at a time" in classroom.out
 
 
-class GuestKernel:
-    """The process of User-Mode Linux: it ends with 0, or runs until Ctrl-C terminates it."""
-
-    def __init__(self, *, is_interrupted):
-        self.command, self.returncode, self.is_interrupted = [], None, is_interrupted
-
-    def __call__(self, command, **_):
-        self.command = command
-        return self
-
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
-        pass
-
-    def poll(self):
-        if self.is_interrupted:
-            signal.raise_signal(signal.SIGINT)
-        else:
-            self.returncode = 0
-        return self.returncode
-
-    def terminate(self):
-        self.returncode = 130
-
-
-@pytest.mark.parametrize(("is_interrupted", "code"), [(False, 0), (True, 130)])
-def test_with_its_own_kernel_nothing_runs_on_the_machines(
-    classroom, monkeypatch, is_interrupted, code
-):
-    monkeypatch.setattr(
-        cli.subprocess, "Popen", guest := GuestKernel(is_interrupted=is_interrupted)
-    )
+def test_its_own_kernel_runs_one_notebook_at_a_time_and_says_so(classroom):
     classroom.hand_in("ada")
-    assert (classroom.grade("--kernel", "own"), classroom.labs.runs) == (code, [])
-    assert "labkit.daemon.uml.run --writable grades " in " ".join(guest.command)
-    assert (guest.returncode, Path("grades").is_dir()) == (code, True)
-    options = cli.read_options(guest.command[guest.command.index("grade") + 1 :])
-    assert (options.submissions, options.in_own_kernel) == (Path("handed-in"), False)
+    assert classroom.grade("--kernel", "own", "--jobs", "4") == 0
+    assert "grading in User-Mode Linux" in classroom.out
+    assert "1 at a time" in classroom.out
+
+
+def test_a_run_writes_the_class_report(classroom):
+    classroom.hand_in("ada")
+    assert classroom.grade() == 0
+    assert "class-report.html" in classroom.out
+    assert "ada" in Path("grades/class-report.html").read_text()

@@ -243,14 +243,7 @@ def test_a_loss_on_a_busy_machine_gets_a_second_run_and_both_are_saved(
         assert grader.products.place(path) == path  # not taken for a file edited by hand
 
 
-def test_no_grader_opens_without_namespaces_or_papermill(grader, monkeypatch):
-    def refuse():
-        raise Unavailable("no user namespaces")
-
+def test_no_grader_opens_without_papermill(grader, monkeypatch):
     monkeypatch.setattr("importlib.util.find_spec", lambda _: None)
-    monkeypatch.setattr(runner, "refuse_without_namespaces", refuse)
-    with pytest.raises(Unavailable), open_grader(grader.exercise):
-        pass
-    monkeypatch.setattr(runner, "refuse_without_namespaces", lambda: None)
     with pytest.raises(InvalidParameter, match="papermill"), open_grader(grader.exercise):
         pass

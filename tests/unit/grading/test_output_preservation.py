@@ -106,7 +106,6 @@ def test_missing_papermill_is_reported_with_the_install_command(monkeypatch, cap
     (tmp_path / "in").mkdir()
     (tmp_path / "in" / "ann.ipynb").write_bytes((exercise / "07-volumes.ipynb").read_bytes())
     monkeypatch.setattr("importlib.util.find_spec", lambda _: None)
-    monkeypatch.setattr("labkit.grading.runner.refuse_without_namespaces", lambda: None)
     args = [str(exercise), "--submissions", str(tmp_path / "in"), "--out", str(tmp_path / "out")]
     assert cli.main(args) == 2
     assert "pip install '.[grading]'" in capsys.readouterr().err

@@ -232,9 +232,10 @@ def test_root_maps_a_range_of_ids_unless_it_is_in_a_user_namespace(
     ("maximum", "mode", "message"),
     [("0", "rootless", "allows no user namespaces"), ("100", "hollow", "the sandbox needs")],
 )
-def test_nothing_is_graded_without_user_namespaces(monkeypatch, maximum, mode, message):
+@pytest.mark.parametrize("uid", [0, 1000])
+def test_nothing_is_graded_without_user_namespaces(monkeypatch, maximum, mode, message, uid):
     with monkeypatch.context() as patch:
-        patch.setattr(os, "geteuid", lambda: 1000)
+        patch.setattr(os, "geteuid", lambda: uid)
         patch.setattr(Path, "read_text", lambda _: maximum)
         patch.setattr(lab_module, "probe", lambda: Mock(mode=mode, reasons=[Mock()]))
         with pytest.raises(SystemFailure, match=message):

@@ -1,0 +1,58 @@
+"""The one choice of the kernel in which sandboxes run: the machine's, or User-Mode Linux."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+
+from labkit.base.disk_usage import grader_store
+from labkit.base.errors import SystemFailure, Unavailable
+from labkit.base.paths import LabPaths
+from labkit.sandbox.guest_lab import GuestLabFactory
+from labkit.sandbox.interface import BaseLabFactory
+from labkit.sandbox.lab import LabFactory, can_map_id_range, refuse_without_namespaces
+from labkit.sandbox.launcher import Zygote
+
+
+class NoSandbox(SystemFailure):
+    """No kernel that may be used can keep submissions apart."""
+
+
+def _own_kernel_reason(kernel: str) -> str:
+    """Return why the machine's kernel is not used, or "" if it is. Raises NoSandbox."""
+    kernel = kernel or os.environ.get("LABKIT_KERNEL", "")
+    if kernel == "own":
+        return "cannot grade here: a kernel of its own was asked for"
+    try:
+        refuse_without_namespaces()
+    except SystemFailure as error:
+        if kernel == "machine":
+            raise NoSandbox(error.message, hint=error.hint) from error
+        return error.message
+    return ""
+
+
+def offers_user_ids(kernel: str = "") -> bool:
+    """Return whether the sandboxes of `open_factory` will have a range of IDs."""
+    return bool(_own_kernel_reason(kernel)) or can_map_id_range()
+
+
+@contextmanager
+def open_factory(kernel: str = "") -> Iterator[BaseLabFactory]:
+    """Provide sandboxes in the kernel "machine" or "own". Raises NoSandbox.
+
+    The default is LABKIT_KERNEL, or else the machine's kernel if it allows namespaces.
+    """
+    images = grader_store(LabPaths.from_environment())
+    reason = _own_kernel_reason(kernel)
+    if not reason:
+        with Zygote(labs=True) as zygote, closing(LabFactory(zygote, images=images)) as factory:
+            yield factory
+        return
+    try:
+        guest_factory = GuestLabFactory(images=images)
+    except Unavailable as error:
+        raise NoSandbox(f"{reason}; {error.message}", hint=error.hint) from error
+    with closing(guest_factory):
+        yield guest_factory

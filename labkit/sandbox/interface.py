@@ -1,0 +1,178 @@
+"""What the grader can do with sandboxes, in whichever kernel they run."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
+from pathlib import Path
+from typing import Any, ClassVar, Protocol
+
+from labkit.base.errors import LabkitError, Unavailable
+from labkit.base.image_reference import parse
+from labkit.client import Client
+from labkit.client.engine_api import EngineApi
+from labkit.client.packages import cache_packages
+from labkit.coursefiles.notebook_file import Attachment
+from labkit.judging.exercise import Exercise, Limits
+from labkit.judging.state.bounded_http import BoundedHttpClient, connect_unix
+from labkit.judging.state.controller_proxy import remote_controller
+from labkit.judging.state.world import World
+from labkit.sandbox.session import CellOutcome
+
+
+class Shell(Protocol):
+    """The shell of a sandbox. `ShellSession` describes the methods."""
+
+    @property
+    def trips(self) -> list[tuple[str, str]]: ...
+
+    def run(
+        self, source: str, timeout_s: float | None, on_check: Callable[[], None] = ...
+    ) -> CellOutcome: ...
+
+    def start_kernel(self) -> None: ...
+
+    def decide(self, request: dict[str, Any], timeout_s: float) -> dict[str, Any]: ...
+
+
+class BaseLab(ABC):
+    """A running sandbox. `session` runs cells, `world` inspects it and `close` destroys it.
+
+    `Lab` describes the abstract methods.
+    """
+
+    session: Shell
+    limits: Limits
+    has_daemon: bool
+    directory: Path
+    time_factor: ClassVar[float] = 1.0
+    """The factor by which waits must be longer than on the machine's kernel."""
+
+    @property
+    @abstractmethod
+    def sockets(self) -> Sequence[str]:
+        """The paths of a ready lab's Docker socket and lab socket, which it cannot redirect."""
+
+    @abstractmethod
+    def wait_ready(self, timeout_s: float = ...) -> None: ...
+
+    @abstractmethod
+    def daemon_pid(self) -> int: ...
+
+    @abstractmethod
+    def shut_down(self, timeout_s: float = ...) -> None: ...
+
+    @abstractmethod
+    def answers(self) -> dict[str, Any]: ...
+
+    @abstractmethod
+    def state(self) -> dict[str, Any]: ...
+
+    @abstractmethod
+    def close(self) -> list[str]: ...
+
+    def clients(self, timeout_s: float = 20.0) -> tuple[BoundedHttpClient, BoundedHttpClient]:
+        """Return clients of the lab host's Docker API and of the lab's own API."""
+        if self.has_daemon and not self.sockets:
+            raise Unavailable("the lab of this submission is not running")
+        # Without a daemon, an invalid path makes a check's request fail.
+        docker, lab = self.sockets or ("/proc/self/fd/-1",) * 2
+        timeout_s *= self.time_factor
+        return (
+            BoundedHttpClient(partial(connect_unix, docker), timeout_s=timeout_s),
+            BoundedHttpClient(partial(connect_unix, lab), timeout_s=timeout_s),
+        )
+
+    def world(self, *, seed: int = 0) -> World:
+        """Return the lab as checks see it, with the student's recorded answers."""
+        return World(
+            *self.clients(),
+            answers=self.answers(),
+            seed=seed,
+            controller=lambda name: remote_controller(
+                name, self.session.decide, self.limits.cell_s
+            ),
+            directory=self.directory,
+        )
+
+    def pull(self, reference: str, *, deadline_s: float) -> str:
+        """Pull an image into this lab. Return the error message, or "" on success."""
+        parsed = parse(reference).with_default_tag()
+        name, tag = parsed.familiar_name, parsed.digest or parsed.tag
+        api = BoundedHttpClient(
+            partial(connect_unix, self.sockets[0]),
+            timeout_s=deadline_s,
+            deadline_s=deadline_s,
+        )
+        try:
+            raw = api.read("POST", "/images/create", query={"fromImage": name, "tag": tag})
+        except LabkitError as error:
+            return error.message
+        for line in raw.decode("utf-8", "replace").splitlines():
+            try:
+                message = json.loads(line)
+            except ValueError:
+                continue
+            if isinstance(message, dict) and message.get("error"):
+                return str(message["error"])
+        return ""
+
+    def take(self, reference: str, own: Client) -> bool:
+        """Copy an image from the instructor's own lab. Raises LabkitError."""
+        with own.open("GET", f"/images/{reference}/get") as saved:
+            return self.load(saved.chunks())
+
+    def load(self, archive: Iterator[bytes]) -> bool:
+        """Load the output of `docker save` and return whether that worked. Raises LabkitError."""
+        here = Client(f"unix://{self.sockets[0]}")
+        try:
+            messages = list(here.stream("POST", "/images/load", body=archive))
+        finally:
+            here.close()
+        return not any(message.get("error") for message in messages)
+
+    def unpack(self, references: Sequence[str], *, deadline_s: float) -> None:
+        """Unpack images of which the store has kept only the archives. Raises LabkitError."""
+        connect = partial(connect_unix, self.sockets[1])
+        api = BoundedHttpClient(connect, timeout_s=deadline_s, deadline_s=deadline_s)
+        api.post("/v1/images/unpack", {"images": references})
+
+    def install(self, image: str, command: str) -> None:
+        """Run a command that installs packages, to have them cached. Raises LabkitError."""
+        with contextlib.closing(EngineApi(f"unix://{self.sockets[0]}")) as engine:
+            cache_packages(engine, image, command)
+
+
+class BaseLabFactory(ABC):
+    """A factory for labs that share an image store. `LabFactory` describes the abstract methods."""
+
+    id_base: int | None
+    in_own_kernel = False
+    _images: Path
+
+    @property
+    def taken(self) -> Path:
+        """Return the file that records the IDs of images copied from the instructor's lab."""
+        return self._images / "taken.json"
+
+    @property
+    @abstractmethod
+    def has_user_ids(self) -> bool: ...
+
+    @property
+    @abstractmethod
+    def controllers(self) -> frozenset[str]: ...
+
+    @abstractmethod
+    def open(
+        self,
+        exercise: Exercise,
+        *,
+        limits: Limits | None = None,
+        prepare_images: bool = False,
+        attachments: Sequence[Attachment] = (),
+        cancelled: Callable[[], bool] = lambda: False,
+    ) -> BaseLab: ...
