@@ -60,7 +60,7 @@ USER_TESTS = (
 )
 BROWSER = ("packages-browser", ".venv/.site")
 # A directory that no other part names belongs to the part "system".
-NOT_SYSTEM = f"unit sim wire notebooks browser platforms {REAL_TOOLS}"
+NOT_SYSTEM = f"unit sim wire notebooks browser platforms readme {REAL_TOOLS}"
 
 PARTS = [
     Part("check", "make check WERROR=ON", programs=()),
@@ -83,6 +83,8 @@ PARTS = [
     Part("rootless-network", "make test-rootless ITEMS='--listed-skips containers'", programs=()),
     Part("as-user", f"{AS_USER} --mock-network python -m pytest -q --listed-skips {USER_TESTS}"),
     Part("cgroup-v2", course("--cgroup-v2 --downloads", "containers rehearsal:03")),
+    *shards(2, Part("readme", pytest("readme", workers=0))),
+    *shards(4, Part("confined", course("--confined --one-id --online", "chapter solution"))),
     Part("debian-13", ".ci/debian-13", programs=()),
     *shards(3, Part("platforms", pytest("platforms", workers=0), targets=("packages-platforms",))),
     Part("vm", "make test-vm", programs=()),

@@ -46,7 +46,7 @@ def temporary_lab() -> Iterator[LabPaths]:
     os.environ.pop("DOCKER_HOST", None)
     try:
         paths.prepare()
-        ensure_daemon(paths, wait_s=20)
+        ensure_daemon(paths)
         try:
             yield paths
         finally:

@@ -1,6 +1,6 @@
 """Run a command in a copy of this tree, as an ordinary user with subordinate IDs.
 
-    as_user.py [--one-id] [--cgroup-v2] [NETWORK] [--directory DIR] COMMAND...
+    as_user.py [--one-id] [--cgroup-v2 | --confined] [NETWORK] [--directory DIR] COMMAND...
 
 Root starts it. The machine's accounts do not change: the user is `nobody`, and /etc/subuid and
 /etc/subgid are replaced in a private mount namespace. The network namespace has only loopback.
@@ -11,6 +11,7 @@ machine's network, where it pulls from Docker Hub itself.
 That user may be unable to read this clone or root's Python, so the copy is installed with the
 system's Python in DIR, where it is kept for the next run.
 With --cgroup-v2, all of this happens on a test machine (uml.py), under systemd's user manager.
+With --confined, namespaces are forbidden (confine.py), so labs run in Debian's User-Mode Linux.
 """
 
 import argparse
@@ -77,11 +78,15 @@ exec systemd-run --user --scope --quiet "$@"
 """
 
 
-def install(tree):
-    """Update the copy in `tree`, and install it again if its compiled parts have changed."""
+def tracked_files():
     listing = ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"]
     names = subprocess.check_output(listing, cwd=ROOT, text=True).split("\0")
-    names = sorted(name for name in names if (ROOT / name).is_file())
+    return sorted(name for name in names if (ROOT / name).is_file())
+
+
+def install(tree):
+    """Update the copy in `tree`, and install it again if its compiled parts have changed."""
+    names = tracked_files()
     manifest, stamp = tree / ".files", tree / ".venv/.installed"
     for name in set(manifest.read_text().splitlines() if manifest.exists() else ()) - set(names):
         (tree / name).unlink(missing_ok=True)
@@ -121,6 +126,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--one-id", action="store_true", help="grant no subordinate IDs")
     parser.add_argument("--cgroup-v2", action="store_true", help="in User-Mode Linux")
+    parser.add_argument("--confined", action="store_true", help="as in an ordinary container")
     network = parser.add_mutually_exclusive_group()
     network.add_argument("--downloads", action="store_true", help="let the daemon fetch packages")
     network.add_argument("--mock-network", action="store_true", help="for outbound.py")
@@ -138,6 +144,9 @@ def main():
     tree = args.directory / "tree"
     tree.mkdir(parents=True, exist_ok=True)
     install(tree)
+    python = f"{tree}/.venv/bin/python"
+    if args.confined:
+        subprocess.run([python, "binder/own_kernel.py", "--wait"], cwd=tree, check=True)
     with tempfile.TemporaryDirectory(dir=args.directory) as directory:
         os.chmod(directory, 0o755)
         home, ranges = Path(directory, "home"), Path(directory, "ranges")
@@ -166,16 +175,17 @@ def main():
         if args.cgroup_v2:
             environment["XDG_RUNTIME_DIR"] = f"/run/user/{USER}"
             script, command = script + DELEGATE, ["sh", "-ec", SESSION, "sh", *command]
-            machine = [f"{tree}/.venv/bin/python", "-m", "tests.rootless.uml"]
+            machine = [python, "-m", "tests.rootless.uml"]
             machine += [f"--directory={args.directory}", *(["--network"] * args.downloads)]
         env = ["env", "-i", *(f"{name}={value}" for name, value in environment.items())]
         if args.online:
-            machine = [f"{tree}/.venv/bin/python", "-m", "tests.online"]
+            machine = [python, "-m", "tests.online"]
             # `env -S` expands these variables, which the mock sets, before it clears the others.
             env[1] = "-S-i " + " ".join(f"{name}=${{{name}}}" for name in MOCK_INTERNET_VARIABLES)
         unshare = ["unshare", *namespaces, "sh", "-ec", script + 'exec "$@"', directory]
         setpriv = ["setpriv", f"--reuid={USER}", f"--regid={USER}", "--clear-groups"]
-        argv = [*machine, *env, *unshare, *setpriv, *command]
+        confine = [python, "-m", "tests.rootless.confine"] if args.confined else []
+        argv = [*machine, *env, *unshare, *confine, *setpriv, *command]
         # The command receives Ctrl-C too, and needs the time to stop its labs.
         signal.signal(signal.SIGINT, lambda *_: None)
         return subprocess.run(argv, cwd=tree, check=False).returncode

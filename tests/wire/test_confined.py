@@ -1,7 +1,8 @@
 """A lab under an ordinary container's seccomp filter gives one cause and one next step."""
 
-import errno
+import json
 import platform
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -10,31 +11,17 @@ from pathlib import Path
 import pytest
 
 from labkit.base import syscalls
+from tests.rootless.confine import NO_NAMESPACES
 
-from .conftest import Lab
+from .conftest import ROOT, Lab
 
 pytestmark = pytest.mark.skipif(platform.machine() != "x86_64", reason="the filter is for x86_64")
-
-LOAD, IF_EQUAL, IF_ANY_BIT, RETURN = 0x20, 0x15, 0x45, 0x06
-FAIL, ALLOW = 0x50000, 0x7FFF0000
-CLONE, UNSHARE, CLONE3 = 56, 272, 435
-NO_USER_NAMESPACES = (
-    (LOAD, 0, 0, 0),
-    (IF_EQUAL, 6, 0, CLONE3),
-    (IF_EQUAL, 4, 0, UNSHARE),
-    (IF_EQUAL, 0, 2, CLONE),
-    (LOAD, 0, 0, 16),
-    (IF_ANY_BIT, 1, 0, syscalls.CLONE_NEWUSER),
-    (RETURN, 0, 0, ALLOW),
-    (RETURN, 0, 0, FAIL | errno.EPERM),
-    (RETURN, 0, 0, FAIL | errno.ENOSYS),
-)
 
 
 def confine():
     syscalls.set_no_new_privs()
     syscalls.drop_all_capabilities()
-    syscalls.install_seccomp_filter(NO_USER_NAMESPACES)
+    syscalls.install_seccomp_filter(NO_NAMESPACES)
 
 
 @pytest.fixture
@@ -43,8 +30,8 @@ def labkit():
     with tempfile.TemporaryDirectory(prefix="lkw", dir="/tmp") as folder:
         env = {**Lab(Path(folder)).env, "LABKIT_LINUX": f"{folder}/linux"}
 
-        def run(*args):
-            argv = [sys.executable, "-m", "labkit.cli", *args]
+        def run(*args, module="labkit.cli"):
+            argv = [sys.executable, "-m", module, *args]
             process = subprocess.run(
                 argv, env=env, preexec_fn=confine, capture_output=True, text=True, check=False
             )
@@ -61,3 +48,20 @@ def test_every_command_names_the_same_cause_and_step(labkit):
         assert output.count("unset LABKIT_LINUX") == 1, output
         for useless in ("as root", "labkit setup", "--kernel own"):
             assert useless not in output
+
+
+def test_the_grader_names_the_cause_and_claims_no_sandbox(labkit, tmp_path):
+    output = labkit("grade", "--sample", "--out", str(tmp_path))
+    assert "forbidden by a seccomp filter" in output
+    assert "unset LABKIT_LINUX" in output
+    assert "✔" not in output
+
+
+def test_a_right_solution_gets_no_score_instead_of_zero(labkit, tmp_path):
+    folder = shutil.copytree(ROOT / "exercises/07-volumes", tmp_path / "07-volumes")
+    executed = tmp_path / "out.ipynb"
+    labkit("--cwd", folder, folder / "solution.ipynb", executed, module="papermill")
+    cells = json.loads(executed.read_text())["cells"]
+    (check,) = (cell for cell in cells if cell["source"] == ["%check"])
+    assert "The lab cannot run containers here" in str(check["outputs"])
+    assert "scrapbook" not in str(check["outputs"])
