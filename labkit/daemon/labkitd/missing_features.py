@@ -52,10 +52,11 @@ class MissingFeatures:
         @web.middleware
         async def follow(request: web.Request, handler: Handler) -> web.StreamResponse:
             if needs_firewall(request.method, request.path):
-                await self.wait_for_build()
+                await self._wait_for_build()
                 self.were_needed = True
             elif self._engine.plumbing is None and request.method == "POST":
                 self.were_needed |= bool(_STARTS_PROCESS.search(request.path))
+            await asyncio.shield(self._use_modules())
             return await handler(request)
 
         if self.lacks_any:
@@ -67,11 +68,9 @@ class MissingFeatures:
         if self._watcher is not None:
             self._watcher.cancel()
 
-    async def wait_for_build(self) -> None:
-        """Wait while the modules are being built, and start to use them."""
+    async def _wait_for_build(self) -> None:
         while self._awaits_modules and uml_modules.build_percent() is not None:  # noqa: ASYNC110
             await asyncio.sleep(_POLL_S)
-        await asyncio.shield(self._use_modules())
 
     async def _watch(self) -> None:
         while self._awaits_modules:

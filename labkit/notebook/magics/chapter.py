@@ -37,6 +37,7 @@ def _owner(number: str) -> str:
 
 def enter(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int:
     """Start a chapter: record what it creates from now on, and say where it runs."""
+    from labkit.client.module_wait import wait_for_modules
     from labkit.targets.selection import selected_engine
 
     if len(words) != 1 or not words[0].isdecimal():
@@ -49,6 +50,10 @@ def enter(notebook: Notebook, words: list[str], surface: NotebookSurface) -> int
     if engine.node:
         try:
             status = notebook.session.lab().json("GET", "/v1/status")
+            # No request shows that a container will use the internet, so later chapters wait.
+            if status.get("kernel") == "own" and status.get("obstacle") and int(number) > 1:
+                wait_for_modules()
+                status = notebook.session.lab().json("GET", "/v1/status")
         except LabkitError as error:
             surface.err(f"chapter {number}: the lab does not answer: {error.message}\n")
             surface.hint(error.hint or "%lab doctor")

@@ -7,6 +7,7 @@ import json
 import os
 import shutil
 import signal
+import subprocess
 import sys
 from pathlib import Path
 from types import SimpleNamespace
@@ -408,3 +409,15 @@ def test_a_run_writes_the_class_report(classroom):
     assert classroom.grade() == 0
     assert "class-report.html" in classroom.out
     assert "ada" in Path("grades/class-report.html").read_text()
+
+
+def test_the_gradescope_recipe_writes_its_results_when_the_grader_cannot_run(tmp_path):
+    manual = (Path(__file__).parents[3] / "docs/teaching.md").read_text()
+    script = manual.partition("### Gradescope")[2].split("```")[1].removeprefix("sh")
+    script = script.replace("/tmp/", "./").replace("/autograder/", "./")
+    for name in ("results", "submission"):
+        (tmp_path / name).mkdir()
+    assert subprocess.run(["sh", "-c", script], cwd=tmp_path, capture_output=True).returncode
+    results = json.loads((tmp_path / "results/results.json").read_text())
+    assert results["score"] == 0
+    assert "provisional" in results["output"]
