@@ -61,16 +61,23 @@ class HostStatusReporter:
     def _send_status(self) -> None:
         free = shutil.disk_usage(self._home).free
         report = f"{STATUS_TARGET} {time.time()} {free}"
-        # Files removed just before a kernel exited still occupy space on the host. Debian's kernel
-        # stands still while it trims, for a second per GB, so it gets one occupied part at a time.
-        with contextlib.suppress(OSError), open(self._home / DISK, "rb") as disk:
-            offset = os.lseek(disk.fileno(), self._trimmed_bytes, os.SEEK_DATA)
-            self._trimmed_bytes = offset + _STEP
-            report += f" {offset}"
+        is_low = free < _LOW_SPACE_BYTES
+        if is_low:
+            with contextlib.suppress(OSError):  # every part has been trimmed
+                report += f" {self._next_part_to_trim()}"
         self._relay.dial(report).close()
-        self._relay.after(
-            _LOW_SPACE_INTERVAL_S if free < _LOW_SPACE_BYTES else _INTERVAL_S, self._send_status
-        )
+        self._relay.after(_LOW_SPACE_INTERVAL_S if is_low else _INTERVAL_S, self._send_status)
+
+    def _next_part_to_trim(self) -> int:
+        """Return the offset of the disk's next part that occupies space on the host.
+
+        Files removed just before a kernel exited still do. Debian's kernel stands still while it
+        trims, for over a second per GB, so it never gets the whole disk.
+        """
+        with open(self._home / DISK, "rb") as disk:
+            offset = os.lseek(disk.fileno(), self._trimmed_bytes, os.SEEK_DATA)
+        self._trimmed_bytes = offset + _STEP
+        return offset
 
 
 def bytes_to_reserve(kept: int, free_inside: int, free_outside: int) -> int:

@@ -10,6 +10,7 @@ from contextvars import ContextVar
 from dataclasses import dataclass
 
 _POLL_S = 0.3
+_RECENT_S = 10.0
 _MIN_WAIT_S = 3.0
 """A check may wait for the effect of its own request, such as a line in a log."""
 
@@ -53,14 +54,18 @@ class Wait:
         self._before_s = self._shared.elapsed_s
         remaining_s = max(wait_s - self._before_s, _MIN_WAIT_S)
         self._seconds = min(wait_s, remaining_s, self._shared.limit_s)
-        self._deadline = time.monotonic() + self._seconds
+        self._attempt_at = time.monotonic()
+        self._deadline = self._attempt_at + self._seconds
 
     def pause(self) -> bool:
         """Pause for the next attempt, or return False if the time is over."""
-        if time.monotonic() >= self._deadline:
+        # On a slow machine, one attempt may outlast the wait with what it saw at its beginning.
+        is_outdated = self._attempt_at < self._deadline - _RECENT_S
+        if time.monotonic() >= self._deadline and not is_outdated:
             if self._seconds:
                 self._shared.elapsed_s = self._before_s + self._seconds
             return False
         self._shared.elapsed_s = 0.0  # if that attempt succeeds, the lab was still changing
         time.sleep(_POLL_S)
+        self._attempt_at = time.monotonic()
         return True

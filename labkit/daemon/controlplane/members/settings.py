@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from concurrent.futures import Executor
 from dataclasses import dataclass, field
 
@@ -52,6 +53,8 @@ CLOCKS: dict[str, float] = {"docker": 1.0, "fast": 0.05}
 `docker` matches Swarm: one tick per second, a heartbeat every tick, and an election timeout of ten
 to twenty ticks. `fast` is twenty times faster, for lessons.
 """
+_OWN_KERNEL_TICK_S = 0.25
+"""The shortest tick in User-Mode Linux, whose one processor faster heartbeats would keep busy."""
 
 
 def settings_for(clock: str) -> MemberSettings:
@@ -59,4 +62,6 @@ def settings_for(clock: str) -> MemberSettings:
     tick_s = CLOCKS.get(clock)
     if tick_s is None:
         raise InvalidParameter(f"there is no clock {clock!r}", hint=f"one of: {', '.join(CLOCKS)}")
+    if os.path.exists("/proc/exitcode"):  # only User-Mode Linux has it, also in a sandbox
+        tick_s = max(tick_s, _OWN_KERNEL_TICK_S)
     return MemberSettings(tick_s, Options(election_ticks=10, heartbeat_ticks=1))
