@@ -7,7 +7,7 @@ BIN    := $(VENV)/bin
 WORKERS ?= 2
 SEEDS ?= 1000
 TIERS ?= quick long
-# The C compiler is the machine's, and each version has new warnings, so only CI fails on them.
+# Python and the C compiler are the machine's, and each version has new warnings, so only CI fails on them.
 WERROR ?= OFF
 # What an installation copies away from here, so that a change needs a new one.
 INSTALLED := $(shell find native labkit/notebook/jupyter/labextension labkit/notebook/magics/_ipython_startup.py -type f 2>/dev/null)
@@ -120,7 +120,7 @@ kernel-wheel: kernel # the same as a wheel in dist/, for machines that cannot bu
 	@$(PYTHON) native/kernel/wheel.py $(KERNEL) build/kernel dist
 
 test: packages-test $(VENV)/.dev ## a few minutes: most unit tests, and each main feature once with real containers
-	@$(PARALLEL) --tier quick; status=$$?; \
+	@$(PARALLEL) --tier quick $(if $(filter ON,$(WERROR)),,-W default); status=$$?; \
 	echo 'Not run: linters and types (make check), the longer tests and the browser (.ci/run),'; \
 	echo 'and every lesson, the real Docker and other platforms (make test-all). See docs/testing.md.'; \
 	exit $$status

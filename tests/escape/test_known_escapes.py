@@ -23,6 +23,8 @@ from labkit.host.isolation.spec import CapabilitySets, Mount, NamespaceChoice
 from labkit.host.isolation.start_errors import ContainerStartFailure
 from tests.system.host.isolation.isolation_kit import ALL_NEW, Host, process_state
 
+F_GET_SEALS, F_SEAL_SEAL, F_SEAL_WRITE = 1034, 1, 8  # conda-forge's fcntl module lacks them
+
 pytestmark = pytest.mark.quick
 EVERY = frozenset(ALL_CAPABILITIES)
 PRIVILEGED = {
@@ -52,10 +54,10 @@ async def test_the_running_shims_file_is_sealed_against_everyone(host: Host) -> 
     with pytest.raises(OSError, match=r"Text file busy|not permitted"):
         os.open(f"/proc/{shim.pid}/exe", os.O_WRONLY)
     handle = os.open(f"/proc/{shim.pid}/exe", os.O_RDONLY)
-    seals = fcntl.fcntl(handle, fcntl.F_GET_SEALS)
+    seals = fcntl.fcntl(handle, F_GET_SEALS)
     os.close(handle)
-    assert seals & fcntl.F_SEAL_WRITE
-    assert seals & fcntl.F_SEAL_SEAL
+    assert seals & F_SEAL_WRITE
+    assert seals & F_SEAL_SEAL
 
 
 def test_the_shim_loads_no_library_that_an_image_could_bring() -> None:

@@ -19,6 +19,7 @@ from pathlib import Path
 from types import CodeType, ModuleType
 from typing import Any, NoReturn
 
+from labkit.base.learner_module import new_module
 from labkit.base.watchdog import CallStuck, continue_in_child, time_limit
 from labkit.practice.raft.history import FIELDS, MESSAGE_FIELDS, SENDS_MAX
 
@@ -142,8 +143,7 @@ class Driver:
 
     def _start(self, call: dict[str, Any]) -> tuple[ModuleType, Server]:
         random.seed(call["seed"])
-        module = sys.modules["myraft"] = ModuleType("myraft")  # dataclasses look it up
-        module.__file__ = self._name
+        module = new_module("myraft", self._name)
         exec(self._code, vars(module))  # noqa: S102 - this process exists to run it
         for name in ("Entry", *MESSAGE_FIELDS, "election_timeout"):
             if not hasattr(module, name):

@@ -10,6 +10,7 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any
 
+from labkit.base.learner_module import new_module
 from labkit.base.types import JsonDict
 from labkit.base.watchdog import CallStuck, continue_in_child, time_limit, time_limit_paused
 from labkit.controller import KubeError, Outcome, View, Write
@@ -83,7 +84,7 @@ def main(file: str) -> None:
     """Serve calls until the standard input ends."""
     continue_in_child()
     channel = _Channel()
-    module = sys.modules["learner"] = ModuleType("learner")
+    module = new_module("learner", file)
     line = "{}"
     while request := channel.exchange(line):
         try:
