@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from labkit.base.errors import Conflict, InvalidParameter, LabkitError, NotFound
 from labkit.base.types import Json
 from labkit.diagnosis.browser_walk import walk_from_browser
+from labkit.diagnosis.client_settings import check_container_settings, check_shell_settings
 from labkit.diagnosis.collect import Facts
 from labkit.diagnosis.docker_facts import COMPOSE_SERVICE, PROJECT, STACK, SWARM_SERVICE, Container
 from labkit.diagnosis.docker_ports import reach_container
@@ -65,12 +66,16 @@ def failure_at_port(container: str, port: int) -> Hop | None:
 def walk(facts: Facts, source: Source, to: Destination) -> Diagnosis:
     """Return the hops that the state shows."""
     if isinstance(source, Container):
-        return walk_from_container(facts.engines, source, to)
+        result = walk_from_container(facts.engines, source, to)
+        check_container_settings(result, facts.engines, source)
+        return result
     if source is None:
         is_lab = facts.cluster_target is not None and facts.cluster_target.is_lab
-        return walk_from_browser(
+        result = walk_from_browser(
             facts.engines, facts.cluster if is_lab else None, facts.machine, to
         )
+        check_shell_settings(result, facts.engines)
+        return result
     from labkit.diagnosis.kube_walk import walk_from_pod
 
     return walk_from_pod(_cluster(facts), source, to)
