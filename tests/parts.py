@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 PYTEST = "python -m pytest -q -rfE --dist loadfile --max-worker-restart=0 --listed-skips"
 # Each worker has labs of its own to fill, so the rate limit is lifted.
 BEHIND_MOCK_HUB = "python -m tests.online --pull-limit 10000"
+SHORT_DOCKER = " ".join(f"chapter:{number:02}" for number in (0, 2, 5, 7, 8, 9, 10, 25))
 AS_USER = "python tests/rootless/as_user.py --path {programs}"
 COURSE = "python -m tests.rootless.course --listed-skips"
 
@@ -80,6 +81,7 @@ PARTS = [
         2,
         Part("rootless-offline", course("--downloads", "chapter:03 solution drill:in_a_terminal")),
     ),
+    Part("one-id", f"{AS_USER} --one-id --online python -m tests.rootless.course {SHORT_DOCKER}"),
     Part("rootless-network", "make test-rootless ITEMS='--listed-skips containers'", programs=()),
     Part("as-user", f"{AS_USER} --mock-network python -m pytest -q --listed-skips {USER_TESTS}"),
     Part("cgroup-v2", course("--cgroup-v2 --downloads", "containers rehearsal:03")),

@@ -2,6 +2,7 @@
 
 The files are those of a stand-in, without its label, its settings for the lab's package index and
 the tools that the official image lacks. An official root file system replaces them if one is given.
+Nor do they forgive a missing range of user IDs, as the stand-ins' apt and Redis do.
 Images with a package manager trust the mock's keys, as the official ones trust the public CAs.
 """
 
@@ -30,13 +31,15 @@ CREATED = "2026-01-01T00:00:00Z"
 CA_FILE = "etc/ssl/certs/ca-certificates.crt"
 LAB_SETTINGS = r"run/labkit|etc/xdg/pip/pip.conf|etc/uv/uv.toml|.*(etc/|/\.)(npmrc|yarnrc.yml)"
 NOT_IN_DEBIAN = r"usr/s?bin/(curl|wget|ps|top|free|ip|ss|ping|nc|nslookup|busybox)"
+APT_SETTINGS = "etc/apt/apt.conf.d/90labkit"
+ONLY_IN_THE_LAB = rb"(?m)^(APT::Sandbox|Acquire::http|//).*\n"
 APT_SOURCES = b"""Types: deb
 URIs: http://deb.debian.org/debian
 Suites: trixie
 Components: main
 Trusted: yes
 """
-RECIPE = [(HERE / name).read_bytes() for name in ("images.py", "apk.sh")]
+RECIPE = [(HERE / name).read_bytes() for name in ("images.py", "apk.sh", "redis.sh")]
 
 
 def tar_of(files):
@@ -81,6 +84,10 @@ def _imitate_layer(cache, root, has_curl):
     if "etc/apt/sources.list.d/debian.sources" in paths:
         files["etc/apt/sources.list.d/debian.sources"] = APT_SOURCES
         files[CA_FILE] = cache.authority.certificate
+    if APT_SETTINGS in paths:
+        files[APT_SETTINGS] = re.sub(ONLY_IN_THE_LAB, b"", root.read(APT_SETTINGS))
+    if "usr/bin/redis-sentinel" in paths:
+        files["usr/local/bin/docker-entrypoint.sh"] = (HERE / "redis.sh").read_bytes()
     if "sbin/apk" in paths:
         files["sbin/apk"] = (HERE / "apk.sh").read_bytes()
         files["etc/apk/repositories"] = b"http://dl-cdn.alpinelinux.org/alpine/v3.24/main\n"

@@ -9,12 +9,22 @@ from __future__ import annotations
 import errno
 import os
 from dataclasses import replace
+from functools import cache
 from pathlib import Path
 
+from labkit.base.file_owners import can_set_owners
 from labkit.base.paths import LabPaths
 from labkit.host.isolation.spec import ProcessSpec
 
-__all__ = ["UID_MAP", "has_single_id", "set_owner", "shares_single_id", "with_single_id"]
+__all__ = [
+    "UID_MAP",
+    "has_single_id",
+    "lacks_user_ids",
+    "refuses_owners",
+    "set_owner",
+    "shares_single_id",
+    "with_single_id",
+]
 
 UID_MAP = Path("/proc/self/uid_map")
 
@@ -27,17 +37,33 @@ def has_single_id(uid_map: Path = UID_MAP) -> bool:
         return False
 
 
+@cache
+def refuses_owners(directory: Path) -> bool:
+    """Return whether a file system denies the lab's root a change of owner, as NFS does."""
+    if os.geteuid() != 0 or has_single_id():
+        return False  # no file system would allow it
+    return can_set_owners(directory) is False
+
+
+def lacks_user_ids(directory: Path) -> bool:
+    """Return whether only root can own the files of containers that are stored in a directory."""
+    return has_single_id() or refuses_owners(directory)
+
+
 def shares_single_id(paths: LabPaths) -> bool:
     """Return whether all users of this daemon's containers run under one ID."""
     runs_lessons = paths.own != paths or bool(os.environ.get("LABKIT_GRADING"))
-    return runs_lessons and has_single_id()
+    return runs_lessons and lacks_user_ids(paths.home)
 
 
 def with_single_id(process: ProcessSpec) -> ProcessSpec:
     """Return the process under ID 0, with the capabilities of its intended user."""
     # Without no_new_privs, execve(2) gives UID 0 the whole bounding set.
     no_new_privs = process.no_new_privs or process.uid != 0
-    return replace(process, uid=0, gid=0, groups=(), no_new_privs=no_new_privs)
+    env = process.env
+    if any(entry.startswith("REDIS_VERSION=") for entry in env):
+        env = (*env, "SKIP_DROP_PRIVS=1")  # or the official image exits when it changes its user
+    return replace(process, env=env, uid=0, gid=0, groups=(), no_new_privs=no_new_privs)
 
 
 def set_owner(fd: int, uid: int, gid: int) -> None:
@@ -45,5 +71,6 @@ def set_owner(fd: int, uid: int, gid: int) -> None:
     try:
         os.fchown(fd, uid, gid)
     except OSError as error:
-        if error.errno != errno.EINVAL or not shares_single_id(LabPaths.from_environment()):
+        is_refused = error.errno in (errno.EINVAL, errno.EPERM, errno.ENOTSUP)
+        if not is_refused or not shares_single_id(LabPaths.from_environment()):
             raise

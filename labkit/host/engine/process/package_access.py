@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING
 from labkit.base.package_index import ADDRESS, CACHE_PACKAGES_LABEL, PUBLIC_SERVERS
 from labkit.base.stored_file import replace_file
 from labkit.base.trust import machine_ca_files
+from labkit.host.isolation.single_id import lacks_user_ids
 from labkit.host.isolation.spec import ContainerSpec, Mount, ProcessSpec
 from labkit.host.offline.package_index import INDEX, pypi_redirect
 
@@ -35,6 +36,9 @@ _APT_CONFIG = "apt.conf"
 # Debian's security lists expire after seven days, and the index may have no newer ones. apt still
 # verifies their signatures.
 _APT_SETTINGS = 'Acquire::Check-Valid-Until "false";\n'
+_APT_CONFIG_AS_ROOT = "apt-as-root.conf"
+# apt downloads as the user _apt, and gives up if it cannot become that user.
+_APT_AS_ROOT = 'APT::Sandbox::User "root";\n'
 # For apk, uv and OpenSSL; for pip and poetry; for npm and yarn.
 _VARIABLES = ("SSL_CERT_FILE", "REQUESTS_CA_BUNDLE", "NODE_EXTRA_CA_CERTS")
 _PACKAGE_MANAGERS = (
@@ -93,6 +97,7 @@ class PackageAccess:
         self._index_certificate = index_certificate
         self._has_package_manager: dict[str, bool] = {}
         self._bundle = b""
+        self._apt_user = _APT_AS_ROOT if lacks_user_ids(directory.parent) else ""
 
     async def add_to_container(
         self, spec: ContainerSpec, definition: Definition, files: RootFiles
@@ -129,6 +134,9 @@ class PackageAccess:
                 variables.setdefault("APT_CONFIG", f"{_MOUNT_POINT}/{_APT_CONFIG}")
                 # With a `cafile` in an .npmrc, npm ignores NODE_EXTRA_CA_CERTS.
                 variables.setdefault("NPM_CONFIG_CAFILE", f"{_MOUNT_POINT}/{_BUNDLE}")
+            elif self._apt_user:
+                await asyncio.to_thread(self._write_files)
+                variables.setdefault("APT_CONFIG", f"{_MOUNT_POINT}/{_APT_CONFIG_AS_ROOT}")
             if not self._way_out.can_redirect:
                 variables.setdefault("PIP_INDEX_URL", f"http://{INDEX}/pypi/simple/")
                 variables.setdefault("PIP_TRUSTED_HOST", ADDRESS)
@@ -162,5 +170,6 @@ class PackageAccess:
         if bundle != self._bundle:
             self._make_directory()
             replace_file(self._directory / _BUNDLE, bundle, mode=0o644)
-            replace_file(self._directory / _APT_CONFIG, _APT_SETTINGS, mode=0o644)
+            replace_file(self._directory / _APT_CONFIG, _APT_SETTINGS + self._apt_user, mode=0o644)
+            replace_file(self._directory / _APT_CONFIG_AS_ROOT, _APT_AS_ROOT, mode=0o644)
             self._bundle = bundle

@@ -45,3 +45,8 @@ def test_a_lessons_warning_says_how_users_run(tmp_path):
     uid_map.write_text("0 1000 1\n")
     assert "runs as ID 0" in one_id_warning(uid_map, is_lesson=True)[0]
     assert "runs as ID 0" not in one_id_warning(uid_map)[0]
+
+
+def test_the_official_redis_is_told_not_to_change_its_user():
+    process = ProcessSpec(args=("redis-server",), env=("REDIS_VERSION=8.10.3",))
+    assert "SKIP_DROP_PRIVS=1" in single_id.with_single_id(process).env
