@@ -11,12 +11,13 @@ from labkit.base.privileges import has_no_new_privs
 from labkit.base.uml_installation import WITHOUT_CONTAINERS, firewall_advice
 from labkit.base.uml_modules import build_percent
 from labkit.daemon.common.sockets import is_listening
+from labkit.daemon.labkitd.file_system_check import examine_file_system
 from labkit.daemon.uml import report
 from labkit.daemon.uml.kernel_selection import inside
 from labkit.host.isolation.cgroups.delegation import delegation_fix
 from labkit.host.isolation.cgroups.layout import find_layout
 from labkit.host.isolation.findings import SETUP_FIX, Finding, explain_hollow_mode
-from labkit.host.isolation.single_id import UID_MAP, has_single_id
+from labkit.host.isolation.single_id import UID_MAP, has_single_id, refuses_owners, shares_single_id
 from labkit.host.isolation.spec import ResourceLimits
 
 if TYPE_CHECKING:
@@ -28,6 +29,7 @@ if TYPE_CHECKING:
 
 __all__ = [
     "doctor",
+    "file_system_warnings",
     "image_source",
     "leftovers",
     "limits",
@@ -104,11 +106,27 @@ def one_id_warning(uid_map: Path = UID_MAP, *, is_lesson: bool = False) -> list[
     """Return a warning if only one uid is mapped, because the user has no subordinate ids."""
     if not has_single_id(uid_map):
         return []
+    advice = "NoNewPrivileges is set" if has_no_new_privs() else "`labkit setup` adds a range"
+    return [_one_id_text(advice, is_lesson=is_lesson)]
+
+
+def _one_id_text(advice: str, *, is_lesson: bool) -> str:
     fails = "programs that change their user, as nginx does, fail"
     if is_lesson:
         fails = f"a container's non-root user runs as ID 0 without capabilities, and {fails}"
-    advice = "NoNewPrivileges is set" if has_no_new_privs() else "`labkit setup` adds a range"
-    return [f"one user id only: {fails}; {advice} (see `labkit doctor`)"]
+    return f"one user id only: {fails}; {advice} (see `labkit doctor`)"
+
+
+def file_system_warnings(paths: LabPaths, machine: Machine) -> list[str]:
+    """Return what the lab's file system lacks. Without owners, lessons act as with one ID."""
+    finding = examine_file_system(paths) if machine.host else None
+    if finding is None or finding.ok:
+        return []
+    messages = [f"{finding.found}: {finding.fix}"]
+    if refuses_owners(paths.home):
+        cause = "the lab's file system refuses other owners"
+        messages.append(_one_id_text(cause, is_lesson=shares_single_id(paths)))
+    return messages
 
 
 _registry_probe: asyncio.Task[object] | None = None
@@ -218,6 +236,8 @@ async def doctor(
         firewall = await asyncio.to_thread(_examine_firewall, engine.plumbing.rules_error)
         findings = [old for old in findings if old.name != "nftables"]
         findings += [firewall, connection, *examine_addresses(engine)]
+    if machine.host and (storage := await asyncio.to_thread(examine_file_system, paths)):
+        findings = [*findings, storage]
     lines = [_finding_json(finding) for finding in (*report.findings(), *findings)]
     lines += [_finding_json(finding) for finding in report.offer(machine.mode)]
     if machine.mode != "hollow":
