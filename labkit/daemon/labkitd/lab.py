@@ -311,7 +311,14 @@ class Lab:
 
     async def status(self) -> JsonDict:
         """Return the body of GET /v1/status."""
-        from labkit.daemon.labkitd.status import image_source, leftovers, limits, obstacle, warnings
+        from labkit.daemon.labkitd.status import (
+            file_system_warnings,
+            image_source,
+            leftovers,
+            limits,
+            obstacle,
+            warnings,
+        )
         from labkit.daemon.uml import report
         from labkit.daemon.uml.kernel_selection import inside
 
@@ -331,6 +338,8 @@ class Lab:
             "nodes": self.nodes,
             "obstacle": obstacle(self.machine, plumbing.rules_error if plumbing else ""),
             "warnings": warnings(self.machine, is_lesson=shares_single_id(self.paths))
+            + await asyncio.to_thread(file_system_warnings, self.paths, self.machine)
+            + self.images.warnings
             + report.warnings(self.paths.home)
             + self._network_warnings()
             + [f"{failure} (see `labkit logs`)" for failure in failing_tasks()]

@@ -7,34 +7,46 @@ import stat
 from collections.abc import Iterable
 from pathlib import Path
 
+from labkit.base.file_owners import can_set_owners
 from labkit.host.image.confined_fs import open_directory, open_in_root
+from labkit.host.image.layers.whiteouts import is_opaque, is_whiteout
 from labkit.host.image.tar.decompress import decompressor
-from labkit.host.image.tar.entry import WHITEOUT_PREFIX, Entry, clean_name
+from labkit.host.image.tar.entry import OPAQUE_MARK, WHITEOUT_PREFIX, Entry, clean_name
 from labkit.host.image.tar.reader import TarReader
 
 __all__ = ["damaged_files"]
+
+_OTHER_USERS = range(1, 1 << 16)
 
 
 def damaged_files(blob: Path, directory: Path) -> list[str]:
     """Return the paths of the archive `blob` that `directory` lacks or has with other content.
 
-    Owners, modes and devices are not compared, because a rootless lab cannot set them all.
+    A lost deletion counts too, and another user's file that has become root's. Modes and devices
+    are not compared, because a rootless lab cannot set them all.
     Raises InvalidParameter if the archive is damaged.
     """
     damaged: dict[tuple[str, ...], int] = {}
     replaced: dict[tuple[str, ...], int] = {}
+    has_owners = bool(can_set_owners(directory.parent))
     root = open_directory(directory)
     try:
         with open(blob, "rb") as file:
             reader = TarReader(decompressor(file, file.peek(4)))
             for position, entry in enumerate(reader):
                 parts = tuple(clean_name(entry.name))
-                if not parts or parts[-1].startswith(WHITEOUT_PREFIX):
+                if not parts:
+                    continue
+                if parts[-1].startswith(WHITEOUT_PREFIX):
+                    if not _is_deleted(root, "/".join(parts[:-1]), parts[-1]):
+                        damaged[parts] = position
                     continue
                 damaged.pop(parts, None)
                 if entry.kind != "dir":
                     replaced[parts] = position
-                if not _is_intact(root, "/".join(parts), entry, reader.content()):
+                if not _is_intact(
+                    root, "/".join(parts), entry, reader.content(), has_owners=has_owners
+                ):
                     damaged[parts] = position
     finally:
         os.close(root)
@@ -46,12 +58,36 @@ def damaged_files(blob: Path, directory: Path) -> list[str]:
     return paths
 
 
-def _is_intact(root: int, path: str, entry: Entry, content: Iterable[tuple[int, bytes]]) -> bool:
+def _is_deleted(root: int, directory: str, marker: str) -> bool:
+    """Return whether the layer still hides what an archive's marker deletes."""
+    name = "." if marker == OPAQUE_MARK else marker.removeprefix(WHITEOUT_PREFIX)
+    if name.startswith(WHITEOUT_PREFIX):
+        return True  # bookkeeping of aufs, which is never unpacked
+    try:
+        parent = open_in_root(root, directory, os.O_RDONLY | os.O_DIRECTORY)
+        try:
+            status = os.lstat(name, dir_fd=parent)
+            if stat.S_ISDIR(status.st_mode):
+                return is_opaque(parent, name)
+            # Any file hides the lower one, but one with mode 0 may be a whiteout without its mark.
+            return status.st_mode != stat.S_IFREG or is_whiteout(status, parent, name)
+        finally:
+            os.close(parent)
+    except OSError as error:
+        return isinstance(error, PermissionError)
+
+
+def _is_intact(
+    root: int, path: str, entry: Entry, content: Iterable[tuple[int, bytes]], *, has_owners: bool
+) -> bool:
     if entry.kind in ("char", "block", "fifo"):
         return True
     try:
         fd = open_in_root(root, path, os.O_PATH | os.O_NOFOLLOW)
         try:
+            needs_owner = has_owners and entry.kind != "link" and entry.uid in _OTHER_USERS
+            if needs_owner and os.fstat(fd).st_uid == 0:
+                return False
             if entry.kind == "symlink":
                 return os.readlink("", dir_fd=fd) == entry.link
             return entry.kind != "file" or _has_content(fd, entry.size, content)

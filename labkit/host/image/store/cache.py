@@ -36,6 +36,7 @@ from labkit.base.stored_file import locked, replace_file
 from labkit.dockerapi.digests import hex_of
 from labkit.host.image.platforms import architecture
 from labkit.host.image.store.blobs import BlobStore
+from labkit.host.image.store.copies import is_in_place
 from labkit.host.image.store.core import ImageStoreCore
 from labkit.host.image.store.index import ImageIndex, LayerBlob, LayerRow
 from labkit.host.image.store.layer_pool import LayerPool
@@ -305,6 +306,7 @@ class ImageCache:
                 if path.is_symlink() and not self.pool.is_linked(path):
                     store.index.mark_unsynced(layer.diff_id)
                     self.pool.relink(path)
+            self.pool.distrust_if_copied()
 
     def shrink(self, store: ImageStoreCore, indexes: Iterable[Path]) -> None:
         """Free a stopped lesson's disk image of what its next start can take from the cache.
@@ -411,7 +413,7 @@ def _take_layer(
         return
     is_synced = False
     with suppress(sqlite3.OperationalError):  # the index of an early release has no such table
-        is_synced = diff_id not in index.unsynced_layers()
+        is_synced = diff_id not in index.unsynced_layers() and is_in_place(root)
     pool.take(directory, layer, is_synced=is_synced, is_intact=is_open)
 
 

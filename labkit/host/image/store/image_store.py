@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import json
 import logging
+import os
 import time
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
@@ -23,6 +24,7 @@ from labkit.dockerapi.digests import chain_ids
 from labkit.host.image.model import Image
 from labkit.host.image.store import cached_steps, lending, presentation, removal
 from labkit.host.image.store.cache import ImageCache
+from labkit.host.image.store.copies import is_in_place, mark_in_place
 from labkit.host.image.store.core import ImageStoreCore
 from labkit.host.image.store.shared import import_shared
 
@@ -58,7 +60,8 @@ class ImageStore(ImageStoreCore):
             self.layers.share = cache.share_layer
         lending.reconcile_loans(self)
         self._sweep()
-        self.repair_layers(self.index.unsynced_layers())
+        self.warnings: list[str] = []
+        self._repair_on_opening()
         for shared_root in self.shared:
             import_shared(self.index, shared_root, self.now_ns)
         cached_steps.adopt(self)
@@ -197,6 +200,22 @@ class ImageStore(ImageStoreCore):
             if problem:
                 problems.append(f"layer {diff_id} {problem}")
         return problems
+
+    def _repair_on_opening(self) -> None:
+        """Repair what a power cut, or copying the store, may have damaged."""
+        suspects = set(self.index.unsynced_layers())
+        if is_in_place(self.root):
+            self.repair_layers(sorted(suspects))
+            return
+        names = set(os.listdir(self.layers.folder))
+        suspects |= {row.diff_id for row in self.index.layers() if row.diff_id[7:] in names}
+        if self.repair_layers(sorted(suspects)):
+            self.warnings.append(
+                "images were unpacked again, because they had changed on disk. If this lab is a "
+                "copy, its containers and volumes may have lost owners and deletions: create the "
+                "containers again, and check the owners in your volumes"
+            )
+        mark_in_place(self.root)
 
     def repair_layers(self, diff_ids: Sequence[str]) -> list[str]:
         """Unpack those of these local layers again that differ from their blobs; return them."""

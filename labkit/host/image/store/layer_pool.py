@@ -21,6 +21,7 @@ from labkit.base.stored_file import replace_file
 from labkit.base.syscalls import exchange_paths
 from labkit.dockerapi.digests import hex_of
 from labkit.host.image.confined_fs import discard_tree
+from labkit.host.image.store.copies import is_in_place, mark_in_place
 from labkit.host.image.store.core import ImageStoreCore
 from labkit.host.image.store.index import LayerRow
 from labkit.host.image.store.layer_store import SYNCED
@@ -71,6 +72,15 @@ class LayerPool:
         row = LayerRow(diff_id, int(size), "")
         store.layers.publish(temporary, row, is_synced=is_synced)
         return is_synced or boot_id == _boot_id()
+
+    def distrust_if_copied(self) -> None:
+        """In a copy of the pool, have each layer verified before it is lent."""
+        if is_in_place(self.directory.parent):
+            return
+        for record in self.directory.glob(f"*/{_RECORD}"):
+            record.with_name(SYNCED).unlink(missing_ok=True)
+            replace_file(record, f"{record.read_text().partition(' ')[0]} unknown")
+        mark_in_place(self.directory.parent)
 
     def is_linked(self, path: Path) -> bool:
         """Return whether a store's link leads here and is counted; not in a moved home."""

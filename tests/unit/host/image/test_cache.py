@@ -1,7 +1,9 @@
 """The cache that a learner's labs share, from which no lab can take another's image."""
 
 import json
+import os
 import shutil
+import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, contextmanager
 from io import BytesIO
@@ -27,11 +29,13 @@ def lab(home, name):
         yield store
 
 
-def download(store, reference=APP, machine=""):
+def download(store, reference=APP, machine="", further=()):
     archive, member = BytesIO(), TarInfo("file")
     member.size = 5
     with TarFile(fileobj=archive, mode="w") as tar:
         tar.addfile(member, BytesIO(b"hello"))
+        for entry in further:
+            tar.addfile(entry)
     layer = ingest(store, BytesIO(archive.getvalue()))
     rootfs = {"type": "layers", "diff_ids": [layer.diff_id]}
     config = {"os": "linux", "architecture": machine or architecture(), "rootfs": rootfs}
@@ -80,7 +84,7 @@ def test_pruning_spares_a_lab_in_the_trash_until_it_is_deleted(tmp_path):
         assert own.cache.prune(own) == 0
         shutil.rmtree(trashed)
         assert own.cache.prune(own) > 0
-    assert [path for path in own.cache.root.rglob("*") if not path.is_dir()] == []
+    assert [path.name for path in own.cache.root.rglob("*") if not path.is_dir()] == [".in-place"]
 
 
 @pytest.mark.parametrize("accident", ["moved", "copied", "cache deleted"])
@@ -164,3 +168,24 @@ def test_a_name_that_the_learner_gave_to_another_image_reaches_no_lesson(tmp_pat
         download(own)
         own.tag("app:1", "nginx")
         assert not restore(first, parse("nginx:latest"))
+
+
+@pytest.mark.root
+@pytest.mark.parametrize("name", ["first", "new"])
+@pytest.mark.parametrize("loss", ["--no-xattrs", "--exclude=gone", "--owner=0", ""])
+def test_a_layer_regains_what_a_backup_has_lost(tmp_path, name, loss):
+    entries = [TarInfo(path) for path in ("data", "emptied/.wh..wh..opq", ".wh.gone")]
+    entries[0].uid = 999
+    with lab(tmp_path / "home", "first") as store:
+        download(store, further=entries)
+    tar = "tar --xattrs --xattrs-include='*' --file=backup"
+    script = f"{tar} -c {loss} home; rm -r home; {tar} -x"
+    subprocess.run(["sh", "-ec", script], cwd=tmp_path, check=True)
+    with lab(tmp_path / "home", name) as store:
+        assert name == "first" or restore(store)
+        layer = file_of(store).parent
+        assert any("opaque" in key for key in os.listxattr(layer / "emptied"))
+        assert (layer / "gone").exists()
+        assert (layer / "data").stat().st_uid == 999
+        assert bool(store.warnings) == bool(loss and name == "first")
+        assert store.verify("app:1") == []
