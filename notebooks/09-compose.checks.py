@@ -748,8 +748,8 @@ def has_default(world: Attempt) -> Verdict:
     )
 
 
-# %compose --progress quiet up -d
-chapter.step("merged config", waits=[FOR_PROXY_TO_ANSWER.before_line("curl")])
+# !curl -sS localhost:{port}/visits
+chapter.step("greeting on the page", waits=[FOR_PROXY_TO_ANSWER.before_line("curl")])
 
 
 # Which of the two passwords does `docker inspect` show?
