@@ -39,7 +39,7 @@ new connection. With -- COMMAND the load lasts as long as that command.""",
     "",
     operands=(0, 1),
     flags="""
--r, --rate float       | Requests per second (default 50)
+-r, --rate float       | Requests per second; in User-Mode Linux, at most 5 (default 50)
 -s, --seconds float    | Duration of the load in seconds (default 10)
 -t, --timeout float    | Seconds after which a request counts as failed (default 3)
 -p, --port int         | Port of the service to use; by default, the first

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import os
 from concurrent.futures import Executor
 from dataclasses import dataclass, field
 
 from labkit.base.errors import InvalidParameter
+from labkit.base.running_kernel import is_user_mode_linux
 from labkit.cluster.raft.node import Options
 from labkit.daemon.controlplane.members.link_faults import LinkFaults
 from labkit.daemon.controlplane.members.trace import Recorder
@@ -62,6 +62,6 @@ def settings_for(clock: str) -> MemberSettings:
     tick_s = CLOCKS.get(clock)
     if tick_s is None:
         raise InvalidParameter(f"there is no clock {clock!r}", hint=f"one of: {', '.join(CLOCKS)}")
-    if os.path.exists("/proc/exitcode"):  # only User-Mode Linux has it, also in a sandbox
+    if is_user_mode_linux():
         tick_s = max(tick_s, _OWN_KERNEL_TICK_S)
     return MemberSettings(tick_s, Options(election_ticks=10, heartbeat_ticks=1))
