@@ -5,17 +5,17 @@ from __future__ import annotations
 import atexit
 import gc
 import sys
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from labkit.base.errors import LabkitError
-from labkit.base.exam_journal import refuse_during_exam, running_exam
+from labkit.base.exam_journal import refuse_during_exam
 from labkit.commands.subcommands import ENTRIES, load_handler
 
 __all__ = ["COMMANDS", "main"]
 
 _ALLOCATIONS_PER_COLLECTION = 100_000
 _RECORDED = ("docker", "compose", "kubectl", "kube", "swarm", "nodes", "host", "chaos", "load")
-"""The commands that count as work in a supervised exam."""
+"""The commands that count as work in an exercise or a supervised exam."""
 
 COMMANDS: dict[str, tuple[str, str]] = {
     name: (entry.summary, entry.terminal) for name, entry in ENTRIES.items() if entry.terminal
@@ -45,15 +45,35 @@ def main(argv: Sequence[str] | None = None) -> int:
         print(f"labkit: '{name}' is not a labkit command", file=sys.stderr)
         print(f"  next: {suggest('labkit', name)}", file=sys.stderr)
         return 1
-    try:
-        run, first_args = load_handler("labkit", COMMANDS[name][1])
-        if name in _RECORDED and (exam := running_exam()):
-            from labkit.grading.exam.recorder import run_recorded
+    return _reporting_errors(lambda: _run(name, rest))
 
-            return run_recorded(exam, arguments, lambda: run([*first_args, *rest]))
-        if name in ("drill", "review", "project", "handin", "rehearse"):
-            refuse_during_exam(f"labkit {name}")
-        return run([*first_args, *rest])
+
+def _run(name: str, args: list[str]) -> int:
+    run, first_args = load_handler("labkit", COMMANDS[name][1])
+    if name in _RECORDED:
+        from labkit.grading.recorder import run_recorded
+
+        return run_recorded([name, *args], lambda: run([*first_args, *args]))
+    if name in ("drill", "review", "project", "handin", "rehearse"):
+        refuse_during_exam(f"labkit {name}")
+    return run([*first_args, *args])
+
+
+def run_installed(program: str, argv: Sequence[str]) -> int:
+    """Run `docker …`, `kubectl …` or `helm …` with the installed `program`, and record it."""
+    from labkit.commands.installed_client import needs_own_client, run_client
+    from labkit.grading.recorder import run_recorded
+
+    if needs_own_client(argv):
+        return main(argv)
+    return _reporting_errors(
+        lambda: run_recorded(argv, lambda: run_client(program, argv), is_installed=True)
+    )
+
+
+def _reporting_errors(run: Callable[[], int]) -> int:
+    try:
+        return run()
     except LabkitError as error:
         from labkit.commands.terminal import print_error
 

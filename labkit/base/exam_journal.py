@@ -8,7 +8,7 @@ from __future__ import annotations
 import json
 import os
 import time
-from binascii import b2a_base64
+from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
@@ -19,9 +19,8 @@ from labkit.base.paths import LabPaths
 JOURNAL = ".exam-journal.jsonl"
 STEP_VARIABLE = "LABKIT_EXAM_STEP"
 """The ID of the recorded cell or command. The replay repeats its child processes with it."""
-MAX_INPUT_BYTES = 1 << 20
-input_room: dict[str, int] = {}
-"""How many more bytes of its input this process records, under the ID of its command."""
+command_recorders: list[Callable[..., None]] = []
+"""What takes the facts about this process's command, while an exam or an exercise records it."""
 
 
 def marker_file() -> Path:
@@ -75,16 +74,14 @@ def read_entries(directory: Path) -> list[Any]:
 
 
 def note(kind: str, step: str | None, **fields: Any) -> None:
-    """Record a fact about a step, if there is one and its exam is running."""
-    if step and (directory := running_exam()):
+    """Record a fact about this process's command, or else about a step of a running exam."""
+    if command_recorders:
+        command_recorders[-1](kind, **fields)
+    elif step and (directory := running_exam()):
         append(directory, kind, id=step, **fields)
 
 
 def note_input(data: bytes) -> None:
     """Record what a recorded command has read from its standard input."""
-    for step, room in input_room.items():
-        input_room[step] = room - len(data)
-        if 0 < len(data) <= room:
-            note("input", step, data=b2a_base64(data, newline=False).decode())
-        elif data and room >= 0:
-            note("gap", step, reason="a command's input beyond 1 MiB was not recorded")
+    if data:
+        note("input", None, data=data)

@@ -135,6 +135,7 @@ HOME = Layout(
         unsolved-drill supervised-exam set-aside-notice shell-variables.json
         docker-config:contexts/meta/*/lab-node grading/images:blobs/sha256 owners/lock
         loads-{_HEX * 16}.json registry/docker/registry/v2/ .writing-{_HEX * 12}
+        typed-commands/{_HEX * 6}.json solution-files/{_HEX * 64}
         owners/*.journal fetched-packages/{_HEX * 64} trusted-courses/{_HEX * 64}
     """,
 )
@@ -151,5 +152,8 @@ RUN = Layout(
         .lesson-{_HEX * 8}.flock demand.json demand.new kube/last-request
         records.key labkit.sock .labkitd.pid.new labkitd.pid starting.lock
     """,
-    unmistakable=f"bin/{_HEX * 8}/ compose/{_HEX * 16} open-exercise current-context",
+    unmistakable=f"""
+        bin/{_HEX * 8}/ compose/{_HEX * 16} open-exercise current-context
+        typed-commands/{_HEX * 6}.json
+    """,
 )

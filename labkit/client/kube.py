@@ -36,7 +36,7 @@ class KubeClient(KubeApi):
         if actor is None:
             response = send()
             if method != "GET":
-                note_kube_request(method, path, query, body, content)
+                note_kube_request(method, path, query, body)
             return response
         from labkit.client.ownership.kube_guard import KubeGuard
 

@@ -65,7 +65,9 @@ def use(lab: LessonLab) -> None:
         if reply.get("restarted"):
             from labkit.client.resume_notice import describe_resume
 
-            sentences.append(describe_resume(lab.paths, boot, reply["restarted"]))
+            sentences.append(
+                describe_resume(lab.paths.home.name, reply["restarted"], reply.get("lost", ()))
+            )
         if any(is_interrupted(record, boot) for record in read_records(lab.paths)):
             sentences += _restore_faults(lab)
     if sentences:
@@ -120,11 +122,11 @@ def _is_lesson(lab: LessonLab) -> bool:
     return not (lab.is_temporary or lab.owner == PRACTICE or lab.owner.startswith("exam:"))
 
 
-def boot_of(lab: LessonLab) -> str:
-    """Return the ID of this run of a lab, or "" if it does not respond."""
+def boot_report(lab: LessonLab) -> dict[str, Any]:
+    """Return a lab's `boot` ID, and what is `hand_made` or `lost`; {} if it does not respond."""
     with suppress(LabkitError):
-        return str(_request(lab, "GET", "/v1/boot")["boot"])
-    return ""
+        return dict(_request(lab, "GET", "/v1/boot"))
+    return {}
 
 
 def _request(

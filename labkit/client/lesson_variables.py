@@ -26,7 +26,7 @@ _CONTEXT = "DOCKER_CONTEXT"
 
 def record_variables(lab_home: Path, variables: Mapping[str, str]) -> None:
     """Replace the variables of a lesson's lab."""
-    if _shareable(variables) != _recorded(lab_home):
+    if _shareable(variables) != recorded_variables(lab_home):
         with suppress(OSError):  # a full disk must not fail the learner's cell
             replace_file(lab_home / FILE, json.dumps(_shareable(variables)) + "\n")
 
@@ -40,13 +40,13 @@ def values_on_leaving() -> dict[str, str | None]:
 
 def values_on_entering() -> dict[str, str | None]:
     """Return the selected lab's variables, with the record of what they replace."""
-    variables = _recorded(LabPaths.from_environment().home)
+    variables = recorded_variables(LabPaths.from_environment().home)
     before = {**os.environ, **values_on_leaving(), _CONTEXT: None}  # `inherited` keeps that one
     replaced = {name: before.get(name) for name in variables}
     return {**variables, _REPLACED: json.dumps(replaced)} if variables else {}
 
 
-def _recorded(lab_home: Path) -> dict[str, str | None]:
+def recorded_variables(lab_home: Path) -> dict[str, str | None]:
     try:
         return _parse((lab_home / FILE).read_bytes())
     except OSError:

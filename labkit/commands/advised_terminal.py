@@ -5,19 +5,21 @@ from __future__ import annotations
 import os
 import re
 import shlex
+import sys
 from collections.abc import Sequence
+from contextlib import closing
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from labkit.base.errors import LabkitError
 from labkit.base.paths import LabPaths
 from labkit.base.sanitize import for_terminal
 from labkit.commands.advice import OUTPUT_CHARACTERS_MAX
 from labkit.commands.surface import BufferSurface
-from labkit.commands.terminal import TerminalSurface, print_error, resume_lesson
+from labkit.commands.terminal import TerminalSurface, resume_lesson
 
 if TYPE_CHECKING:
     from labkit.client import Client
+    from labkit.commands.recording.command_line import CommandLine
 
 __all__ = ["run_docker", "run_kubectl"]
 
@@ -113,11 +115,27 @@ def run_docker(argv: Sequence[str], client: Client, cwd: Path) -> int:
     return code
 
 
+def start_lessons_cluster(argv: Sequence[str]) -> None:
+    """Start the cluster for the first `kubectl` or `helm` of a lesson, as a cell does."""
+    if LabPaths.from_environment().kubeconfig.exists():
+        return
+    from labkit.client import LabClient, ensure_daemon, inherited
+    from labkit.commands.recording.command_line import CommandLine
+
+    is_labs_shell = inherited.is_in_lesson() or "LABKIT_LAB" in os.environ
+    if is_labs_shell and CommandLine(argv).needs_cluster:
+        if sys.stderr.isatty():
+            print("(starting the lab's cluster)", file=sys.stderr)
+        with closing(LabClient(f"unix://{ensure_daemon().lab_socket}", timeout_s=None)) as lab:
+            lab.json("POST", "/v1/kube", {"nodes": 0, "hollow": 0})
+
+
 def run_kubectl(argv: Sequence[str]) -> int:
     """Run `kubectl ARGV` on the standard streams, with a cell's advice if they are a terminal."""
     from labkit.commands.kubectl import main
 
     resume_lesson()
+    start_lessons_cluster(["kubectl", *argv])
     surface = _RecordingSurface(argv)
     code = main(argv, surface=surface, cwd=Path.cwd(), paths=LabPaths.from_environment())
     wants_advice = surface.wants_advice(code) and not surface.hinted
@@ -125,40 +143,25 @@ def run_kubectl(argv: Sequence[str]) -> int:
     return code
 
 
-def run_real_kubectl(program: str, argv: Sequence[str]) -> int:
+def run_real_kubectl(program: str, line: CommandLine) -> int:
     """Run an installed kubectl in a terminal, and then give the advice of labkit's own.
 
     Only its errors pass through this process. A successful query is repeated to find its hints.
     """
-    import signal
-    import subprocess
-
-    from labkit.commands.advice.typed_line import read_line
-    from labkit.commands.kubectl.commands import GLOBAL, command_tree, normalize_args
     from labkit.commands.kubectl.suggestions import hint_for_error
+    from labkit.commands.recording.recorder import run_program
 
-    try:
-        resume_lesson()
-    except LabkitError as error:
-        return print_error(error, "labkit")
-    line = read_line(command_tree(), "", normalize_args(argv), GLOBAL)
-    is_session = any(map(line.flags.get, ("stdin", "follow", "watch", "watch-only")))
-    if is_session or not line.flags.values or line.verb in ("edit", "port-forward", "proxy"):
-        signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # Python ignores it, and exec keeps that
-        os.execv(program, [program, *argv])
+    argv = line.argv[1:]
     surface = _RecordingSurface(argv)
-    with subprocess.Popen([program, *argv], stderr=subprocess.PIPE, bufsize=0) as process:
-        assert process.stderr is not None
-        while data := process.stderr.read(OUTPUT_CHARACTERS_MAX):
-            surface.err_bytes(data)
-    code, output = process.returncode, surface.output
+    code = run_program([program, *argv], reads_input=line.reads_input, on_error=surface.err_bytes)
+    output = surface.output
     hint = hint_for_error(None, output) if code else None
     if not code and line.verb in ("get", "describe", "logs"):
         repeated = _query([*argv, "--tail=40"] if line.verb == "logs" else argv)
         output += repeated.stdout[-OUTPUT_CHARACTERS_MAX:]
         hint = next(iter(repeated.hints), None)
     surface.show_advice(_kubectl_advice(argv, code, output) or hint)
-    return code if code >= 0 else 128 - code
+    return code
 
 
 def _query(argv: Sequence[str]) -> BufferSurface:

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
-from labkit.client.ownership.history import set_command
 from labkit.commands.advised_terminal import run_docker, run_kubectl
 
 __all__ = ["docker", "kubectl", "swarm"]
@@ -16,7 +15,6 @@ def docker(argv: Sequence[str]) -> int:
     from labkit.client import Client, ensure_daemon
     from labkit.commands.docker import has_engine_option
 
-    set_command(["docker", *argv])
     client = Client.from_environment()
     if client.is_local_lab and not has_engine_option(argv):
         client.wake = ensure_daemon
@@ -29,7 +27,6 @@ def docker(argv: Sequence[str]) -> int:
 
 def kubectl(argv: Sequence[str]) -> int:
     """Run `labkit kubectl …`."""
-    set_command(["kubectl", *argv])
     return run_kubectl(argv)
 
 

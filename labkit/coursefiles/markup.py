@@ -34,6 +34,9 @@ OPTIONAL = "(optional)"
 _MARK = re.compile(r"^ *#\| *(.*)\n?", re.MULTILINE)
 _CHECKBOX = re.compile(r"^- \[([ xX])\] +(.*)", re.MULTILINE)
 _BLOCK_GAP = re.compile(r"^( *)#\| *begin gap *\n(.+?)\n *#\| *end gap", re.MULTILINE | re.DOTALL)
+_NO_WORK = re.compile(
+    r"\s*(%(check|handin|hint|rehearse)\b[\w -]*|(%lab|!labkit) exam\b.*)?(#.*)?\s*"
+)
 _USAGE = (
     "name: NAME, gap: TEXT, begin gap and end gap, exit STATUS: TEXT, needs: NEED…, ordered, "
     "minutes: NUMBER, pulls: IMAGE…, lab: own, names: KIND NAME…"
@@ -117,3 +120,8 @@ def _read_cell(source: str, marks: dict[str, Any]) -> None:
             raise ValueError("only one choice can have [x]")
         if ticked:
             marks["expected"] = ticked[0]
+
+
+def is_work(source: str) -> bool:
+    """Return False for a cell with only comments, and magics that judge or that steer an exam."""
+    return not all(map(_NO_WORK.fullmatch, source.splitlines()))

@@ -4,33 +4,31 @@ from __future__ import annotations
 
 import os
 import time
-from contextlib import suppress
-from functools import partial
+from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from labkit.base.course_panel import PANEL_CELL
 from labkit.base.errors import InvalidParameter, LabkitError
-from labkit.base.paths import LabPaths
+from labkit.base.exam_journal import running_exam
 from labkit.client.ownership import files, history, record
 from labkit.coursefiles.answers import answers_for
 from labkit.coursefiles.editions import edition_folder
 from labkit.coursefiles.markup import source_of
 from labkit.coursefiles.notebook_file import parse_document
 from labkit.grading.replay.recorded_ids import describe_pasted
-from labkit.judging.state.bounded_http import BoundedHttpClient, connect_unix
-from labkit.judging.state.inventory import Inventory, Item, take_inventory
+from labkit.judging.state.inventory import Inventory, Item, selected_inventory
 from labkit.tutor.pipeline import CellRun, Slot, Stage, pipeline_of
-from labkit.tutor.statuses import running_magic
+from labkit.tutor.statuses import collect_statuses, running_magic
 from labkit.views.common.output import VS_CODE_FILE
 
 if TYPE_CHECKING:
     from labkit.grading.reports.report import Unsaved
+    from labkit.grading.terminal_cells import TerminalWork
     from labkit.grading.unsaved_work import SavedNotebook
 
 __all__ = ["ExerciseHistory", "notebook_file"]
 
-_TIMEOUT_S = 3.0
 _MAX_FILES = 1000
 _HANDED_IN = (".ipynb", ".zip")
 _MAX_ENTRIES = 4000
@@ -73,6 +71,8 @@ class ExerciseHistory(Stage):
         self._answers: dict[str, Any] = {}
         self._stamps = _stamps(self.path.parent)
         self._run = ""
+        self._cell = ExitStack()
+        self._statuses: list[tuple[str, int]] = []
         self._edition: Path | None = None
 
     def edition(self, folder: Path) -> Path:
@@ -83,7 +83,9 @@ class ExerciseHistory(Stage):
 
     def install(self) -> None:
         """Add the stage, and begin with the cell that loads labkit."""
-        record.forget(self._owner, record.entries(self._owner)[:-_MAX_ENTRIES])
+        entries = record.entries(self._owner)
+        if not any(entry.kind == "command" for entry in entries):  # their places need all of it
+            record.forget(self._owner, entries[:-_MAX_ENTRIES])
         history.set_command(self._command)
         pipeline_of(self._shell).add(self)
         self._begin(CellRun.of(self._shell))
@@ -127,20 +129,32 @@ class ExerciseHistory(Stage):
         """Return the work that the notebook lacks, and the records of the IDs in both."""
         from labkit.grading.unsaved_work import current_cells, find_unsaved
 
-        saved = self._saved()
-        entries = record.entries(self._owner)
-        inventory = self._take_inventory()
-        live = inventory.items if inventory.is_complete else self._known
-        unsaved = find_unsaved(entries, saved, live)
+        entries, saved, live = state = self._state()
+        typed = self._terminal_work(*state)
+        unsaved = [*find_unsaved(entries, saved, live, typed.edited_files), *typed.unsaved]
         sources = [*current_cells(entries, saved).values(), *(work.code for work in unsaved)]
-        return unsaved, self._pasted("\n".join(sources))
+        sources += [code for _, code in typed.offered]
+        pasted = [item for entry in entries for item in entry.detail.get("pasted", ())]
+        return unsaved, [*pasted, *self._pasted("\n".join(sources))]
 
-    def terminal_cells(self) -> dict[str, str]:
-        """Return the code that repeats work in a terminal, by the ID of the cell above it."""
-        from labkit.grading.terminal_cells import terminal_cells
+    def terminal_work(self) -> TerminalWork:
+        """Return the cells that repeat the work in a terminal and an editor."""
+        return self._terminal_work(*self._state())
 
-        missing = {work.code for work in self.compare()[0] if work.code}
-        return terminal_cells(record.entries(self._owner), self._saved(), missing)
+    def _state(self) -> tuple[list[record.Entry], SavedNotebook, dict[str, Item]]:
+        from labkit.commands.recording.typed_command import with_earlier_commands
+
+        saved, inventory = self._saved(), self._take_inventory()
+        code = "\n".join(saved.cells.values())
+        entries = with_earlier_commands(record.entries(self._owner), code)
+        return entries, saved, inventory.items if inventory.is_complete else self._known
+
+    def _terminal_work(
+        self, entries: list[record.Entry], saved: SavedNotebook, live: dict[str, Item]
+    ) -> TerminalWork:
+        from labkit.grading.terminal_cells import TerminalWork
+
+        return TerminalWork(entries, saved, live, self.path.parent)
 
     def _command(self) -> str | None:
         """Return the running magic, or None between cells, where only cells' own threads act."""
@@ -159,6 +173,8 @@ class ExerciseHistory(Stage):
         detail = {"source": cell.source, "at": time.time(), "deleted": deleted}
         self._add(self._run, "run", cell.id or "", self.path.name, detail)
         os.environ[history.RUN_VARIABLE] = f"{self._owner}/{self._run}"
+        if not running_exam():  # there, the statuses go to its journal
+            self._statuses = self._cell.enter_context(collect_statuses())
         if pasted := self._pasted(cell.source):
             metadata = {"labkit": {"pasted": pasted}}
             self._shell.display_pub.publish({"text/plain": ""}, metadata=metadata)
@@ -167,8 +183,9 @@ class ExerciseHistory(Stage):
         run, self._run = self._run, ""
         os.environ.pop(history.RUN_VARIABLE, None)
         if run:
-            self._record_effect(run)
-            history.open_exercise(self.exercise)
+            self._cell.close()
+            self._record_effect(run, has_failed=any(status for _, status in self._statuses))
+            history.open_exercise(self.exercise, self.path.parent)
 
     def _pasted(self, source: str) -> list[dict[str, Any]]:
         if not describe_pasted(source, self._known.values()):
@@ -177,30 +194,26 @@ class ExerciseHistory(Stage):
         return describe_pasted(source, self._known.values(), chosen)
 
     def _take_inventory(self) -> Inventory:
-        paths = LabPaths.from_environment()
-        docker, lab = (
-            BoundedHttpClient(partial(connect_unix, socket), timeout_s=_TIMEOUT_S)
-            for socket in (paths.docker_socket, paths.lab_socket)
-        )
-        if not paths.lab_socket.exists():  # a lab that has never run is empty
-            return Inventory({}, is_complete=not paths.host_data("default").exists())
-        inventory = take_inventory(docker, lab)
+        inventory = selected_inventory()
         self._known.update(inventory.items)
         return inventory
 
-    def _record_effect(self, step: str) -> None:
+    def _record_effect(self, step: str, *, has_failed: bool = False) -> None:
         """Record how the lab and the answers have changed since the last call."""
         earlier, self._inventory = self._inventory, self._take_inventory()
         answers, self._answers = self._answers, answers_for(self.exercise)
         before, after = earlier.items, self._inventory.items
         stamps, self._stamps = self._stamps, _stamps(self.path.parent)
+        written = {path: now for path, now in self._stamps.items() if stamps.get(path) != now}
         detail: dict[str, Any] = {
-            "files": [path for path, now in self._stamps.items() if stamps.get(path) != now],
+            "has_failed": has_failed,
+            "files": list(written),
+            "stamps": written,
             "answers": [key for key, value in self._answers.items() if answers.get(key) != value],
             "names": {
                 id_: [item.name, *item.volumes]
                 for id_, item in (before | after).items()
-                if item.kind not in ("token", "task")
+                if item.kind not in ("token", "task", "digest")
             },
         }
         if earlier.is_complete and self._inventory.is_complete:

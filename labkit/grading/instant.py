@@ -91,7 +91,7 @@ def check(
         return Report(exercise or os.environ.get("LABKIT_EXERCISE", ""), (), stage=stage)
     folder = _find_edition(exercise)
     world = local_world(folder.name, seed=seed)
-    report = with_kept_points(run_checks(folder, world, stage=stage), folder)
+    report = with_kept_points(run_checks(folder, world, stage=stage))
     missing_images = sorted(set(failed_pulls) - image_ids(world, failed_pulls).keys())
     if missing_images and not report.passed:
         report = _without_verdicts(report, missing_images)

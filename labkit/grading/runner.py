@@ -63,7 +63,7 @@ from labkit.judging.exercise import Exercise, Limits
 from labkit.judging.state.images import image_ids
 from labkit.judging.state.inventory import take_inventory
 from labkit.sandbox.factory import open_factory
-from labkit.sandbox.interface import BaseLab, BaseLabFactory
+from labkit.sandbox.interface import BaseLab, BaseLabFactory, Shell
 from labkit.sandbox.plan import STUDENT_HOME
 
 __all__ = ["Cancelled", "Grader", "default_seed", "open_grader"]
@@ -107,6 +107,7 @@ class Grader:
     lock: RunLock = field(default_factory=RunLock)
     intended_failures: dict[Path, set[str]] = field(default_factory=dict)
     """The setup cells that fail for an exercise's solution too, by the exercise's directory."""
+    after_cell: Callable[[Shell, str], None] | None = None
     _maximum: float = field(init=False, default=0.0)
 
     def __post_init__(self) -> None:
@@ -372,7 +373,9 @@ class Grader:
             pasted_ids = PastedIds(saved_texts(notebook), "\n".join(given))
         else:
             pasted_ids = RecordedIds(records, lambda: take_inventory(*lab.clients()).items, given)
-        session = ReplaySession(lab.session, judge, pasted_ids, self.limits.total_s)
+        session = ReplaySession(
+            lab.session, judge, pasted_ids, self.limits.total_s, self.after_cell
+        )
         if self.execute is None:
             journal = self._execute(session, notebook, seed, result)
         else:
@@ -397,12 +400,12 @@ class Grader:
         evidence.was_slowed = evidence.was_active and judge.was_slowed(
             has_failed_cell=has_failed_cell
         )
-        evidence.problem = self._own_failure(notebook, journal, result, evidence.report)
+        evidence.problem = self._own_failure(lab, notebook, journal, result, evidence.report)
         result.quotes = _quotes(notebook, self.exercise)
         result.notes += _redefinitions(notebook)
 
     def _own_failure(
-        self, notebook: Notebook, journal: Journal, result: Result, report: Report
+        self, lab: BaseLab, notebook: Notebook, journal: Journal, result: Result, report: Report
     ) -> str:
         """Return how the lab or the setup may have cost points, or ""."""
         outcomes = {_number(notebook, i): outcome for i, outcome in reversed(journal.outcomes)}
@@ -413,9 +416,9 @@ class Grader:
             self.intended_failures[folder] = {failure.source for failure in failures}
         if is_own or report.passed:
             return ""
-        for number, error in errors.items():
-            if "internal error in request" in error:
-                return f"the lab's daemon had an internal error in cell {number}"
+        with contextlib.suppress(LabkitError):  # an exercise may have no daemon
+            if errors and lab.clients(_OBSERVE_TIMEOUT_S)[1].get("/v1/internal-errors"):
+                return f"the lab's daemon had an internal error, and cell {min(errors)} failed"
         return setup_problem(failures, self.intended_failures.get(folder))
 
     def _judge(self, lab: BaseLab, notebook: Notebook, seed: int) -> Judge:

@@ -1,7 +1,8 @@
 """The work that a lab holds and its notebook does not, which the grader therefore cannot repeat.
 
 The history (`labkit.client.ownership.history`) has an entry for each `request` that changed the
-lab, for each `run` of a cell, and for the `effect` of each run and of each pause between two.
+lab, for each `run` of a cell, and for the `effect` of each run and of each pause between two. A
+terminal's `command` is left to `terminal_cells`.
 Only those records are reported. What a replay makes of the notebook is found by handing it in.
 """
 
@@ -17,7 +18,7 @@ from labkit.grading.reports.report import Unsaved
 
 __all__ = ["SavedNotebook", "current_cells", "find_unsaved"]
 
-_TERMINAL = "this command ran outside the notebook"
+TERMINAL = "this command ran outside the notebook"
 _EDITED = "this code is no longer in the notebook"
 _TYPED = "what you typed in this terminal is in no cell"
 
@@ -39,6 +40,8 @@ class _Step:
 
     source: str | None = None
     requests: list[Entry] = field(default_factory=list)
+    typed: dict[str, list[Entry]] = field(default_factory=dict)
+    """The requests of each command that was typed meanwhile, by its ID."""
     names: Mapping[str, list[str]] = field(default_factory=dict)
     """The name of each object that existed meanwhile, and the volumes that it mounts, by ID."""
     created: Mapping[str, str] = field(default_factory=dict)
@@ -68,7 +71,10 @@ def current_cells(history: Sequence[Entry], saved: SavedNotebook) -> dict[str, s
 
 
 def find_unsaved(
-    history: Sequence[Entry], saved: SavedNotebook, live: Collection[str]
+    history: Sequence[Entry],
+    saved: SavedNotebook,
+    live: Collection[str],
+    offered_files: Collection[str] = (),
 ) -> list[Unsaved]:
     """Return what the grader will miss, oldest first. `live` has the IDs of the lab's objects."""
     comparison = _Comparison(_steps(history), current_cells(history, saved), saved, live)
@@ -76,25 +82,45 @@ def find_unsaved(
     # Two versions of a cell may share a command, which is offered once.
     shared = {line for work in missing if "\n" in work.code for line in work.code.splitlines()}
     missing = [work for work in missing if work.code not in shared]
-    return [*missing, *comparison.overwritten_files(), *comparison.out_of_order()]
+    files = [
+        work for work in comparison.overwritten_files() if work.objects[0] not in offered_files
+    ]
+    return [*missing, *files, *comparison.out_of_order()]
+
+
+def lasting_commands(
+    history: Sequence[Entry], saved: SavedNotebook, live: Collection[str]
+) -> dict[str, tuple[str, ...]]:
+    """Return by ID the objects of each typed command whose effect may still be in the lab."""
+    steps = _steps(history)
+    comparison = _Comparison(steps, current_cells(history, saved), saved, live)
+    return {
+        command: step.objects(requests)
+        for step in steps
+        for command, requests in step.typed.items()
+        # An installed client reports no requests, and `kubectl config` sends none.
+        if not requests or any(comparison.lasts(step, request) for request in requests)
+    }
 
 
 def _steps(history: Sequence[Entry]) -> list[_Step]:
     steps: dict[str, _Step] = {}
-    outside: list[Entry] = []
+    pause, requests = _Step(), dict[str, list[Entry]]()
     for entry in history:
         if entry.kind == "run":
-            steps[entry.step] = _Step(entry.detail["source"])
+            steps[entry.step] = _Step(entry.detail["source"], requests.setdefault(entry.step, []))
+        elif entry.kind == "command":
+            pause.typed[entry.step] = requests.setdefault(entry.step, [])
         elif entry.kind == "request":
-            (steps[entry.step].requests if entry.step in steps else outside).append(entry)
+            requests.get(entry.step, pause.requests).append(entry)
         elif entry.kind == "effect":
             if entry.step not in steps:
-                steps[entry.step], outside = _Step(requests=outside), []
+                steps[entry.step], pause = pause, _Step()
             vars(steps[entry.step]).update(entry.detail)
-    return [*steps.values(), _Step(requests=outside)]
+    return [*steps.values(), pause]
 
 
-def _units(source: str) -> list[str]:
+def code_units(source: str) -> list[str]:
     """Return the parts of a cell that are compared: its lines, or a cell magic as a whole."""
     text = source.replace("\\\n", " ")
     parts = [text] if text.lstrip().startswith("%%") else text.splitlines()
@@ -114,7 +140,7 @@ class _Comparison:
     ) -> None:
         self._steps, self._live = steps, live
         self._text = "\n".join(cells.values())
-        self._units = {unit for source in cells.values() for unit in _units(source)}
+        self._units = {unit for source in cells.values() for unit in code_units(source)}
         # `rows = %docker ps` holds the command too.
         self._units |= {_normal(rest) for rest in re.findall(r"= *([%!].*)", self._text)}
         self._ordered = [cells[cell_id] for cell_id in saved.cells if cell_id in cells]
@@ -129,7 +155,7 @@ class _Comparison:
         self._targets = {request.name for step in steps for request in step.requests}
 
     def _is_held(self, code: str | None) -> bool:
-        return code is not None and self._units.issuperset(_units(code))
+        return code is not None and self._units.issuperset(code_units(code))
 
     def missing(self) -> Iterator[Unsaved]:
         for index, step in enumerate(self._steps):
@@ -159,9 +185,9 @@ class _Comparison:
             elif not self._is_held(command) and not any(
                 request.detail.get("is_interactive") for request in requests
             ):
-                yield Unsaved(_TERMINAL, command, step.objects(requests))
+                yield Unsaved(TERMINAL, command, step.objects(requests))
         for verb, objects in (("created", step.created), ("changed", step.changed)):
-            for id_, title in objects.items() if not step.requests else ():
+            for id_, title in objects.items() if not (step.requests or step.typed) else ():
                 is_late_effect = verb == "created" and step.names[id_][0] in self._targets
                 if title and id_ in self._live and not is_late_effect:
                     yield Unsaved(
@@ -193,7 +219,7 @@ class _Comparison:
             if self._answered_by[key] is step and not _quotes(self._text, key)
         ]
         names += [key for key in answers if _quotes(source, key)]
-        if names or not set(_units(source)).issuperset(map(_normal, lost)):
+        if names or not set(code_units(source)).issuperset(map(_normal, lost)):
             yield Unsaved(_EDITED, source, (*names, *step.objects(step.requests)))
         else:
             yield from (Unsaved(_EDITED, command, objects) for command, objects in lost.items())
@@ -206,17 +232,17 @@ class _Comparison:
         return {
             command: requests
             for command, requests in commands.items()
-            if any(self._lasts(step, request) for request in requests)
+            if any(self.lasts(step, request) for request in requests)
         }
 
-    def _lasts(self, step: _Step, request: Entry) -> bool:
+    def lasts(self, step: _Step, request: Entry) -> bool:
         target = request.name
         ids = [
             id_
             for id_, (name, *_) in step.names.items()
             if target and (target == name or id_.startswith(target))
         ]
-        if _is_removal(request):
+        if is_removal(request):
             gone = [id_ for id_ in ids if id_ not in self._live]
             return not gone or not self._never_replayed.issuperset(gone)
         # A container that is gone may have written to a volume.
@@ -246,14 +272,14 @@ class _Comparison:
 
     def out_of_order(self) -> Iterator[Unsaved]:
         """Yield the cells that changed an object after a cell below them had changed it."""
-        positions = {unit: n for n, code in enumerate(self._ordered) for unit in _units(code)}
+        positions = {unit: n for n, code in enumerate(self._ordered) for unit in code_units(code)}
         positions |= {code: n for n, code in enumerate(self._ordered)}
         changed: dict[int, tuple[str, ...]] = {}  # by position, in the order of the last runs
         for step in self._steps:
             commands = self._lasting_commands(step)
             # A cell that removed a first attempt removes the corrected one in the replay.
             if step.source in self._judged:
-                for request in filter(_is_removal, step.requests):
+                for request in filter(is_removal, step.requests):
                     commands.setdefault(request.detail["command"], []).append(request)
             # A cell that was edited after its run is where its first command still is.
             codes = [
@@ -285,7 +311,7 @@ def _extends(later: str, source: str) -> bool:
     return magic.startswith("%%") and later.startswith(f"{magic}\n") and body in later
 
 
-def _is_removal(request: Entry) -> bool:
+def is_removal(request: Entry) -> bool:
     return str(request.detail["request"]).startswith("DELETE")
 
 

@@ -31,7 +31,7 @@ from types import ModuleType
 from typing import Any, Literal, TypedDict, TypeVar
 
 from labkit.base.errors import InvalidParameter, Unavailable
-from labkit.judging.state.commands import RecordedCommand, record_command, recording
+from labkit.judging.state.commands import RecordedCommand, noting_reads, record_command, recording
 from labkit.judging.state.errors import UNANSWERED, CannotJudge, Missing, NotGradableHere
 from labkit.judging.state.lab_view import obstacle_of
 from labkit.judging.state.waiting import Wait
@@ -236,6 +236,7 @@ class CheckResult:
     verdicts: tuple[Verdict, ...] = ()
     problem: str = ""
     commands: tuple[RecordedCommand, ...] = ()
+    reads: frozenset[str] = field(default=frozenset(), init=False, compare=False)
     losses: tuple[Verdict, ...] = field(init=False)
 
     def __post_init__(self) -> None:
@@ -371,9 +372,9 @@ def evaluate(one: Check, world: object, *, wait: bool = True) -> CheckResult:
     """Run a check against `world`, for up to its `wait_s`, and return its result. Never raises."""
     waiting = Wait(one.wait_s if wait else 0)
     while True:
-        with recording() as commands:
+        with recording() as commands, noting_reads() as reads:
             result = _evaluate_once(one, world)
-        result.commands = tuple(commands)
+        result.commands, result.reads = tuple(commands), frozenset(reads)
         obstacle = obstacle_of(world) if result.outcome == "unmet" else None
         is_hopeless = obstacle is not None and obstacle.nothing_runs
         if is_hopeless or not result.may_become_met or not waiting.pause():

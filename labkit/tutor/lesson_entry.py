@@ -18,7 +18,6 @@ from labkit.base.lesson_labs import LessonLab, current_lab, is_enabled, lab_of
 from labkit.base.sanitize import for_terminal
 from labkit.client import lesson_labs, ownership
 from labkit.client.ownership import files, record
-from labkit.client.resume_notice import record_cell
 from labkit.client.trash import notice
 from labkit.tutor import unattended
 from labkit.tutor.lesson_targets import begin_lesson
@@ -199,14 +198,7 @@ class _LabHolder(Stage):
         _use_selected_lab()
 
     def finish_cell(self, cell: CellRun) -> None:
-        cell.cleanup.callback(_release_lab, cell.result)
-
-
-def _release_lab(result: Any) -> None:
-    lab = current_lab()
-    if lab and result and not result.error_before_exec and (boot := lesson_labs.boot_of(lab)):
-        record_cell(lab.paths, boot, result.info.cell_id or "", result.info.raw_cell)
-    lesson_labs.release()
+        cell.cleanup.callback(lesson_labs.release)
 
 
 def _report(removal: ownership.Removal) -> None:

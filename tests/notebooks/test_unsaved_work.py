@@ -64,13 +64,16 @@ def test_commands_outside_the_notebook_are_offered_until_it_has_them(kernel, pri
     terminal("docker network create --label password=only-in-a-terminal typed")
     offered = [
         "%docker network create right\nanswer('n', 2)",
-        "%docker network create --label password=… typed",
+        "%docker network create --label 'password=…' typed",
     ]
     assert "\n".join(warnings(kernel)) == "\n".join(offered)
-    records = "".join(path.read_text() for path in private_lab.home.glob("owners/*.jsonl"))
+    records = "".join(path.read_text() for path in private_lab.home.glob("*/*.json*"))
     assert "only-in-a-terminal" not in records
     (payload,) = kernel.run("%check --add", "check").payloads
-    assert payload["text"] == "\n".join(offered)
+    *restored, _, warning, typed = payload["text"].splitlines()
+    assert "\n".join(restored) == offered[0]
+    assert "may hold a password" in warning
+    assert typed == "%docker network create --label password=only-in-a-terminal typed"
     kernel.run(payload["text"], "added")
     assert warnings(kernel) == []
 
@@ -99,7 +102,8 @@ def test_kubectl_edit_is_offered_as_a_patch_and_a_corrected_manifest_is_not(kern
     kernel.run(MANIFEST.replace("KIND", "leek"), "task")
     assert warnings(kernel) == []
     terminal("kubectl edit configmap menu", KUBE_EDITOR="sed -i s/leek/pea/")
-    (patch,) = warnings(kernel)
+    assert warnings(kernel) == ["%kubectl edit configmap menu"]
+    patch = kernel.run("%check --add", "check").payloads[0]["text"]
     kernel.run(MANIFEST.replace("KIND", "leek") + "\n", "task")
     kernel.run(patch, "added")
     assert "soup: pea" in kernel.run("%kubectl get configmap menu -o yaml", "look").text

@@ -26,7 +26,7 @@ ALLOWED = {
         publish._write_source rehearsal.grade_archive release._write_handout release._write_notebook
         release.release_exercise sandbox._judge_in_own_kernel
         exam_assignment._write_drill exam_assignment._write_task exam_assignment.assign
-        exam_assignment.judge_task exam_release.release_exam steps.write supervised._copy_exercise
+        exam_assignment.judge_task exam_release.release_exam supervised._copy_exercise
         scaffold.repeat_course seeds.write_deliveries template.create_exercise
     """,
     "the path is the lab's (base/lab_files.py), or in another directory of labkit's own": """
@@ -40,11 +40,16 @@ ALLOWED = {
         spawn.ensure_daemon client_scripts.write_scripts tools._extract tools._verify
         exercise_names.record lab_selection.record_last_cell lesson_terminals.start_in_lessons
         lesson_targets._say_once node_contexts.select_lesson_context
-        kept_points.with_kept_points relapse._write relapse.remove resume_notice.record_cell
+        kept_points.with_kept_points relapse._write relapse.remove solution_files.save
+        typed_command.save
         storage._remove_packages storage.remove_parts lesson_variables.record_variables
         move._choose_kernel practice.set_unsolved_drill tools.install_package unexpected._append
     """,
     "it has compared the file with what it wrote": "runner._broken_files",
+    "it runs in the grader, or puts back what was there": """
+        repeat._restore repeat.as_typed repeat.write
+    """,
+    "it writes to a pipe": "recorder._relay_input",
     "it writes an archive in memory": "testbed_images.layer_of",
     "it opens its own standard output": "driver.main worker.__init__",
     "the file is one of labkit's records": """

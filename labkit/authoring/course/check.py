@@ -16,6 +16,7 @@ from labkit.authoring.course.images import undeclared_images
 from labkit.authoring.course.publish import locked_images
 from labkit.authoring.course.released_ids import lost_ids
 from labkit.authoring.exercise.release import release_exercise
+from labkit.authoring.exercise.solution_files import describe_unwatched, solution_leftovers
 from labkit.authoring.exercise.validation import structural_mistakes
 from labkit.base.course_directory import COURSE_FILE, builtin_course
 from labkit.base.errors import LabkitError
@@ -186,10 +187,14 @@ def _check_steps(lesson: Lesson) -> Iterator[str]:
 def _check_exercise(course: Course, folder: Path) -> Iterator[str]:
     exercise = Exercise.load(folder)
     yield from _check_lock(course, exercise.images)
+    if unwatched := describe_unwatched(exercise):
+        yield f"{_WARNING}{unwatched}"
     if exercise.listed_files is None and exercise.files:
-        names = json.dumps([path.name for path in exercise.files], ensure_ascii=False)
+        leftovers = solution_leftovers(exercise)
+        safe = [path.name for path in exercise.files if path.name not in leftovers]
+        names = "[…]" if unwatched else json.dumps(safe, ensure_ascii=False)
         yield (
-            f"say at the top of exercise.toml which of these students get: files = {names}, "
+            f"say at the top of exercise.toml which files students get: files = {names}, "
             "or files = [] for none"
         )
     if exercise.solution_path.is_file():

@@ -9,6 +9,7 @@ from shlex import quote
 from labkit.authoring.exercise.editions import record_edition
 from labkit.authoring.exercise.exam_release import release_exam
 from labkit.authoring.exercise.release import release_exercise
+from labkit.authoring.exercise.solution_files import describe_unwatched
 from labkit.authoring.exercise.template import create_exercise
 from labkit.authoring.exercise.validation import validate_exercise
 from labkit.base.course_directory import builtin_course
@@ -111,6 +112,8 @@ def release(call: Call) -> None:
         return
     exercise = Exercise.load(Path(call.args[0]))
     people = read_roster(Path(call.flags["roster"])).people if call.flags["roster"] else ()
+    if unwatched := describe_unwatched(exercise):
+        call.surface.err(f"warning: {unwatched}\n")
     folder = release_exercise(exercise, Path(call.flags["out"]), people)
     if not exercise.folder.is_relative_to(builtin_course() / "exercises"):
         record_edition(exercise, exercise.folder.parent)

@@ -1,71 +1,112 @@
-"""The files that running an exercise's solution leaves among those that students get."""
+"""The files that an exercise's solution writes among those that students get.
+
+A validation watches them while the solution runs, and records the result for later releases.
+"""
 
 from __future__ import annotations
 
-import posixpath
+import hashlib
+import json
 import re
+from contextlib import suppress
+from pathlib import Path
 
-from labkit.coursefiles.notebook_file import read_notebook
+from labkit.base.listing import abbreviate
+from labkit.base.paths import LabPaths
+from labkit.base.stored_file import replace_file
+from labkit.coursefiles.notebook_file import Cell, read_notebook
+from labkit.grading.replay.saved_outputs import output_text
 from labkit.judging.exercise import Exercise
+from labkit.sandbox.interface import Shell
+from labkit.sandbox.plan import STUDENT_HOME
 
 ADVICE = "remove it; if students start from it, restore it and list it under editable"
-_NAME = r"""("[^"\n]+"|'[^'\n]+'|[^\s;|&<>()"']+)"""
-_WRITEFILE = re.compile(rf"\s*%%(?:write)?file +(?:-\S+ +)?{_NAME}.*\n?")
-_CHANGES_DIRECTORY = re.compile(rf"\s*(?:%cd +(?:-q +)?|os\.chdir\(){_NAME}")
-_WRITES = tuple(
-    re.compile(pattern)
-    for pattern in (
-        rf"(?<![-=])>>? *{_NAME}",
-        rf"\| *tee +(?:-a +)?{_NAME}",
-        rf" (?:-o|-out|-keyout|--output)[ =]{_NAME}",
-        rf"\b(?:cp|mv) [^;|&]* {_NAME} *(?:$|[;|&])",
-        rf"""\bopen\({_NAME}, *(?:mode=)?["'][wax]""",
-        rf"\bPath\({_NAME}\)\.write_",
-    )
-)
+_PRINT_TIMES = "import os; print(*(os.path.exists(p) and os.stat(p).st_ctime_ns for p in {!r}))"
+
+
+class WriteWatcher:
+    """The observer of one run of the solution, which is called after each cell."""
+
+    def __init__(self, exercise: Exercise) -> None:
+        self._exercise, self._answers = exercise, _answers(exercise)
+        self._times: dict[str, str] = {}
+        self._is_written = dict.fromkeys(_undeclared(exercise), False)
+
+    def __call__(self, shell: Shell, source: str) -> None:
+        if paths := [f"{STUDENT_HOME}/{self._exercise.name}/{name}" for name in self._is_written]:
+            outputs = shell.run(f"exec({_PRINT_TIMES.format(paths)!r}, {{}})", 30).outputs
+            for name, now in zip(self._is_written, output_text(outputs).split(), strict=False):
+                if (
+                    self._times.get(name, now) != now
+                    and Cell("code", source).normal in self._answers
+                ):
+                    self._is_written[name] = True
+                self._times[name] = now
+
+    def save(self) -> None:
+        if self._times:
+            with suppress(OSError):  # a release then says that it cannot tell
+                _record(self._exercise).parent.mkdir(parents=True, exist_ok=True)
+                replace_file(_record(self._exercise), json.dumps(self._is_written))
 
 
 def solution_leftovers(exercise: Exercise) -> list[str]:
-    """Return the given files that hold, or may hold, what the solution's answers write."""
-    if not exercise.solution_path.is_file():
-        return []
-    names, texts = _written_by_answers(exercise)
+    """Return the given files that the solution was seen to write, or that hold an answer's text."""
+    watched, undeclared = _watched(exercise), _undeclared(exercise)
+    texts = [
+        (m[1], _normalized(m[2]))
+        for c in _answers(exercise)
+        if (m := re.match(r"%%writefile (?:-a )?(\S+).*\n((?s:.*))", c))
+    ]
+    written = {f"{exercise.name}.zip", *dict(texts), *filter(watched.get, watched)}
     leftovers = []
-    for path in exercise.given_files:
-        name = path.relative_to(exercise.folder).as_posix()
-        if exercise.was_handed_out(name, path.read_bytes()):
-            continue
-        content = _normalized(path.read_text("utf-8-sig", "replace"))
-        has_answer = any(content.endswith(text) for target, text in texts if target == name)
-        is_written = name in names or any(text == content for _, text in texts)
-        is_declared = exercise.is_editable(name) or name in (exercise.listed_files or ())
-        if has_answer or (is_written and not is_declared):
+    for name in _new_files(exercise):
+        content = _normalized((exercise.folder / name).read_text("utf-8-sig", "replace"))
+        namesakes = [
+            text for target, text in texts if text and Path(target).name == Path(name).name
+        ]
+        is_written = name in written or any(text == content for _, text in texts)
+        if content.endswith(tuple(namesakes)) or (is_written and name in undeclared):
             leftovers.append(name)
     return leftovers
 
 
-def _written_by_answers(exercise: Exercise) -> tuple[set[str], list[tuple[str, str]]]:
-    """Return the files that the answers name as their output, and each `%%writefile`'s text."""
-    solution = read_notebook(exercise.solution_path)
-    answers = exercise.own_code(solution)
-    names, texts, directory = {f"{exercise.name}.zip"}, [], ""  # `%handin` writes that file
-    for cell in solution.code:
-        is_answer = cell.normal in answers
-        if match := _WRITEFILE.match(cell.source):
-            if is_answer and (text := _normalized(cell.source[match.end() :])):
-                texts.append((_joined(directory, match[1]), text))
-            continue
-        for line in cell.source.splitlines():
-            if match := _CHANGES_DIRECTORY.match(line):
-                directory = _joined(directory, match[1])
-            elif is_answer:
-                for pattern in _WRITES:
-                    names.update(_joined(directory, name) for name in pattern.findall(line))
-    return names | {name for name, _ in texts}, texts
+def describe_unwatched(exercise: Exercise) -> str:
+    """Return a warning if no run of today's solution has watched some given files, or else ""."""
+    names = sorted({*_undeclared(exercise)} - {*_watched(exercise)})
+    if not names or not _answers(exercise):
+        return ""
+    return (
+        f"solution.ipynb may have written {abbreviate(names)}: `labkit exercise validate` finds out"
+    )
 
 
-def _joined(directory: str, name: str) -> str:
-    return posixpath.normpath(posixpath.join(directory, name.strip("\"'")))
+def _answers(exercise: Exercise) -> tuple[str, ...]:
+    path = exercise.solution_path
+    return exercise.own_code(read_notebook(path)) if path.is_file() else ()
+
+
+def _new_files(exercise: Exercise) -> list[str]:
+    paths = {path.relative_to(exercise.folder).as_posix(): path for path in exercise.given_files}
+    return [name for name in paths if not exercise.was_handed_out(name, paths[name].read_bytes())]
+
+
+def _undeclared(exercise: Exercise) -> list[str]:
+    listed = exercise.listed_files or ()
+    return [
+        name for name in _new_files(exercise) if not (exercise.is_editable(name) or name in listed)
+    ]
+
+
+def _record(exercise: Exercise) -> Path:
+    digest = hashlib.sha256(ascii((exercise.name, _answers(exercise))).encode()).hexdigest()
+    return LabPaths.from_environment().own.home / "solution-files" / digest
+
+
+def _watched(exercise: Exercise) -> dict[str, bool]:
+    with suppress(OSError, ValueError, TypeError):
+        return dict(json.loads(_record(exercise).read_bytes()))
+    return {}
 
 
 def _normalized(text: str) -> str:

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from labkit.authoring.exercise.solution_files import ADVICE, solution_leftovers
+from labkit.authoring.exercise.solution_files import ADVICE, WriteWatcher, solution_leftovers
 from labkit.base.errors import InvalidParameter, Unavailable
 from labkit.base.text_files import read_text
 from labkit.coursefiles.notebook_file import Notebook, public_notebook, read_notebook
@@ -42,7 +42,8 @@ def validate_exercise(grader: Grader, say: Callable[[str], None]) -> Iterator[Fi
     exercise = grader.exercise
     solution = _read(exercise.solution_path)
     planted = [(path, _read(path), points) for path, points in _planted(exercise).items()]
-    yield from (Finding(False, text) for text in structural_mistakes(exercise, solution))
+    mistakes = list(structural_mistakes(exercise, solution))
+    yield from (Finding(False, text) for text in mistakes)
     for number, question in enumerate(written_questions(exercise.notebook), 1):
         label = f"written question {number}"
         yield Finding(True, f"{label}: {format_points(question.points)} more, marked by you")
@@ -64,7 +65,14 @@ def validate_exercise(grader: Grader, say: Callable[[str], None]) -> Iterator[Fi
         )
     if problems := prepare_images(exercise, grader.factory, say):
         raise Unavailable(f"cannot validate {exercise.name}: {problems[0]}", hint="labkit doctor")
-    yield _run(grader, "reference solution", solution, exercise.max_score)
+    watcher = WriteWatcher(exercise)
+    yield _run(
+        replace(grader, after_cell=watcher), "reference solution", solution, exercise.max_score
+    )
+    watcher.save()
+    for text in structural_mistakes(exercise, solution):
+        if text not in mistakes:  # the run has shown which files the solution writes
+            yield Finding(False, text)
     if notebook_seed(exercise.notebook) is not None:
         seed = default_seed(exercise.notebook) + _SEED_OFFSET
         label = f"reference solution with seed {seed}"

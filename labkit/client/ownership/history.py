@@ -1,14 +1,13 @@
-"""The record of the changes that a student makes while an exercise is open.
+"""The objects that each cell and each command changes while an exercise is open.
 
-These requests act for the user, so nothing is guarded and no cleanup reads this record. `%check`
-compares it with the notebook, to find the work that the grader will not repeat.
+These requests act for the user, so nothing is guarded and no cleanup reads this record. It tells
+`%check` whether the effect of a step is still in the lab. No code is ever made from a request.
 """
 
 from __future__ import annotations
 
 import os
 import re
-import sys
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
@@ -29,15 +28,11 @@ __all__ = [
 ]
 
 RUN_VARIABLE = "LABKIT_CELL_RUN"
-"""`OWNER/RUN` while a cell of an exercise runs. Its child processes inherit it."""
+"""`OWNER/RUN` while a cell or a typed command of an exercise runs. Child processes inherit it."""
 _OPEN_S = 6 * 3600
 _HARMLESS = (
     r"/auth|/session|/exec/.+|/containers/.+/(wait|resize|attach)|/build/prune"
     r"|/v1/(?!boxes|nodes|swarm|chaos|host|load|raft|kube(/stop|/load)?$).*"
-)
-_REDACTED = (
-    r"(?i)(--from-literal[= ]'?[^=\s]+=|--(?:[\w-]*password|token)[= ]"
-    r"|\w*(?:password|secret|token)\w*=)(?:(?<=['=])[^']*(?=')|\S+)"
 )
 _command: list[Callable[[], str | None]] = []
 
@@ -57,10 +52,23 @@ def _marker() -> Path:
     return (paths.home if _is_lesson_lab() else paths.run) / "open-exercise"
 
 
-def open_exercise(exercise: str) -> None:
+def open_exercise(exercise: str, directory: Path = Path()) -> None:
     """Attribute commands outside any cell to `exercise`: in a shared lab, for the next hours."""
     with suppress(OSError):
-        _marker().write_text(owner_of(exercise), encoding="utf-8")
+        _marker().write_bytes(os.fsencode(f"{owner_of(exercise)}\n{directory.resolve()}"))
+
+
+def opened_exercise() -> tuple[str, Path]:
+    """Return the owner of the open exercise's history, or "", and the exercise's directory."""
+    text = ""
+    with suppress(OSError):
+        if _is_lesson_lab() or time.time() - _marker().stat().st_mtime < _OPEN_S:
+            text = os.fsdecode(_marker().read_bytes())
+    owner, _, directory = text.partition("\n")
+    if owner and not directory:  # 0.6.0 wrote only the owner
+        lab = current_lab()
+        return owner, (lab.directory if lab else Path()).resolve()
+    return owner, Path(directory)
 
 
 def set_command(command: Sequence[str] | Callable[[], str | None]) -> None:
@@ -68,16 +76,9 @@ def set_command(command: Sequence[str] | Callable[[], str | None]) -> None:
 
     While the function returns None, requests are not recorded.
     """
+    from shlex import join
 
-    def line() -> str | None:
-        from shlex import join
-
-        if callable(command):
-            return command()
-        # The arguments of a cell's child process are expanded, so they are not the cell's text.
-        return "" if os.environ.get(RUN_VARIABLE) else f"%{join(command)}"
-
-    _command[:] = [line]
+    _command[:] = [command if callable(command) else lambda: f"%{join(command)}"]
 
 
 def note_engine_request(
@@ -103,11 +104,15 @@ def note_engine_request(
     elif path == "/build" and query.get("t"):
         tag = query["t"] if isinstance(query["t"], str) else query["t"][0]
         target = tag if ":" in tag else f"{tag}:latest"
-    _note(run, method, path, target, _command_line(), name=str(name), is_interactive=is_typed)
+    _note(run, method, path, target, name=str(name), is_interactive=is_typed)
 
 
 def note_kube_request(
-    method: str, path: str, query: Mapping[str, Any] | None, body: Any, content: str = ""
+    method: str,
+    path: str,
+    query: Mapping[str, Any] | None,
+    body: Any,
+    content: str = "",  # noqa: ARG001 - released
 ) -> None:
     """Record a request that a Kubernetes cluster has accepted."""
     if not (run := _current_run()):
@@ -118,22 +123,10 @@ def note_kube_request(
     )
     if not match or query.get("dryRun") or match[2].endswith("reviews") or match[4] == "/token":
         return
-    namespace, resource, name, _ = match.groups()
+    name = match[3]
     if not name and isinstance(body, Mapping):
         name = (body.get("metadata") or {}).get("name")
-    command = _command_line()
-    if query.get("fieldManager") == "kubectl-edit":  # the editor is no command to repeat
-        from json import dumps
-        from shlex import join
-
-        kind = "strategic" if "strategic" in content else "merge"
-        patch = "…" if resource == "secrets" else dumps(body)
-        scope = ["-n", namespace] if namespace else []
-        command = "%" + join(
-            ["kubectl", *scope, "patch", resource, name, "--type", kind, "-p", patch]
-        )
-        run = (run[0], "")
-    _note(run, method, path, name or "", command, is_interactive=bool(query.get("tty")))
+    _note(run, method, path, name or "", is_interactive=bool(query.get("tty")))
 
 
 def _current_run() -> tuple[str, str] | None:
@@ -141,35 +134,16 @@ def _current_run() -> tuple[str, str] | None:
     if value := os.environ.get(RUN_VARIABLE):
         owner, _, run = value.rpartition("/")
         return owner, run
-    try:
-        is_open = _is_lesson_lab() or time.time() - _marker().stat().st_mtime < _OPEN_S
-        owner = _marker().read_text(encoding="utf-8") if is_open else ""
-    except (OSError, ValueError):
-        return None
+    owner, _ = opened_exercise()
     return (owner, "") if owner else None
 
 
-def _command_line() -> str | None:
-    if _command:
-        return _command[0]()
-    from shlex import join
-
-    is_labkit = Path(sys.argv[0]).name in ("labkit", "cli.py") and RUN_VARIABLE not in os.environ
-    return f"!{join(['labkit', *sys.argv[1:]])}" if is_labkit else ""
-
-
-def _note(
-    run: tuple[str, str], method: str, path: str, target: str, command: str | None, **detail: Any
-) -> None:
+def _note(run: tuple[str, str], method: str, path: str, target: str, **detail: Any) -> None:
     from labkit.client.ownership import record
 
+    command = _command[0]() if _command else ""
     if command is None:
         return
-    if not run[1]:  # a cell's text is in the notebook anyway
-        command = re.sub(_REDACTED, r"\1…", command)
-        with suppress(OSError):
-            if lab := current_lab():
-                detail["directory"] = os.path.relpath(Path.cwd(), lab.directory)
     detail |= {"command": command, "request": f"{method} {path}"}
     with suppress(SystemFailure):  # a full disk must not fail the student's command
         record.add(record.Entry(*run, "request", "", "", target, detail))

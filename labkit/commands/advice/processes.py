@@ -245,6 +245,8 @@ def _permission(process: Process) -> str | None:
         r"[Pp]ermission denied|Operation not permitted|are you root", process.output
     ):
         return None
+    if re.search(r"RTNETLINK|SIOC[A-Z]+", process.output):  # no file was refused
+        return f"user {user} may not change the network: that takes root and `--cap-add NET_ADMIN`"
     return (
         f"the command runs as user {user}, who may not do that: do it as root (in a Dockerfile, "
         "before USER), or first give that user the directory with `chown`"

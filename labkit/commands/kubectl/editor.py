@@ -60,7 +60,7 @@ def edit_document(
             )
         finally:
             saving.client.close()
-        # An exam's replay cannot operate the editor, so it sends the same patch.
+        # A replay cannot operate the editor, so it sends the same patch.
         patch = ["kubectl", "patch", kind.display_name(name), "-p", json.dumps(changes)]
         patch += ["--type", "strategic" if "strategic" in content else "merge"]
         patch += ["-n", live["metadata"].get("namespace", "default")]

@@ -45,6 +45,9 @@ _VERSION = re.compile(r"([0-9]{1,4})\.([0-9]{1,4})\Z")
 _VARIABLE = re.compile(r"\{(\w+)(:path)?\}")
 _LOGGED_CHARS = 200
 _CLIENT_CLOSED = 499  # nginx's status for a closed connection; no client receives it
+INTERNAL_ERRORS: list[int] = []
+"""The requests that failed for a bug in this process. Another finds the line in its log."""
+INTERNAL_ERROR_LINE = "that was an internal error"
 _NUMBERS = itertools.count(1)
 _DISK_FAILURES = {
     errno.ENOSPC: "no space left on device; free some, for example with docker system prune",
@@ -260,6 +263,9 @@ def build_app(
                 message = _DISK_FAILURES[error.errno]
             elif getattr(error, "sqlite_errorname", "") == "SQLITE_FULL":
                 message = _DISK_FAILURES[errno.ENOSPC]
+            else:
+                INTERNAL_ERRORS.append(number)
+                _LOG.error(INTERNAL_ERROR_LINE)
             return error_format.answer(500, message)
 
     async def add_headers(_: web.Request, response: web.StreamResponse) -> None:

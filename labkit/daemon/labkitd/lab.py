@@ -26,6 +26,7 @@ from labkit.daemon.controlplane.supervisor import ControlProcesses
 from labkit.daemon.docker_host.host import Host, open_host
 from labkit.daemon.labkitd.anchor_watch import AnchorWatch
 from labkit.daemon.labkitd.boxes import BoxRegistry
+from labkit.daemon.labkitd.hand_made import HandMade
 from labkit.daemon.labkitd.lesson import Lesson, ask_lessons_for_ports
 from labkit.daemon.labkitd.missing_features import MissingFeatures
 from labkit.daemon.labkitd.trash import DataTrash
@@ -72,6 +73,7 @@ class Lab:
         self.started_at = time.time()
         self.boot = _boot_of(machine)
         """What identifies this run of the lab host. A restart of the daemon alone keeps it."""
+        self.hand_made = HandMade(paths.host_data().with_name("hand-made.json"), self.boot)
         self._stop = stop
         self._shutdown_task: asyncio.Task[int] | None = None
         self._fleet: Fleet | None = None

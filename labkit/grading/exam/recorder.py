@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import hashlib
-import io
 import os
-import re
 import shlex
 import stat
 import sys
@@ -13,8 +11,6 @@ import time
 from base64 import b64encode
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
-from functools import partial
-from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
@@ -25,20 +21,17 @@ from labkit.base.lesson_labs import LessonLab, lab_of
 from labkit.client import inherited
 from labkit.client.lab_selection import selected
 from labkit.client.lesson_labs import hold, release
+from labkit.commands.recording.command_line import CommandLine, flagged_files, is_query
+from labkit.commands.recording.recorder import MAX_FILES, read_file, record_run, used_variables
+from labkit.commands.terminal import TerminalSurface
 from labkit.coursefiles.given_files import is_leftover
 from labkit.coursefiles.notebook_file import parse_document
 from labkit.grading.exam.attempt import Attempt
 from labkit.grading.exam.definition import EXAM_FILE, Exam
-from labkit.grading.exam.steps import is_query
 from labkit.grading.replay.recorded_ids import describe_pasted
-from labkit.judging.state.bounded_http import BoundedHttpClient, connect_unix
-from labkit.judging.state.inventory import take_inventory
+from labkit.judging.state.inventory import selected_inventory
 
-_MAX_FILE_BYTES = 1 << 20
 _MAX_JOURNAL_BYTES = 40 << 20
-_MAX_FILES = 1000
-_FILE_FLAGS = re.compile(r"-[fk]|--(filename|kustomize|(from-)?(env-)?file|patch-file)")
-_SELECTORS = ("DOCKER_HOST", "DOCKER_CONTEXT", "KUBECONFIG", "COMPOSE_FILE", "COMPOSE_PROJECT_NAME")
 
 
 @contextmanager
@@ -103,16 +96,10 @@ class Recorder:
     def given_digests(self, task: str) -> dict[str, str]:
         """Return the digests of a new task's files, which the grader has too."""
         return {
-            path: _digest(self._read(path, status), status)
+            path: _digest(read_file(self.directory / path, status), status)
             for path, status in self.files(task)
             if path.startswith(f"{task}/")
         }
-
-    def _read(self, path: str, status: os.stat_result) -> bytes | None:
-        if stat.S_ISREG(status.st_mode) and status.st_size <= _MAX_FILE_BYTES:
-            with suppress(OSError):
-                return (self.directory / path).read_bytes()
-        return None
 
     def record_files(self, task: str) -> None:
         """Record the files that have changed before the deadline, however they were edited."""
@@ -120,16 +107,16 @@ class Recorder:
         digests = work[0]["files"] | {e["path"]: e["digest"] for e in work if e["kind"] == "file"}
         skipped = {entry["path"] for entry in work if entry["kind"] == "skipped"}
         for count, (path, status) in enumerate(self.files(task)):
-            data = self._read(path, status) if count < _MAX_FILES else None
+            data = read_file(self.directory / path, status) if count < MAX_FILES else None
             digest = _digest(data, status)
             if digests.pop(path, "") == digest or status.st_mtime > self.attempt.ends_at:
                 continue
             is_full = (self.directory / exam_journal.JOURNAL).stat().st_size > _MAX_JOURNAL_BYTES
             if data is not None and not is_full:
                 self._add_file(task, path, digest, data, status.st_mode)
-            elif path not in skipped and count <= _MAX_FILES:
+            elif path not in skipped and count <= MAX_FILES:
                 self.add("skipped", task=task, path=path)
-                limits = f"{_MAX_FILES} regular files of 1 MiB each, and 30 MiB in all"
+                limits = f"{MAX_FILES} regular files of 1 MiB each, and 30 MiB in all"
                 print(f"{path} is not recorded: an exam takes {limits}", file=sys.stderr)
         for path, digest in digests.items():
             if digest and time.time() < self.attempt.ends_at:
@@ -165,7 +152,7 @@ class Recorder:
             self.record_files(task)
             hold(lab)
             step = os.urandom(6).hex()
-            pasted = _pasted(text, lab) if text else []
+            pasted = describe_pasted(text, selected_inventory().items.values()) if text else []
             self.add(kind, task=task, id=step, cwd=cwd.as_posix(), pasted=pasted, **fields)
             os.environ[STEP_VARIABLE] = step
             try:
@@ -191,57 +178,27 @@ def _digest(data: bytes | None, status: os.stat_result) -> str:
     return f"{content} {status.st_size} {status.st_mode & stat.S_IXUSR}"
 
 
-def _pasted(text: str, lab: LessonLab) -> list[dict[str, Any]]:
-    docker, api = (
-        BoundedHttpClient(partial(connect_unix, socket), timeout_s=3.0)
-        for socket in (lab.paths.docker_socket, lab.paths.lab_socket)
-    )
-    return describe_pasted(text, take_inventory(docker, api).items.values())
-
-
-class _RecordedInput(io.RawIOBase):
-    """Standard input, recorded as far as the command reads it: the rest may be a shell loop's."""
-
-    def readable(self) -> bool:
-        return True
-
-    def fileno(self) -> int:
-        return 0
-
-    def isatty(self) -> bool:
-        return os.isatty(0)
-
-    def readinto(self, buffer: Any) -> int:
-        data = os.read(0, len(buffer))
-        exam_journal.note_input(data)
-        buffer[: len(data)] = data
-        return len(data)
-
-
-def run_recorded(directory: Path, argv: Sequence[str], run: Callable[[], int]) -> int:
+def run_in_exam(directory: Path, argv: Sequence[str], run: Callable[[], int]) -> int:
     """Record `labkit ARGV`, and `run` it in the open task's lab. Raises LabkitError."""
-    if os.environ.get(STEP_VARIABLE) or "__complete" in argv:
-        return run()
     recorder = Recorder(directory)
     task = recorder.attempt.open_task
     _ensure_files_are_recorded(recorder, task, argv)
-    line = shlex.join(argv)
+    line, parsed = shlex.join(argv), CommandLine(argv)
+    if parsed.sets_secret or parsed.masked() != parsed.argv:
+        TerminalSurface().hint(
+            "an exam's record holds your commands' passwords too: use no real one"
+        )
     with task_lab(recorder.lab(task)):
-        environment = _used_variables(recorder, task, argv)
+        files = (recorder.directory / path for path, _ in recorder.files(task))
+        environment = used_variables(argv, files)
     fields = {"line": line, "environment": environment, "is_terminal": os.isatty(0)}
     with recorder.step("command", task, "" if is_query(argv) else line, **fields) as step:
-        exam_journal.input_room[step] = exam_journal.MAX_INPUT_BYTES
-        stdin, sys.stdin = sys.stdin, io.TextIOWrapper(io.BufferedReader(_RecordedInput()), "utf-8")
-        status = 1
-        try:
-            status = run()
-        except KeyboardInterrupt:
-            status = 130
-        finally:
-            sys.stdin = stdin
-            del exam_journal.input_room[step]
-            recorder.add("end", id=step, status=status)
-        return status
+
+        def add(kind: str, **facts: Any) -> None:
+            if kind != "password":  # the journal is handed in without a review
+                recorder.add(kind, id=step, **facts)
+
+        return record_run(run, add)
 
 
 def _ensure_files_are_recorded(recorder: Recorder, task: str, argv: Sequence[str]) -> None:
@@ -254,26 +211,10 @@ def _ensure_files_are_recorded(recorder: Recorder, task: str, argv: Sequence[str
         )
     if "exec" in argv or "run" in argv or argv[0] == "host":
         return  # the paths may be a container's
-    for word, following in pairwise([*argv, ""]):
-        flag, _, value = word.partition("=")
-        name = (value or following).rpartition("=")[2]
-        if _FILE_FLAGS.fullmatch(flag) and os.path.exists(name):
-            path = Path(name).resolve()
-            is_inside = path.is_relative_to(recorder.directory)
-            if not is_inside or recorder.task_at(path) not in ("", task):
-                raise Conflict(
-                    f"cannot use {name}: it is not among the files that are recorded for {task}",
-                    hint=f"copy it to {recorder.directory / task}",
-                )
-
-
-def _used_variables(recorder: Recorder, task: str, argv: Sequence[str]) -> dict[str, str]:
-    """Return the variables that `-e NAME` or a Compose file reads. Others may hold secrets."""
-    names = {*argv, *_SELECTORS}
-    if "compose" in argv or "stack" in argv:
-        for path, status in recorder.files(task):
-            if path.endswith((".yaml", ".yml")) and stat.S_ISREG(status.st_mode):
-                text = (recorder.directory / path).read_text("utf-8", "replace")
-                names.update(re.findall(r"\$\{?(\w+)", text))
-    names -= {"PATH", "HOME"}
-    return {name: value for name, value in inherited.chosen_environment().items() if name in names}
+    for name in flagged_files(argv):
+        path = Path(name).resolve()
+        if not path.is_relative_to(recorder.directory) or recorder.task_at(path) not in ("", task):
+            raise Conflict(
+                f"cannot use {name}: it is not among the files that are recorded for {task}",
+                hint=f"copy it to {recorder.directory / task}",
+            )

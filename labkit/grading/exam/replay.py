@@ -9,12 +9,12 @@ from base64 import b64decode
 from collections import defaultdict
 from collections.abc import Sequence
 from contextlib import suppress
-from itertools import pairwise
 from typing import Any
 
+from labkit.commands.recording.command_line import is_query
+from labkit.commands.recording.recorder import replay_options
 from labkit.coursefiles.notebook_file import Cell, Notebook
 from labkit.grading.exam.attempt import Entry
-from labkit.grading.exam.steps import is_query
 from labkit.grading.replay.exported_manifests import portable_text
 from labkit.grading.replay.setup_cells import SETUP_TAG
 from labkit.judging.exercise import Exercise
@@ -26,7 +26,7 @@ _SANDBOX_PATHS = {"exam": STUDENT_HOME, "home": LAB_HOME, "run": LAB_RUN, "pytho
 # What was saved in an editor follows as a patch.
 _PREAMBLE = """\
 import os
-from labkit.grading.exam import steps as _exam
+from labkit.commands.recording import repeat as _exam
 os.environ["KUBE_EDITOR"] = "true"
 %load_ext labkit"""
 
@@ -147,22 +147,16 @@ class Replay:
         self._add(f"_exam.write({path!r}, {data!r}, is_executable={step['is_executable']})")
 
     def _add_command(self, step: Entry, following: Sequence[Entry]) -> None:
-        options: dict[str, Any] = {"status": None, "seconds": 10.0}
         next_at = following[0]["at"] if following else float("inf")
-        for end in self._facts["end", step["id"]]:
-            options["seconds"] = round(min(end["at"], next_at) - step["at"], 1)
-            if end["at"] <= next_at:
-                options["status"] = end["status"]
         inputs = self._facts["input", step["id"]]
-        if inputs and step["is_terminal"]:
-            options["keys"] = [
-                (round(typed["at"] - before["at"], 2), b64decode(typed["data"]))
-                for before, typed in pairwise([step, *inputs])
-            ]
+        is_typed = bool(inputs and step["is_terminal"])
+        if is_typed:
             self.gaps.append(f"the keys typed in `{step['line'][:100]}` were repeated at speed")
-        if inputs and (not step["is_terminal"] or "-" in shlex.split(step["line"])):
-            options.pop("keys", None)  # a manifest that was pasted into the terminal
-            options["stdin"] = self._portable(b"".join(b64decode(e["data"]) for e in inputs))
+        has_keys = is_typed and "-" not in shlex.split(step["line"])  # else a pasted manifest
+        facts = [*inputs, *self._facts["end", step["id"]]]
+        options = replay_options(facts, step["at"], next_at, has_keys=has_keys)
+        if "stdin" in options:
+            options["stdin"] = self._portable(options["stdin"])
         variables = step["environment"].items()
         options["environment"] = {name: self._localized(value) for name, value in variables}
         self._add_call(step["line"], f"{STUDENT_HOME}/{step['cwd']}", **options)

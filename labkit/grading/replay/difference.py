@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from itertools import chain
 from typing import Any
 
+from labkit.commands.recording.cell_source import HEADING
 from labkit.coursefiles.notebook_file import Notebook
 from labkit.grading.replay.saved_outputs import output_text, saved_outputs
 from labkit.grading.reports.report import MIME_TYPE
@@ -53,6 +54,9 @@ def first_difference(
             isinstance(o.get("data"), dict) and "image/svg+xml" in o["data"] for o in saved
         )
         is_comparable = number >= first_answer and not has_view and _TRUNCATED not in texts[1]
+        if source.startswith(HEADING) and not saved:  # it never ran as a cell
+            is_comparable = False
+            is_failure = is_failure and "exit code" not in source.partition("\n")[0]
         if is_failure or (is_comparable and not _is_alike(*texts)):
             cells.append(
                 {

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-import re
+from collections.abc import Callable
 from dataclasses import dataclass
 
+from labkit.coursefiles.markup import is_work
 from labkit.grading.replay.exported_manifests import portable_text
 from labkit.grading.replay.judge import Judge
 from labkit.grading.replay.pasted_ids import PastedIds
@@ -14,8 +15,6 @@ from labkit.sandbox.interface import Shell
 from labkit.sandbox.session import CellOutcome
 
 __all__ = ["ReplaySession"]
-
-_NO_WORK = re.compile(r"\s*(#.*|%(check|handin|hint|rehearse)\b[\w -]*(#.*)?)?\s*")
 
 
 @dataclass
@@ -29,17 +28,18 @@ class ReplaySession:
     judge: Judge
     pasted_ids: PastedIds | RecordedIds
     remaining_s: float
+    after_cell: Callable[[Shell, str], None] | None = None
 
     def run(self, source: str, timeout_s: float) -> CellOutcome:
         """Execute one cell, and judge the lab wherever it runs `%check`."""
         if self.remaining_s <= 0:
             return CellOutcome([], ok=False, count=None, ending="timeout")
-        is_work = not all(map(_NO_WORK.fullmatch, source.splitlines()))
-        if is_work and self.judge.settler is not None and not self.judge.has_full_marks:
+        does_work = is_work(source)
+        if does_work and self.judge.settler is not None and not self.judge.has_full_marks:
             self.judge.settler.settle()
 
         def note_work() -> None:
-            if is_work:
+            if does_work:
                 self.judge.is_up_to_date = False
 
         def on_check() -> None:
@@ -51,4 +51,6 @@ class ReplaySession:
         note_work()
         self.remaining_s -= outcome.seconds
         self.pasted_ids.learn(source, output_text(outcome.outputs))
+        if self.after_cell and not outcome.ending:
+            self.after_cell(self.shell, source)
         return outcome

@@ -50,3 +50,22 @@ def recording() -> Iterator[list[RecordedCommand]]:
         yield commands
     finally:
         _RECORD.reset(token)
+
+
+_READS: ContextVar[set[str] | None] = ContextVar("reads", default=None)
+
+
+def note_read(name: str) -> None:
+    """Note that the running check depends on "KIND NAME", or on the "links on NODE"."""
+    if (reads := _READS.get()) is not None:
+        reads.add(name)
+
+
+@contextmanager
+def noting_reads() -> Iterator[set[str]]:
+    """Collect what the block reads."""
+    token = _READS.set(reads := set[str]())
+    try:
+        yield reads
+    finally:
+        _READS.reset(token)

@@ -13,7 +13,7 @@ from typing import Any
 
 from labkit.base.errors import Conflict, NotFound, Unavailable
 from labkit.judging.state.bounded_http import BoundedHttpClient
-from labkit.judging.state.commands import record_command
+from labkit.judging.state.commands import note_read, record_command
 from labkit.judging.state.errors import Missing
 from labkit.judging.state.swarm import Node, Service, Task
 
@@ -142,6 +142,7 @@ class EngineView:
 
     def container(self, name: str) -> Container:
         """Return the container with this name or ID. The check fails if there is none."""
+        note_read(f"container {name}")
         container = self.find(name)
         if container is None:
             raise Missing(

@@ -8,10 +8,12 @@ import re
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import suppress
+from functools import partial
 from typing import Any, NamedTuple
 
 from labkit.base.errors import LabkitError
-from labkit.judging.state.bounded_http import BoundedHttpClient
+from labkit.base.paths import LabPaths
+from labkit.judging.state.bounded_http import BoundedHttpClient, connect_unix
 
 __all__ = ["LAB_HOST", "Inventory", "Item", "take_inventory"]
 
@@ -73,6 +75,18 @@ def take_inventory(docker: BoundedHttpClient, lab: BoundedHttpClient) -> Invento
     return Inventory(items, is_complete)
 
 
+def selected_inventory() -> Inventory:
+    """List the objects of the selected lab, without starting it."""
+    paths = LabPaths.from_environment()
+    if not paths.lab_socket.exists():  # a lab that has never run is empty
+        return Inventory({}, is_complete=not paths.host_data("default").exists())
+    docker, lab = (
+        BoundedHttpClient(partial(connect_unix, socket), timeout_s=3.0)
+        for socket in (paths.docker_socket, paths.lab_socket)
+    )
+    return take_inventory(docker, lab)
+
+
 def _digest(*values: Any) -> str:
     return hashlib.sha256(json.dumps(values, sort_keys=True).encode()).hexdigest()[:12]
 
@@ -129,6 +143,10 @@ def _engine_items(engine: BoundedHttpClient, place: str) -> Iterator[Item]:
             is_pulled = bool(image.get("RepoDigests")) or tags[0].startswith(_SANDBOX_IMAGE)
             is_managed = is_pulled or bool(place)
             yield Item("image", identifier, tags[0], version=_digest(tags), is_managed=is_managed)
+            for reference in image.get("RepoDigests") or ():
+                # A registry's port may differ in another lab.
+                name = " ".join(re.sub(r":\d+/", "/", tag) for tag in tags)
+                yield Item("digest", reference.rpartition(":")[2], name, is_managed=True)
 
 
 def _swarm_items(manager: BoundedHttpClient, host_id: str | None) -> Iterator[Item]:

@@ -7,7 +7,7 @@ from typing import Any
 from labkit.base.errors import Conflict, NotFound, Unsupported
 from labkit.client.obstacle import Obstacle, read_obstacle
 from labkit.judging.state.bounded_http import BoundedHttpClient
-from labkit.judging.state.commands import record_command
+from labkit.judging.state.commands import note_read, record_command
 from labkit.judging.state.engine_view import EngineView
 from labkit.judging.state.errors import Missing, NotGradableHere
 from labkit.judging.state.kube_api import LabKubeApi
@@ -53,6 +53,7 @@ class LabView(EngineView):
 
     def box(self, name: str) -> dict[str, Any]:
         """Return the box with this name or ID. The check fails if there is none."""
+        note_read(f"box {name}")
         for box in self.boxes():
             if name in (box.get("name"), box.get("id")):
                 return box
@@ -66,6 +67,7 @@ class LabView(EngineView):
         Keys: memory_limit_bytes, pids_limit (0 or None is none), oom_kills; a container also
         has nano_cpus.
         """
+        note_read(f"box {name}")
         for box in self.boxes():
             if name in (box.get("name"), box.get("id")):
                 return dict(box.get("cgroup") or {})
@@ -186,6 +188,7 @@ class LabView(EngineView):
 
     def iproute(self, machine: str, method: str, *words: str) -> list[dict[str, Any]]:
         """Run a pyroute2 query on a node, such as `("fdb", "dump")`, and return its rows."""
+        note_read(f"links on {machine}")
         body = {"node": machine, "method": method, "words": list(words)}
         try:
             response = self._lab().post("/v1/netlink", body)

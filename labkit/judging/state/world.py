@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from labkit.judging.state.bounded_http import BoundedHttpClient
+from labkit.judging.state.commands import note_read
 from labkit.judging.state.controller_proxy import Reconcile, missing
 from labkit.judging.state.disturber import Disturber
 from labkit.judging.state.engine_view import Container, ExecResult
@@ -56,6 +57,7 @@ class World(LabView):
 
     def on(self, machine: str) -> World:
         """Return this world with the containers, images and volumes of another node."""
+        note_read(f"links on {machine}")
         engine = self._docker
         if machine != "default":
             if machine not in {
@@ -102,6 +104,7 @@ class World(LabView):
         Without an answer or a default, the check's next verdict fails and the later ones still
         count. Outside a check, this raises Missing.
         """
+        note_read(f"answer {key}")
         if key in self._answers:
             value = self._answers[key]  # 648.0 is the same answer as 648, also as text
             return int(value) if isinstance(value, float) and value.is_integer() else value

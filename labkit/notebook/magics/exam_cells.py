@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-import re
 import sys
 from contextlib import ExitStack
 
 from labkit.base.errors import LabkitError
 from labkit.base.exam_journal import note, running_exam
+from labkit.coursefiles.markup import is_work
 from labkit.tutor.pipeline import CellRun, Slot, Stage
 from labkit.tutor.statuses import collect_statuses
-
-_NO_WORK = re.compile(r"\s*(#.*|%load_ext labkit|(%lab|!labkit) exam\b.*)?\s*")
 
 
 class ExamCells(Stage):
@@ -35,7 +33,7 @@ class ExamCells(Stage):
         if self._step or not cell.is_in_history:  # loading labkit may have started it
             return
         directory, source = running_exam(), cell.source
-        if directory is None or all(map(_NO_WORK.fullmatch, source.splitlines())):
+        if directory is None or not is_work(source.replace("%load_ext labkit", "")):
             return
         from labkit.grading.exam.recorder import Recorder
 

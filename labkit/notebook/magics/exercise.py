@@ -208,7 +208,11 @@ def _with_history(notebook: Notebook, report: Any) -> Any:
 
 def _add_missing_cell(notebook: Notebook, report: Any, surface: NotebookSurface) -> None:
     """Insert the missing code below this cell, as far as one cell can hold it."""
-    codes = [work.code for work in report.unsaved if work.code]
+    from labkit.grading.unsaved_work import TERMINAL
+
+    codes = [work.code for work in report.unsaved if work.code and work.reason != TERMINAL]
+    if history := _setup(notebook).history:
+        codes += [code for _, code in history.terminal_work().offered]
     if not codes:
         surface.out("There are no missing commands to add.\n")
         return

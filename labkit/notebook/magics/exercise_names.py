@@ -10,6 +10,7 @@ from __future__ import annotations
 import ast
 import json
 import os
+import re
 import sys
 from collections.abc import Mapping
 from contextlib import suppress
@@ -22,6 +23,8 @@ from labkit.client.lesson_variables import record_variables
 
 _SECTIONS = ("definitions", "variables", "environment")
 _MAX_VALUE_CHARACTERS = 200_000
+_WORD = re.compile(r"\d+|'[^\s'\\]{1,200}'")
+"""The `repr` of a value that terminals get too, such as a port."""
 _PLAIN_TYPES = (str, bytes, int, float, list, tuple, dict, set)
 
 
@@ -57,7 +60,10 @@ class SavedNames:
             for name, value in chosen_environment().items() - environment_before.items():
                 if not name.startswith(("LABKIT_", "SET_ASIDE_")) and name not in ("PATH", "PWD"):
                     names["environment"][name] = value
-        record_variables(self._path.parent, names["environment"])
+        words = {
+            n: text.strip("'") for n, text in names["variables"].items() if _WORD.fullmatch(text)
+        }
+        record_variables(self._path.parent, words | names["environment"])
         if names != self._read():
             with suppress(OSError):  # a full disk must not fail the learner's cell
                 replace_file(self._path, json.dumps(names))

@@ -20,11 +20,12 @@ from labkit.tutor.pipeline import pipeline_of
 def publish_terminal_cells(shell: Any, notebook_name: str) -> None:
     """Send the cells that would repeat an exercise's work in a terminal."""
     history = pipeline_of(shell).stage(ExerciseSetup).history
-    cells = {}
+    offer: dict[str, Any] = {"cells": [], "gaps": []}
     if history:
         history.path = history.path.with_name(notebook_name)  # it may have been renamed
-        cells = history.terminal_cells()
-    shell.display_pub.publish({"application/json": {"cells": list(cells.items())}})
+        work = history.terminal_work()
+        offer = {"cells": work.offered, "gaps": work.gaps}
+    shell.display_pub.publish({"application/json": offer})
 
 
 def stand_in(shell: Any, lab_name: str, notebook_name: str) -> None:

@@ -6,7 +6,6 @@ import sys
 from collections.abc import Sequence
 
 from labkit.base.errors import LabkitError
-from labkit.base.exam_journal import running_exam
 
 __all__ = ["main"]
 
@@ -15,22 +14,17 @@ def main(argv: Sequence[str] | None = None) -> int:
     """Run one docker command on the process's own stdin, stdout and stderr."""
     from pathlib import Path
 
-    from labkit.client.ownership.history import set_command
     from labkit.commands.advised_terminal import run_docker
+    from labkit.grading.recorder import run_recorded
     from labkit.notebook.magics.session import Session
 
     arguments = list(sys.argv[1:] if argv is None else argv)
-    set_command(["docker", *arguments])
 
     def run() -> int:
         return run_docker(arguments, Session().docker(), Path.cwd())
 
     try:
-        if exam := running_exam():
-            from labkit.grading.exam.recorder import run_recorded
-
-            return run_recorded(exam, ["docker", *arguments], run)
-        return run()
+        return run_recorded(["docker", *arguments], run)
     except LabkitError as error:
         print(error, file=sys.stderr)
         if error.hint:

@@ -39,7 +39,7 @@ _POINTS = 10
 _MAX_ANSWER = 20_000
 _NO_PROXY = "the grader has no ingress controller"
 _UNFIT = {
-    "kube-helm-install": "helm is not recorded in a terminal",
+    "kube-helm-install": "it needs Helm on every student's machine and on the grader's",
     "kube-kustomize": "its check would build the student's files outside the sandbox",
     "kube-find-allocatable": "its answer depends on the machine",
     "kube-ingress-path": _NO_PROXY,

@@ -3,10 +3,12 @@
 import pytest
 
 from labkit.authoring.exercise.release import release_exercise
-from labkit.authoring.exercise.solution_files import solution_leftovers
+from labkit.authoring.exercise.solution_files import describe_unwatched, solution_leftovers
 from labkit.authoring.exercise.template import create_exercise
+from labkit.authoring.exercise.validation import validate_exercise
 from labkit.base.errors import InvalidParameter
 from labkit.coursefiles.notebook_file import notebook_cell, notebook_text
+from labkit.grading.runner import open_grader
 from labkit.judging.exercise import Exercise
 
 WRITEFILE = "%%writefile app/a.txt\nthe answer\n"
@@ -23,19 +25,33 @@ def exercise_with(tmp_path, sources, content, settings=""):
     return Exercise.load(folder)
 
 
-@pytest.mark.parametrize(
-    "sources",
-    [
-        [WRITEFILE],
-        ["%cd app", "%%writefile -a ./a.txt\nmore"],
-        ['!sed s/a/b/ c > "app/a.txt"\n%docker cp web:/a b'],
-        ["%docker cp web:/a app/a.txt"],
-        ["Path('app/a.txt').write_text('1')"],
-    ],
-)
-def test_a_file_that_an_answer_writes_is_refused(tmp_path, sources):
+def test_a_file_that_an_answer_writes_is_refused(tmp_path):
+    exercise = exercise_with(tmp_path, [WRITEFILE], "an earlier answer")
     with pytest.raises(InvalidParameter, match=r"app/a\.txt"):
-        release_exercise(exercise_with(tmp_path, sources, "an earlier answer"), tmp_path / "out")
+        release_exercise(exercise, tmp_path / "out")
+
+
+@pytest.mark.long
+@pytest.mark.namespaces
+def test_a_validation_learns_what_the_answers_write_however_they_do_it(tmp_path, monkeypatch):
+    monkeypatch.setenv("LABKIT_HOME", str(tmp_path / "home"))
+    sources = [
+        "print('> app/a.txt', open('app/a.txt').read())",
+        '!sed s/a/b/ app/a.txt > "app/redirected"',
+        "import shutil\nshutil.copy2('app/a.txt', 'app/' + 'copied')",
+        "%cd app",
+        "%%writefile -a ./appended\nmore",
+    ]
+    exercise = exercise_with(tmp_path, sources, "only read")
+    written = ["app/appended", "app/copied", "app/redirected"]
+    for name in written:
+        (exercise.folder / name).write_text("an earlier answer")
+    assert "may have written app/a.txt" in describe_unwatched(exercise)
+    with open_grader(exercise) as grader:
+        assert any("would get app/copied" in f.text for f in validate_exercise(grader, print))
+    assert (sorted(solution_leftovers(exercise)), describe_unwatched(exercise)) == (written, "")
+    with pytest.raises(InvalidParameter, match="app/copied"):
+        release_exercise(exercise, tmp_path / "out")
 
 
 @pytest.mark.parametrize(("content", "is_refused"), [("a start", False), ("the answer\r\n", True)])

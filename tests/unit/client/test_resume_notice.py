@@ -1,32 +1,18 @@
-"""The line after a stop names the cells whose effect is gone, and no others."""
+"""The line after a stop names what the lab has lost, and nothing else."""
 
-import pytest
+from labkit.client.resume_notice import describe_resume
+from labkit.daemon.labkitd.hand_made import HandMade
 
-from labkit.base.paths import LabPaths
-from labkit.client.resume_notice import describe_resume, record_cell
-
-RESTARTED = {"containers": ["kiosk"], "pods": ["web", "api-5d9c-x7k2p"], "tasks": []}
+RESTARTED = {"containers": ["kiosk"], "pods": ["web"], "tasks": []}
 
 
-@pytest.mark.parametrize(
-    ("source", "command"),
-    [
-        ("%host --node east ip link add tunnel0 type vxlan", "ip link add tunnel0"),
-        ("%kubectl exec web -- sh -c 'echo hunter2 > /tmp/note'", "kubectl exec web"),
-        ("%kubectl exec deploy/api -- touch /tmp/ready", "kubectl exec api"),
-        ("%kubectl cp notes web:/tmp", "kubectl cp web"),
-        ("%docker exec -d kiosk httpd", "docker exec kiosk"),
-        ("%docker exec kiosk touch /stays", ""),
-        ("%kubectl exec web -- cat /tmp/note 2>/dev/null", ""),
-        ("%kubectl exec deleted -- touch /tmp/note", ""),
-        ("%host ip link show", ""),
-    ],
-)
-def test_a_cell_is_named_until_it_has_run_again(source, command, tmp_path):
-    paths = LabPaths(tmp_path, tmp_path)
-    record_cell(paths, "monday", "cell", source)
-    advice = describe_resume(paths, "tuesday", RESTARTED).partition("To restore that, ")[2]
-    assert advice == (command and f"run the cell with `{command}` again, and any like it.")
-    assert not any("hunter2" in path.read_text() for path in tmp_path.iterdir())
-    record_cell(paths, "tuesday", "cell", source)
-    assert "To restore" not in describe_resume(paths, "tuesday", RESTARTED)
+def test_a_box_is_named_until_it_is_made_again(tmp_path):
+    def notice(boot):
+        return describe_resume("lab", RESTARTED, HandMade(tmp_path / "made", boot).report()["lost"])
+
+    monday = HandMade(tmp_path / "made", "monday")
+    monday.update(added=["box jail", "box trial"])
+    monday.update(removed=["box trial"])
+    assert "To restore box jail, repeat" in notice("tuesday")
+    HandMade(tmp_path / "made", "tuesday").update(added=["box jail"])
+    assert notice("tuesday").endswith("in memory, and the Pods' files outside volumes.")

@@ -11,11 +11,11 @@ import pytest
 from labkit.base import exam_journal
 from labkit.cli import main
 from labkit.commands.advice.exam_mode import is_advice_paused
+from labkit.commands.recording.command_line import is_query
 from labkit.grading.exam.definition import Exam
 from labkit.grading.exam.grader import ExamGrader, with_exam_doubts
 from labkit.grading.exam.recorder import Recorder
 from labkit.grading.exam.replay import Replay, transcript
-from labkit.grading.exam.steps import is_query
 from labkit.grading.submissions.discovery import find_submissions
 from labkit.sandbox.plan import STUDENT_HOME
 

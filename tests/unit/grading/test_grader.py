@@ -155,6 +155,8 @@ def test_the_report_has_what_a_failed_cell_printed(grader, source, text):
 
 def test_an_internal_error_of_the_lab_is_no_mark(grader):
     failure = showing(stream("stderr", "internal error in request 4"), ERROR)
+    assert grader.grade(submission(failure, tiny.SUM)).score == 3  # any cell can print that
+    grader.factory.api.routes["/v1/internal-errors"] = 1
     assert grader.grade(submission(failure, tiny.SUM)).score is None
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import CommandError, LabkitError
+from labkit.base.exam_journal import note
 from labkit.commands.docker.registry import credentials
 from labkit.commands.docker.registry.credentials import INDEX_SERVER, Credentials, registry_key
 
@@ -72,6 +73,7 @@ def _credentials_from_flags(call: Call) -> tuple[str, str]:
         password = call.surface.stdin.read().decode(errors="replace").rstrip("\r\n")
         if not password:
             raise CommandError("password is empty")
+    note("password", None, user=user, password=password)  # a replay cannot answer the prompts
     return user, password
 
 

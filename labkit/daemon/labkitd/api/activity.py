@@ -1,14 +1,15 @@
-"""The endpoint that the grader polls while it waits for a lab to settle."""
+"""The endpoints that tell the grader whether a lab has settled, and whether it has failed."""
 
 from __future__ import annotations
 
+import asyncio
 from typing import TYPE_CHECKING
 
 from aiohttp import web
 
 from labkit.base.types import JsonDict
 from labkit.daemon.http.call import Call, json_response
-from labkit.daemon.http.routing import Route, get
+from labkit.daemon.http.routing import INTERNAL_ERROR_LINE, INTERNAL_ERRORS, Route, get
 from labkit.host.engine.reports.startup import is_starting
 
 if TYPE_CHECKING:
@@ -43,6 +44,16 @@ async def activity(call: Call[Lab]) -> web.Response:
     )
 
 
+async def internal_errors(call: Call[Lab]) -> web.Response:
+    """GET /v1/internal-errors: count the requests that a bug has failed, in any of the servers."""
+
+    def count_logged() -> int:
+        logs = call.state.paths.home.glob("*/control.log")
+        return sum(log.read_bytes().count(f"{INTERNAL_ERROR_LINE}\n".encode()) for log in logs)
+
+    return json_response(len(INTERNAL_ERRORS) + await asyncio.to_thread(count_logged))
+
+
 def _summary(container: Container) -> JsonDict:
     state = container.state
     return {
@@ -54,4 +65,7 @@ def _summary(container: Container) -> JsonDict:
     }
 
 
-ROUTES: tuple[Route, ...] = (get("/v1/activity", activity),)
+ROUTES: tuple[Route, ...] = (
+    get("/v1/activity", activity),
+    get("/v1/internal-errors", internal_errors),
+)

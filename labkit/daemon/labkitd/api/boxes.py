@@ -44,9 +44,9 @@ async def create(call: Call[Lab]) -> web.Response:
         or not all(isinstance(value, str) for value in labels.values())
     ):
         raise InvalidParameter("labels must be an object of strings")
-    return json_response(
-        _summary(await run_shielded(call.state.boxes.create(name, labels))), status=201
-    )
+    box = await run_shielded(call.state.boxes.create(name, labels))
+    call.state.hand_made.update(added=[f"box {box.name}"])
+    return json_response(_summary(box), status=201)
 
 
 async def list_all(call: Call[Lab]) -> web.Response:
@@ -89,6 +89,7 @@ async def ops(call: Call[Lab]) -> web.Response:
 
 async def remove(call: Call[Lab]) -> web.Response:
     """DELETE /v1/boxes/X: remove a box."""
+    call.state.hand_made.update(removed=[f"box {call.state.boxes.get(call.params['id']).name}"])
     await run_shielded(call.state.boxes.remove(call.params["id"]))
     return web.Response(status=204)
 

@@ -78,7 +78,7 @@ async def run(call: Call[Lab]) -> web.StreamResponse:
         terminal = None
         if command.tty:
             terminal = stack.enter_context(contextlib.closing(PseudoTerminal()))
-        child = await _spawn(call.state, command, terminal)
+        child = await _spawn(call.state, command, terminal, stack)
         return await attach(call.request, child, terminal)
 
 
@@ -97,7 +97,7 @@ async def attach(
 
 
 async def _spawn(
-    lab: Lab, command: _Command, terminal: PseudoTerminal | None
+    lab: Lab, command: _Command, terminal: PseudoTerminal | None, stack: contextlib.ExitStack
 ) -> asyncio.subprocess.Process:
     if lab.host is None:
         raise Unsupported(
@@ -107,6 +107,8 @@ async def _spawn(
     from labkit.host.isolation.anchor import host_command
 
     host = lab.host if command.node in ("", lab.node) else await _running_node(lab, command.node)
+    node = "default" if host is lab.host else command.node
+    stack.enter_context(lab.hand_made.watching_links(node, host.net))
     argv, fds = host_command(host, command.argv, cwd=command.cwd)
     if terminal is not None:
         argv = terminal.wrap(argv)

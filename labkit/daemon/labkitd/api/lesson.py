@@ -43,13 +43,17 @@ async def set_rank(call: Call[Lab]) -> web.Response:
     lesson.is_protected = bool(body.get("is_protected"))
     await lesson.set_rank(rank)
     restarted = lesson.take_restarted(body.get("reader"))
-    return json_response({"boot": call.state.boot, "restarted": restarted})
+    return json_response(
+        {"boot": call.state.boot, "restarted": restarted, **call.state.hand_made.report()}
+    )
 
 
 async def boot(call: Call[Lab]) -> web.Response:
-    """GET /v1/boot: identify this run of the lab, and say when a lesson's containers began."""
+    """GET /v1/boot: identify this run of the lab, what it has lost, and when containers began."""
     first_starts = call.state.lesson.first_starts() if call.state.lesson else {}
-    return json_response({"boot": call.state.boot, "first_starts": first_starts})
+    return json_response(
+        {"boot": call.state.boot, "first_starts": first_starts, **call.state.hand_made.report()}
+    )
 
 
 async def hold(call: Call[Lab]) -> web.StreamResponse:

@@ -51,9 +51,10 @@ async def call_netlink(call: Call[Lab]) -> web.Response:
         return call_iproute(method, args, kwargs)
 
     try:
-        result = await run_shielded(
-            asyncio.to_thread(NamespaceWorker.run_nowait, namespaces.net, work)
-        )
+        with call.state.hand_made.watching_links(node, namespaces.net):
+            result = await run_shielded(
+                asyncio.to_thread(NamespaceWorker.run_nowait, namespaces.net, work)
+            )
     except NetlinkRefusal as refusal:
         return json_response({"ok": False, "error": str(refusal), "errno": refusal.errno})
     return json_response({"ok": True, "answer": result})

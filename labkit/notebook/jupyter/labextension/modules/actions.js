@@ -30,8 +30,9 @@ const SAVE_DELAY_MS = 1500;
 const OUTDATED_BY_A_CELL = ["Check", "Start again"];
 const NOT_RUN = "The selected cell has not run since you edited it. Check judges the lab, so run it with Shift+Enter.";
 const TYPED =
-  "The grader runs only the notebook. These commands changed your lab from a terminal, and can be added as cells. " +
-  "Fill in any password that is shown as “…”.";
+  "The grader runs only the notebook. These cells repeat what you did in the terminal and the editor, " +
+  "with your mistakes and their corrections. To leave one out, delete its text.";
+const SECRETS = "⚠ Read the cells with this sign first: they may hold a password or a key, or lack one.";
 const BUSY_GRACE_MS = 500;
 const MAX_ABORTS = 3;
 const DRILLS = `# Drills
@@ -365,10 +366,14 @@ export class Actions {
     await queueSave(panel.context);
     const { run } = await this.#runner(panel, true);
     const future = run(panelRequest("publish_terminal_cells", panel.context.path.split("/").at(-1)));
-    const cells = [];
-    future.onIOPub = ({ content }) => cells.push(...(content.data?.["application/json"]?.cells ?? []));
+    const offer = { cells: [], gaps: [] };
+    future.onIOPub = ({ content }) => Object.assign(offer, content.data?.["application/json"]);
     await future.done;
-    if (!cells.length) return true;
+    const { cells, gaps } = offer;
+    if (!cells.length && !gaps.length) return true;
+    const notes = [TYPED, ...gaps.map((gap) => `⚠ ${gap}.`)];
+    if (cells.some(([, code]) => code.includes("\n# ⚠"))) notes.push(SECRETS);
+    const paragraphs = notes.map((note) => text("p", note));
     const { Dialog, showDialog, Widget } = this.jupyter;
     const fields = cells.map(([, code]) =>
       element("textarea", { rows: code.split("\n").length + 1, "aria-label": "Commands", spellcheck: "false" }, code),
@@ -376,13 +381,15 @@ export class Actions {
     const include = Dialog.okButton({ label: "Include and hand in" });
     const { button } = await showDialog({
       title: "Include your work in the terminal?",
-      body: new Widget({ node: text("div.lkp-typed", text("p", TYPED), fields) }),
+      body: new Widget({ node: text("div.lkp-typed", paragraphs, fields) }),
       buttons: [Dialog.cancelButton(), Dialog.cancelButton({ label: "Hand in without" }), include],
     });
     if (button.label !== include.label) return button.label === "Hand in without";
-    cells.forEach(([above], index) => {
-      panel.model.sharedModel.insertCell(indexOfCell(panel, above) + 1, codeCell(fields[index].value));
-    });
+    // Several may follow the same cell, so the last is inserted first.
+    for (const [index, [above]] of [...cells.entries()].reverse()) {
+      const code = fields[index].value;
+      if (code.trim()) panel.model.sharedModel.insertCell(indexOfCell(panel, above) + 1, codeCell(code));
+    }
     return true;
   }
 

@@ -1,10 +1,14 @@
-"""The functions with which a replayed exam repeats a terminal's work, inside the sandbox."""
+"""The functions with which a notebook repeats a terminal's work.
+
+Handed-in notebooks call `as_typed`, `absolute` and `command`, so those must keep working.
+"""
 
 from __future__ import annotations
 
 import os
 import select
 import shlex
+import shutil
 import signal
 import subprocess
 import sys
@@ -12,37 +16,57 @@ import tempfile
 import termios
 import threading
 import time
-from collections.abc import Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import ExitStack, chdir, contextmanager, suppress
 from pathlib import Path
 
 from labkit.base.errors import CommandError
 from labkit.base.polling import wait_until
+from labkit.commands.advised_terminal import start_lessons_cluster
+from labkit.commands.recording.recorder import INTERRUPTED
 
-INTERRUPTED = 130
-_QUERIES = frozenset(
-    {"api-resources", "describe", "events", "explain", "get", "history", "images", "info"}
-    | {"inspect", "logs", "ls", "ps", "stats", "status", "top", "version"}
-)
-_GROUPS = frozenset(
-    {"compose", "container", "image", "network", "node", "rollout", "service", "stack", "volume"}
-)
 _MAX_COMMAND_S = 100.0
 _MAX_UNFINISHED_S = 10.0
 _MAX_PAUSE_S = 1.0
 
 
-def is_query(argv: Sequence[str]) -> bool:
-    """Return whether a command certainly changes nothing, so that a replay can leave it out."""
-    if not argv or argv[0] not in ("docker", "compose", "kubectl"):
-        return False
-    words = iter(argv[1:])
-    for word in words:
-        if word in ("-n", "--namespace", "--project-directory"):
-            next(words, None)
-        elif word not in _GROUPS and not word.startswith("--namespace="):
-            return word in _QUERIES
-    return False
+@contextmanager
+def as_typed(
+    cwd: str = ".",
+    environment: Mapping[str, str | bytes] | None = None,
+    executables: Collection[str] = (),
+    files: Mapping[str, str | bytes] | None = None,
+) -> Iterator[None]:
+    """Give the block a command's directory, variables and files, and then restore the current."""
+    with ExitStack() as stack:
+        for name, content in (files or {}).items():
+            path = Path(name).absolute()
+            if path.exists():
+                # The copy outlasts a kill. The file stays in place, as a container may mount it.
+                copy = Path(f".{path.name}.current-{os.urandom(3).hex()}").absolute()
+                shutil.copy2(path, copy)
+                stack.callback(_restore, copy, path)
+            else:
+                stack.callback(path.unlink, missing_ok=True)
+            write(name, os.fsencode(content), is_executable=name in executables)
+        for name, value in (environment or {}).items():
+            if name in os.environ:
+                stack.callback(os.environ.update, {name: os.environ[name]})
+            stack.callback(os.environ.pop, name, None)
+            os.environ[name] = os.fsdecode(value)
+        os.makedirs(cwd, exist_ok=True)
+        with chdir(cwd):
+            yield
+
+
+def _restore(copy: Path, path: Path) -> None:
+    shutil.copy2(copy, path)
+    copy.unlink()
+
+
+def absolute(path: str) -> str:
+    """Return a path as `$PWD/PATH` gives it."""
+    return os.path.abspath(path)
 
 
 def enter(directory: str) -> None:
@@ -72,18 +96,23 @@ def command(
     status: int | None = 0,
     seconds: float = 0.0,
 ) -> None:
-    """Run `labkit LINE`. Raises CommandError if it fails although the student's succeeded.
+    """Run `labkit LINE` or Helm. Raises CommandError if it fails unlike the student's.
 
     `keys` were typed in a terminal, each after a pause. A command without a `status` was still
     running after `seconds`, when the next step began.
     """
     os.makedirs(cwd, exist_ok=True)
+    program, *args = shlex.split(line)
+    module = ["labkit.cli", program]
+    if program == "helm":
+        module = ["labkit.client.ownership.helm"]
+        start_lessons_cluster([program, *args])
     with tempfile.TemporaryFile() as piped, tempfile.TemporaryFile() as output:
         piped.write(stdin)
         piped.seek(0)
         keyboard, terminal = os.openpty() if keys else (-1, -1)
         process = subprocess.Popen(
-            [sys.executable, "-P", "-m", "labkit.cli", *shlex.split(line)],
+            [sys.executable, "-P", "-m", *module, *args],
             cwd=cwd,
             env={**os.environ, **(environment or {})},
             stdin=terminal if keys else piped,
@@ -103,7 +132,7 @@ def command(
         output.seek(max(output.tell() - 2000, 0))
         print(output.read(2000).decode(errors="replace"), end="")
     if status == 0 and process.returncode != 0:
-        raise CommandError(f"`{line.strip()}` succeeded in the exam, but not in the replay")
+        raise CommandError(f"`{line.strip()}` succeeded in the terminal, but not in the replay")
 
 
 def _type(keyboard: int, keys: Sequence[tuple[float, bytes]]) -> None:

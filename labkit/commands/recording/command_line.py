@@ -1,0 +1,227 @@
+"""What a command reads and which of its arguments are secret, according to its flag table."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from itertools import pairwise, takewhile
+from pathlib import Path
+
+from labkit.base.errors import LabkitError
+from labkit.base.paths import LabPaths
+from labkit.client.endpoint import resolve
+from labkit.client.kubeconfig import chosen_kubeconfig
+from labkit.commands.grammar.flags import Flag, FlagError, FlagHelp, Flags, parse_flags
+from labkit.commands.grammar.tree import Command, Tree
+
+MASK = "…"
+_QUERIES = frozenset(
+    {"api-resources", "describe", "events", "explain", "get", "history", "images", "info"}
+    | {"inspect", "logs", "ls", "ps", "stats", "status", "top", "version"}
+)
+_GROUPS = frozenset(
+    {"compose", "container", "image", "network", "node", "rollout", "service", "stack", "volume"}
+)
+_ONLY_PRINTS = _QUERIES | {
+    *("api-versions", "can-i", "cluster-info", "completion", "config", "current-context", "df"),
+    *("diff", "env", "get-contexts", "help", "kustomize", "lint", "list", "port", "port-forward"),
+    *("proxy", "search", "services", "show", "template", "token", "view", "whoami"),
+}
+_FILE_FLAGS = re.compile(
+    r"-[fk]|--(filename|kustomize|values|cert|key|input|secret|(from-)?(env-|patch-|compose-)?file)"
+)
+_CREDENTIAL = r"(?:password|passwd|secret|token|api[_-]?key|(?:secret|access)_key)"
+_SECRET_ARGUMENT = re.compile(rf"""(?is)(?<!--){_CREDENTIAL}(?:=|"?: |":)(.+)|://[^/:]*:(.+)@""")
+_SECRET_TEXT = re.compile(
+    rf"""(?i){_CREDENTIAL}["']?[ \t]*[=:][ \t]*(?!false|true)[^\s{{$]|://[^/:\s]*:\S+@"""
+    r'|\bkind"?: ?"?Secret\b|PRIVATE KEY|"auths"|client-key-data'
+)
+
+
+def is_query(argv: Sequence[str]) -> bool:
+    """Return whether a command certainly changes nothing, so that a replay can leave it out."""
+    if not argv or argv[0] not in ("docker", "compose", "kubectl"):
+        return False
+    words = iter(argv[1:])
+    for word in words:
+        if word in ("-n", "--namespace", "--project-directory"):
+            next(words, None)
+        elif word not in _GROUPS and not word.startswith("--namespace="):
+            return word in _QUERIES
+    return False
+
+
+def holds_secret(data: bytes) -> bool:
+    """Return whether input or a file seems to hold a password, a key or a Secret."""
+    return bool(_SECRET_TEXT.search(data.replace(b"\0", b"").decode("latin-1")))
+
+
+def flagged_files(argv: Sequence[str]) -> Iterator[str]:
+    """Yield the existing paths that flags such as `-f` and `--from-file` name."""
+    for word, following in pairwise([*argv, ""]):
+        flag, _, value = word.partition("=")
+        name = (value or following).rpartition("=")[2]
+        if _FILE_FLAGS.fullmatch(flag) and os.path.exists(name):
+            yield name
+
+
+class CommandLine:
+    """The command `labkit ARGV` or `helm …`. It `is_valid` unless labkit's parser refuses it."""
+
+    def __init__(self, argv: Sequence[str]) -> None:
+        self.argv = list(argv)
+        self.program, *self.operands = argv
+        self.verb, self.flags, self.is_valid = "".join(argv[1:2]), Flags(), True
+        self._own_words = list(takewhile("--".__ne__, argv[1:]))
+        """The arguments without those of a program in a container."""
+        try:
+            self._parse()
+        except (FlagError, FlagHelp):
+            self.is_valid = False
+
+    def _parse(self) -> None:
+        if self.program == "docker":
+            from labkit.commands.docker import COMMANDS as DOCKER
+
+            self._read_flags(DOCKER.option_table, interspersed=False)
+            if self.operands[:1] != ["compose"]:
+                self._read_command(DOCKER)
+                return
+            self.program, *self.operands = self.operands
+        if self.program == "compose":
+            from labkit.commands.compose.tables import COMMANDS
+
+            self._read_flags(COMMANDS.option_table, interspersed=False)
+            self._read_command(COMMANDS, COMMANDS.option_table)
+        elif self.program == "helm" and self.verb in ("-n", "--namespace"):
+            self.verb = "".join(self.operands[2:3])
+        elif self.program == "kubectl":
+            from labkit.commands.kubectl.commands import GLOBAL, find_command, normalize_args
+
+            self.verb, command, self.operands = find_command(normalize_args(self._own_words))
+            self.is_valid = isinstance(command, Command)
+            if isinstance(command, Command):
+                self._read_flags([*GLOBAL, *command.table], interspersed=True)
+
+    def _read_command(self, tree: Tree, inherited: Sequence[Flag] = ()) -> None:
+        _, command, self.operands = tree.find(self.operands)
+        self.is_valid = isinstance(command, Command)
+        if isinstance(command, Command):
+            self.verb = command.path
+            self._read_flags([*inherited, *command.table], interspersed=command.interspersed)
+            if not command.interspersed:
+                self._own_words = self.argv[1 : len(self.argv) - len(self.operands)]
+
+    def _read_flags(self, table: Sequence[Flag], *, interspersed: bool) -> None:
+        flags, self.operands = parse_flags(table, self.operands, interspersed=interspersed)
+        self.flags.values.update({name: value for name, value in flags.values.items() if value})
+
+    @property
+    def is_wait(self) -> bool:
+        return self.verb in ("wait", "container wait", "rollout status")
+
+    @property
+    def only_prints(self) -> bool:
+        """Whether the command neither changes the lab nor waits for it."""
+        if (
+            not self.verb
+            or "--help" in self._own_words
+            or self._own_words[-1:] in (["-h"], ["--version"])
+        ):
+            return True
+        is_dry_run = self.flags.get("dry-run", "none") != "none"
+        is_listed = self.program != "host" and self.verb.rpartition(" ")[2] in _ONLY_PRINTS
+        return is_dry_run or (is_listed and not self.is_wait)
+
+    @property
+    def reads_input(self) -> bool:
+        """Whether the command may read its standard input."""
+        values = {word.rpartition("=")[2] for word in self._own_words}
+        if values & {"-", "-f-", "/dev/stdin", "--password-stdin"}:
+            return True
+        if self.verb.endswith("prune") or self.verb == "rm":
+            return not self.flags.get("force")
+        if self.verb in ("login", "image load"):
+            return not (self.flags.get("password") or self.flags.get("input"))
+        return bool(self.flags.get("interactive") or self.flags.get("stdin"))
+
+    @property
+    def is_for_lab(self) -> bool:
+        """False for another engine or cluster, and for a login to a registry on the internet."""
+        paths = LabPaths.from_environment()
+        if self.program == "helm" and self.verb in ("registry", "repo"):
+            return False
+        if self.program in ("kubectl", "helm"):
+            words = [part for word in self._own_words for part in word.split("=", 1)]
+            config = dict(pairwise(words)).get("--kubeconfig") or chosen_kubeconfig()
+            return config in ("", str(paths.kubeconfig))
+        if self.verb == "login":
+            return bool(re.match(r"(https?://)?(localhost|[\d.]+):", "".join(self.operands)))
+        if self.program not in ("docker", "compose"):
+            return True
+        with suppress(LabkitError):  # the command explains a missing context
+            endpoint = resolve(
+                host=self.flags.get("host", [None])[0], context=self.flags.get("context")
+            )
+            return endpoint is None or endpoint.address.startswith(f"unix://{paths.run}/")
+        return False
+
+    @property
+    def needs_cluster(self) -> bool:
+        """Whether this line of kubectl or Helm talks to the lab's cluster."""
+        if not self.is_valid or not self.is_for_lab or "--help" in self._own_words:
+            return False
+        if self.program == "helm":
+            return not {"install", "upgrade", "list", "ls"}.isdisjoint(self.operands)
+        is_local = self.verb in ("completion", "kustomize", "plugin list", "config current-context")
+        is_local |= self.verb == "config view" or self.flags.get("dry-run") == "client"
+        return not is_local and not any(map(self.flags.get, ("client", "context", "server")))
+
+    @property
+    def sets_secret(self) -> bool:
+        """Whether its input and its files are secret, whatever they look like."""
+        is_patch = self.verb in ("patch", "edit") and "".join(self.operands).startswith("secret")
+        is_build = self.verb == "image build" and bool(self.flags.get("secret"))
+        creates = self.verb.startswith(("login", "secret create", "create secret"))
+        return is_patch or is_build or creates
+
+    def masked(self) -> list[str]:
+        """Return the arguments, with each secret value replaced by MASK."""
+        flags = ["--password", "--docker-password", "--token"]
+        flags += ["-p", "--patch", "--from-literal"] if self.sets_secret else []
+        words = []
+        for previous, word in pairwise(["", *self.argv]):
+            flag, _, value = (previous, "", word) if previous in flags else word.partition("=")
+            if word[:2] in flags and previous not in flags:
+                flag, value = word[:2], word[2:]
+            secret = value.partition("=")[2] if flag == "--from-literal" else value
+            if flag in flags and secret:
+                words.append(word.removesuffix(secret) + MASK)
+            elif match := _SECRET_ARGUMENT.search(word):
+                start, end = match.span(match.lastindex or 0)
+                words.append(word[:start] + MASK + word[end:])
+            else:
+                words.append(word)
+        return words
+
+    def paths(self) -> list[str]:
+        """Return the existing files and directories that the arguments name, as they spell them."""
+        names = list(flagged_files(self._own_words)) if self.program != "host" else []
+        if self.verb.endswith(("build", "cp", "import", "secret create", "config create")):
+            names += self.operands[:1] if self.verb.endswith("cp") else self.operands
+        # Any other absolute path may be a container's or a node's.
+        for word in self.argv[1:] if self.program == "load" else self._own_words:
+            for name in (word, *re.split(r"[=,: ]", word)):
+                is_local = Path(os.path.abspath(name)).is_relative_to(Path.cwd())
+                is_path = "/" in name or name == "." or self.program == "helm"
+                if is_local and (is_path or os.path.isfile(name)):
+                    names.append(name)
+        return [name for name in dict.fromkeys(names) if os.path.exists(name)]
+
+    @property
+    def finds_files(self) -> bool:
+        """Whether it also reads files that no argument names, such as .env or a base."""
+        is_compose = self.program == "compose" or self.verb == "stack deploy"
+        return is_compose or bool(self.flags.get("kustomize"))

@@ -1,0 +1,144 @@
+"""Work in a terminal gets the same points from Hand in as from Check."""
+
+import shutil
+from contextlib import closing
+
+import nbformat
+import pytest
+
+from labkit.base.polling import wait_until
+from labkit.client.shutdown import take_down
+from labkit.coursefiles.notebook_file import notebook_cell, notebook_text
+from labkit.tutor.learner_copy import copy_course
+
+from .conftest import ROOT, need_images, temporary_lab
+from .terminal_student import STRAY, TerminalStudent
+
+pytestmark = pytest.mark.namespaces
+NEEDS_CLIENTS = pytest.mark.skipif(
+    not (shutil.which("docker") and shutil.which("kubectl")), reason="needs docker and kubectl"
+)
+SAMPLE = ("02-running-containers", "real")
+CASES = [
+    pytest.param(
+        name,
+        clients,
+        marks=[NEEDS_CLIENTS] * (clients == "real")
+        + [pytest.mark.slow] * ((name, clients) != SAMPLE),
+    )
+    for name in sorted(path.parent.name for path in ROOT.glob("exercises/*/solution.ipynb"))
+    # The answers of a track are files, which no client reads.
+    for clients in (["own"] if name.startswith("build-") else ["own", "real"])
+]
+
+
+@pytest.fixture(scope="module")
+def own_lab():
+    """One home for all cases, which share its images."""
+    with temporary_lab() as paths:
+        yield paths
+
+
+@pytest.fixture(autouse=True)
+def lesson_labs(monkeypatch):
+    monkeypatch.setenv("LABKIT_LESSON_LABS", "on")
+    monkeypatch.delenv("LABKIT_ANSWERS", raising=False)
+
+
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize(("name", "clients"), CASES)
+def test_a_typed_model_answer_gets_all_points_twice(name, clients, own_lab, tmp_path):
+    need_images(own_lab, ROOT / "exercises" / name)
+    path = copy_course(tmp_path / "course").folder / "exercises" / name / f"{name}.ipynb"
+    with closing(TerminalStudent(path, is_real=clients == "real")) as student:
+        for cell in nbformat.read(ROOT / "exercises" / name / "solution.ipynb", 4).cells:
+            if cell.cell_type != "code" or cell.source.startswith(("%check", "%handin")):
+                continue
+            if cell.metadata.get("nbgrader", {}).get("solution"):
+                student.answer(cell.id, cell.source)
+            else:
+                student.run(cell.id)
+        reports = []
+
+        def is_solved():
+            reports.append(student.check())
+            return reports[-1]["score"] == reports[-1]["max"]
+
+        assert wait_until(is_solved, 90, every_s=3), reports[-1]
+        assert student.include()["gaps"] == []
+        assert student.include()["cells"] == []
+    receipt = student.hand_in()
+    print(receipt)
+    assert receipt["score"] == reports[-1]["score"]
+
+
+HABITS = {
+    "piped": "echo piped | docker exec -i box tee -a /log",
+    "twice\ntwice": "for n in 1 2; do docker exec box sh -c 'echo twice >> /log'; done",
+    "blue": "COLOR=blue docker exec -e COLOR box sh -c 'echo $COLOR >> /log'",
+    "first\nsecond": "mkdir sub; cd sub; for word in first second; do echo $word > note;"
+    " docker run --rm -v $PWD/note:/note busybox cat /note > copy;"
+    " docker exec -i box tee -a /log < copy; done",
+    "outside": "echo outside > ../far; docker cp ../far box:/;"
+    " docker exec box sh -c 'cat far >>log'",
+    "flat": "docker export box | docker import - flat;"
+    " docker run --rm flat echo flat | docker exec -i box tee -a /log",
+    "two lines": "docker exec box sh -c 'cd /\necho two lines >> log'",
+}
+HABIT_CHECKS = f"""
+from labkit.checks import check, expect_equal
+
+@check(title="log")
+def log(world):
+    words = {" ".join([*HABITS, "keys"]).split()}
+    return expect_equal(world.exec("box", ["cat", "/log"]).stdout.split(), words)
+
+@check(title="pruned")
+def pruned(world):
+    return bool(world.find("box")) and not world.find("stopped")
+
+@check(title="cluster")
+def cluster(world):
+    return {{"soup": "pea"}} in [value.get("data") for value in world.objects("configmaps")]
+"""
+
+
+@pytest.mark.slow
+@NEEDS_CLIENTS
+@pytest.mark.skipif(not shutil.which("helm"), reason="needs helm")
+@pytest.mark.parametrize("clients", ["own", "real"])
+def test_the_habits_of_a_shell_are_repeated_or_named(clients, own_lab, tmp_path):
+    folder = tmp_path / "40-habits"
+    (folder / "chart/templates").mkdir(parents=True)
+    (folder / "chart/Chart.yaml").write_text("{apiVersion: v2, name: menu, version: 1.0.0}")
+    (folder / "chart/templates/menu.yaml").write_text(STRAY + "data:\n  soup: {{ .Values.soup }}")
+    (folder / "exercise.toml").write_text('images = ["busybox"]')
+    (folder / "checks.py").write_text(HABIT_CHECKS)
+    cells = {"begin": "%load_ext labkit\n%lab begin 40-habits", "check": "%check"}
+    path = folder / "40-habits.ipynb"
+    path.write_text(notebook_text([notebook_cell("code", *cell) for cell in cells.items()]))
+    with closing(TerminalStudent(path, is_real=clients == "real")) as student:
+        student.run(student.notebook.cells[0].id)
+        student.type("docker run -d --init --name box -e PASSWORD=hunter2 busybox sleep 1d")
+        for script in HABITS.values():
+            student.type(script)
+        student.type("docker exec -it box sh", b"echo keys >> /log\rexit\r")
+        student.type("docker run --init --name stopped busybox sh -c 'echo up: 1; sleep 1d'", b"\3")
+        student.type("docker container prune", b"y\r")
+        student.type("head -c 2000000 /dev/zero | docker exec -i box wc -c")
+        student.type("helm install menu ./chart --set soup=leek")
+        student.type("KUBE_EDITOR='sed -i s/leek/pea/' kubectl edit configmap stray")
+        assert student.check()["score"] == 3
+        assert "hunter2" not in path.read_text()
+        take_down(student.lab.paths)
+        offer = student.include()
+        assert [gap.partition(" cannot")[0] for gap in offer["gaps"]] == [
+            "`docker exec -i box wc -c`"
+        ]
+        assert ["⚠" in code for _, code in offer["cells"] if "hunter2" in code] == [True]
+        student.kernel.run("print('iptables -A')", "added")
+        take_down(student.lab.paths)
+        student.type("docker rm -f box")
+        assert "1 of 3" in student.kernel.run("%check", "added").text
+    receipt = student.hand_in()
+    assert receipt["score"] == 3, str(receipt)

@@ -1,0 +1,85 @@
+"""A typed command's secrets, and the cell that repeats it."""
+
+import os
+import shlex
+from base64 import b64encode
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+from IPython.core.inputtransformer2 import TransformerManager
+
+from labkit.commands.recording.cell_source import CellSource
+from labkit.commands.recording.command_line import CommandLine
+from labkit.commands.recording.typed_command import TypedCommand
+from labkit.notebook.magics.grammar import parse
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "docker run -e 'DB_PASSWORD=…' -p 80:80 db sh -c 'echo up'",
+        "docker run -e 'URL=postgres://me:…@db' app",
+        "docker login -u me -p '…' localhost:5000",
+        "docker build --secret=id=a,src=b .",
+        "kubectl create secret generic a --from-literal 'pin=…' '--from-literal=b=…'",
+        "kubectl create secret docker-registry a '--docker-password=…'",
+        "kubectl create configmap a --from-literal 'notice=Open until six'",
+        "kubectl patch secret a -p '…'",
+        "helm install a b --set 'auth.password=…'",
+    ],
+)
+def test_only_secret_values_are_masked(line):
+    assert CommandLine(shlex.split(line.replace("…", "open sesame"))).masked() == shlex.split(line)
+
+
+@pytest.mark.parametrize(
+    ("line", "only_prints"),
+    [
+        ("docker --context a compose -f b.yaml ps", True),
+        ("kubectl -n a run b --image c --dry-run=client -o yaml", True),
+        ("helm -n a list", True),
+        ("docker exec logs ls -h", False),
+        ("docker run app --help", False),
+        ("helm install a b --version 1", False),
+        ("kubectl config set-context --current --namespace a", False),
+    ],
+)
+def test_a_query_is_told_by_its_parsed_command(line, only_prints):
+    assert CommandLine(line.split()).only_prints == only_prints
+
+
+@pytest.mark.parametrize(
+    "content",
+    [
+        b'a: "{b}" \\\n%c\n!d """"\n?\n  "',
+        b"image: localhost:5001/a\nlabels: {a: b}\n%c\n",
+        b"\xef\xbb\xbfa\r\nb\r\n",
+        "a\r\n".encode("utf-16"),
+        b">>> 1\n... 2\n",
+        b"a\n  \n\tb\n\n",
+        b"",
+    ],
+)
+def test_a_cell_gives_the_command_what_it_had_and_restores_the_file(content, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("file").write_text("current")
+    argv = ["docker", "run", "-p", "5001:80", "-v", "/old/work/a:/a", "b", "{port} $HOME 'c'", ""]
+    command = TypedCommand("1", argv, 0, "/old/work", ".", {"COLOR": "blue"}, {"port": "5001"})
+    command.files["file"] = {"data": b64encode(content).decode()}
+    command.facts.append({"kind": "end", "at": 1, "status": 0})
+    seen = []
+
+    def magic(name, line):
+        words = parse(line, namespace=names, environ={"PWD": "/new"}).words
+        seen.extend([name, *words, Path("file").read_bytes(), os.environ["COLOR"]])
+
+    names = {"get_ipython": lambda: SimpleNamespace(run_line_magic=magic), "port": 5000}
+    exec(TransformerManager().transform_cell(CellSource(command, ["file"], 2).text), names)
+    argv[3], argv[5] = "5000:80", "/new/a:/a"
+    assert seen == [*argv, content.replace(b"5001", b"5000"), "blue"]
+    assert (os.listdir(), Path("file").read_text(), os.getenv("COLOR")) == (
+        ["file"],
+        "current",
+        None,
+    )
