@@ -245,9 +245,16 @@ def _permission(process: Process) -> str | None:
         r"[Pp]ermission denied|Operation not permitted|are you root", process.output
     ):
         return None
-    if re.search(r"RTNETLINK|SIOC[A-Z]+", process.output):  # no file was refused
-        return f"user {user} may not change the network: that takes root and `--cap-add NET_ADMIN`"
-    return (
+    advice = (
         f"the command runs as user {user}, who may not do that: do it as root (in a Dockerfile, "
-        "before USER), or first give that user the directory with `chown`"
+        "before USER)"
     )
+    if re.search(r"RTNETLINK|SIOC[A-Z]+|iptables", process.output):
+        return f"{advice}. To change the network, even root needs `--cap-add NET_ADMIN`"
+    # A file's owner and mode give EACCES. EPERM and sockets are a matter of capabilities.
+    denials = re.findall(r"(?m)^.*[Pp]ermission denied.*", process.output)
+    if any(
+        "/" in line or not re.search(r"\b(socket|bind|listen|root)\b", line) for line in denials
+    ):
+        return f"{advice}, or first give that user the directory with `chown`"
+    return advice
