@@ -14,6 +14,7 @@ import textwrap
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from labkit.coursefiles.writefile_cell import parse_writefile
 from labkit.tutor.lesson import BLANK, source_of
 
 __all__ = [
@@ -70,8 +71,8 @@ def _refilled(filled: str, original: str, template: str) -> str:
     if _TASK_LABEL.fullmatch(before) and not after:
         # The whole cell is now the answer, so that includes the text around its earlier gap.
         answer = _TASK_LABEL.sub("", filled)
-        written = re.match(r"%%writefile\s+(\S+)", answer)
-        if written and f": edit {written[1]}" in before:
+        written = parse_writefile(answer)
+        if written and not written.appends and f": edit {written.name}" in before:
             return ""  # it would replace a file that the chapter now provides
         return before + answer
     for text in dict.fromkeys((filled, filled.rstrip())):

@@ -8,14 +8,13 @@ from pathlib import Path
 
 from labkit.base.errors import LabkitError
 from labkit.base.text_files import read_text
+from labkit.coursefiles.writefile_cell import parse_writefile
 from labkit.tutor.lesson import Step
 
 __all__ = ["answer_from_file", "appended_by", "edits_file", "remove_appended"]
 
 _EDITS = re.compile(r"# Task \S+: edit (\w[\w./-]*\w)")
-_WRITES = re.compile(r"^%%writefile (\S+)(?: && .*)?\n", re.MULTILINE)
-_APPENDS = re.compile(r"^%%writefile +(?:-a|--append) +(\S+).*\n", re.MULTILINE)
-_COMMAND = re.compile(r"^(?:%%writefile .* && |%)(\w.*)", re.MULTILINE)
+_MAGIC = re.compile(r"^%(\w.*)", re.MULTILINE)
 
 
 def edits_file(step: Step) -> bool:
@@ -23,25 +22,35 @@ def edits_file(step: Step) -> bool:
     return _EDITS.match(step.source) is not None
 
 
+def commands_of(step: Step) -> list[str]:
+    """Return the command lines of the chapter's own answer."""
+    if written := parse_writefile(step.source):
+        return (written.command or "").split(" && ")
+    return _MAGIC.findall(step.source)
+
+
 def answer_from_file(step: Step) -> str:
     """Return a cell that writes the step's file as it is now and uses it, or "" if it has none."""
     if edit := _EDITS.match(step.source):
         name = edit[1]
-        header = " && ".join([f"%%writefile {name}", *_COMMAND.findall(step.source)]) + "\n"
-    elif magic := _WRITES.search(step.source):
-        name, header = magic[1], magic[0]
+        commands = commands_of(step)
+        if parse_writefile(step.source):
+            commands = commands[-1:]  # the others stand in for the editor
+        header = " && ".join(filter(None, [f"%%writefile {name}", *commands]))
+    elif (written := parse_writefile(step.source)) and not written.appends:
+        name, header = written.name, written.header
     else:
         return ""
     try:
-        return header + read_text(Path(name))
+        return f"{header}\n{read_text(Path(name))}"
     except (OSError, LabkitError, UnicodeError):
         return ""
 
 
 def appended_by(source: str) -> list[str]:
     """Return the file and the text of a cell with `%%writefile -a`, or else an empty list."""
-    magic = _APPENDS.search(source)
-    return [magic[1], source[magic.end() :].removesuffix("\n") + "\n"] if magic else []
+    cell = parse_writefile(source)
+    return [cell.name, cell.body.removesuffix("\n") + "\n"] if cell and cell.appends else []
 
 
 def remove_appended(name: str, text: str) -> None:

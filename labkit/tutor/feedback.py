@@ -6,16 +6,23 @@ import re
 from collections.abc import Sequence
 from dataclasses import replace
 
+from labkit.coursefiles.writefile_cell import parse_writefile
 from labkit.judging.card import Card, Remark
 from labkit.judging.checklist import Checklist
 from labkit.tutor.lesson import Step
 from labkit.tutor.obstacles import Obstacle
 
 _CREATED_NAME = re.compile(
-    r"(?:%%writefile |--name[ =]|\bbuild\b.* -t |kubectl run |kubectl create \w+ "
+    r"(?:--name[ =]|\bbuild\b.* -t |kubectl run |kubectl create \w+ "
     r"|(?:network|volume|secret|config) create |^def |^(?=\w+ = ))(\w[\w./:-]*)",
     re.MULTILINE,
 )
+
+
+def _created_names(step: Step) -> list[str]:
+    written = parse_writefile(step.source)
+    files = [written.name] if written and not written.appends else []
+    return files + _CREATED_NAME.findall(step.source)
 
 
 def _mentions(text: str, name: str) -> bool:
@@ -24,9 +31,9 @@ def _mentions(text: str, name: str) -> bool:
 
 def _needed_cell(step: Step, skipped: Sequence[Step], evidence: str) -> Remark | None:
     """Link to a skipped cell that creates something which both `step` and the evidence name."""
-    own = _CREATED_NAME.findall(step.source)
+    own = _created_names(step)
     for earlier in skipped:
-        for name in _CREATED_NAME.findall(earlier.source):
+        for name in _created_names(earlier):
             if name not in own and _mentions(step.source, name) and _mentions(evidence, name):
                 sentence = f"The cell above that creates `{name}` has not run: {earlier.title}."
                 return Remark(sentence, cell=earlier.id)

@@ -30,6 +30,7 @@ from typing import TYPE_CHECKING, Any
 
 from labkit.coursefiles.markup import OPTIONAL, read_marks, source_of
 from labkit.coursefiles.pictures import source_with_pictures
+from labkit.coursefiles.writefile_cell import parse_writefile
 
 if TYPE_CHECKING:
     from labkit.judging.checks import Check
@@ -159,16 +160,17 @@ class Step:
 
     @property
     def title(self) -> str:
-        """The step as messages name it: a task by its label, another by a line of its code."""
+        """The step as messages name it: by its label, its goal, its file or its first line."""
         if self.task:
             return self.task.removeprefix("# ").lower()
-        lines = _code_lines(self.shown) or [""]
-        line = next((line for line in lines if BLANK in line), lines[0]).strip()
-        if line == BLANK:  # a gap of whole lines
-            line = _unchained(lines[0]).strip()
-        elif BLANK in line and lines[0].startswith("%%writefile ") and BLANK not in lines[0]:
-            return f"`{line}` in `{_unchained(lines[0]).split()[-1]}`"
-        return f"`{line}`"
+        written = parse_writefile(self.shown)
+        if self.gap is None:
+            lines = _code_lines(self.source) or [""]
+            return f"the cell that writes `{written.name}`" if written else f"`{lines[0].strip()}`"
+        # A valid file is only a precondition.
+        goals = [check.title for check in self.gap.checks if " is valid" not in check.title]
+        goal = f" “{goals[0]}”" if goals else " with the gap"
+        return f"the step{goal} in `{written.name}`" if written else f"the step{goal}"
 
     @property
     def shown(self) -> str:
@@ -218,10 +220,6 @@ class Step:
             return False
         long_enough = len(text) > len(before) + len(after)
         return bool(blank) and long_enough and text.startswith(before) and text.endswith(after)
-
-
-def _unchained(line: str) -> str:
-    return line.partition(" && ")[0]
 
 
 def _task_label(source: str) -> str:

@@ -1,8 +1,9 @@
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { test } from "node:test";
 
 import { nextColumn } from "../../labkit/notebook/jupyter/labextension/modules/editor.js";
-import { typeOf } from "../../labkit/notebook/jupyter/labextension/modules/languages.js";
+import { parseWritefile, typeOf } from "../../labkit/notebook/jupyter/labextension/modules/languages.js";
 
 for (const [source, type] of [
   ["%%writefile web/Dockerfile\nFROM busybox", "text/x-dockerfile"],
@@ -31,3 +32,10 @@ for (const [line, column] of [
   ["base: &base", 2],
 ])
   test(`Enter after ${JSON.stringify(line)} indents by ${column}`, () => assert.equal(nextColumn(line), column));
+
+// Python's parser is tested with the same cells.
+for (const [source, parts] of JSON.parse(readFileSync(new URL("writefile_cells.json", import.meta.url), "utf8")))
+  test(`the file of ${JSON.stringify(source)}`, () => {
+    const cell = parseWritefile(source);
+    assert.deepEqual(cell && [cell.name, cell.appends, cell.body], parts);
+  });

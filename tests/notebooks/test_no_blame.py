@@ -39,7 +39,7 @@ def test_an_earlier_part_borrows_its_port_and_returns_it(tmp_path):
         assert "Part 1 of 5 is finished" in solve("task 09.1")
         notebook.run(parts[1].id)
         assert "Not yet" in notebook.run(steps["first file"].id, typed="servces: {}")
-        assert "not solved yet: `%%writefile compose.yaml`" in notebook.run(steps["first up"].id)
+        assert f"not solved yet: {steps['first file'].title}" in notebook.run(steps["first up"].id)
         solve("first file")
         assert "Visits" in notebook.run(steps["first up"].id)
         assert "Correct." in solve("task 09.1")

@@ -110,7 +110,7 @@ def test_work_outlasts_typos_kernels_and_parts(setting, request, monkeypatch):
     tab = request.getfixturevalue("tab")
     assert "Not yet" in tab.run("p1", "page", typed="ello")
     assert "SHOP=bakery" in tab.run("volume")
-    assert "not solved yet: `%%writefile page.txt`" in tab.run("use")
+    assert "not solved yet: the step “greets” in `page.txt`" in tab.run("use")
     assert "Greet." in tab.add("%hint")
     assert "Correct." in tab.run("page", typed="Howdy")
     assert "creates `shout` has not run: `def shout" in tab.run("volume", "use")

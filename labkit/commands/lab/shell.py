@@ -27,8 +27,10 @@ __all__ = ["environment", "exec_line", "popen", "run_shell", "send_signal", "wra
 _CHUNK = 1 << 16
 _PROGRAMS = {
     "docker": "from labkit.notebook.magics.shim import main; sys.exit(main())",
-    "docker-compose": "from labkit.notebook.magics.shim import main; "
-    "sys.exit(main(['compose', *sys.argv[1:]]))",
+    **dict.fromkeys(
+        ("compose", "docker-compose"),  # the former as in `%compose config && compose ps`
+        "from labkit.notebook.magics.shim import main; sys.exit(main(['compose', *sys.argv[1:]]))",
+    ),
     **{
         name: "from labkit import cli; from labkit.commands.lab.machine_tools import main; "
         f"sys.exit(main({name!r}, sys.argv[1:], cli.main))"

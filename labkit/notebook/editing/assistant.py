@@ -12,6 +12,7 @@ from itertools import islice
 
 from labkit.commands.compose_file.document import parse
 from labkit.commands.compose_file.nodes import ComposeFileError, Source
+from labkit.coursefiles.writefile_cell import parse_writefile, split_command
 from labkit.notebook.editing import compose, dockerfile, manifest
 from labkit.notebook.editing.outline import locate
 from labkit.notebook.editing.results import Completions, Problem, Suggestion, matching
@@ -89,10 +90,10 @@ def _language(name: str, text: str) -> tuple[str, int]:
     header = _MAGIC.match(text)
     if header is None:
         return "", 0
-    magic, words = header[1], header[2].partition(" &&")[0].split()
+    magic, words = header[1], split_command(header[2])[0].split()
     language = ""
-    if magic == "writefile" and words and not {"-a", "--append"} & set(words):
-        language = _file_language(words[-1], text)
+    if (written := parse_writefile(text)) and not written.appends:
+        language = _file_language(written.name, text)
     elif magic == "kubectl" and "exec" not in words:
         language = "manifest"
     elif magic == "compose" or (magic in ("docker", "swarm") and {"compose", "stack"} & set(words)):

@@ -11,8 +11,10 @@ import shlex
 import sys
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
+from pkgutil import resolve_name
 from typing import TYPE_CHECKING, Any
 
+from labkit.notebook.magics.definitions import MAGICS, Magic
 from labkit.tutor.execution import EXTENSION_ATTRIBUTE, has_extension
 from labkit.tutor.pipeline import CellRun, Slot, Stage, pipeline_of
 
@@ -23,11 +25,6 @@ if TYPE_CHECKING:
     from labkit.notebook.magics.line import Notebook
 
 __all__ = ["documented", "load_ipython_extension", "unload_ipython_extension"]
-
-_NAMES = (
-    "docker", "compose", "kubectl", "host", "lab", "swarm", "explain", "check", "hint",
-    "handin", "rehearse", "ask", "outcome", "minikube", "docker-compose", "docker-machine",
-)  # fmt: skip
 
 
 class _Loaded:
@@ -129,16 +126,13 @@ def load_ipython_extension(ipython: Any) -> None:
 
         own_lab()
     loaded = _Loaded(ipython)
-    for name, function in _line_magics(loaded.notebook).items():
-        ipython.register_magic_function(function, "line", name)
-    for name, function in _cell_magics(ipython, loaded.notebook).items():
-        ipython.register_magic_function(function, "cell", name)
-    for name in ("docker-compose", "docker-machine", "minikube"):
-        ipython.register_magic_function(_other_tool(name, loaded.notebook), "line", name)
+    for magic in MAGICS:
+        ipython.register_magic_function(_function(magic, loaded.notebook), magic.kind, magic.name)
     if ipython.find_line_magic("helm") is None:
         # An alias, because earlier copies of the course redefine it with `%alias`.
         helm = shlex.join([sys.executable, "-m", "labkit.client.ownership.helm"])
         ipython.alias_manager.define_alias("helm", helm.replace("%", "%%"))
+        ipython.find_line_magic("helm").__doc__ = "Helm, on the lab's cluster. See `%helm --help`."
     for stage in (loaded.exam_cells, loaded.bare_lines, loaded.shell_escapes, CellAdvice()):
         pipeline_of(ipython).add(stage)
     loaded.exam_cells.start_cell(CellRun.of(ipython))  # the cell that loads labkit counts too
@@ -180,9 +174,8 @@ def unload_ipython_extension(ipython: Any) -> None:
         loaded.session.jobs.stop_all()
     if loaded.session.controller is not None:
         loaded.session.controller.close()
-    for kind in ("line", "cell"):
-        for name in _NAMES:
-            ipython.magics_manager.magics[kind].pop(name, None)
+    for magic in MAGICS:
+        ipython.magics_manager.magics[magic.kind].pop(magic.name, None)
     ipython.magics_manager.magics["cell"]["writefile"] = ipythons_writefile(ipython)
     delattr(ipython, EXTENSION_ATTRIBUTE)
 
@@ -208,176 +201,52 @@ def documented() -> list[Callable[..., Any]]:
     def nobody() -> Notebook:
         raise NotImplementedError
 
-    return [*_line_magics(nobody).values(), *_cell_magics(None, nobody).values()]
+    return [_function(magic, nobody) for magic in MAGICS]
 
 
-def _other_tool(program: str, notebook: Callable[[], Notebook]) -> Any:
-    """Return the magic for a program of course notes that the lab has an equivalent of."""
+def _function(magic: Magic, notebook: Callable[[], Notebook]) -> Any:
+    """Return the function that IPython calls for a magic."""
     from IPython.core.magic import no_var_expand
 
     from labkit.notebook.magics.assignment import is_result_used
 
     @no_var_expand
-    def magic(line: str) -> Any:
-        """Run the lab's equivalent of this line, or name it."""
-        from labkit.notebook.magics.other_tools import run_other_tool
+    def run(line: str, cell: str | None = None) -> Any:
+        if line.strip() in ("--help", "-h") and not magic.has_own_help:
+            return print(f"Usage:  {magic.help}", end="")
+        return _dispatch(magic.name, notebook(), line, cell, keep=is_result_used())
 
-        return run_other_tool(notebook(), program, line, keep=is_result_used())
-
-    return magic
-
-
-def _line_magics(notebook: Callable[[], Notebook]) -> dict[str, Any]:
-    from IPython.core.magic import no_var_expand
-
-    from labkit.notebook.magics.assignment import is_result_used
-
-    @no_var_expand
-    def docker(line: str) -> Any:
-        """%docker COMMAND …: Docker's command line, on the lab."""
-        from labkit.notebook.magics.docker import run_docker
-
-        # IPython reads a cell with `docker-compose up` as `%docker -compose up`.
-        suffix, _, rest = line.partition(" ")
-        if suffix in ("-compose", "-machine"):
-            from labkit.notebook.magics.other_tools import run_other_tool
-
-            return run_other_tool(notebook(), f"docker{suffix}", rest, keep=is_result_used())
-        return run_docker(notebook(), line, None, keep=is_result_used())
-
-    @no_var_expand
-    def compose(line: str) -> Any:
-        """%compose COMMAND …: Docker Compose's command line, on the lab."""
-        from labkit.notebook.magics.compose import run_compose
-
-        return run_compose(notebook(), line, None, keep=is_result_used())
-
-    @no_var_expand
-    def kubectl(line: str) -> Any:
-        """%kubectl COMMAND …: kubectl's command line, on the lab's cluster."""
-        from labkit.notebook.magics.kubectl import run_kubectl
-
-        return run_kubectl(notebook(), line, None, keep=is_result_used())
-
-    @no_var_expand
-    def host(line: str) -> Any:
-        """%host COMMAND …: a command on the lab host."""
-        from labkit.notebook.magics.host import run_host
-
-        return run_host(notebook(), line, None, keep=is_result_used())
-
-    @no_var_expand
-    def lab(line: str) -> Any:
-        """%lab COMMAND …: the lab itself, its views, its jobs. See %lab --help."""
-        from labkit.notebook.magics.lab import run_lab
-
-        return run_lab(notebook(), line, keep=is_result_used())
-
-    @no_var_expand
-    def swarm(line: str) -> Any:
-        """%swarm COMMAND …: Docker's command line, on a swarm's manager; also up, status, down."""
-        from labkit.notebook.magics.docker import run_docker
-
-        return run_docker(notebook(), line, None, keep=is_result_used(), is_swarm=True)
-
-    @no_var_expand
-    def explain(line: str) -> Any:
-        """%explain [NAME or URL], or docker run …: find a fault, or draw a container's start."""
-        from labkit.notebook.magics.explain import run_explain
-
-        return run_explain(notebook(), line, keep=is_result_used())
-
-    @no_var_expand
-    def check(line: str) -> Any:
-        """%check [--add] [--stage N] [EXERCISE]: is the task, exercise or drill solved?"""
-        from labkit.notebook.magics.exercise import run_check
-
-        return run_check(notebook(), line, keep=is_result_used())
-
-    @no_var_expand
-    def hint(line: str) -> Any:
-        """%hint [--stage N] [EXERCISE] [CHECK]: the next hint, one at a time."""
-        from labkit.notebook.magics.exercise import run_hint
-
-        return run_hint(notebook(), line, keep=is_result_used())
-
-    @no_var_expand
-    def handin(line: str) -> None:
-        """%handin [EXERCISE]: pack your work into one file, and show the mark that it gets."""
-        from labkit.notebook.magics.exercise import run_handin
-
-        run_handin(notebook(), line)
-
-    @no_var_expand
-    def rehearse(line: str) -> None:
-        """%rehearse [NOTEBOOK]: grade the saved notebook as your instructor will."""
-        from labkit.notebook.magics.exercise import run_rehearse
-
-        run_rehearse(notebook(), line)
-
-    functions = (docker, compose, kubectl, host, lab, swarm, explain, check, hint, handin, rehearse)
-    return {function.__name__: function for function in functions}
+    run.__name__, run.__doc__ = magic.name, magic.help
+    return run
 
 
-def _cell_magics(ipython: Any, notebook: Callable[[], Notebook]) -> dict[str, Any]:
-    from IPython.core.magic import no_var_expand
+def _dispatch(name: str, notebook: Notebook, line: str, cell: str | None, *, keep: bool) -> Any:
+    """Import a magic's handler, and call it."""
 
-    from labkit.notebook.magics.assignment import is_result_used
+    def handler(module: str = name, function: str = name) -> Any:
+        return resolve_name(f"{__name__}.{module}:run_{function}")
 
-    @no_var_expand
-    def docker(line: str, cell: str) -> Any:
-        """%%docker COMMAND …: the cell's body is the command's stdin."""
-        from labkit.notebook.magics.docker import run_docker
+    # IPython reads a cell with `docker-compose up` as `%docker -compose up`.
+    suffix, _, rest = line.partition(" ")
+    if name == "docker" and suffix in ("-compose", "-machine"):
+        name, line = name + suffix, rest
+    match name:
+        case "docker" | "compose" | "kubectl" | "host":
+            return handler()(notebook, line, cell, keep=keep)
+        case "swarm":
+            return handler("docker", "docker")(notebook, line, cell, keep=keep, is_swarm=True)
+        case "lab" | "explain":
+            return handler()(notebook, line, keep=keep)
+        case "check" | "hint":
+            return handler("exercise")(notebook, line, keep=keep)
+        case "handin" | "rehearse":
+            return handler("exercise")(notebook, line)
+        case "writefile":
+            return handler()(notebook, line, cell)
+        case "ask" | "outcome":
+            from labkit.tutor.questions import ask, run_outcome
 
-        return run_docker(notebook(), line, cell, keep=is_result_used())
-
-    @no_var_expand
-    def compose(line: str, cell: str) -> Any:
-        """%%compose COMMAND …: the cell's body is the compose file."""
-        from labkit.notebook.magics.compose import run_compose
-
-        return run_compose(notebook(), line, cell, keep=is_result_used())
-
-    @no_var_expand
-    def kubectl(line: str, cell: str) -> Any:
-        """%%kubectl COMMAND -f -: the cell's body is the manifest."""
-        from labkit.notebook.magics.kubectl import run_kubectl
-
-        return run_kubectl(notebook(), line, cell, keep=is_result_used())
-
-    @no_var_expand
-    def swarm(line: str, cell: str) -> Any:
-        """%%swarm COMMAND …: the cell's body is the command's stdin, such as a stack file."""
-        from labkit.notebook.magics.docker import run_docker
-
-        return run_docker(notebook(), line, cell, keep=is_result_used(), is_swarm=True)
-
-    @no_var_expand
-    def host(line: str, cell: str) -> Any:
-        """%%host: the cell's body is an sh script on the lab host."""
-        from labkit.notebook.magics.host import run_host
-
-        return run_host(notebook(), line, cell, keep=is_result_used())
-
-    @no_var_expand
-    def ask(line: str, cell: str) -> Any:
-        """%%ask: a question and its choices, one `- choice` a line."""
-        from labkit.tutor.questions import ask as ask_it
-
-        return notebook().show_or_explain(lambda: ask_it(f"{line}\n{cell}"))
-
-    @no_var_expand
-    def outcome(_: str, cell: str) -> Any:
-        """%%outcome: Python whose last line is the choice that came true."""
-        from labkit.tutor.questions import run_outcome
-
-        return notebook().show_or_explain(lambda: run_outcome(ipython, cell))
-
-    def writefile(line: str, cell: str) -> None:
-        """%%writefile [-a] FILE [&& COMMAND]: write or extend a file, and then run a command."""
-        from labkit.notebook.magics.writefile import run_writefile
-
-        run_writefile(ipython, notebook, line, cell)
-
-    functions = (docker, compose, kubectl, swarm, host, writefile, ask, outcome)
-    return {function.__name__: function for function in functions}
+            if name == "ask":
+                return notebook.show_or_explain(lambda: ask(f"{line}\n{cell}"))
+            return notebook.show_or_explain(lambda: run_outcome(notebook.shell, cell or ""))
+    return handler("other_tools", "other_tool")(notebook, name, line, keep=keep)

@@ -35,6 +35,8 @@ class BareLines(Stage):
         self._shell = shell
 
     def transform(self, lines: list[str]) -> list[str]:
+        if re.fullmatch(r"%%\w+ +(--help|-h)\s*", "".join(lines)):
+            return [*lines, "\n"]  # IPython refuses a cell magic without a body
         # IPython accepts a cell magic only in the first line, where `# YOUR CODE HERE` stands.
         comments = _ABOVE_CELL_MAGIC.match("".join(lines))
         if comments and not self._is_for_tutor(comments[0]):

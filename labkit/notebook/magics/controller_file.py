@@ -5,10 +5,11 @@ from __future__ import annotations
 import os
 
 from labkit.base.errors import InvalidParameter
+from labkit.commands.grammar.dispatch import parse_command_line
+from labkit.commands.lab.exercise_tables import JUDGE
 from labkit.grading.instant import local_world
 from labkit.judging.card import Card, printable
 from labkit.judging.checks import Outcome
-from labkit.notebook.magics.exercise import split_stage
 from labkit.notebook.magics.kubectl import ensure_cluster
 from labkit.notebook.magics.line import Notebook
 from labkit.notebook.magics.surface import NotebookSurface
@@ -28,7 +29,11 @@ def judge_file(
     notebook: Notebook, args: list[str], surface: NotebookSurface, *, waits: bool
 ) -> None:
     """Model-check a file's controller, or play a stage's scenarios, and draw the result."""
-    stage, files = split_stage(args)
+    line = parse_command_line("%lab judge", JUDGE, args, surface)
+    if line is None:
+        return
+    flags, files = line
+    stage = flags["stage"] if flags.given("stage") else None
     if len(files) != 1 or (stage is not None and not waits):
         raise InvalidParameter(
             "%lab judge takes one file, and either --hasty or --stage",

@@ -9,7 +9,7 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -21,6 +21,10 @@ from labkit.base.course_panel import PANEL_CELL
 from labkit.base.errors import CommandError, InvalidParameter
 from labkit.base.lesson_labs import current_lab, is_enabled
 from labkit.base.polling import wait_until
+from labkit.commands.grammar.dispatch import parse_command_line
+from labkit.commands.grammar.flags import Flags
+from labkit.commands.grammar.tree import Command
+from labkit.commands.lab.exercise_tables import CHECK, HANDIN, HINT, REHEARSE
 from labkit.coursefiles.course_location import has_exercise
 from labkit.coursefiles.editions import edition_folder
 from labkit.coursefiles.notebook_file import parse_document
@@ -47,11 +51,10 @@ def run_check(notebook: Notebook, text: str, *, keep: bool) -> Any:
         return notebook.guard(work_on, keep=keep)
     reports: list[Any] = []
 
-    def work(surface: NotebookSurface) -> int:
+    def work(surface: NotebookSurface, flags: Flags, names: list[str]) -> int:
         from labkit.grading import instant
 
-        stage, args = split_stage(notebook.parse(text).words)
-        names = [arg for arg in args if arg != "--add"]
+        stage = flags["stage"] if flags.given("stage") else None
         _start_lab_if_selected(notebook)
         if names or _setup(notebook).history is None:
             report = instant.check(names[0] if names else None, stage=stage)
@@ -61,11 +64,13 @@ def run_check(notebook: Notebook, text: str, *, keep: bool) -> Any:
         reports.append(_with_history(notebook, report))
         if is_unattended(notebook.shell) and is_enabled() and current_lab() is None:
             surface.err("This lab may hold earlier work. For a mark: papermill --engine labkit\n")
-        if "--add" in args and notebook.pipeline.mode != "grader":
+        if flags["add"] and notebook.pipeline.mode != "grader":
             _add_missing_cell(notebook, reports[0], surface)
         return 0
 
-    notebook.guard(work, keep=False)
+    _run(notebook, "%check", CHECK, text, work)
+    if not reports and not notebook.exit_code:  # it has shown its help
+        return None
     if is_running() and not keep:
         return _points(reports)
     if not reports and hasattr(notebook.shell, "kernel") and not notebook.can_ask():
@@ -82,19 +87,24 @@ def _show_first_failure(report: Any) -> None:
         losses[0].show()
 
 
-def split_stage(args: Sequence[str]) -> tuple[int | None, list[str]]:
-    """Return the value of `--stage`, and the other arguments."""
-    stage, others = None, []
-    remaining = iter(args)
-    for arg in remaining:
-        flag, _, value = arg.partition("=")
-        if flag != "--stage":
-            others.append(arg)
-        elif (number := value or next(remaining, "")).isdecimal():
-            stage = int(number)
-        else:
-            raise InvalidParameter("--stage needs a stage's number", hint="%check --stage 1")
-    return stage, others
+def _run(
+    notebook: Notebook,
+    program: str,
+    table: Command,
+    text: str,
+    work: Callable[[NotebookSurface, Flags, list[str]], int],
+) -> None:
+    """Call `work` with a line's flags and operands, or show the help."""
+
+    def run(surface: NotebookSurface) -> int:
+        line = parse_command_line(program, table, notebook.parse(text).words, surface)
+        return work(surface, *line) if line else 0
+
+    notebook.guard(run, keep=False)
+
+
+def _is_replayed(notebook: Notebook) -> bool:
+    return notebook.pipeline.mode == "grader" or is_running() or not notebook.can_ask()
 
 
 def _outside_exercise(notebook: Notebook, action: str) -> Callable[[NotebookSurface], int] | None:
@@ -247,10 +257,10 @@ def run_hint(notebook: Notebook, text: str, *, keep: bool) -> Any:
         return notebook.guard(work_on, keep=False)
     hints: list[Any] = []
 
-    def work(surface: NotebookSurface) -> int:
+    def work(surface: NotebookSurface, flags: Flags, words: list[str]) -> int:
         from labkit.grading import instant
 
-        stage, words = split_stage(notebook.parse(text).words)
+        stage = flags["stage"] if flags.given("stage") else None
         _start_lab_if_selected(notebook)
         exercise = words[0] if words and _is_exercise(words[0]) else None
         check = " ".join(words[1:] if exercise else words) or None
@@ -261,26 +271,20 @@ def run_hint(notebook: Notebook, text: str, *, keep: bool) -> Any:
             hints.append(hint)
         return 0
 
-    notebook.guard(work, keep=False)
+    _run(notebook, "%hint", HINT, text, work)
     return _deliver(hints, keep=keep)
 
 
 def run_handin(notebook: Notebook, text: str) -> None:
     """Save the notebook, pack and grade it, and show the result. Unattended, it does nothing."""
-    if notebook.pipeline.mode == "grader" or is_running() or not notebook.can_ask():
+    if _is_replayed(notebook) and "--help" not in text:
         return
 
-    def work(_: NotebookSurface) -> int:
+    def work(_: NotebookSurface, _flags: Flags, args: list[str]) -> int:
         from labkit.grading import instant
         from labkit.grading.exercise_history import ExerciseHistory
         from labkit.grading.reports.hand_in_summary import HandIn
 
-        args = notebook.parse(text).words
-        if len(args) > 1 or any(arg.startswith("-") for arg in args):
-            raise InvalidParameter(
-                "%handin takes at most an exercise's name or number",
-                hint="for more options: !labkit handin --help",
-            )
         notebook.pipeline.stage(KernelLab).end_visit()
         history = _setup(notebook).history
         # The history has the notebook's directory also after `%cd`.
@@ -302,7 +306,7 @@ def run_handin(notebook: Notebook, text: str) -> None:
         show(outcome.text(live, unsaved), html)  # a new output: VS Code can lose an update
         return 0
 
-    notebook.guard(work, keep=False)
+    _run(notebook, "%handin", HANDIN, text, work)
 
 
 def _save_notebook(
@@ -335,20 +339,14 @@ def run_rehearse(notebook: Notebook, text: str) -> None:
 
     It does nothing in an unattended run: papermill and nbclient allow no input.
     """
-    if notebook.pipeline.mode == "grader" or is_running() or not notebook.can_ask():
+    if _is_replayed(notebook) and "--help" not in text:
         return
 
-    def work(surface: NotebookSurface) -> int:
+    def work(surface: NotebookSurface, _flags: Flags, args: list[str]) -> int:
         from labkit.grading import instant
         from labkit.grading.exercise_history import notebook_file
         from labkit.grading.reports.comparison import describe_rehearsal
 
-        args = notebook.parse(text).words
-        if len(args) > 1 or any(arg.startswith("-") for arg in args):
-            raise InvalidParameter(
-                "%rehearse takes at most a notebook's file name",
-                hint="for more options: !labkit rehearse --help",
-            )
         folder = instant.find_exercise()
         path = args[0] if args else notebook_file(folder.name, notebook.shell)
         notebook.session.ensure()
@@ -358,7 +356,7 @@ def run_rehearse(notebook: Notebook, text: str) -> None:
         surface.out(describe_rehearsal(view, live.to_json()) + "\n")
         return 0
 
-    notebook.guard(work, keep=False)
+    _run(notebook, "%rehearse", REHEARSE, text, work)
 
 
 def _run_json(

@@ -3,15 +3,20 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
+
+from labkit.commands.lab.shell import run_shell
+from labkit.coursefiles.writefile_cell import split_command
+from labkit.notebook.magics.definitions import MAGICS
+from labkit.tutor.execution import execute
 
 if TYPE_CHECKING:
     from labkit.notebook.magics.line import Notebook
 
 __all__ = ["ipythons_writefile", "run_writefile"]
 
-_CHAIN = re.compile(r"""((?:"[^"]*"|'[^']*'|[^"'])*?)\s&&\s*%?(.*)""")
+_CALLER_DEPTH = 4  # `_dispatch`, the magic, `run_cell_magic`, and the code that calls that
+_ESCAPE_OR_PYTHON = re.compile(r"!|[\w.]+\(|\w+ += ")
 
 
 def ipythons_writefile(shell: Any) -> Any:
@@ -19,19 +24,24 @@ def ipythons_writefile(shell: Any) -> Any:
     return shell.magics_manager.registry["OSMagics"].writefile
 
 
-def run_writefile(shell: Any, notebook: Callable[[], Notebook], line: str, cell: str) -> None:
+def run_writefile(notebook: Notebook, line: str, cell: str) -> None:
     """Write the file, and run what follows `&&`. Raises what IPython's magic raises."""
     from IPython.core.error import UsageError
 
-    chain = _CHAIN.fullmatch(line)
-    arguments, command = chain.groups() if chain else (line, "")
-    if chain and not command:
+    shell = notebook.shell
+    arguments, command = split_command(line)
+    if command == "":
         raise UsageError("a command must follow &&, on the same line")
-    ipythons_writefile(shell)(arguments, cell)
-    program, _, rest = command.partition(" ")
-    if program in ("docker", "compose", "swarm", "kubectl", "helm", "lab"):
-        shell.run_line_magic(program, rest)
-    elif command:
-        from labkit.commands.lab.shell import run_shell
-
-        notebook().guard(lambda surface: run_shell(command, surface), keep=False)
+    ipythons_writefile(shell)(shell.var_expand(arguments, depth=_CALLER_DEPTH), cell)
+    if command is None:
+        return
+    bare = command.removeprefix("%")
+    program = bare.partition(" ")[0]
+    is_ours = program == "helm" or any(magic.name == program for magic in MAGICS)
+    if (is_ours or bare != command) and shell.find_line_magic(program):
+        execute(shell, f"%{bare}", shell.user_ns)
+    elif _ESCAPE_OR_PYTHON.match(command):
+        execute(shell, command, shell.user_ns)
+    else:  # a shell command needs no `!` here
+        script = shell.var_expand(bare, depth=_CALLER_DEPTH)
+        notebook.guard(lambda surface: run_shell(script, surface), keep=False)

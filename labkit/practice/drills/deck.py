@@ -16,6 +16,7 @@ from labkit.coursefiles.course_config import load_course
 from labkit.coursefiles.notebook_file import read_document
 from labkit.coursefiles.pictures import source_with_pictures
 from labkit.coursefiles.private_content import public_document
+from labkit.coursefiles.writefile_cell import parse_writefile
 from labkit.practice.drills.catalog import FAULTS
 from labkit.practice.drills.session import DRILL_KEY
 from labkit.tutor.learner_copy import refresh_start_page
@@ -26,7 +27,7 @@ from labkit.tutor.review import DAY_S, Card, cards, record_result, topic_results
 
 _NEAREST_CELLS = 3
 _DEFINED_NAME = re.compile(
-    r"(?:%%writefile |build .*-t |--name[ =]|^metadata:\s+\{?name: )([\w./:-]+)", re.MULTILINE
+    r"(?:build .*-t |--name[ =]|^metadata:\s+\{?name: )([\w./:-]+)", re.MULTILINE
 )
 
 
@@ -125,7 +126,9 @@ def _definitions(cells: list[dict[str, Any]], code: str) -> list[dict[str, Any]]
         words.add("compose.yaml")
     by_name = {}
     for cell in cells:
-        for name in _DEFINED_NAME.findall(cell["source"]):
+        written = parse_writefile(cell["source"])
+        files = [written.name] if written and not written.appends else []
+        for name in files + _DEFINED_NAME.findall(cell["source"]):
             if cell["is_code"] and name.partition("/")[0] in words:
                 by_name[name] = cell
     return list(by_name.values())

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import lru_cache
+
 __all__ = ["VS_CODE_FILE", "in_vs_code", "show"]
 
 VS_CODE_FILE = "__vsc_ipynb_file__"
@@ -15,12 +17,24 @@ def in_vs_code() -> bool:
     return VS_CODE_FILE in getattr(get_ipython(), "user_ns", ())
 
 
+@lru_cache(maxsize=32)
+def _printed_lines(_name: str) -> list[str]:
+    """Return the lines that an output had last, in a list that the caller updates."""
+    return []
+
+
 def show(
     text: str, html: str | None = None, *, name: str | None = None, update: bool = False
 ) -> None:
     """Display an output with its plain-text fallback; with `name` it can be replaced later."""
+    from IPython import get_ipython
     from IPython.display import display
 
+    if name and hasattr(get_ipython(), "simple_prompt"):  # a terminal cannot replace an output
+        printed, lines = _printed_lines(name), text.splitlines()
+        print("".join(f"{line}\n" for line in lines if line not in printed), end="", flush=True)
+        printed[:] = lines
+        return
     data = {"text/plain": text}
     if html is not None:
         data["text/html"] = html

@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from labkit.coursefiles.files import course_files
+from labkit.tutor.chapter_checks import load_lesson
 from labkit.tutor.journal import Journal
 from labkit.tutor.lesson import (
     BLANK,
@@ -40,16 +41,23 @@ SMALL = {
 }
 
 
-def test_a_gap_of_whole_lines_is_named_by_its_cells_first_line():
+def test_a_gap_of_whole_lines_is_named_with_its_file():
     source = "%%writefile Dockerfile\n#| begin gap\nFROM busybox\n#| end gap"
     lesson = read_lesson("99", {"cells": [*SMALL["cells"], cell("code", source, "file")]})
-    assert lesson.steps[-1].title == "`%%writefile Dockerfile`"
+    assert lesson.steps[-1].title == "the step with the gap in `Dockerfile`"
 
 
 def test_a_gap_in_a_file_is_named_with_that_file():
     gap = cell("code", "%%writefile a.yaml\n- tea", "file", gap={"text": "tea"})
     lesson = read_lesson("99", {"cells": [*SMALL["cells"], gap]})
-    assert lesson.steps[-1].title == "`- ____` in `a.yaml`"
+    assert lesson.steps[-1].title == "the step with the gap in `a.yaml`"
+
+
+def test_a_gap_is_named_by_its_goal():
+    titles = [step.title for step in load_lesson("09").steps if step.gap]
+    assert "the step “web is on the network app”" in titles
+    assert len(set(titles)) == len(titles)
+    assert not [title for title in titles if "____" in title or "%%" in title or "valid" in title]
 
 
 def test_of_two_open_gaps_in_sight_the_selected_or_the_nearer_is_judged():

@@ -1,9 +1,12 @@
 """`%%writefile` is IPython's, and also runs a command after `&&`."""
 
+import json
 from pathlib import Path
 
 import pytest
 from IPython.core.error import UsageError
+
+from labkit.coursefiles.writefile_cell import parse_writefile
 
 
 def test_without_a_command_it_expands_quotes_and_appends_as_in_ipython(shell):
@@ -28,3 +31,41 @@ def test_nothing_happens_after_an_error(shell, line):
 def test_a_task_that_was_copied_out_of_its_chapter_still_runs(shell):
     shell.run_cell("# Task 17.1\n%%writefile a.yaml\nspec:\n  ports: []\n").raise_error()
     assert Path("a.yaml").read_text() == "spec:\n  ports: []\n"
+
+
+def test_the_header_is_read_as_in_javascript():
+    cases = Path(__file__).parents[3] / "javascript/writefile_cells.json"
+    for source, parts in json.loads(cases.read_text()):
+        cell = parse_writefile(source)
+        assert (cell and [cell.name, cell.appends, cell.body]) == parts
+
+
+@pytest.mark.parametrize("escape", ["", "%", "rows = %"])
+def test_a_magic_gets_the_same_arguments_as_on_a_line_of_its_own(shell, docker, escape):
+    shell.user_ns["name"] = "a {b}"
+    line = "docker inspect {name} --format '{{.Name}}'"
+    shell.run_cell(f"%%writefile f && {escape}{line}\nx").raise_error()
+    assert docker.calls == [["inspect", "a {b}", "--format", "{{.Name}}"]]
+
+
+@pytest.mark.parametrize(
+    ("line", "output"),
+    [
+        ("!cat {name}", "content"),
+        ("cat {name}", "content"),
+        ("print(name * 2)", "ff"),
+        ("%explain --help", "SOURCE DESTINATION"),
+        ("host --help", "lab host"),
+        ("true && compose version", "Compose version"),
+    ],
+)
+def test_any_line_may_follow(shell, capfd, line, output):
+    shell.user_ns["name"] = "f"
+    shell.run_cell(f"%%writefile f && {line}\ncontent").raise_error()
+    assert output in capfd.readouterr().out
+
+
+def test_the_file_may_be_named_by_a_local_variable(shell):
+    name = "local.txt"
+    shell.run_cell_magic("writefile", "{name}", "text\n")
+    assert Path(name).exists()

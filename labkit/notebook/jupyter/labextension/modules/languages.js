@@ -27,8 +27,20 @@ const MAGICS = {
 
 export const typeOfFile = (name) => FILES.find(([pattern]) => pattern.test(name))?.[1];
 
+// Parses a cell with `%%writefile [-a] FILE [&& COMMAND]`, as coursefiles/writefile_cell.py does.
+export function parseWritefile(source) {
+  const [header = "", line = ""] = /^(?:\s*#.*\n)*\s*%%writefile\b(.*)\n?/.exec(source) ?? [];
+  const own = /^((?:"[^"]*"|'[^']*'|[^"'])*?)\s&&/.exec(line)?.[1] ?? line;
+  const args = [...own.matchAll(/"([^"]*)"|'([^']*)'|(\S+)/g)].map((match) => match.slice(1).join(""));
+  const names = args.filter((arg) => arg !== "-a" && arg !== "--append");
+  if (!names.length) return null;
+  return { name: names.at(-1), appends: names.length < args.length, body: source.slice(header.length) };
+}
+
 // Returns the MIME type of a cell's source, or undefined if the notebook's language applies.
 export function typeOf(source) {
+  const written = parseWritefile(source);
+  if (written) return typeOfFile(written.name);
   const magic = /^(?:#(?: Task |\|).*\n\s*)*%%(\w+)[^\S\n]*(.*)/.exec(source);
   if (!magic) {
     const lines = source.replace(/\\\n/g, " ").split("\n");
@@ -37,7 +49,6 @@ export function typeOf(source) {
       : undefined;
   }
   const [, name, args] = magic;
-  if (name === "writefile") return typeOfFile(args.split(" &&")[0].trim());
   if (["docker", "swarm"].includes(name) && /(^| )(compose|stack) /.test(args)) return "text/x-yaml";
   if (name === "docker") return /\bbuild\b/.test(args) ? "text/x-dockerfile" : "text/x-sh";
   return MAGICS[name];

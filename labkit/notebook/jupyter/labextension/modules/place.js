@@ -2,6 +2,8 @@
 
 /** @import { Course } from "./course.js" */
 
+import { parseWritefile } from "./languages.js";
+
 const SAVE_DELAY_MS = 700;
 const REFLOW_MS = 200;
 
@@ -61,7 +63,7 @@ export function stageInSight(panel) {
 }
 
 const EDITS_FILE = /^# Task \S+: edit (\w[\w./-]*\w)/;
-const WRITES_FILE = /^%%writefile +(\w[\w./-]*) *(?:&&[^\n]*)?$\n?(.*)/ms;
+const PLAIN_PATH = /^\w[\w./-]*$/;
 
 // Returns the file that the task in sight writes or edits, with the text that its cell gives to start from.
 export function fileInSight(panel) {
@@ -72,8 +74,10 @@ export function fileInSight(panel) {
   const sectionOf = (cell) => widgets.slice(0, widgets.indexOf(cell) + 1).findLast(isHeading);
   for (const cell of cells) {
     const { source } = cell.model.sharedModel;
-    const [, name, body = ""] = source.match(EDITS_FILE) ?? source.match(WRITES_FILE) ?? [];
-    if (!name || name.includes("/.") || sectionOf(cell) !== sectionOf(cells[0])) continue;
+    const [, edited] = source.match(EDITS_FILE) ?? [];
+    const { name = edited, appends = false, body = "" } = (edited ? null : parseWritefile(source)) ?? {};
+    if (!name || appends || !PLAIN_PATH.test(name)) continue;
+    if (name.includes("/.") || sectionOf(cell) !== sectionOf(cells[0])) continue;
     const content = body.replace(/^# Task .*\n/, "").trimEnd();
     return { name, content: ["", "____"].includes(content) ? "" : `${content}\n` };
   }

@@ -1,6 +1,7 @@
 // Marks the lines of an editor that have an error, each with its message.
 
 import { element } from "./elements.js";
+import { parseWritefile } from "./languages.js";
 
 const PAUSE_MS = 700;
 
@@ -23,7 +24,7 @@ function decorate({ Decoration, WidgetType }, doc, problems) {
 
 // A lesson may ask what is wrong with a cell, so its marks wait until a command has read it.
 const wasTried = (model) =>
-  model.type !== "code" || (model.executionCount && !/^%%writefile/m.test(model.sharedModel.source));
+  model.type !== "code" || (model.executionCount && !parseWritefile(model.sharedModel.source));
 
 // The line that is being typed is not wrong yet, nor is the key above that waits for it.
 const isUnfinished = (doc, line, typedLine) =>

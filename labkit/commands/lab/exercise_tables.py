@@ -1,0 +1,53 @@
+"""The command lines of `%check`, `%hint`, `%handin`, `%rehearse` and `%lab judge FILE`."""
+
+from labkit.commands.grammar.tree import Command
+
+CHECK = Command(
+    "",
+    "[OPTIONS] [EXERCISE]",
+    """Show whether this notebook's task, exercise or drill is solved
+
+EXERCISE is the name or the number of another exercise.""",
+    "",
+    operands=(0, None),
+    flags="""
+--add       | Put the commands that the notebook lacks into a new cell
+--stage int | Check only this stage of an exercise that has stages
+""",
+)
+HINT = Command(
+    "",
+    "[OPTIONS] [EXERCISE] [CHECK]",
+    """Show the next hint for this notebook's task, exercise or drill
+
+CHECK is a part of a check's title. Without it, the hint is for the first check that fails.""",
+    "",
+    operands=(0, None),
+    flags="--stage int | Give a hint for this stage of an exercise that has stages",
+)
+HANDIN = Command(
+    "",
+    "[EXERCISE]",
+    """Save the notebook, pack it with its files, and show the mark that it gets in a new lab
+
+For more options, see `!labkit handin --help`.""",
+    "",
+    operands=(0, 1),
+)
+REHEARSE = Command(
+    "",
+    "[NOTEBOOK]",
+    """Grade the saved notebook in a new lab, as your instructor will
+
+For more options, see `!labkit rehearse --help`.""",
+    "",
+    operands=(0, 1),
+)
+JUDGE = Command(
+    "",
+    "[OPTIONS] FILE",
+    "Test the controller in a file",
+    "",
+    operands=(0, None),
+    flags="--stage int | Play the scenarios of this stage",
+)
