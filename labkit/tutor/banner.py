@@ -92,7 +92,7 @@ def finish_text(lesson: Lesson, number: int) -> str:
     optional = [part for part in unfinished if part not in remaining and part.number > number]
     if remaining:
         part = next((part for part in remaining if part.number > number), remaining[0])
-        # The link would lead past the cells below the task, which often free a name or a port.
+        # The link would lead past the cells below the task, which the next part runs out of sight.
         last = [step for step in lesson.steps if step.part == number][-1]
         lead = "Next" if last.id in done else "Run its remaining cells below. Then"
         text = f"**✓ Part {number} of {len(lesson.parts)} is finished.** {lead}: {_link(part)}."

@@ -5,6 +5,8 @@ from __future__ import annotations
 import os
 import re
 from contextlib import suppress
+from dataclasses import replace
+from textwrap import indent
 from typing import Any
 
 from labkit.base.errors import CommandError, LabkitError
@@ -230,6 +232,7 @@ class PersistentState(ChapterState):
             rerun = self._build(number)
             self.reopened, self._next = 0, first
         else:
+            self._run_closing_cells()
             for part in self.lesson.parts[self.journal.part : number - 1]:
                 self.run_preamble(part)
             self.reopened, self.journal.part = 0, number
@@ -274,6 +277,25 @@ class PersistentState(ChapterState):
                 self._rerun(step, step.source)
                 journal.done.add(step.id)
                 print(f"The next part needs {step.title}, so it was run for you.")
+
+    def _run_closing_cells(self) -> None:
+        """Run the skipped cells below the task of the part that is left: they free its names."""
+        journal = self.journal
+        steps = [step for step in self.lesson.steps if step.part == journal.part]
+        tasks = {step.id for step in steps if step.task}
+        if not tasks or journal.is_inherited or journal.attempted.isdisjoint(s.id for s in steps):
+            return
+        last = max(index for index, step in enumerate(steps) if step.gap or step.id in journal.done)
+        for step in steps[last + 1 :]:
+            print(f"Running the end of part {step.part} first:\n{indent(step.source, '  ')}")
+            self.entry.enter(self.owner, needs_workdir=self.lesson.needs_workdir(step))
+            self.resume(step)
+            # After an unsolved task, what the cell awaits or removes may never have existed.
+            with suppress(CommandError):
+                self._rerun(step if tasks <= journal.done else replace(step, waits=()), step.source)
+            journal.attempted.add(step.id)
+            journal.done.add(step.id)
+        self.note_kernel_changes(by_chapter=True)
 
     def _build(self, number: int) -> list[Step]:
         extension = extension_of(self.shell)

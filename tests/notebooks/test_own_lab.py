@@ -196,3 +196,20 @@ def test_an_imperfect_learner_is_never_refused(lab, tmp_path):
     for item in ("chapter:02", "drill:volumes", "exercise:02"):
         if problems := route.take(item):
             pytest.fail("\n".join([item, *problems]), pytrace=False)
+
+
+@pytest.mark.parametrize("has_cleaned_up", [pytest.param(False, marks=pytest.mark.long), True])
+def test_the_next_part_runs_the_cells_that_were_skipped_below_the_task(
+    has_cleaned_up, request, monkeypatch
+):
+    cells = list(CELLS.items())
+    closing_cells = [("gone", "%docker rm absent"), ("cleanup", "%docker network rm front")]
+    monkeypatch.setitem(globals(), "CELLS", dict(cells[:6] + closing_cells + cells[6:]))
+    tab = request.getfixturevalue("tab")
+    tab.run("p1", "page", "volume", typed="Hello")
+    assert "is finished" in tab.run("task", typed="%docker network create front")
+    tab.add("%docker volume create mine")
+    if has_cleaned_up:
+        tab.run("cleanup")
+    assert ("Running the end of part 1" in tab.run("p2")) != has_cleaned_up
+    assert {"data", "mine", "front"}.intersection(tab.run("look").split()) == {"data", "mine"}
