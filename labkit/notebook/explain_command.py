@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from labkit.base.errors import Conflict, InvalidParameter, NotFound
+from labkit.commands.advice.unapplied import unapplied_manifests
 from labkit.commands.explain.subjects import is_kind
 from labkit.commands.explain.survey import explain_connection, explain_lab, explain_name
 from labkit.commands.grammar.dispatch import parse_command_line
@@ -62,6 +64,10 @@ def explain(argv: Sequence[str], surface: Surface, program: str) -> Report | Non
             "--host needs a host name and a destination", hint="localhost:8080 --host shop.test"
         )
     report = _answer(operands, flags["namespace"], host)
+    examined = {section.title for section in report.sections}
+    is_whole_lab = not (operands or flags["namespace"])
+    edited = unapplied_manifests(Path())
+    report.sections[:0] = [item for item in edited if is_whole_lab or item.title in examined]
     is_in_drill = names_drill(*(section.title for section in report.sections))
     if is_in_drill or (report.connection and concerns_drill(report.connection)):
         from labkit.practice.drills.cli import count_diagnosis

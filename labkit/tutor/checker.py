@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 from labkit.base.course_panel import IN_SIGHT
+from labkit.diagnosis.findings import Finding
 from labkit.judging.card import Card, Remark
 from labkit.judging.checklist import Checklist
 from labkit.tutor.attempt import Attempt
 from labkit.tutor.banner import answer_note, notice, show
+from labkit.tutor.edited_files import unapplied_files
 from labkit.tutor.execution import (
     extension_of,
 )
 from labkit.tutor.feedback import (
     not_judged_card,
     obstacle_card,
+    unapplied_card,
     wrong_answer_card,
 )
 from labkit.tutor.gaps import judge_gap
@@ -41,6 +44,19 @@ class Checker:
         self.state, self.shell, self.lesson = verdicts.state, verdicts.shell, verdicts.lesson
         self._hints_shown: dict[str, int] = {}
 
+    def _report_unapplied(self, step: Step) -> bool:
+        """Show that an open step's file differs from what runs, and return whether it does."""
+        if findings := self._unapplied(step):
+            show(unapplied_card(findings))
+        return bool(findings)
+
+    def _unapplied(self, step: Step) -> list[Finding]:
+        journal = self.state.journal
+        if step.id in journal.done or step.part != journal.part:  # later cells change the objects
+            return []
+        self.state.entry.enter(self.state.owner, needs_workdir=self.lesson.needs_workdir(step))
+        return unapplied_files(step)
+
     def _judge_state(self, step: Step, gap: Gap, *, wait: bool) -> tuple[Checklist, Attempt]:
         """Judge a gap without running its cell, and record it if it is solved."""
         self.state.entry.enter(self.state.owner, needs_workdir=self.lesson.needs_workdir(step))
@@ -60,7 +76,7 @@ class Checker:
         return report, world
 
     def _accept_if_solved(self, step: Step) -> bool:
-        if step.gap is None or not step.gap.checks:
+        if step.gap is None or not step.gap.checks or self._unapplied(step):
             return False
         is_met = self._judge_state(step, step.gap, wait=False)[0].outcome == "met"
         if is_met:
@@ -120,6 +136,8 @@ class Checker:
         if was_solved and is_earlier and step.id not in steps_done(self.lesson.number):
             show(obstacle_card(_PREPARED, None))
             return
+        if self._report_unapplied(step):
+            return
         report, world = self._judge_state(step, gap, wait=True)
         evidence = evidence_of(report, world)
         if report.outcome == "met":
@@ -155,6 +173,8 @@ class Checker:
         if step.id in self.state.journal.done:
             show(notice(f"You solved {step.title}. For another, select or run its cell first."))
             return
+        if self.state.is_persistent:  # a spare kernel must not enter the lesson
+            self._report_unapplied(step)
         number = self._hints_shown[step.id] = self._hints_shown.get(step.id, 0) + 1
         hints = [gap.nudge] if gap.nudge else []
         hints += self.verdicts.unmet_hints.get(step.id, ())

@@ -9,7 +9,8 @@ from pathlib import Path
 from labkit.base.errors import LabkitError
 from labkit.base.text_files import read_text
 from labkit.coursefiles.writefile_cell import parse_writefile
-from labkit.tutor.lesson import Step
+from labkit.diagnosis.findings import Finding
+from labkit.tutor.lesson import BLANK, Step
 
 __all__ = ["answer_from_file", "appended_by", "edits_file", "remove_appended"]
 
@@ -45,6 +46,15 @@ def answer_from_file(step: Step) -> str:
         return f"{header}\n{read_text(Path(name))}"
     except (OSError, LabkitError, UnicodeError):
         return ""
+
+
+def unapplied_files(step: Step, *, since_s: float = 0) -> list[Finding]:
+    """Return how the lab lags behind the files that the chapter's own answer applies."""
+    from labkit.commands.advice.unapplied import unapplied_by
+
+    if BLANK in answer_from_file(step):  # the Editor button has written it, not the learner
+        return []
+    return [item for line in commands_of(step) for item in unapplied_by(line, since_s=since_s)]
 
 
 def appended_by(source: str) -> list[str]:

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from labkit.coursefiles.writefile_cell import parse_writefile
+from labkit.diagnosis.findings import Finding
 from labkit.judging.card import Card, Remark
 from labkit.judging.checklist import Checklist
 from labkit.tutor.lesson import Step
@@ -109,6 +110,16 @@ def obstacle_card(obstacle: Obstacle, report: Checklist | None, mistake: str = "
     unmet = report.first_unmet if report else None
     hint = mistake or next(iter(unmet.hints if unmet else ()), "")
     return Card("not judged", result, rows, hint, [Remark(obstacle.remedy)])
+
+
+def unapplied_card(findings: Sequence[Finding], lead: str = "Not yet: ") -> Card:
+    """Return the card for files that differ from what runs. A hint would be about the old file."""
+    result, _, reason = findings[0].text.partition(": ")
+    remarks = [Remark(f"{reason[:1].upper()}{reason[1:]}.")]
+    remarks += [Remark(f"{finding.text}.") for finding in findings[1:]]
+    commands = "\n".join(dict.fromkeys(finding.command for finding in findings))
+    remarks.append(Remark("Run this in the terminal or in a new cell, and check again:", commands))
+    return Card("unmet", f"{lead}{result}.", remarks=remarks)
 
 
 def not_judged_card(report: Checklist, repair: str) -> Card:

@@ -17,12 +17,13 @@ from typing import Any
 from labkit.base.course_panel import PANEL_CELL
 from labkit.base.errors import CommandError, LabkitError
 from labkit.coursefiles.markup import without_marks
-from labkit.judging.card import Card
+from labkit.judging.card import Card, Remark
 from labkit.tutor.banner import notice, show
 from labkit.tutor.cells import Cell, CellMatcher
 from labkit.tutor.chapter_checks import load_lesson
 from labkit.tutor.chapter_state import ChapterState, describe_failure
 from labkit.tutor.checker import Checker
+from labkit.tutor.edited_files import answer_from_file
 from labkit.tutor.execution import (
     Recording,
     extension_of,
@@ -50,6 +51,8 @@ __all__ = [
 ]
 
 _ATTRIBUTE = "_labkit_guide"
+_UNFILLED = f"Replace {BLANK} with your answer, then run the cell again."
+_IN_EDITOR = "If you answered in the editor instead, click Check or run `%check`."
 _DOUBTFUL_WAIT_S = 10
 
 
@@ -267,7 +270,8 @@ class Guide(Stage):
             elif run.failure:
                 self.verdicts.report_broken(run.cell.step, run.failure)
             elif self._is_unfilled(run.cell.step, run.source):
-                show(Card("unmet", f"Replace {BLANK} with your answer, then run the cell again."))
+                remarks = [Remark(_IN_EDITOR)] if answer_from_file(run.cell.step) else []
+                show(Card("unmet", _UNFILLED, remarks=remarks))
             elif run.recording is not None:
                 error = cell_run.error
                 self._finish_step(run.cell.step, without_marks(run.source), run.recording, error)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import re
+import time
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
@@ -15,7 +16,7 @@ from labkit.tutor.attempt import Attempt
 from labkit.tutor.banner import answer_note, finish_text, notice, show
 from labkit.tutor.cells import Cell
 from labkit.tutor.chapter_state import ChapterState
-from labkit.tutor.edited_files import answer_from_file, edits_file
+from labkit.tutor.edited_files import answer_from_file, edits_file, unapplied_files
 from labkit.tutor.execution import (
     Recording,
     evaluate,
@@ -25,6 +26,7 @@ from labkit.tutor.feedback import (
     broken_step_card,
     not_judged_card,
     obstacle_card,
+    unapplied_card,
     wrong_answer_card,
 )
 from labkit.tutor.gaps import judge_gap
@@ -55,6 +57,7 @@ class StepRun:
     cell: Cell | None
     exit_stack: contextlib.ExitStack = field(default_factory=contextlib.ExitStack)
     recording: Recording | None = None
+    started_s: float = field(default_factory=time.time)
     starts_part: bool = False
     failure: str = ""
     timeout: str = ""
@@ -201,7 +204,16 @@ class Verdicts:
             # A right command fails if its work is already done. A typo is not worth a wait.
             by_state = judge_gap(gap, world, wait=is_taken)
             report = by_state if by_state.outcome == "met" else None
-        if report is not None and report.outcome == "met":
+        is_met = report is not None and report.outcome == "met"
+        # The cell may have reached the goal in another way than with an earlier attempt's file.
+        since_s = self.run.started_s if self.run and (is_met or not edits_file(step)) else 0
+        unapplied = unapplied_files(step, since_s=since_s) if report else []
+        if is_met and unapplied:
+            self.state.mark_disturbed()
+            self.state.journal.wrong.add(step.id)
+            self.show_card(unapplied_card(unapplied))
+            return False
+        if report is not None and is_met:
             record_attempt(self.lesson.number, step.id, report)
             remark = " The cell failed, but the lab is already as required." if failure else ""
             self.show_card(report.card(f"Correct.{remark}"))
@@ -219,6 +231,8 @@ class Verdicts:
         else:
             world.require_engine()
             mistake = gap.explain(world.typed) or (_TAKEN if is_taken else "")
+            if unapplied and not mistake:
+                mistake = f"{unapplied[0].text}. Run `{unapplied[0].command}`."
             self._report_wrong(step, mistake, failure, report, evidence)
         return False
 

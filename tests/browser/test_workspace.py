@@ -188,3 +188,38 @@ def test_a_first_drill_and_a_milestone_have_the_same_workspace(course, browser):
         student.picture("project")
         assert "pipp: not found" in student.result.locator(".lk-error").inner_text()
         assert_side_by_side(student, ".jp-Document:has(.jp-MarkdownViewer)")
+
+
+@pytest.mark.timeout(1200)
+def test_a_skipped_cleanup_and_an_unapplied_file_are_no_dead_ends(course, browser):
+    with Learner(browser, course, "notebooks/15-pods.ipynb") as student:
+        student.wait_for_notebook("notebooks/15-pods.ipynb")
+        for cell in ('learn."15.1', "^%docker build", "^%lab kube start", "^%%writefile shop-pod"):
+            student.run(cell)
+        student.run("^%kubectl apply -f shop-pod")
+        student.run("# Task 15.1", "%kubectl exec shop -c web -- touch /tmp/checked")
+        student.run('learn."15.2')
+        student.select('learn."15.2')
+        student.see("Running the end of part 1")
+        student.picture("skipped-cleanup")
+        student.run('learn."15.3')
+        cell = student.select("^%%writefile careful-pod")
+        manifest = cell.evaluate("cell => cell.model.sharedModel.source").partition("\n")[2]
+        student.click("Terminal")
+        assert "No resources" in shell(student, "kubectl get pods")
+        student.click("Editor")
+        type_in_editor(student, manifest.replace("____", "livenessProbe"))
+        student.click("Check")
+        student.see_result("no Pod careful")
+        assert "created" in shell(student, "kubectl apply -f careful-pod.yaml")
+        student.click("Check")
+        student.see_result("Choose the probe")
+        student.picture("wrong-probe")
+        type_in_editor(student, manifest.replace("____", "readinessProbe"))
+        student.click("Check")
+        student.see_result("is not applied")
+        student.picture("unapplied")
+        assert "created" in shell(student, student.result.locator("pre").inner_text().strip())
+        student.click("Check")
+        student.page.locator(".jp-Cell .lk-card", has_text="You solved the step").wait_for()
+        student.picture("applied")

@@ -44,22 +44,30 @@ def explain_stale_image(
     tag: str, mounted: Sequence[str], engine: EngineEvidence, *, is_service: bool = False
 ) -> str | None:
     """Return which sources have changed since a tag was built, apart from the `mounted` ones."""
+    _, changes = changed_since_build(tag, mounted, engine, is_service=is_service)
+    if not changes:
+        return None
+    fix = "`%compose up -d --build`" if is_service else "build it again, and run a new container"
+    return f"the image {tag} is older than its sources ({list_changes(changes)}): {fix}"
+
+
+def changed_since_build(
+    tag: str, mounted: Sequence[str], engine: EngineEvidence, *, is_service: bool = False
+) -> tuple[Json, list[str]]:
+    """Return the record of a tag's build, and a phrase such as `app.py changed` for each source."""
     record = engine.get("/build/record", tag=tag) if engine.client.lab_node else {}
     # After a build of app:2, it is no mistake to run app:1.
     if not os.path.isdir(record.get("directory", "")) or (record["superseded"] and not is_service):
-        return None
+        return record, []
     if record["image"] != engine.get(f"/images/{tag}/json").get("Id"):
-        return None
+        return record, []
     mounts = [os.path.realpath(source) for source in mounted]
     changes = []
     for path, change in sorted(_changed_sources(record).items()):
         is_mounted = any(map(Path(record["directory"], path).is_relative_to, mounts))
         if not _INCIDENTAL.search(path) and (path == record["dockerfile"] or not is_mounted):
             changes.append(f"{path} {change}")
-    if not changes:
-        return None
-    fix = "`%compose up -d --build`" if is_service else "build it again, and run a new container"
-    return f"the image {tag} is older than its sources ({list_changes(changes)}): {fix}"
+    return record, changes
 
 
 def _changed_sources(record: Json) -> dict[str, str]:

@@ -32,7 +32,7 @@ def manifests(call: Call) -> Iterator[tuple[str, JsonDict]]:
 
         values = build(call.cwd / Path(kustomize_dir).expanduser())
         yield from (
-            (kustomize_dir, item) for value in values for item in _objects(value, kustomize_dir)
+            (kustomize_dir, item) for value in values for item in objects_in(value, kustomize_dir)
         )
         if not values:
             raise CommandError("error: no objects passed to " + call.name)
@@ -41,14 +41,14 @@ def manifests(call: Call) -> Iterator[tuple[str, JsonDict]]:
     for name in names:
         for source, text in _read_sources(call, name):
             for value in read_yaml(text, source):
-                for item in _objects(value, source):
+                for item in objects_in(value, source):
                     has_objects = True
                     yield source, item
     if not has_objects:
         raise CommandError("error: no objects passed to " + call.name)
 
 
-def _objects(value: Any, source: str) -> Iterator[JsonDict]:
+def objects_in(value: Any, source: str) -> Iterator[JsonDict]:
     """Yield a manifest, or the items of a List, after checking the fields that the client reads."""
 
     def check(field: str, content: Any, expected: type) -> None:
@@ -68,7 +68,7 @@ def _objects(value: Any, source: str) -> Iterator[JsonDict]:
     if (value.get("kind") or "").endswith("List") and "items" in value:
         check("items", value["items"], list)
         for item in value["items"] or ():
-            yield from _objects(item, source)
+            yield from objects_in(item, source)
         return
     check("metadata", value.get("metadata"), dict)
     metadata = value.get("metadata") or {}

@@ -59,6 +59,7 @@ def run_check(notebook: Notebook, text: str, *, keep: bool) -> Any:
         if names or _setup(notebook).history is None:
             report = instant.check(names[0] if names else None, stage=stage)
         else:
+            _show_unapplied(notebook)
             failed_pulls = _setup(notebook).missing_images
             report = instant.check(_own_exercise(notebook), failed_pulls=failed_pulls, stage=stage)
         reports.append(_with_history(notebook, report))
@@ -79,6 +80,15 @@ def run_check(notebook: Notebook, text: str, *, keep: bool) -> Any:
     if reports and not keep:
         _show_first_failure(reports[0])
     return result
+
+
+def _show_unapplied(notebook: Notebook) -> None:
+    from labkit.commands.advice.unapplied import unapplied_in
+    from labkit.tutor.feedback import unapplied_card
+
+    if findings := unapplied_in(_setup(notebook).directory()):
+        card = unapplied_card(findings, "The checks below judge what runs, but ")
+        show(card.text, card.html)
 
 
 def _show_first_failure(report: Any) -> None:
