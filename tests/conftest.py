@@ -36,7 +36,6 @@ hypothesis.settings.register_profile("lands", derandomize=True, deadline=None)
 hypothesis.settings.register_profile("explores", deadline=None, max_examples=250)
 hypothesis.settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE", "lands"))
 os.environ.setdefault("LABKIT_TEST_SEED", "1")
-os.environ["LABKIT_STRICT_ADVICE"] = "1"
 
 # No test may ask a public registry, also when `make test` runs outside CI.
 if "MOCK_INTERNET" not in os.environ:

@@ -145,6 +145,7 @@ ALLOWED: dict[str, tuple[str, ...]] = {
     "labkit.notebook.editing": (
         "labkit.cluster.kube.apiserver",
         "labkit.commands",
+        "labkit.coursefiles.writefile_cell",
         "labkit.host.image.builder.dockerfile",
         "labkit.tutor.lesson",
     ),

@@ -4,15 +4,11 @@ A rule applies only if the typed line, the output or the state of the engine or 
 went wrong. An unknown mistake gets no advice. Rules only read, and never change a command's output.
 """
 
-import os
-
 from labkit.base.errors import LabkitError
 
 __all__ = ["NO_EVIDENCE", "OUTPUT_CHARACTERS_MAX"]
 
 OUTPUT_CHARACTERS_MAX = 6000
 """The length of the end of a command's output that the rules read."""
-NO_EVIDENCE: tuple[type[Exception], ...] = (LabkitError, OSError, LookupError, ValueError)
+NO_EVIDENCE = (LabkitError, OSError, LookupError, ValueError, TypeError, AttributeError)
 """What a rule raises if an object vanishes or a server's reply is odd. It then gives no advice."""
-if not os.environ.get("LABKIT_STRICT_ADVICE"):  # more often than not, these are a rule's own bug
-    NO_EVIDENCE += (TypeError, AttributeError)

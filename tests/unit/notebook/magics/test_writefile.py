@@ -45,7 +45,8 @@ def test_a_magic_gets_the_same_arguments_as_on_a_line_of_its_own(shell, docker, 
     shell.user_ns["name"] = "a {b}"
     line = "docker inspect {name} --format '{{.Name}}'"
     shell.run_cell(f"%%writefile f && {escape}{line}\nx").raise_error()
-    assert docker.calls == [["inspect", "a {b}", "--format", "{{.Name}}"]]
+    shell.run_cell(f"%{line}").raise_error()
+    assert docker.calls == [["inspect", "a", "{b}", "--format", "{{.Name}}"]] * 2
 
 
 @pytest.mark.parametrize(
