@@ -70,7 +70,9 @@ def prepare(tmp_path, monkeypatch):
     def run(image_names, *images):
         monkeypatch.setattr(self_check, "_id_of", lambda _, name: image_names.get(name))
         sandbox = Sandbox(store, image_names)
-        sandbox_factory = SimpleNamespace(open=sandbox.open, taken=tmp_path / "taken.json")
+        sandbox_factory = SimpleNamespace(
+            open=sandbox.open, in_own_kernel=False, taken=tmp_path / "taken.json"
+        )
         exercise = SimpleNamespace(packages={}, images=images)
         result = self_check.prepare_images(exercise, sandbox_factory, lambda _: None)
         return sandbox.taken, result
@@ -108,7 +110,7 @@ def test_a_missing_image_is_named(prepare, monkeypatch):
 
 def test_a_second_grader_waits_until_the_store_is_free(tmp_path):
     sandbox, messages = Sandbox({}, {}), []
-    factory = SimpleNamespace(open=sandbox.open, taken=tmp_path / "taken.json")
+    factory = SimpleNamespace(open=sandbox.open, in_own_kernel=False, taken=tmp_path / "taken.json")
     with (tmp_path / "preparing.lock").open("a") as first_grader:
         fcntl.flock(first_grader, fcntl.LOCK_EX)
 
@@ -132,7 +134,7 @@ def own_lab(lab_paths, monkeypatch):
 
 
 def fill(sandbox, tmp_path):
-    factory = SimpleNamespace(open=sandbox.open, taken=tmp_path / "taken.json")
+    factory = SimpleNamespace(open=sandbox.open, in_own_kernel=False, taken=tmp_path / "taken.json")
     return self_check.prepare_images(
         SimpleNamespace(packages={}, images=["mine:1"]), factory, lambda _: None
     )

@@ -27,6 +27,7 @@ class Notebook:
     """As much of a notebook as `%check` uses; `guard` swallows what went wrong, as the real one."""
 
     shell = None
+    pipeline = SimpleNamespace(mode=None, stage=lambda _: SimpleNamespace(history=None))
     session = SimpleNamespace(ensure=lambda: None)
 
     def parse(self, text: str) -> Any:

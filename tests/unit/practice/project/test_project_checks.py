@@ -108,7 +108,7 @@ def test_a_machine_without_a_disposable_lab_blames_nobody(
     monkeypatch.setenv("LABKIT_KERNEL", "own")
     monkeypatch.setenv("LABKIT_LINUX", str(project / "missing"))
     assert cli.main(["project", "check", "1", "--dir", str(project)]) == 3
-    assert "labkit setup" in " ".join(capsys.readouterr().out.split())
+    assert "labkit doctor" in " ".join(capsys.readouterr().out.split())
     assert not milestones_done()
 
 
