@@ -13,6 +13,7 @@ __all__ = ["machine_notice", "start_failure_notice"]
 # The doctor's findings that make cells fail, not skip, in the learner's terms.
 _EFFECTS = {
     "sub-ids": "Containers can run only as root, so images such as nginx and postgres fail",
+    "file system": "The lab's directory is on a file system on which some images fail",
     "outbound network": "Containers cannot reach the internet",
     "nftables": "The kernel refuses firewall rules, which networks, Swarm and Kubernetes need",
 }
