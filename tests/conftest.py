@@ -18,6 +18,8 @@ import pytest
 from labkit.base.lesson_labs import all_labs
 from labkit.base.paths import LabPaths
 from labkit.base.privileges import is_administrator
+from labkit.base.syscalls import pidfd_open
+from labkit.base.uml_installation import why_impossible
 from labkit.client.shutdown import take_down
 
 pytest_plugins = [
@@ -173,7 +175,18 @@ def no_busybox() -> str:
     return "" if find_busybox() else "busybox is not installed"
 
 
+def no_pidfd() -> str:
+    """Why a process cannot be held by a descriptor, or an empty text."""
+    try:
+        os.close(pidfd_open(os.getpid()))
+    except OSError as error:
+        return f"needs pidfd_open: {os.strerror(error.errno)}"
+    return ""
+
+
 REQUIREMENTS = {
+    "pidfd": no_pidfd,
+    "uml_host": why_impossible,
     "root": no_privileged_root,
     "chown": no_chown,
     "namespaces": no_namespaces,

@@ -144,7 +144,8 @@ def copy_file_range(source: int, target: int, count: int) -> int:
     while True:
         with contextlib.suppress(InterruptedError):
             copied = _libc.copy_file_range(source, None, target, None, ctypes.c_size_t(count), 0)
-            if copied < 0 and ctypes.get_errno() == errno.EXDEV:  # different file systems
+            # The files are on different file systems, or this is gVisor.
+            if copied < 0 and ctypes.get_errno() in (errno.EXDEV, errno.ENOSYS):
                 return os.sendfile(target, source, None, count)
             return _checked(copied, "copy_file_range")
 

@@ -3,7 +3,7 @@
 A path written by an archive or a container is untrusted: it may pass through a symbolic link that
 leads out of the tree. Paths are therefore resolved by openat2(2) with RESOLVE_IN_ROOT, which treats
 the directory as `/`. On kernels before 5.6, and in sandboxes that filter the call, a component-wise
-walk rejects links instead.
+walk does the same, and never lets the kernel follow a link.
 """
 
 from __future__ import annotations
@@ -46,6 +46,7 @@ _FS_IOC_SETFLAGS = 0x40086602
 _FS_IMMUTABLE_FL = 0x10
 _FS_APPEND_FL = 0x20
 _MAX_LINKS = 255
+_PATH_MAX = 4096
 _O_PATH_DIRECTORY = os.O_PATH | os.O_DIRECTORY
 _unique = itertools.count()
 
@@ -106,25 +107,52 @@ def open_in_root(
     """Open `path` as if the directory `root_fd` were `/`, and return a close-on-exec descriptor.
 
     Symbolic links are resolved inside the root. Mount points are crossed only with `cross_mounts`,
-    which is for a container's root with its volumes. Without openat2, a link in the path raises
-    OSError(ELOOP).
+    which is for a container's root with its volumes. Without openat2, they always are.
     """
     flags |= os.O_CLOEXEC
     if _has_openat2():
         return _openat2(root_fd, path, flags, mode, 0 if cross_mounts else _RESOLVE_NO_XDEV)
-    parts = [part for part in path.split("/") if part not in ("", ".")]
-    if ".." in parts:
-        raise OSError(errno.EXDEV, os.strerror(errno.EXDEV), path)
-    if not parts:
-        return os.open(".", flags, mode, dir_fd=root_fd)
-    with contextlib.ExitStack() as stack:
-        current = root_fd
-        for part in parts[:-1]:
-            current = os.open(part, os.O_PATH | O_DIRECTORY_FLAGS, dir_fd=current)
-            stack.callback(os.close, current)
+    if len(os.fsencode(path)) >= _PATH_MAX:
+        raise OSError(errno.ENAMETOOLONG, os.strerror(errno.ENAMETOOLONG), path)
+    directories = [root_fd]
+    try:
+        name = _descend(directories, path, follow_last=not flags & (os.O_NOFOLLOW | os.O_EXCL))
         if flags & os.O_DIRECTORY and not flags & os.O_PATH:
-            return open_directory(parts[-1], dir_fd=current)
-        return os.open(parts[-1], flags | os.O_NOFOLLOW, mode, dir_fd=current)
+            return open_directory(name, dir_fd=directories[-1])
+        return os.open(name, flags | os.O_NOFOLLOW, mode, dir_fd=directories[-1])
+    finally:
+        for fd in directories[1:]:
+            os.close(fd)
+
+
+def _descend(directories: list[int], path: str, *, follow_last: bool) -> str:
+    """Append each directory of `path` to a list that has the root, and return the last name."""
+    pending, links = _reversed_names(path), 0
+    while pending:
+        name, target = pending.pop(), ""
+        if name == "..":
+            if len(directories) > 1:
+                os.close(directories.pop())
+            continue
+        if pending or follow_last:
+            with contextlib.suppress(OSError):  # it is no link
+                target = os.readlink(name, dir_fd=directories[-1])
+        if target:
+            links += 1
+            if links > _MAX_LINKS:
+                raise OSError(errno.ELOOP, os.strerror(errno.ELOOP), path)
+            pending += _reversed_names(target)
+            while target.startswith("/") and len(directories) > 1:
+                os.close(directories.pop())
+        elif pending:
+            directories.append(os.open(name, os.O_PATH | O_DIRECTORY_FLAGS, dir_fd=directories[-1]))
+        else:
+            return name
+    return "."
+
+
+def _reversed_names(path: str) -> list[str]:
+    return [name for name in reversed(path.split("/")) if name not in ("", ".")]
 
 
 def proc_path(dir_fd: int, name: str) -> str:
@@ -265,7 +293,7 @@ def resolve_in_root(root: int, path: str) -> str:
 def _resolve(root: int, path: str) -> tuple[str, bool]:
     """Return the resolved path, and whether it has too many links to follow them all."""
     resolved: list[str] = []
-    pending = [part for part in reversed(path.split("/")) if part not in ("", ".")]
+    pending = _reversed_names(path)
     links = 0
     while pending:
         part = pending.pop()
@@ -279,9 +307,7 @@ def _resolve(root: int, path: str) -> tuple[str, bool]:
         links += 1
         if target.startswith("/"):
             resolved.clear()
-        pending += [
-            component for component in reversed(target.split("/")) if component not in ("", ".")
-        ]
+        pending += _reversed_names(target)
     return "/" + "/".join(resolved), links == _MAX_LINKS
 
 
@@ -330,7 +356,7 @@ class ConfinedRoot:
     def open(self, path: str, flags: int = os.O_PATH, mode: int = 0) -> Iterator[int]:
         """Yield a descriptor of `path`."""
         with _closing(os.open(self._root, _O_PATH_DIRECTORY)) as root:
-            # Resolving first lets links such as /var/run work without openat2 too.
+            # Resolving first follows a link in the last component, whatever the flags.
             fd = open_in_root(root, resolve_in_root(root, path), flags, mode, cross_mounts=True)
         with _closing(fd):
             yield fd

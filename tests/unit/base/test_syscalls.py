@@ -13,6 +13,7 @@ import pytest
 from labkit.base.syscalls import copy_file_range, memfd_create, pidfd_open, pidfd_send_signal
 
 
+@pytest.mark.pidfd
 def test_a_pidfd_signals_its_process_until_that_is_reaped() -> None:
     with subprocess.Popen(["cat"], stdin=subprocess.PIPE) as process:
         pidfd = pidfd_open(process.pid)
@@ -26,6 +27,7 @@ def test_a_pidfd_signals_its_process_until_that_is_reaped() -> None:
             os.close(pidfd)
 
 
+@pytest.mark.pidfd
 def test_a_huge_pid_is_not_truncated_to_another_process() -> None:
     with pytest.raises(OSError, match="pidfd_open") as raised:
         pidfd_open((1 << 32) + os.getpid())

@@ -57,6 +57,7 @@ def test_a_manual_kernel_selection_persists_across_restarts(
     assert kernel_selection.manual_selection_reason(tmp_path, mode) == reason
 
 
+@pytest.mark.uml_host
 def test_a_missing_kernel_is_reported_with_a_build_hint(monkeypatch, tmp_path):
     monkeypatch.setattr("platform.machine", lambda: "x86_64")
     monkeypatch.setenv("LABKIT_LINUX", str(tmp_path / "linux"))
@@ -71,6 +72,7 @@ def test_an_unsupported_architecture_is_named(monkeypatch):
         kernel.find_kernel()
 
 
+@pytest.mark.uml_host
 def test_guest_memory_needs_a_directory_that_allows_execution(tmp_path):
     choices = [str(tmp_path / "missing"), str(tmp_path)]
     assert kernel.find_memory(choices, 1 << 40) == (str(tmp_path), 2048)
@@ -78,6 +80,7 @@ def test_guest_memory_needs_a_directory_that_allows_execution(tmp_path):
         kernel.find_memory(choices[:1], 1 << 40)
 
 
+@pytest.mark.uml_host
 def test_memory_directory_and_size_can_be_chosen_separately(tmp_path):
     choices = [str(tmp_path / "missing"), str(tmp_path)]
     assert kernel.memory_directory(choices) == str(tmp_path)
@@ -86,6 +89,7 @@ def test_memory_directory_and_size_can_be_chosen_separately(tmp_path):
     assert [kernel.memory_mib(mib << 20) for mib in (100, 1024, 1 << 20)] == [256, 768, 2048]
 
 
+@pytest.mark.uml_host
 def test_guest_memory_goes_to_a_directory_with_enough_free_space(monkeypatch, tmp_path):
     free = {"small": 300 << 20, "large": 1 << 30, "larger": 1 << 40}
     for name in free:
@@ -119,6 +123,7 @@ def test_paths_with_spaces_reach_the_kernel_whole(tmp_path):
     assert args.index("vec0:x") < args.index("--")
 
 
+@pytest.mark.uml_host
 def test_a_kernel_with_memfd_support_needs_no_memory_directory(tmp_path):
     program = tmp_path / "linux"
     program.write_text("#!/bin/sh\necho memfd\n")

@@ -26,6 +26,7 @@ def machine(monkeypatch, tmp_path):
     return make
 
 
+@pytest.mark.uml_host
 def test_a_uml_kernel_is_needed_where_user_namespaces_are_denied(machine, capsys):
     machine("hollow")
     assert needed.main() == 0

@@ -9,6 +9,7 @@ from labkit.base.paths import LabPaths
 from labkit.daemon.uml import kernel, slirp, supervisor
 
 
+@pytest.mark.uml_host
 def test_a_kernel_that_is_denied_ptrace_reports_its_error(monkeypatch, tmp_path):
     program = tmp_path / "linux"
     program.write_text("#!/bin/sh\necho 'ptrace: Operation not permitted'\nexit 1\n")

@@ -127,7 +127,7 @@ def test_pruning_the_build_cache_keeps_to_its_limits(store):
         ({"used_bytes_max": 10_000_000}, 3),
         ({"used_bytes_max": 1}, 0),
         ({"free_bytes_min": 1}, 3),
-        ({"free_bytes_min": 1 << 60}, 0),
+        ({"free_bytes_min": 1 << 80}, 0),
         ({"used_bytes_max": 1, "keep_bytes": 10_000_000}, 3),
     ):
         fill()

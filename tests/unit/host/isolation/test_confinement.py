@@ -77,6 +77,8 @@ def test_a_running_process_is_described_by_the_kernel() -> None:
 
 
 def test_ids_in_a_user_namespace_are_reported_as_host_ids() -> None:
+    if os.readlink("/proc/self/ns/user") != os.readlink(f"/proc/self/task/{os.getpid()}/ns/user"):
+        pytest.skip("this kernel's /proc does not identify user namespaces")
     code = (
         "import os; from labkit.host.isolation.confinement import confinement_of as of;"
         "found = of(os.getpid()); print(os.getuid(), found['uid'], found['uid_map'][0]['outside'])"

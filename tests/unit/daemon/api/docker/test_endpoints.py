@@ -2,6 +2,7 @@ from __future__ import annotations
 
 import asyncio
 import io
+import select
 import socket
 
 import pytest
@@ -205,6 +206,17 @@ async def test_attach_without_upgrade_is_a_plain_200_and_raw_bytes(api: Api) -> 
     writer.close()
 
 
+def reports_hangups() -> bool:
+    server, client = socket.socketpair()
+    with server, client, select.epoll() as poller:
+        poller.register(server, 0)
+        client.shutdown(socket.SHUT_WR)
+        poller.poll(0)
+        client.close()
+        return bool(poller.poll(0))
+
+
+@pytest.mark.skipif(not reports_hangups(), reason="this kernel reports no EPOLLHUP")
 async def test_a_client_that_vanishes_from_a_silent_session_is_noticed(api: Api) -> None:
     """After a half-close only a hangup tells that nobody reads any more."""
     client = socket.socket(socket.AF_UNIX)
