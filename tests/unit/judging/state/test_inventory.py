@@ -125,6 +125,7 @@ def test_built_in_networks_and_pulled_images_are_not_the_students_work():
         "front": ("front", False),
         "built": ("app:1", False),
         "pulled": ("busybox:1", True),
+        "1": ("busybox:1", True),  # its digest
     }
 
 
