@@ -27,6 +27,7 @@ class Notebook:
     """As much of a notebook as `%check` uses; `guard` swallows what went wrong, as the real one."""
 
     shell = None
+    exit_code = 0
     pipeline = SimpleNamespace(mode=None, stage=lambda _: SimpleNamespace(history=None))
     session = SimpleNamespace(ensure=lambda: None)
 
@@ -38,6 +39,7 @@ class Notebook:
             work(None)
         except CommandError:
             assert not keep
+            self.exit_code = 1
 
 
 def report(score: float) -> Report:
