@@ -18,7 +18,7 @@ from labkit.grading.reports.report import Unsaved
 
 __all__ = ["SavedNotebook", "current_cells", "find_unsaved"]
 
-TERMINAL = "this command ran outside the notebook"
+TERMINAL = "this ran in a terminal; the Hand in button offers to add it"
 _EDITED = "this code is no longer in the notebook"
 _TYPED = "what you typed in this terminal is in no cell"
 

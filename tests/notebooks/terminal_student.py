@@ -108,7 +108,8 @@ class TerminalStudent:
     def answer(self, cell_id, source):
         """Type a model answer's commands. Its cell gets only the values that it would `answer`."""
         code = TransformerManager().transform_cell(source)
-        if "get_ipython()" not in code:
+        # Each lab elects its own leader, so exercise 11 tells students not to type its name.
+        if "get_ipython()" not in code or "= %lab raft" in source:
             self.run(cell_id, source)
             return
         reply = self.kernel.client.execute_interactive(
@@ -153,11 +154,7 @@ class TerminalStudent:
         ).splitlines()
 
     def read(self, name, line):
-        lines = self.getoutput(f"{PROGRAMS.get(name, name)} {line}")
-        if line != "raft":
-            return "\n".join(lines)
-        heading, *rows = (re.split(r"  +", row) for row in lines if "  " in row)
-        return [dict(zip(heading, row, strict=False)) for row in rows]
+        return "\n".join(self.getoutput(f"{PROGRAMS.get(name, name)} {line}"))
 
     def run_line_magic(self, name, line, heredoc=""):
         line = substitute_text(f"{PROGRAMS.get(name, name)} {line}", self.names)

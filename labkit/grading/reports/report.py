@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from itertools import groupby
 from textwrap import indent
 from typing import Any, NamedTuple, Self
 
@@ -180,7 +181,9 @@ def unsaved_remarks(sentence: str, unsaved: Sequence[Unsaved]) -> list[Remark]:
     """Return the work that the grader will not see, below `sentence`."""
     if not unsaved:
         return []
-    lines = [f"- {work.reason}\n{indent(work.code, '    ')}".rstrip() for work in unsaved]
+    lines = []
+    for reason, group in groupby(unsaved, lambda work: work.reason):
+        lines += [f"- {reason}", *(indent(work.code, "    ") for work in group if work.code)]
     remarks = [Remark(sentence, "\n".join(lines))]
     if any(work.code for work in unsaved):
         remarks.append(Remark("`%check --add` puts the missing code into a new cell."))
