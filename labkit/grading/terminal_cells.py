@@ -7,12 +7,12 @@ before it, and a cell that changed the lab again after a command is copied below
 from __future__ import annotations
 
 import math
-import re
 from base64 import b64decode
 from collections import defaultdict
 from collections.abc import Collection, Sequence
 from contextlib import suppress
 from pathlib import Path
+from shlex import quote
 
 from labkit.base.course_panel import PANEL_CELL
 from labkit.base.errors import LabkitError
@@ -23,6 +23,7 @@ from labkit.commands.recording.cell_source import HEADING, CellSource, heading
 from labkit.commands.recording.command_line import CommandLine
 from labkit.commands.recording.typed_command import TypedCommand, magic_line, typed_commands
 from labkit.coursefiles.markup import is_work
+from labkit.coursefiles.writefile_cell import parse_writefile
 from labkit.grading.reports.report import Unsaved
 from labkit.grading.unsaved_work import (
     TERMINAL,
@@ -62,9 +63,10 @@ class TerminalWork:
         for entry in history:
             self._facts[entry.step].append(entry)
         self._commands = typed_commands(history)
-        self._writers = {
-            m[1]: key for key in self._ids if (m := re.match(r"%%writefile ([^-]\S*)", cells[key]))
-        }
+        self._writers: dict[str, str] = {}
+        for key in self._ids:
+            if (written := parse_writefile(cells[key])) and not written.appends:
+                self._writers[written.name] = key
         self._produced = self._stamps(
             [*self._commands, *(r.step for r in filter(self._has, self._runs))]
         )
@@ -96,7 +98,7 @@ class TerminalWork:
                 text = read_text(path)
                 names.append(name)
                 if text.strip() not in ("", self._cells[key].partition("\n")[2].strip()):
-                    self.offered.append((key, f"%%writefile {name}\n{text}"))
+                    self.offered.append((key, f"%%writefile {quote(name)}\n{text}"))
                     self.unsaved.append(Unsaved(f"{name} {_OVERWRITTEN}", "", (name,)))
         return names
 
@@ -198,7 +200,8 @@ class TerminalWork:
         if (name, file["stamp"]) in self._produced:
             return False
         if file["stamp"] != stamp(str(self._directory / name)):
-            return True
+            # All files are recorded for Compose, even an archive that has nothing to do with it.
+            return file["data"] is not None or not CommandLine(command.argv).finds_files
         # A small file that the command names may be edited again before the next hand-in.
         data = b64decode(file["data"] or "")
         is_named = name in command.named.values() or command.stdin == f"file:{name}"

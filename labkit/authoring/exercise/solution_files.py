@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import hashlib
 import json
-import re
 from contextlib import suppress
 from pathlib import Path
 
@@ -15,6 +14,7 @@ from labkit.base.listing import abbreviate
 from labkit.base.paths import LabPaths
 from labkit.base.stored_file import replace_file
 from labkit.coursefiles.notebook_file import Cell, read_notebook
+from labkit.coursefiles.writefile_cell import parse_writefile
 from labkit.grading.replay.saved_outputs import output_text
 from labkit.judging.exercise import Exercise
 from labkit.sandbox.interface import Shell
@@ -53,11 +53,8 @@ class WriteWatcher:
 def solution_leftovers(exercise: Exercise) -> list[str]:
     """Return the given files that the solution was seen to write, or that hold an answer's text."""
     watched, undeclared = _watched(exercise), _undeclared(exercise)
-    texts = [
-        (m[1], _normalized(m[2]))
-        for c in _answers(exercise)
-        if (m := re.match(r"%%writefile (?:-a )?(\S+).*\n((?s:.*))", c))
-    ]
+    cells = filter(None, map(parse_writefile, _answers(exercise)))
+    texts = [(Path(cell.name).as_posix(), _normalized(cell.body)) for cell in cells]
     written = {f"{exercise.name}.zip", *dict(texts), *filter(watched.get, watched)}
     leftovers = []
     for name in _new_files(exercise):
