@@ -2,18 +2,16 @@
 
 from __future__ import annotations
 
-import os
 import re
 import shlex
-import sys
 from collections.abc import Sequence
-from contextlib import closing
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from labkit.base.paths import LabPaths
 from labkit.base.sanitize import for_terminal
 from labkit.commands.advice import OUTPUT_CHARACTERS_MAX
+from labkit.commands.recording.lesson_cluster import start_lessons_cluster
 from labkit.commands.surface import BufferSurface
 from labkit.commands.terminal import TerminalSurface, resume_lesson
 
@@ -113,21 +111,6 @@ def run_docker(argv: Sequence[str], client: Client, cwd: Path) -> int:
             advice = remark_on_docker(argv, output, client)
     surface.show_advice(advice)
     return code
-
-
-def start_lessons_cluster(argv: Sequence[str]) -> None:
-    """Start the cluster for the first `kubectl` or `helm` of a lesson, as a cell does."""
-    if LabPaths.from_environment().kubeconfig.exists():
-        return
-    from labkit.client import LabClient, ensure_daemon, inherited
-    from labkit.commands.recording.command_line import CommandLine
-
-    is_labs_shell = inherited.is_in_lesson() or "LABKIT_LAB" in os.environ
-    if is_labs_shell and CommandLine(argv).needs_cluster:
-        if sys.stderr.isatty():
-            print("(starting the lab's cluster)", file=sys.stderr)
-        with closing(LabClient(f"unix://{ensure_daemon().lab_socket}", timeout_s=None)) as lab:
-            lab.json("POST", "/v1/kube", {"nodes": 0, "hollow": 0})
 
 
 def run_kubectl(argv: Sequence[str]) -> int:

@@ -8,8 +8,9 @@ from collections.abc import Sequence
 
 from labkit.base.exam_journal import command_recorders
 from labkit.client.ownership.history import opened_exercise
-from labkit.commands.advised_terminal import run_real_kubectl, start_lessons_cluster
+from labkit.commands.advised_terminal import run_real_kubectl
 from labkit.commands.recording.command_line import CommandLine
+from labkit.commands.recording.lesson_cluster import start_lessons_cluster
 from labkit.commands.recording.recorder import run_program
 from labkit.commands.terminal import resume_lesson
 

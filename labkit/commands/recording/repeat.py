@@ -22,7 +22,7 @@ from pathlib import Path
 
 from labkit.base.errors import CommandError
 from labkit.base.polling import wait_until
-from labkit.commands.advised_terminal import start_lessons_cluster
+from labkit.commands.recording.lesson_cluster import start_lessons_cluster
 from labkit.commands.recording.recorder import INTERRUPTED
 
 _MAX_COMMAND_S = 100.0
