@@ -192,9 +192,9 @@ def _arc(x: float, y: float, radius: float, share: float) -> str:
 def _logs(drawing: Drawing, trace: RaftTrace, at: int, x: float, y: float) -> float:
     """Draw the logs: each entry shows its term, filled if committed and dashed if not."""
     states = {node: state for node in trace.nodes if (state := trace.state(node, at)) is not None}
-    leader = next(
-        (s for s in states.values() if s["up"] and s["role"] == "leader" and not s["paused"]), None
-    )
+    leaders = [s for s in states.values() if s["up"] and s["role"] == "leader" and not s["paused"]]
+    # A leader that is cut off keeps its role for a while, in an older term.
+    leader = max(leaders, key=lambda state: state["term"], default=None)
     last = max((s["first"] + len(s["log"]) - 1 for s in states.values()), default=0)
     start = max(1, last - _CELLS + 1)
     names = 92 if any(len(trace.name(node)) > 3 for node in states) else 34

@@ -23,7 +23,7 @@ from labkit.cluster.raft.errors import BadMessage, InvariantViolated
 from labkit.cluster.raft.journal import Recovered
 from labkit.cluster.raft.node import Node
 from labkit.cluster.raft.status import picture
-from labkit.cluster.raft.types import Config, Message, Role
+from labkit.cluster.raft.types import NO_NODE, Config, Message, Role
 from labkit.cluster.store.codec import Group
 from labkit.cluster.store.keyspace import Keyspace
 from labkit.cluster.store.replica import Replica
@@ -99,6 +99,7 @@ class Member:
         self._paused_frames: list[tuple[int, bytes]] = []
         self._ticker = Ticker(self, lambda: self._disk.delay_s())
         self._led = False
+        self._known_leader = NO_NODE
         self._rng = random.Random()  # noqa: S311 - election timeouts, no secrets
 
     @property
@@ -367,12 +368,15 @@ class Member:
             self._batches.wake()
 
     def _update_leadership(self) -> None:
-        """Update `leads`, and fail pending requests if leadership was lost."""
+        """Update `leads`, and fail pending requests if their leader was lost."""
         node = self.node
         leader = self.up and not self.paused and node.role is Role.LEADER
         if self._led and not leader:
             self._pending.fail(f"{self.name} does not lead any more")
-        self._led = leader
+        elif self._known_leader not in (NO_NODE, node.leader):
+            # The old leader may never answer, and later reads queue behind the one sent to it.
+            self._pending.fail(f"{self.name} has lost its leader")
+        self._led, self._known_leader = leader, node.leader
         leads = leader and node.log.term_at(self.replica.applied) == node.term
         if leads != self.leads:
             self.leads = leads

@@ -225,6 +225,18 @@ async def test_a_departing_leader_transfers_leadership(short_tmp, monkeypatch):
             await members.store("b").write(put("b"))
 
 
+async def test_a_read_that_was_sent_to_the_old_leader_goes_to_the_new_one(short_tmp, monkeypatch):
+    monkeypatch.setattr("labkit.daemon.controlplane.members.store._TICKS", 10**6)  # no resending
+    async with Members(short_tmp, ["a", "b", "c"]) as members:
+        await members.store("a").write(put("k"))
+        old = members.leader()
+        others = [members.store(name) for name in "abc" if name != old.name]
+        await asyncio.gather(*(store.confirm() for store in others))
+        old.pause()
+        pages = await asyncio.gather(*(store.read("") for store in others))
+        assert [page.revision for page in pages] == [1, 1]
+
+
 async def test_a_new_leader_is_found_though_the_disk_is_as_slow_as_an_election(
     short_tmp, monkeypatch
 ):
