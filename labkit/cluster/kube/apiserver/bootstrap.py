@@ -12,7 +12,7 @@ from labkit.cluster.kube.ingress.routes import INGRESS_CLASS
 from labkit.cluster.kube.system_pods import CLUSTER_DNS_IP, COREFILE, COREFILE_KEY, DNS_LABELS
 from labkit.cluster.kube.volumes import PROVISIONER
 
-__all__ = ["CLUSTER_DNS_IP", "NAMESPACES", "bootstrap_objects", "upgrade_writes"]
+__all__ = ["CLUSTER_DNS_IP", "NAMESPACES", "api_service", "bootstrap_objects", "upgrade_writes"]
 
 _DNS_SERVICE = "services/kube-system/kube-dns"
 NAMESPACES = ("default", "kube-node-lease", "kube-public", "kube-system")
@@ -27,9 +27,7 @@ def bootstrap_objects() -> Iterator[Write]:
         yield _create(f"namespaces/{name}", {"metadata": {"labels": labels}})
     service_cidr = {"spec": {"cidrs": [str(SERVICE_CIDR)]}}
     yield _create("servicecidrs.networking.k8s.io/kubernetes", service_cidr)
-    https = {"name": "https", "port": 443, "protocol": "TCP", "targetPort": 6443}
-    labels = {"component": "apiserver", "provider": "kubernetes"}
-    yield _service("services/default/kubernetes", "10.96.0.1", labels, [https])
+    yield api_service()
     labels = {
         "k8s-app": "kube-dns",
         "kubernetes.io/cluster-service": "true",
@@ -76,6 +74,13 @@ def bootstrap_objects() -> Iterator[Write]:
         )
     for key, role in standard_roles():
         yield _create(key, role)
+
+
+def api_service() -> Write:
+    """Return the write that creates the Service `kubernetes`."""
+    https = {"name": "https", "port": 443, "protocol": "TCP", "targetPort": 6443}
+    labels = {"component": "apiserver", "provider": "kubernetes"}
+    return _service("services/default/kubernetes", "10.96.0.1", labels, [https])
 
 
 def upgrade_writes(view: View) -> Iterator[Write]:

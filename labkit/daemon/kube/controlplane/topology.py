@@ -23,6 +23,7 @@ from aiohttp import web
 
 from labkit.base.errors import LabkitError
 from labkit.base.tasks import run_supervised, supervise
+from labkit.cluster.kube.apiserver.bootstrap import api_service
 from labkit.cluster.kube.apiserver.endpoint_reconciler import reconcile_api_endpoints
 from labkit.cluster.kube.leader_election import LeaderElector
 from labkit.cluster.store.state_machine import Capture
@@ -47,6 +48,7 @@ _STORE_TIMEOUT_S = 5.0
 """How long a request waits for a store that has no leader, as with etcd."""
 _RETRY_DELAY_S = 0.2
 _ANNOUNCE_INTERVAL_S = 0.5
+_RECONCILE_INTERVAL_S = 5.0
 _SERVER_LEASE_S = 15.0
 """The silence after which an API server leaves the Endpoints, as with a real server's lease."""
 _COMPONENTS: Mapping[str, Callable[[str], bool]] = {
@@ -77,6 +79,7 @@ class SingleControlPlane:
 
     def __init__(self, context: Context, cluster: Cluster, credentials: Credentials) -> None:
         self._server = ApiServer(context, cluster, credentials)
+        self._address = ""
 
     def any(self) -> ApiServer:
         """Return the only API server."""
@@ -88,7 +91,7 @@ class SingleControlPlane:
 
     async def reach(self, node: str, door: Mapping[str, Any]) -> None:  # noqa: ARG002
         """Open the API listener on the cluster's first node and advertise its address."""
-        address = str(door["address"])
+        address = self._address = str(door["address"])
         await self._server.listener.open(str(door["door"]), address)
         cluster = self._server.cluster
         await cluster.commit(reconcile_api_endpoints(cluster.view, [address]))
@@ -96,9 +99,18 @@ class SingleControlPlane:
     async def run(self) -> None:
         """Run the controllers until cancelled."""
         try:
-            await run_supervised("controllers", self._server.run_controllers)
+            await asyncio.gather(
+                run_supervised("controllers", self._server.run_controllers),
+                run_supervised("the Service kubernetes", self._maintain_api_service),
+            )
         finally:
             await self._server.listener.close()
+
+    async def _maintain_api_service(self) -> None:
+        while True:
+            await asyncio.sleep(_RECONCILE_INTERVAL_S)
+            if self._address:
+                await _reconcile_api_service(self._server.cluster, [self._address])
 
 
 class HaControlPlane:
@@ -281,14 +293,22 @@ class HaControlPlane:
             if member.leads:
                 oldest = time.monotonic() - _SERVER_LEASE_S
                 others = [address for address, at in announced_at.items() if at > oldest]
-                if writes := reconcile_api_endpoints(cluster.view, [own_address, *others]):
-                    with contextlib.suppress(LabkitError):  # the next round repeats it
-                        await cluster.commit(writes)
+                await _reconcile_api_service(cluster, [own_address, *others])
             await asyncio.sleep(_ANNOUNCE_INTERVAL_S)
 
     async def run(self) -> None:
         """Wait until cancelled; the servers run in their own tasks."""
         await asyncio.Event().wait()
+
+
+async def _reconcile_api_service(cluster: Cluster, addresses: list[str]) -> None:
+    """Point the Service `kubernetes` at the API servers, and restore it if it was deleted."""
+    service = api_service()
+    with contextlib.suppress(LabkitError):  # the next round repeats it
+        if cluster.view.get(service.key) is None:
+            await cluster.commit([service])
+        if writes := reconcile_api_endpoints(cluster.view, addresses):
+            await cluster.commit(writes)
 
 
 def _notify_peers(member: Member, method: str, *args: Any) -> None:
