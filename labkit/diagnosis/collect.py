@@ -165,6 +165,24 @@ class Facts:
             self.outbound,
         )
 
+    @property
+    def blind_spots(self) -> list[str]:
+        """What exists in the lab but could not be listed, each with the reason."""
+        engines, spots = self.engines, []
+        if engines.is_swarm_unseen and self._inventory.get("has_swarm") and self.engine.lab_node:
+            spots.append("the swarm’s services, which no manager has listed")
+        for node, row in engines.nodes.rows.items():
+            if "containers" not in row and row["status"] != "running":
+                spots.append(f"the containers of {node}, which is {row['status']}")
+        return spots
+
+    def is_locked(self, manager: str) -> bool:
+        """Return whether a manager reports that it waits for the swarm's unlock key."""
+        with contextlib.suppress(LabkitError, OSError):
+            info = self.engine_of(manager).json("GET", "/info", timeout_s=_MANAGER_TIMEOUT_S)
+            return bool(info["Swarm"]["LocalNodeState"] == "locked")
+        return False
+
     def _other_engine(self) -> Engines:
         def get(path: str, **query: Any) -> Any:
             return self.engine.json("GET", path, query=query, timeout_s=_TIMEOUT_S)

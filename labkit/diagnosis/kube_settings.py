@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 
 from labkit.base.types import Json
 from labkit.cluster.kube.kubelet.environment import text_of
 from labkit.cluster.kube.kubelet.volume_files import mount_path, referenced_objects
+from labkit.cluster.kube.pods import is_ready
 from labkit.diagnosis.docker_facts import Container
 from labkit.diagnosis.file_facts import Files
-from labkit.diagnosis.findings import Finding, note
+from labkit.diagnosis.findings import Finding, log_excerpt, note
 from labkit.diagnosis.kube_facts import CLAIMS, Cluster, kubectl, name_of, namespace_of
+from labkit.diagnosis.mentions import variables_of
 from labkit.diagnosis.model import alternatives, listed
 from labkit.diagnosis.mounts import Filesystem
 
@@ -93,6 +96,48 @@ def variable_findings(
     for name, (origin, value) in _referenced_variables(cluster, pod, {**spec, "env": []}).items():
         if name not in referenced and container.variables.get(name) != value:
             yield note(f"in {title}, an entry of `env` overrides {name} of {origin}", printenv)
+
+
+def unexpanded_references(pod: Json, spec: Json, container: Container) -> Iterator[Finding]:
+    """Yield each `$(NAME)` in `env` that stayed as it is, because NAME is defined further down."""
+    entries = spec.get("env") or ()
+    for position, entry in enumerate(entries):
+        written = str(entry.get("value") or "").replace("$$", "")
+        received = container.variables.get(entry["name"], "")
+        for later in entries[position + 1 :]:
+            reference = f"$({later['name']})"
+            if reference in written and reference in received:
+                yield Finding(
+                    f"in Pod {name_of(pod)}, {entry['name']} contains the text {reference}, not "
+                    "its value. Only variables that are defined earlier are expanded: move "
+                    f"{later['name']} above it in `env`",
+                    f"{kubectl(pod)} describe pod {name_of(pod)}",
+                )
+
+
+def service_link_findings(
+    cluster: Cluster, pod: Json, spec: Json, container: Container, image: Json, log: str
+) -> Iterator[Finding]:
+    """Yield each NAME_PORT of a Service that replaces the image's value, or is in the log."""
+    declared = {entry["name"] for entry in spec.get("env") or ()}
+    declared.update(_referenced_variables(cluster, pod, spec))
+    defaults = variables_of(image.get("Config", {}).get("Env"))
+    for name, value in container.variables.items():
+        is_link = name.endswith("_PORT") and re.fullmatch(r"(tcp|udp)://[\d.]+:\d+", value)
+        if not is_link or name in declared or defaults.get(name) == value:
+            continue
+        # A program that prints its whole environment has not stumbled over this variable.
+        is_logged = value in log and "KUBERNETES_PORT" not in log
+        if is_logged or name in defaults:
+            service = name.removesuffix("_PORT").lower().replace("_", "-")
+            effect = "the log has that value" if is_logged else "that replaces the image’s value"
+            yield Finding(
+                f"in Pod {name_of(pod)}, Kubernetes has set {name}={value}, because a Service is "
+                f"named {service}, and {effect}. If the program expects a port number, set {name} "
+                "in `env`, or `enableServiceLinks: false`",
+                f"{kubectl(pod)} get service {service}",
+                name in defaults or not is_ready(pod) or bool(log_excerpt(log, only_errors=True)),
+            )
 
 
 def secrets_of(cluster: Cluster, namespace: str) -> Iterator[str]:

@@ -35,6 +35,8 @@ from labkit.diagnosis.traffic import container_traffic, traffic_findings
 from labkit.dockerapi.compose_labels import parse_dependencies
 
 _LOOP_S = 10
+_SHIM_DIED = "shim died"
+"""The engine's error for a container that ran, and whose exit it could not observe."""
 _SCRATCH = re.compile(r"/(tmp|run|etc|dev|usr|var/(cache|log|run|tmp|lib/nginx))\b|.*(/\.|\.pyc$)")
 
 
@@ -75,7 +77,9 @@ class _Examination:
         self._state = container.details["State"]
         self._inspect = f"{container.docker} inspect {container.name}"
         self._logs = f"{container.docker} logs {container.name}"
-        self._log = self._state.get("Error") or self._engine.logs(container.id)
+        error = self._state.get("Error")
+        self._start_error = "" if error == _SHIM_DIED else error
+        self._log = self._start_error or self._engine.logs(container.id)
         self._errors = path_errors(self._log, container.config.get("WorkingDir") or "")
         self._files = context.facts.files(container, paths_to_read(container, self._errors))
         # The values of mounted secrets are not read, so they could not be masked.
@@ -171,7 +175,13 @@ class _Examination:
         listing = f"{container.docker} ps -a"
         cause = None if is_explained else explain_exit(container.details, self._engine)
         restarts = ". Its restart policy starts it again" if container.state == "restarting" else ""
-        if error := self._state.get("Error"):
+        if self._state.get("Error") == _SHIM_DIED:
+            text = (
+                f"{self._name} was running, and was killed together with the process that watched "
+                f"it, as happens when its node or the lab goes down{restarts}"
+            )
+            yield Finding(text, self._inspect)
+        elif error := self._start_error:
             cause = self._port_holder(error) or cause or advise(f"Error: {error}")
             yield Finding(f"{self._name} could not start: {cause or quoted(error)}", self._inspect)
         elif container.state not in ("exited", "restarting"):

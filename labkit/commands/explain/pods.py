@@ -43,6 +43,8 @@ from labkit.diagnosis.kube_settings import (
     missing_references,
     pod_filesystem,
     secrets_of,
+    service_link_findings,
+    unexpanded_references,
     variable_findings,
 )
 from labkit.diagnosis.kube_waits import last_warning, unscheduled
@@ -102,6 +104,7 @@ def _examine_on_node(context: Context, cluster: Cluster, pod: Json, section: Sec
     for spec in (*pod["spec"].get("initContainers", ()), *pod["spec"]["containers"]):
         if container := cluster.started(pod).get(spec["name"]):
             section.findings += variable_findings(cluster, pod, spec, container)
+            section.findings += unexpanded_references(pod, spec, container)
     traffic = list(pod_traffic(cluster, pod))
     section.needs += [key for item in traffic for key in item.path.targets]
     logs = f"{kubectl(pod)} logs {name_of(pod)}"
@@ -187,6 +190,10 @@ class _ContainerExamination:
         context.secrets |= secret_values(container.variables)
         if "@" not in image:
             yield from rebuilt_image(context, container, self._title, "`kubectl set image`")
+        built = context.engine(container.node).get(f"/images/{container.details['Image']}/json")
+        yield from service_link_findings(
+            self._cluster, pod, self._spec, container, built or {}, log
+        )
         errors = path_errors(log, container.config.get("WorkingDir") or "")
         files = context.facts.files(container, paths_to_read(container, errors))
         filesystem = pod_filesystem(pod, self._spec, container, files)

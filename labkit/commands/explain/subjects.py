@@ -78,7 +78,7 @@ def all_keys(facts: Facts, namespace: str) -> list[str]:
     if not namespace:
         engines = facts.engines
         containers = [item for item in engines.containers[::-1] if not item.label(SWARM_SERVICE)]
-        keys += [MACHINES] if len(engines.nodes.rows) > 1 else []
+        keys += [MACHINES] if len(engines.nodes.rows) > 1 or facts.blind_spots else []
         keys += [container.key for container in containers]
         keys += [f"project/{item.label(PROJECT)}" for item in containers if item.label(CONFIG_HASH)]
         keys += [service.key for service in engines.services]

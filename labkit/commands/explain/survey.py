@@ -29,6 +29,7 @@ def explain_lab(namespace: str = "") -> Report:
             raise NotFound(f"there is no namespace {namespace}", hint="kubectl get namespaces")
         whole = "the lab" if facts.engine.lab_node else "the selected engine"
         report = Report(f"the namespace {namespace}" if namespace else whole)
+        report.unexamined += [] if namespace else facts.blind_spots
         _Survey(Context(facts), report).run(all_keys(facts, namespace))
     return report
 
@@ -37,6 +38,11 @@ def explain_name(name: str, namespace: str = "") -> Report:
     """Return what is wrong with the objects of that name. Raises NotFound, or LabkitError."""
     with Facts() as facts:
         keys = find_keys(facts, name, namespace)
+        report = Report(name)
+        if not keys and not namespace and facts.blind_spots:
+            report.subject = f"the nodes, without which {name} cannot be looked up"
+            report.unexamined += facts.blind_spots
+            keys = [MACHINES]
         if not keys:
             names = {subject.name for subject in subjects(facts)} - {name}
             similar = get_close_matches(name.rpartition("/")[2], names, n=1)
@@ -45,7 +51,6 @@ def explain_name(name: str, namespace: str = "") -> Report:
                 f"cannot examine '{name}': nothing{where} has that name",
                 hint=f"did you mean {similar[0]}?" if similar else "leave it out to examine all",
             )
-        report = Report(name)
         _Survey(Context(facts, is_detailed=True, asked=keys), report).run(keys, with_clients=True)
     return report
 

@@ -8,9 +8,9 @@ from collections.abc import Iterator, Sequence
 from labkit.base.types import Json
 from labkit.commands.advice.swarm import explain_task
 from labkit.commands.explain.context import Context
-from labkit.diagnosis.docker_facts import Engines, Service
+from labkit.diagnosis.docker_facts import Engines, Service, docker_command
 from labkit.diagnosis.docker_ports import reach_tasks
-from labkit.diagnosis.findings import Finding, Section, note, quoted, unix_time
+from labkit.diagnosis.findings import Finding, Section, ago, note, quoted, unix_time
 from labkit.diagnosis.model import BROWSER, Destination, Diagnosis, listed
 
 MACHINES = "machines/"
@@ -26,6 +26,12 @@ def examine_machines(context: Context) -> Section:
     for name, row in rows.items():
         if row["status"] != "running":
             section.findings.append(Finding(f"node {name} is {row['status']}", command))
+        elif row["is_manager"] and context.facts.is_locked(name):
+            text = (
+                f"manager {name} is locked, and takes no part in the swarm until "
+                f"`{docker_command(name)} swarm unlock` gives it the unlock key"
+            )
+            section.findings.append(Finding(text, f"{docker_command(name)} info"))
     for is_cut, fault in ((True, "a partition cuts"), (False, "loss or delay was injected into")):
         links = [link for link in engines.nodes.links if bool(link["cut"]) == is_cut]
         if pairs := [" – ".join(sorted((link["from"], link["to"]))) for link in links]:
@@ -57,8 +63,11 @@ def examine_service(context: Context, service: Service) -> Section:
     is_stalled = update.get("State", "completed") not in ("completed", "updating")
     tasks = running[:_TASKS_MAX]
     failed = _last_failure(service, is_job=is_job, of_any_spec=is_stalled)
-    is_recent = failed and time.time() - unix_time(failed["Status"]["Timestamp"]) < _LOOP_S
-    if failed and (len(running) < desired or is_recent or is_stalled or is_job):
+    recent = _recent_failures(service)
+    # One failure in a slot is an accident that Swarm has repaired; a second is a loop.
+    slots = [task.get("Slot") or task.get("NodeID") for task in recent]
+    is_looping = len(set(slots)) < len(slots)
+    if failed and (len(running) < desired or is_looping or is_stalled or is_job):
         tasks = [failed, *tasks]
         error = failed["Status"].get("Err", "")
         state = failed["Status"]["State"]
@@ -72,6 +81,11 @@ def examine_service(context: Context, service: Service) -> Section:
         policy = spec["TaskTemplate"].get("RestartPolicy", {}).get("Condition", "any")
         if error or policy == "any":
             section.findings.append(Finding(text, command))
+    elif recent and running:
+        status = recent[0]["Status"]
+        text = f"a task of {service.name} ended {ago(unix_time(status['Timestamp']))}"
+        text += f" with {quoted(status['Err'])}" if status.get("Err") else ""
+        section.findings.append(note(f"{text}, and Swarm has replaced it", command))
     if is_stalled:
         text = f"the last update of {service.name} is not in effect on all its tasks"
         text += f": {quoted(update.get('Message') or update['State'])}"
@@ -90,6 +104,18 @@ def examine_service(context: Context, service: Service) -> Section:
         ):
             section.needs.append(container.key)
     return section
+
+
+def _recent_failures(service: Service) -> list[Json]:
+    """Return the tasks of the current specification that have just ended by themselves."""
+    failures = []
+    for task in service.tasks:
+        status = task["Status"]
+        has_ended = status.get("Err") or status["State"] == "complete"
+        is_recent = time.time() - unix_time(status["Timestamp"]) < _LOOP_S
+        if has_ended and is_recent and task["Spec"] == service.tasks[0]["Spec"]:
+            failures.append(task)
+    return failures
 
 
 def _last_failure(service: Service, *, is_job: bool, of_any_spec: bool) -> Json | None:

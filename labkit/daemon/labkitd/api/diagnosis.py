@@ -43,10 +43,11 @@ async def nodes(call: Call[Lab]) -> web.Response:
             row = {"status": node.status, "address": node.address, "is_manager": is_manager}
             rows[node.name] = row | (await _inventory(node.host.engine) if node.host else {})
     closed_ports = lab.commons.mesh_ports.warnings()
-    has_cluster = "kube" in lab.controls.all
-    return json_response(
-        {"nodes": rows, "links": links, "closed_ports": closed_ports, "has_cluster": has_cluster}
-    )
+    clusters = {
+        "has_cluster": "kube" in lab.controls.all,
+        "has_swarm": any(name != "kube" for name in lab.controls.all),
+    }
+    return json_response({"nodes": rows, "links": links, "closed_ports": closed_ports, **clusters})
 
 
 async def _inventory(engine: Engine) -> JsonDict:
